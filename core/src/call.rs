@@ -4,7 +4,6 @@
 //! [`Call::delete`]. This module has the shared and internal ones: login, KVv2 and response wrapping.
 //! [`crate::request_loop`] handles retries, timeouts and, unless the operation pins a node, node selection.
 
-pub(crate) mod answer;
 pub(crate) mod api;
 pub(crate) mod approval;
 pub(crate) mod auth;
@@ -14,6 +13,7 @@ pub(crate) mod metadata;
 pub(crate) mod object;
 mod observation;
 mod paths;
+pub(crate) mod response;
 pub(crate) mod secrets_api;
 pub(crate) mod size;
 pub(crate) mod status;
@@ -30,9 +30,9 @@ use crate::error::{Code, Error, Result};
 use crate::http::{Body, Header, Method, Transfer};
 use crate::secret::{SecretValue, to_body};
 use crate::uri::path::ApiPath;
-pub(crate) use answer::ServerResponse;
 pub(crate) use observation::Observation;
 pub(crate) use paths::secret_of;
+pub(crate) use response::ServerResponse;
 
 /// OpenBao's limit for a request, 32 MiB (`max_request_size`).
 const MAX_BODY_BYTES: usize = 32 * 1024 * 1024;
@@ -298,9 +298,9 @@ impl<T> Call<T> {
     ///
     /// For a change, an error becomes `Indeterminate` if a successful response is malformed, or if an earlier attempt
     /// may have been applied. The earlier attempt may be the reason why the last one was rejected.
-    pub fn parse(&self, answer: ServerResponse) -> Result<T> {
-        let (in_doubt, is_success) = (answer.in_doubt, answer.is_success());
-        (self.parser)(&self.spec, answer).map_err(|error| {
+    pub fn parse(&self, response: ServerResponse) -> Result<T> {
+        let (in_doubt, is_success) = (response.in_doubt, response.is_success());
+        (self.parser)(&self.spec, response).map_err(|error| {
             let is_unknown = in_doubt || (is_success && error.code() == Code::MalformedAnswer);
             if is_unknown && self.spec.replay != Replay::Harmless { error.into_indeterminate() } else { error }
         })

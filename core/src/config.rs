@@ -30,7 +30,7 @@ mod consistency;
 mod credential;
 mod dpop_key;
 mod draft;
-mod log_in;
+mod login;
 mod lookup;
 mod options;
 mod origin;

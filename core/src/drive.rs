@@ -125,7 +125,7 @@ pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut C
         }
         if let Some(Joined { waiter, limit, is_usable }) = joined {
             waiter.wait(host, limit).await;
-            input = match waiter.answer(Duration::MAX) {
+            input = match waiter.result(Duration::MAX) {
                 Some(Ok(response)) if is_usable => Input::Response(response),
                 _ if is_usable && host.now().monotonic >= now.monotonic.saturating_add(limit) => timed_out(limit),
                 _ => {

@@ -294,7 +294,7 @@ struct Inner {
     /// Replaces the code's advice.
     advice: Option<&'static str>,
     node: Option<String>,
-    tries: u32,
+    attempts: u32,
     retry_after: Option<Duration>,
     response: Option<Arc<RawResponse>>,
 }
@@ -349,7 +349,7 @@ impl Error {
     #[must_use]
     pub fn new(code: Code) -> Self {
         let (subject, reason, hint, advice, node, response) = (None, None, None, None, None, None);
-        Self(Box::new(Inner { code, subject, reason, hint, advice, node, tries: 0, retry_after: None, response }))
+        Self(Box::new(Inner { code, subject, reason, hint, advice, node, attempts: 0, retry_after: None, response }))
     }
 
     /// Sets the affected key, path or host. Never pass a secret value or a token.
@@ -384,9 +384,9 @@ impl Error {
 
     /// Sets the node that was contacted last, and the number of attempts.
     #[must_use]
-    pub fn at(mut self, node: impl Into<String>, tries: u32) -> Self {
+    pub fn at(mut self, node: impl Into<String>, attempts: u32) -> Self {
         self.0.node = Some(node.into());
-        self.0.tries = tries;
+        self.0.attempts = attempts;
         self
     }
 
@@ -409,13 +409,13 @@ impl Error {
     }
 
     /// Attaches the response that caused the error.
-    pub(crate) fn answered(mut self, response: impl Into<RawResponse>) -> Self {
+    pub(crate) fn with_response(mut self, response: impl Into<RawResponse>) -> Self {
         self.0.response = Some(Arc::new(response.into()));
         self
     }
 
     /// Removes the attached response, for use when a later attempt got no response.
-    pub(crate) fn unanswered(mut self) -> Self {
+    pub(crate) fn without_response(mut self) -> Self {
         self.0.response = None;
         self
     }
@@ -474,7 +474,7 @@ impl Error {
     /// The number of attempts.
     #[must_use]
     pub fn tries(&self) -> u32 {
-        self.0.tries
+        self.0.attempts
     }
 
     /// How long to wait before retrying, if the server sent `Retry-After`. One second is added, because OpenBao rounds
@@ -494,7 +494,7 @@ impl Error {
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Inner { code, subject, reason, hint, node, tries, .. } = &*self.0;
+        let Inner { code, subject, reason, hint, node, attempts, .. } = &*self.0;
         write!(f, "{code}: ")?;
         if let Some(subject) = subject {
             write!(f, "{subject}")?;
@@ -506,8 +506,8 @@ impl fmt::Display for Error {
             write!(f, "; {hint}")?;
         }
         if let Some(node) = node {
-            let plural = if *tries == 1 { "attempt" } else { "attempts" };
-            write!(f, " (node {node}, {tries} {plural})")?;
+            let plural = if *attempts == 1 { "attempt" } else { "attempts" };
+            write!(f, " (node {node}, {attempts} {plural})")?;
         }
         let lead = if subject.is_none() && reason.is_none() && node.is_none() { "" } else { "; " };
         write!(f, "{lead}{}", self.advice())

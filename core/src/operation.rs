@@ -212,9 +212,9 @@ impl<H: Host> Client<H> {
     /// lease.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"{"auth":{"client_token":"hvs.x","lease_duration":1800,"renewable":true}}"#);
+    /// # let client = client_returning(r#"{"auth":{"client_token":"hvs.x","lease_duration":1800,"renewable":true}}"#);
     /// assert_eq!(client.renew_self(Some(1800)).await?.lease_duration(), 1800); // seconds
     /// # Ok(())
     /// # });
@@ -227,8 +227,8 @@ impl<H: Host> Client<H> {
             let sent = self.host.now().monotonic;
             let call = self.about_token(call::auth::renew_self(increment)?);
             let operation = self.begin();
-            let (answer, run) = operation.answer(&call.spec).await?;
-            let (renewal, run) = operation.name_node_on_error(call.parse(answer), run)?;
+            let (response, run) = operation.fetch(&call.spec).await?;
+            let (renewal, run) = operation.name_node_on_error(call.parse(response), run)?;
             if let Some(generation) = run.generation {
                 self.shared.with(|session| session.tokens.renewed_by_caller(generation, renewal.clone(), sent));
             }
@@ -404,7 +404,7 @@ impl<H: Host + Clone> Client<H> {
 }
 
 /// A response, and the details of the call that got it.
-type Answer = (ServerResponse, CallSummary);
+type CallResponse = (ServerResponse, CallSummary);
 
 /// Held during a change. Invalidates the cache on drop, whether the change succeeded, failed or was cancelled.
 struct CacheInvalidation<'a> {
@@ -441,18 +441,18 @@ impl<H: Host> Operation<'_, H> {
     }
 
     async fn run<T>(&self, call: Call<T>) -> Result<T> {
-        let (answer, run) = self.answer(&call.spec).await?;
-        call.parse(answer).map_err(|error| self.with_node(&run, error))
+        let (response, run) = self.fetch(&call.spec).await?;
+        call.parse(response).map_err(|error| self.with_node(&run, error))
     }
 
     /// Sends a request without checking last seen versions. A write clears the cache, unless it is a token operation. A
     /// stale read is repeated at the leader.
-    async fn answer(&self, spec: &Arc<RequestSpec>) -> Result<Answer> {
+    async fn fetch(&self, spec: &Arc<RequestSpec>) -> Result<CallResponse> {
         // Arbitrary writes, such as disabling a mount, can affect any secret. Token operations can't.
         let _changes = (!spec.method.is_read() && !spec.path().starts_with("auth/token/"))
             .then(|| CacheInvalidation { shared: &self.client.shared, key: None });
         let may_divert = self.node.is_none() && !spec.is_about_node() && !spec.is_for_secrets_api();
-        let answered = if may_divert && spec.is_read() {
+        let result = if may_divert && spec.is_read() {
             self.send_read(spec, None).await
         } else {
             // See `send_change`. Other requests may be for an engine that standbys serve, such as transit.
@@ -460,26 +460,26 @@ impl<H: Host> Operation<'_, H> {
             let route = if is_secret_change { Route::Leader } else { Route::Any };
             self.send_routed(spec.clone(), Routing::new(route, None)).await
         };
-        let answered = match answered {
+        let result = match result {
             // All the nodes tried are behind, so read from the leader.
             Err(error) if error.code() == Code::StaleRead && self.node.is_none() && spec.is_read() => {
                 // Boxed so that this rare path doesn't enlarge the future of every call.
                 Box::pin(self.read_at_leader(spec)).await
             }
-            answered => answered,
+            result => result,
         };
         if !spec.method.is_read() && spec.path().starts_with("sys/") {
             // Mounts may have changed, so look them up again.
             self.session(|session| session.mounts.clear());
         }
-        answered
+        result
     }
 
     /// Sends a call to any node that is new enough, and parses its response.
     async fn send<T>(&self, call: &Call<T>) -> Result<(T, CallSummary)> {
-        let (answer, run) =
+        let (response, run) =
             self.send_to(call.spec.clone(), self.node, self.deadline, false, Routing::default()).await?;
-        self.name_node_on_error(call.parse(answer), run)
+        self.name_node_on_error(call.parse(response), run)
     }
 
     /// Sends a change of a secret, and parses its response. A standby would check the change against its own data first,
@@ -489,7 +489,7 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Sends a request and returns the unparsed response.
-    async fn send_routed(&self, spec: Arc<RequestSpec>, routing: Routing) -> Result<Answer> {
+    async fn send_routed(&self, spec: Arc<RequestSpec>, routing: Routing) -> Result<CallResponse> {
         self.send_to(spec, self.node, self.deadline, false, routing).await
     }
 
@@ -502,14 +502,14 @@ impl<H: Host> Operation<'_, H> {
         deadline: Duration,
         in_doubt: bool,
         routing: Routing,
-    ) -> Result<Answer> {
+    ) -> Result<CallResponse> {
         self.enter().await?;
         let Client { host, shared, .. } = self.client;
         self.client.check_backend(&spec)?;
         let mut run = CallRun::new(spec, node, deadline, shared.next_seed(host));
         (run.request.in_doubt, run.request.routing) = (in_doubt, routing);
-        let answer = drive(host, shared, &mut run).await?;
-        Ok((answer, run.summary()))
+        let response = drive(host, shared, &mut run).await?;
+        Ok((response, run.summary()))
     }
 
     /// Waits before the next attempt. Returns `false` if no time is left for one.
@@ -546,7 +546,7 @@ impl<H: Host> Operation<'_, H> {
     fn with_node(&self, run: &CallSummary, error: Error) -> Error {
         self.session(|session| {
             let error = if run.generation.is_some() { session.tokens.explain(error) } else { error };
-            session.nodes.name_in(error, run.node, run.tries)
+            session.nodes.name_in(error, run.node, run.attempts)
         })
     }
 

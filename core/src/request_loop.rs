@@ -12,7 +12,7 @@
 //! ```
 
 mod backoff;
-mod log_in;
+mod login;
 mod login_attempts;
 mod redirect;
 mod refusal;
@@ -38,7 +38,7 @@ use crate::session::flights::Key;
 use crate::session::nodes::NodeId;
 use crate::session::token::{Generation, Need, Purpose, Renewed};
 use crate::shared_request::{Requester, Waiter};
-use log_in::{Login, LoginProgress};
+use login::{Login, LoginProgress};
 use login_attempts::LoginAttempts;
 use retry::{Progress, RetriedRequest};
 pub(crate) use route::{Route, Routing, ServedBy};
@@ -107,7 +107,7 @@ pub(crate) struct CallRun {
 pub(crate) struct CallSummary {
     /// The node that responded.
     pub node: Option<NodeId>,
-    pub tries: u32,
+    pub attempts: u32,
     /// Whether the call sent nothing but one attempt, neither a retry nor a request about the token.
     pub is_single_request: bool,
     /// Whether the responding node confirmed that it has reached the cluster index that the request required.
@@ -149,11 +149,11 @@ impl CallRun {
     }
 
     pub fn summary(&self) -> CallSummary {
-        let RetriedRequest { node, tries, is_current, position, in_doubt, routing, .. } = self.request;
-        let is_single_request = tries == 1 && !self.has_managed_token;
+        let RetriedRequest { node, attempts, is_current, position, in_doubt, routing, .. } = self.request;
+        let is_single_request = attempts == 1 && !self.has_managed_token;
         CallSummary {
             node,
-            tries,
+            attempts,
             is_single_request,
             is_current,
             position,
@@ -176,7 +176,8 @@ impl CallRun {
 
     /// Returns the number of attempts that the request of the last [`Step::Send`] had before that one.
     pub fn resend_count(&self) -> u32 {
-        let attempts = if let Phase::GettingToken(login) = &self.phase { login.attempts() } else { self.request.tries };
+        let attempts =
+            if let Phase::GettingToken(login) = &self.phase { login.attempts() } else { self.request.attempts };
         attempts.saturating_sub(1)
     }
 
@@ -188,20 +189,20 @@ impl CallRun {
         }
         match (std::mem::replace(&mut self.phase, Phase::Done), input) {
             (Phase::Fresh, Input::Start) => self.get_token_then_send(session, now),
-            (Phase::Waiting(waiter), Input::Elapsed) => match waiter.answer(self.request.deadline) {
+            (Phase::Waiting(waiter), Input::Elapsed) => match waiter.result(self.request.deadline) {
                 Some(Err(error)) => self.done(session, Err(error)),
                 _ => self.get_token_then_send(session, now),
             },
-            (Phase::GettingToken(mut log_in), input) => {
-                if !session.tokens.extend(&log_in.requester, now) {
+            (Phase::GettingToken(mut login), input) => {
+                if !session.tokens.extend(&login.requester, now) {
                     // This login stalled and another call took over, so use that call's token.
-                    log_in.keep_secret_id(session, now, input);
+                    login.keep_secret_id(session, now, input);
                     self.login_result = Some(Err(Code::DeadlineExceeded));
-                    session.finished.push(log_in.requester);
+                    session.finished.push(login.requester);
                     return self.get_token_then_send(session, now);
                 }
-                let progress = log_in.step(session, now, &mut self.request, input);
-                self.get_token(session, now, log_in, progress)
+                let progress = login.step(session, now, &mut self.request, input);
+                self.get_token(session, now, login, progress)
             }
             (Phase::Calling, input) => {
                 let progress = self.step_request(session, now, input);
@@ -223,9 +224,9 @@ impl CallRun {
     /// Completes the call after the client was closed. Uses a response that has arrived, but sends nothing more.
     fn close(&mut self, session: &mut Session, now: Duration, input: Input) -> Step {
         self.login_result = Some(Err(Code::ClientClosed));
-        let is_answered =
+        let has_outcome =
             matches!(self.phase, Phase::Calling) && matches!(input, Input::Response(_) | Input::Failed(_));
-        match is_answered.then(|| self.request.step(session, now, input)) {
+        match has_outcome.then(|| self.request.step(session, now, input)) {
             Some(Progress::Done(result)) => self.done(session, result),
             _ => self.done(session, Err(self.error(Code::ClientClosed))),
         }
@@ -256,9 +257,9 @@ impl CallRun {
                         // Leave time for the request that follows the renewal.
                         until = now.saturating_add(RENEWAL_LIMIT.min(until.saturating_sub(now) / 2));
                     }
-                    let mut log_in = Box::new(Login::new(requester, purpose, now, until));
-                    let progress = log_in.begin(session, now, &mut self.request, Ok(step));
-                    return self.get_token(session, now, log_in, progress);
+                    let mut login = Box::new(Login::new(requester, purpose, now, until));
+                    let progress = login.begin(session, now, &mut self.request, Ok(step));
+                    return self.get_token(session, now, login, progress);
                 }
                 Ok(Need::Wait(waiter, limit)) => {
                     let left = self.request.deadline.saturating_sub(now);
@@ -280,7 +281,7 @@ impl CallRun {
 
     fn use_token(&mut self, session: &Session, proof: Proof, generation: Generation) {
         self.generation = Some(generation);
-        self.reserved_attempt = session.tokens.has_limited_uses().then(|| self.request.tries.saturating_add(1));
+        self.reserved_attempt = session.tokens.has_limited_uses().then(|| self.request.attempts.saturating_add(1));
         self.request.set_proof(proof);
     }
 
@@ -323,28 +324,28 @@ impl CallRun {
     /// Continues or finishes the login or renewal that all calls share. This call keeps using the old token if it is
     /// still valid. The exception is a request whose result is tied to its token, such as a lease, which switches to
     /// the replacement token.
-    fn get_token(&mut self, session: &mut Session, now: Duration, log_in: Box<Login>, progress: LoginProgress) -> Step {
+    fn get_token(&mut self, session: &mut Session, now: Duration, login: Box<Login>, progress: LoginProgress) -> Step {
         self.has_managed_token = true;
         let result = match progress {
             ControlFlow::Continue(step) => {
                 if let Step::Sleep(time) | Step::Wait(_, time) | Step::Load(_, time) = &step
                     && !matches!(step, Step::Load(Source::File(_), _))
                 {
-                    session.tokens.extend(&log_in.requester, now.saturating_add(*time));
+                    session.tokens.extend(&login.requester, now.saturating_add(*time));
                 }
-                self.phase = Phase::GettingToken(log_in);
+                self.phase = Phase::GettingToken(login);
                 return step;
             }
             ControlFlow::Break(result) => result,
         };
         self.login_result.get_or_insert(result.as_ref().map(drop).map_err(Error::code));
         // Re-check the token after a login, or if its lease has only now become known and may be about to expire.
-        let mut must_recheck = log_in.purpose == Purpose::Login;
+        let mut must_recheck = login.purpose == Purpose::Login;
         let mut failure = None;
-        match (log_in.purpose, result) {
+        match (login.purpose, result) {
             (Purpose::Login | Purpose::Replacement, Ok((grant, sent))) => {
-                session.tokens.obtained(&log_in.requester, grant, sent);
-                if log_in.purpose == Purpose::Replacement
+                session.tokens.obtained(&login.requester, grant, sent);
+                if login.purpose == Purpose::Replacement
                     && self.request.spec.is_tied_to_token()
                     && let Some((proof, generation)) = session.tokens.reserve_use()
                 {
@@ -354,24 +355,24 @@ impl CallRun {
             (Purpose::Login, Err(error)) => {
                 let error = session.tokens.backoff.explain(now, error);
                 // All waiters share a rejection. After a timeout, waiters with a later deadline may retry.
-                let grace = grace(now.saturating_sub(log_in.began));
+                let grace = grace(now.saturating_sub(login.began));
                 let until =
-                    if log_in.has_expired(now) { self.request.deadline.saturating_add(grace) } else { Duration::MAX };
-                session.tokens.failed(&log_in.requester, error.clone(), until);
+                    if login.has_expired(now) { self.request.deadline.saturating_add(grace) } else { Duration::MAX };
+                session.tokens.failed(&login.requester, error.clone(), until);
                 failure = Some(error);
             }
             (purpose, result) => {
                 let renewed = match result {
                     Ok((grant, sent)) => Renewed::Lease(grant, sent),
-                    Err(error) if error.is_retryable() || purpose == Purpose::Replacement => Renewed::NoAnswer,
+                    Err(error) if error.is_retryable() || purpose == Purpose::Replacement => Renewed::NoResponse,
                     Err(_) => Renewed::Refused,
                 };
                 must_recheck = self
                     .generation
-                    .is_some_and(|generation| session.tokens.renewed(&log_in.requester, generation, renewed, now));
+                    .is_some_and(|generation| session.tokens.renewed(&login.requester, generation, renewed, now));
             }
         }
-        session.finished.push(log_in.requester);
+        session.finished.push(login.requester);
         match failure {
             Some(error) => self.done(session, Err(error)),
             None if must_recheck => self.get_token_then_send(session, now),
@@ -383,7 +384,9 @@ impl CallRun {
     fn call(&mut self, session: &mut Session, now: Duration, progress: Progress) -> Step {
         match progress {
             // Reserve another token use for the retry: each attempt may consume one, and other calls share the rest.
-            Progress::Next(Step::Send(..)) if self.reserved_attempt.is_some_and(|last| self.request.tries > last) => {
+            Progress::Next(Step::Send(..))
+                if self.reserved_attempt.is_some_and(|last| self.request.attempts > last) =>
+            {
                 self.request.take_back();
                 self.is_suspended = true;
                 self.get_token_then_send(session, now)
@@ -395,7 +398,7 @@ impl CallRun {
             Progress::Done(result) => {
                 let is_authenticated = self.generation.is_some() && !self.request.spec.is_node_status;
                 session.tokens.was_accepted |=
-                    is_authenticated && result.as_ref().is_ok_and(|answer| answer.response.status() != 403);
+                    is_authenticated && result.as_ref().is_ok_and(|response| response.response.status() != 403);
                 self.done(session, result)
             }
             Progress::TokenDead(error) => {

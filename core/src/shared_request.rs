@@ -23,7 +23,7 @@ pub struct SharedRequest<T = ()> {
 /// The state shared by a requester and its waiters.
 #[derive(Debug)]
 struct Pending<T> {
-    answer: Mutex<Option<Result<T, (Error, Duration)>>>,
+    result: Mutex<Option<Result<T, (Error, Duration)>>>,
     /// Set when the request completes or is abandoned.
     over: Signal,
 }
@@ -48,7 +48,7 @@ impl<T> Default for SharedRequest<T> {
 
 impl<T> SharedRequest<T> {
     /// Returns `true` if a request is in flight and its lease hasn't expired.
-    pub fn is_under_way(&self, now: Duration) -> bool {
+    pub fn is_in_flight(&self, now: Duration) -> bool {
         now < self.lease_end && !self.is_abandoned()
     }
 
@@ -63,8 +63,8 @@ impl<T> SharedRequest<T> {
     }
 
     /// Joins the request in flight, if any. Returns a waiter and the remaining lease time.
-    pub fn under_way(&self, now: Duration) -> Option<(Waiter<T>, Duration)> {
-        let pending = self.pending.as_ref().filter(|_| self.is_under_way(now))?;
+    pub fn in_flight(&self, now: Duration) -> Option<(Waiter<T>, Duration)> {
+        let pending = self.pending.as_ref().filter(|_| self.is_in_flight(now))?;
         Some((Waiter(pending.clone()), self.lease_end.saturating_sub(now)))
     }
 
@@ -94,14 +94,14 @@ impl<T> SharedRequest<T> {
         is_current
     }
 
-    /// Completes the request. If `answer` is `None`, the waiters re-check the state themselves. An error is paired with
+    /// Completes the request. If `result` is `None`, the waiters re-check the state themselves. An error is paired with
     /// a cutoff time, and is shared only with waiters whose deadline is no later than the cutoff.
     ///
     /// Does nothing and returns `false` if another caller has taken over.
-    pub fn finish(&mut self, requester: &Requester<T>, answer: Option<Result<T, (Error, Duration)>>) -> bool {
+    pub fn finish(&mut self, requester: &Requester<T>, result: Option<Result<T, (Error, Duration)>>) -> bool {
         let is_current = self.is(&requester.pending);
         if is_current {
-            *requester.pending.answer() = answer;
+            *requester.pending.result() = result;
             self.end();
         }
         is_current
@@ -113,7 +113,7 @@ impl<T> SharedRequest<T> {
     }
 
     /// Returns `true` unless another caller has taken over from `requester`.
-    pub fn is_made_by(&self, requester: &Requester<T>) -> bool {
+    pub fn is_owned_by(&self, requester: &Requester<T>) -> bool {
         self.is(&requester.pending)
     }
 
@@ -136,11 +136,11 @@ impl<T> SharedRequest<T> {
 
 impl<T> Pending<T> {
     fn new() -> Arc<Self> {
-        Arc::new(Self { answer: Mutex::default(), over: Signal::default() })
+        Arc::new(Self { result: Mutex::default(), over: Signal::default() })
     }
 
-    fn answer(&self) -> MutexGuard<'_, Option<Result<T, (Error, Duration)>>> {
-        self.answer.lock().unwrap_or_else(PoisonError::into_inner)
+    fn result(&self) -> MutexGuard<'_, Option<Result<T, (Error, Duration)>>> {
+        self.result.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -172,9 +172,9 @@ impl<T: Clone> Waiter<T> {
     }
 
     /// Returns the result, if there is one and it applies to a waiter with this `deadline`.
-    pub fn answer(&self, deadline: Duration) -> Option<Result<T>> {
-        match self.0.answer().as_ref()? {
-            Ok(answer) => Some(Ok(answer.clone())),
+    pub fn result(&self, deadline: Duration) -> Option<Result<T>> {
+        match self.0.result().as_ref()? {
+            Ok(result) => Some(Ok(result.clone())),
             Err((error, until)) => (deadline <= *until).then(|| Err(error.clone())),
         }
     }
@@ -194,13 +194,13 @@ mod tests {
     #[test]
     fn waiters_receive_requester_result() {
         let mut shared = SharedRequest::default();
-        assert!(shared.under_way(SECOND).is_none());
+        assert!(shared.in_flight(SECOND).is_none());
         let requester = shared.begin(SECOND, LEASE);
-        let (waiter, left) = shared.under_way(2 * SECOND).unwrap();
-        assert_eq!((left, is_over(&waiter), waiter.answer(SECOND).is_none()), (5 * SECOND, false, true));
+        let (waiter, left) = shared.in_flight(2 * SECOND).unwrap();
+        assert_eq!((left, is_over(&waiter), waiter.result(SECOND).is_none()), (5 * SECOND, false, true));
         assert!(shared.finish(&requester, Some(Ok("result"))) && !shared.finish(&requester, None));
         assert!(is_over(&waiter) && shared.is_idle());
-        assert_eq!(waiter.answer(Duration::MAX).unwrap().unwrap(), "result");
+        assert_eq!(waiter.result(Duration::MAX).unwrap().unwrap(), "result");
     }
 
     #[test]
@@ -208,8 +208,8 @@ mod tests {
         let mut shared = SharedRequest::<()>::default();
         let requester = shared.begin(SECOND, LEASE);
         shared.finish(&requester, Some(Err((Error::new(Code::NoLeader), 9 * SECOND))));
-        assert_eq!(requester.waiter().answer(9 * SECOND).unwrap().unwrap_err().code(), Code::NoLeader);
-        assert!(requester.waiter().answer(10 * SECOND).is_none());
+        assert_eq!(requester.waiter().result(9 * SECOND).unwrap().unwrap_err().code(), Code::NoLeader);
+        assert!(requester.waiter().result(10 * SECOND).is_none());
     }
 
     #[test]
@@ -218,7 +218,7 @@ mod tests {
         let early = shared.waiter();
         let requester = shared.begin(SECOND, LEASE);
         drop(requester);
-        assert!(is_over(&early) && shared.is_abandoned() && !shared.is_under_way(SECOND));
+        assert!(is_over(&early) && shared.is_abandoned() && !shared.is_in_flight(SECOND));
         let requester = shared.begin(SECOND, LEASE);
         assert!(!is_over(&early) && shared.is_joined_by(&early) && shared.finish(&requester, None) && is_over(&early));
     }
@@ -227,18 +227,18 @@ mod tests {
     fn stalled_requester_is_replaced_unless_it_extends_lease() {
         let mut shared = SharedRequest::default();
         let late = shared.begin(SECOND, LEASE);
-        assert!(shared.extend(&late, 9 * SECOND) && shared.is_under_way(8 * SECOND));
-        assert!(!shared.is_under_way(9 * SECOND));
+        assert!(shared.extend(&late, 9 * SECOND) && shared.is_in_flight(8 * SECOND));
+        assert!(!shared.is_in_flight(9 * SECOND));
         let next = shared.begin(9 * SECOND, LEASE);
         assert!(!shared.extend(&late, 99 * SECOND) && !shared.finish(&late, Some(Ok(1))));
-        assert!(shared.is_under_way(10 * SECOND) && next.waiter().answer(SECOND).is_none());
+        assert!(shared.is_in_flight(10 * SECOND) && next.waiter().result(SECOND).is_none());
         let waiters = [late.waiter(), next.waiter()];
         assert!(shared.finish(&next, None));
         drop(next);
         assert!(waiters.iter().all(is_over), "the stalled request's waiters are woken too");
         let next = shared.begin(10 * SECOND, LEASE);
         drop(late);
-        assert!(shared.is_under_way(11 * SECOND) && !is_over(&next.waiter()));
+        assert!(shared.is_in_flight(11 * SECOND) && !is_over(&next.waiter()));
         assert!(shared.stop().is_some() && is_over(&next.waiter()));
     }
 }

@@ -83,9 +83,9 @@ fn config_vectors_pass() {
             }
             (code, found) => return Err(format!("expected {code:?}, got {found:?}")),
         };
-        let shown = format!("{settings:?} {:?}", settings.warnings());
-        if shown.contains("canary") {
-            return Err(format!("a credential in {shown}"));
+        let output = format!("{settings:?} {:?}", settings.warnings());
+        if output.contains("canary") {
+            return Err(format!("a credential in {output}"));
         }
         check_settings(&case["expect"], &settings)
     });

@@ -12,9 +12,9 @@ use pyo3::types::{PyBool, PyBytes, PyDict, PyInt, PyString};
 use pyo3::{PyTypeInfo, type_hint_identifier, type_hint_subscript, type_hint_union};
 use serde::de::DeserializeOwned;
 
-use crate::answers::IntoPython;
 use crate::durations::{seconds, timedelta, whole_seconds};
 use crate::errors::{with_cause, with_code, wrong_type, wrong_value};
+use crate::results::IntoPython;
 use crate::rotation::Rotation;
 use crate::values::{SecretValue, from_json, secret_value};
 
@@ -45,7 +45,7 @@ pub fn file_path(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<
 }
 
 /// Converts an iterable of str.
-pub fn texts(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Vec<String>> {
+pub fn strings(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Vec<String>> {
     sequence(label, "a list of str", value, code, text)
 }
 
@@ -271,7 +271,7 @@ macro_rules! hint {
     (text $inner:ty) => {
         STR
     };
-    (texts $inner:ty) => {
+    (strings $inner:ty) => {
         type_hint_subscript!(ITERABLE, STR)
     };
     (file_path $inner:ty) => {
@@ -351,11 +351,11 @@ macro_rules! arguments {
 
 arguments! {
     Uri(String) = text("uri", InvalidUri);
-    Uris(Vec<String>) = texts("uris", InvalidUri);
+    Uris(Vec<String>) = strings("uris", InvalidUri);
     FromUri(String) = text("from_uri", InvalidUri);
     ToUri(String) = text("to_uri", InvalidUri);
     OtherMount(String) = text("mount", AmbiguousMount);
-    Mounts(Vec<String>) = texts("mounts", IllegalSegment);
+    Mounts(Vec<String>) = strings("mounts", IllegalSegment);
     Mount(String) = text("mount", IllegalSegment);
     Folder(String) = text("folder", IllegalSegment);
     Name(String) = text("name", IllegalSegment);
@@ -406,9 +406,9 @@ arguments! {
     Recorded(baokit::Rotation) = recorded("rotation", InvalidValue);
     Steps(Py<PyAny>) = steps("steps", InvalidValue);
     CommonName(String) = text("common_name", InvalidValue);
-    AltNames(Vec<String>) = texts("alt_names", InvalidValue);
-    IpSans(Vec<String>) = texts("ip_sans", InvalidValue);
-    UriSans(Vec<String>) = texts("uri_sans", InvalidValue);
+    AltNames(Vec<String>) = strings("alt_names", InvalidValue);
+    IpSans(Vec<String>) = strings("ip_sans", InvalidValue);
+    UriSans(Vec<String>) = strings("uri_sans", InvalidValue);
     PemPath(String) = file_path("path", InvalidValue);
     Context(Vec<u8>) = bytes("context", InvalidValue);
     Contexts(Vec<Vec<u8>>) = bytes_list("contexts", InvalidValue);
@@ -419,7 +419,7 @@ arguments! {
     PlainBytes(Vec<u8>) = bytes("plaintext", InvalidValue);
     Plaintexts(Vec<Vec<u8>>) = bytes_list("plaintexts", InvalidValue);
     Ciphertext(String) = text("ciphertext", InvalidValue);
-    Ciphertexts(Vec<String>) = texts("ciphertexts", InvalidValue);
+    Ciphertexts(Vec<String>) = strings("ciphertexts", InvalidValue);
     Input(Vec<u8>) = bytes("input", InvalidValue);
     Inputs(Vec<Vec<u8>>) = bytes_list("inputs", InvalidValue);
     Signature(String) = text("signature", InvalidValue);

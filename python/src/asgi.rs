@@ -19,9 +19,9 @@ use pyo3::types::PyBytes;
 use tokio::sync::mpsc;
 use tower_service::Service;
 
-use crate::answers::Coroutine;
 use crate::enforcer::Enforcer;
 use crate::errors::Causes;
+use crate::results::Coroutine;
 use crate::run::{ObjectResult, coroutine};
 
 /// The routes of the Secrets API.

@@ -12,7 +12,6 @@ use baokit::{
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyTuple};
 
-use crate::answers::{Blocking, Coroutine, IntoPython, JsonObject, Names, names};
 use crate::arguments::{
     AllVersions, Alphabet, AltNames, AssociatedData, Body, Changes, Checked, CommonName, Context, Data, Every,
     Extension, FromUri, HashAlgorithm, Headers, Increment, IpSans, LeaseId, Length, Method, MinVersion, Mount,
@@ -25,6 +24,7 @@ use crate::keep::{AsyncKept, Kept, ProcessKept};
 use crate::kv2::{AsyncKv2, Kv2};
 use crate::observe::{PythonObserver, WithClient};
 use crate::process::{ProcessClient, revoke};
+use crate::results::{Blocking, Coroutine, IntoPython, JsonObject, Names, names};
 use crate::rotation::{Rotation, rotation};
 use crate::run::{Held, background, runtime};
 use crate::send::with_options;

@@ -16,10 +16,10 @@ use pyo3::types::{PyDict, PyString};
 use serde_json::json;
 use tokio::runtime::Handle;
 
-use crate::answers::{Coroutine, IntoPython, JsonObject};
-use crate::arguments::{Data, Uri, text, texts};
+use crate::arguments::{Data, Uri, strings, text};
 use crate::client::AsyncClient;
 use crate::errors;
+use crate::results::{Coroutine, IntoPython, JsonObject};
 use crate::run::{ObjectResult, runtime};
 use crate::settings;
 
@@ -235,7 +235,7 @@ impl FromPyObject<'_, '_> for CallerState {
         let id = |name| attribute(name)?.map(|value| text(name, value.str()?.as_any(), CODE)).transpose();
         let several = |name| match attribute(name)? {
             Some(value) if value.is_instance_of::<PyString>() => Ok(Some(vec![text(name, &value, CODE)?])),
-            Some(value) => texts(name, &value, CODE).map(Some),
+            Some(value) => strings(name, &value, CODE).map(Some),
             None => Ok::<_, PyErr>(None),
         };
         let mut caller = Caller::anonymous();

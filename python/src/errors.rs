@@ -11,7 +11,7 @@ use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use pyo3::types::PyDict;
 
-use crate::answers::IntoPython;
+use crate::results::IntoPython;
 use crate::values::SecretValue;
 
 type Row = (&'static str, &'static str, u16, bool, &'static str);
@@ -30,8 +30,8 @@ pub fn raise(py: Python<'_>, error: Error) -> PyErr {
     let approval = error.approval().into_python(py);
     let (message, code, advice) = (error.to_string(), error.code().as_str(), error.advice());
     let fields = (message, code, error.subject(), error.node(), error.tries(), messages.ok(), advice, approval.ok());
-    let made = MAKE.import(py, "baokit._errors", "make").and_then(|make| make.call1(fields));
-    made.map_or_else(|failed| failed, PyErr::from_value)
+    let result = MAKE.import(py, "baokit._errors", "make").and_then(|make| make.call1(fields));
+    result.map_or_else(|failed| failed, PyErr::from_value)
 }
 
 /// The latest exception of a client's callbacks for each failure reason, which is all that a core error retains of it.
@@ -64,10 +64,10 @@ impl Causes {
 }
 
 /// Converts the result of a call that may log. An exception left pending by a logging handler or filter takes priority.
-pub fn logged<T>(py: Python<'_>, made: Result<T, Error>) -> PyResult<T> {
+pub fn logged<T>(py: Python<'_>, result: Result<T, Error>) -> PyResult<T> {
     match PyErr::take(py) {
         Some(raised) => Err(raised),
-        None => made.map_err(|error| raise(py, error)),
+        None => result.map_err(|error| raise(py, error)),
     }
 }
 

@@ -13,10 +13,10 @@ use pyo3::types::PyTuple;
 use pyo3::{IntoPyObjectExt, PyTypeInfo};
 use tokio::runtime::Handle;
 
-use crate::answers::{Blocking, Coroutine, IntoPython};
 use crate::arguments::{PemPath, Timeout};
 use crate::errors::Causes;
 use crate::process::require_process;
+use crate::results::{Blocking, Coroutine, IntoPython};
 use crate::run::{ObjectResult, runtime};
 use crate::values::unpicklable;
 

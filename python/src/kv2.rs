@@ -5,7 +5,6 @@ use pyo3::exceptions::PyOverflowError;
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
 
-use crate::answers::{Blocking, Coroutine, Entries, Names, names};
 use crate::arguments::{
     Cas, Changes, Config, Data, Depth, Folder, MinVersion, Path, Strong, Timeout, Version, Versions, custom_metadata,
     flag, unsigned,
@@ -13,6 +12,7 @@ use crate::arguments::{
 use crate::durations::seconds;
 use crate::errors::{raise, with_code};
 use crate::process::ProcessClient;
+use crate::results::{Blocking, Coroutine, Entries, Names, names};
 use crate::settings::Keywords;
 use crate::values::unpicklable;
 

@@ -4,13 +4,12 @@
 //! need Rust, such as the exception and result classes, is in the package's Python files.
 //!
 //! - Classes: `client`, `kv2`, `sys`, `watch`, `keep`, `transit`, `rotation` and `send` (raw requests).
-//! - Conversions: `arguments`, `durations`, `certificate`, `settings`, `answers` (results), `values`, `uris` and
+//! - Conversions: `arguments`, `durations`, `certificate`, `settings`, `results`, `values`, `uris` and
 //!   `errors`.
 //! - Runtime: `run`, `blocked` (threads), `inbox` (event loops), `process` (forks), `token` and `login` (the callbacks),
 //!   `steps` (a rotation's steps) and `observe` (the observer).
 //! - Tools: `enforcer` (policy enforcement), `asgi` (the Secrets API) and `command` (the `baokit` command).
 
-mod answers;
 mod arguments;
 mod asgi;
 mod blocked;
@@ -26,6 +25,7 @@ mod kv2;
 mod login;
 mod observe;
 mod process;
+mod results;
 mod rotation;
 mod run;
 mod send;

@@ -11,7 +11,7 @@ use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyDict, PyWeakrefReference};
 
-use crate::answers::IntoPython;
+use crate::results::IntoPython;
 use crate::run::{Held, ObjectResult, attached, interrupt, is_blocking};
 
 /// A copy of the `contextvars` context in which a call started.

@@ -112,9 +112,9 @@ fn _let_threads_finish(py: Python<'_>) -> PyResult<()> {
 /// Returns this process's threads, starting them on first use and after a fork. The mutex is only locked with the GIL
 /// held, which a fork also needs, so a child never inherits it locked.
 fn threads(_: Python<'_>) -> PyResult<&'static Threads> {
-    let mut place = THREADS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut slot = THREADS.lock().unwrap_or_else(PoisonError::into_inner);
     let process = std::process::id();
-    match *place {
+    match *slot {
         Some(threads) if threads.process == process => return Ok(threads),
         // This is a forked child, in which the threads that `ATTACHED` counted don't exist.
         Some(_) => ATTACHED.store(0, Ordering::SeqCst),
@@ -126,7 +126,7 @@ fn threads(_: Python<'_>) -> PyResult<&'static Threads> {
     let threads: &Threads = Box::leak(Box::new(Threads { process, connections: Connections::new()?, runtime, done }));
     thread::Builder::new().name("baokit-keep".to_owned()).spawn(|| threads.connections.keep())?;
     thread::Builder::new().name("baokit-wake".to_owned()).spawn(move || wake_all(&waiters))?;
-    *place = Some(threads);
+    *slot = Some(threads);
     Ok(threads)
 }
 

@@ -9,7 +9,7 @@ use pyo3::exceptions::{PyKeyError, PyTypeError, PyUnicodeEncodeError};
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString, PyTuple};
 
-use crate::arguments::{Converter, count, file_path, flag, is_path_like, text, texts};
+use crate::arguments::{Converter, count, file_path, flag, is_path_like, strings, text};
 use crate::durations::float_seconds;
 use crate::errors::{Causes, raise, with_cause, with_code, wrong_type};
 use crate::{login, token};
@@ -72,8 +72,8 @@ pub fn for_secrets_api(
 fn builder(env: Option<&Bound<'_, PyAny>>, keywords: &Keywords<'_>) -> PyResult<(SettingsBuilder, bool)> {
     let function = keywords.take_function("token")?;
     let provider = keywords.take("provider", text)?;
-    let urls = keywords.take("urls", texts)?;
-    let mounts = keywords.take("allowed_mounts", texts)?;
+    let urls = keywords.take("urls", strings)?;
+    let mounts = keywords.take("allowed_mounts", strings)?;
     let revokes = keywords.take("revoke_on_close", flag)?.unwrap_or_default();
     let mut logins = Vec::new();
     for name in login::KEYWORDS {

@@ -10,7 +10,7 @@ use pyo3::prelude::*;
 use pyo3::{IntoPyObjectExt, type_hint_identifier};
 use tokio::sync::{Mutex, mpsc, oneshot};
 
-use crate::answers::{Blocking, Coroutine, IntoPython};
+use crate::results::{Blocking, Coroutine, IntoPython};
 use crate::run::ObjectResult;
 
 /// The name of a method of the application's steps, and its arguments.

@@ -9,7 +9,6 @@ use baokit::{Error, NativeHost, SecretValue};
 use pyo3::prelude::*;
 use pyo3::types::PyCFunction;
 
-use crate::answers::{Blocking, Bytes, Coroutine};
 use crate::arguments::{
     Accessor, Autopilot, CaPem, Data, Description, Extension, File, Id, Kind, Leader, LeaseId, Mount, MountOptions,
     Name, NonVoter, Nonce, Path, Policy, Retry, RoleSettings, Share, Shares, Snapshot, Threshold, Timeout, Ttl, Url,
@@ -17,6 +16,7 @@ use crate::arguments::{
 };
 use crate::errors::raise;
 use crate::process::ProcessClient;
+use crate::results::{Blocking, Bytes, Coroutine};
 use crate::run::attached;
 use crate::values::unpicklable;
 

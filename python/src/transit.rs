@@ -7,12 +7,12 @@ use pyo3::inspect::PyStaticExpr;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
-use crate::answers::{Blocking, Coroutine, IntoPython};
 use crate::arguments::{
     AssociatedData, Bits, Ciphertext, Ciphertexts, Context, Contexts, HashAlgorithm, Hmac, Input, Inputs, PlainBytes,
     Plaintexts, Signature, SignatureAlgorithm, SignedInputs, Timeout, Uri,
 };
 use crate::process::ProcessClient;
+use crate::results::{Blocking, Coroutine, IntoPython};
 use crate::run::ObjectResult;
 use crate::values::{compare_with_warning, unpicklable};
 

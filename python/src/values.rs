@@ -210,8 +210,8 @@ impl Secret {
 pub fn secret(py: Python<'_>, it: baokit::Secret) -> ObjectResult {
     let (created_time, custom_metadata) = (it.created_time().to_owned(), it.custom_metadata().clone());
     let about = Secret { version: it.version(), created_time, custom_metadata };
-    let made = PyClassInitializer::from(SecretValue(it.into_value())).add_subclass(about);
-    Py::new(py, made).map(Py::into_any)
+    let initializer = PyClassInitializer::from(SecretValue(it.into_value())).add_subclass(about);
+    Py::new(py, initializer).map(Py::into_any)
 }
 
 /// Returns the error for `pickle`, whose oldest protocols would otherwise silently write an empty object.

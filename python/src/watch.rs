@@ -6,8 +6,8 @@ use baokit::Watched;
 use pyo3::prelude::*;
 use tokio::sync::Mutex;
 
-use crate::answers::{Blocking, Coroutine};
 use crate::process::require_process;
+use crate::results::{Blocking, Coroutine};
 use crate::values::unpicklable;
 
 /// A watch shared by threads or tasks. Each change is delivered to one of them.

@@ -218,13 +218,13 @@ impl Operation {
         }
         let words: Vec<_> = endpoint_text(&self.docs).unwrap_or(&self.docs[0]).split('`').skip(1).step_by(2).collect();
         let mut found: Vec<Endpoint> = Vec::new();
-        for (place, word) in words.iter().enumerate() {
+        for (index, word) in words.iter().enumerate() {
             let method = word.split(' ').next().unwrap();
             if let Some(other) = word.strip_prefix("Client::") {
                 found.extend(all.iter().filter(|it| it.method == other).flat_map(|it| it.endpoints(all)));
             } else if METHODS.contains(&method) {
                 // A method without a path takes the path of the next endpoint, or else of the previous one.
-                let (before, after) = words.split_at(place);
+                let (before, after) = words.split_at(index);
                 let path = after.iter().chain(before.iter().rev()).find_map(path_of).unwrap();
                 found.push(Endpoint { method: method.to_owned(), path: path.to_owned() });
             }

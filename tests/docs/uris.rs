@@ -79,15 +79,15 @@ pub fn tables() -> [Table; 5] {
     ]
 }
 
-fn table(texts: &[&str], parse: impl Fn(&str) -> Result<String>) -> String {
-    let results: Vec<_> = texts.iter().map(|text| parse(text)).collect();
+fn table(strings: &[&str], parse: impl Fn(&str) -> Result<String>) -> String {
+    let results: Vec<_> = strings.iter().map(|text| parse(text)).collect();
     let heading = match results.iter().filter(|result| result.is_ok()).count() {
         0 => "error",
         all if all == results.len() => "canonical form",
         _ => "canonical form or error",
     };
     let mut table = format!("| input | {heading} |\n|---|---|\n");
-    for (text, result) in texts.iter().zip(results) {
+    for (text, result) in strings.iter().zip(results) {
         let result = result.map_or_else(|error| error_cell(&error), |canonical| format!("`{canonical}`"));
         writeln!(table, "| `{text}` | {result} |").unwrap();
     }

@@ -16,7 +16,7 @@ mod testing {
         Client::from_env().unwrap()
     }
 
-    pub fn answering(_: &str) -> Client {
+    pub fn client_returning(_: &str) -> Client {
         server()
     }
 }

@@ -35,7 +35,7 @@ extern "C" {
     #[wasm_bindgen(typescript_type = "readonly Whole[]")]
     pub type Numbers;
     #[wasm_bindgen(typescript_type = "readonly string[]")]
-    pub type Texts;
+    pub type Strings;
     #[wasm_bindgen(typescript_type = "readonly (string | SecretUri)[]")]
     pub type Uris;
 
@@ -75,7 +75,7 @@ extern "C" {
     #[wasm_bindgen(catch)]
     fn addresses(uris: &JsValue) -> Result<Vec<String>, JsValue>;
     #[wasm_bindgen(catch)]
-    fn strings(texts: &JsValue, name: &str) -> Result<Vec<String>, JsValue>;
+    fn strings(values: &JsValue, name: &str) -> Result<Vec<String>, JsValue>;
     #[wasm_bindgen(catch)]
     fn path(path: &JsValue) -> Result<String, JsValue>;
     #[wasm_bindgen(catch)]
@@ -146,7 +146,7 @@ impl SecretText {
     }
 }
 
-impl Texts {
+impl Strings {
     /// Converts the argument to strings. `name` identifies it in errors.
     pub fn list(&self, name: &str) -> Result<Vec<String>, JsValue> {
         strings(self, name)

@@ -6,7 +6,7 @@ use wasm_bindgen::prelude::*;
 
 use crate::client::{Client, Core};
 use crate::results::{ToJs, js_result, record};
-use crate::shapes::{CallOptions, Text, Texts, Uri, number, word};
+use crate::shapes::{CallOptions, Strings, Text, Uri, number, word};
 
 #[wasm_bindgen(raw_module = "../transit.js")]
 extern "C" {
@@ -208,14 +208,14 @@ impl Transit {
 
     /// Decrypts several ciphertexts.
     #[wasm_bindgen(js_name = decryptBatch, unchecked_return_type = "Promise<Settled<Plaintext>[]>")]
-    pub fn decrypt_batch(&self, ciphertexts: &Texts, options: Option<BatchOptions>) -> Promise {
+    pub fn decrypt_batch(&self, ciphertexts: &Strings, options: Option<BatchOptions>) -> Promise {
         let ciphertexts = ciphertexts.list("ciphertexts")?;
         self.run(options, async move |key| js_result(key.decrypt_batch(&ciphertexts).await))
     }
 
     /// Re-encrypts several ciphertexts with the latest version of the key.
     #[wasm_bindgen(js_name = rewrapBatch, unchecked_return_type = "Promise<Settled<string>[]>")]
-    pub fn rewrap_batch(&self, ciphertexts: &Texts, options: Option<BatchOptions>) -> Promise {
+    pub fn rewrap_batch(&self, ciphertexts: &Strings, options: Option<BatchOptions>) -> Promise {
         let ciphertexts = ciphertexts.list("ciphertexts")?;
         self.run(options, async move |key| js_result(key.rewrap_batch(&ciphertexts).await))
     }

@@ -81,9 +81,10 @@ fn class(record: &Record) -> String {
         text += &docstring(&field.docs);
     }
     if let Some(hidden) = record.custom_metadata() {
-        let shown: Vec<_> = record.fields.iter().take(hidden).map(|it| format!("{0}={{self.{0}}}", it.name)).collect();
+        let visible: Vec<_> =
+            record.fields.iter().take(hidden).map(|it| format!("{0}={{self.{0}}}", it.name)).collect();
         text += "\n    def __repr__(self) -> str:\n        \"\"\"Leaves custom_metadata out, which may be confidential.\"\"\"\n";
-        text += &format!("        return f\"{name}({})\"\n", shown.join(", "));
+        text += &format!("        return f\"{name}({})\"\n", visible.join(", "));
     }
     text
 }

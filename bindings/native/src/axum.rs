@@ -150,11 +150,11 @@ impl Future for RunToCompletion {
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<api::Response> {
         // Take the future out, so that it isn't polled again after a panic.
         let Some(mut work) = self.work.take() else { return Poll::Pending };
-        let answer = work.as_mut().poll(context);
-        if answer.is_pending() {
+        let polled = work.as_mut().poll(context);
+        if polled.is_pending() {
             self.work = Some(work);
         }
-        answer
+        polled
     }
 }
 
@@ -187,8 +187,8 @@ fn from_axum(parts: &Parts, body: Zeroizing<Vec<u8>>) -> api::Request<'_> {
 }
 
 /// Responds to a request whose body wasn't fully read. Closes the connection, since the rest may still arrive.
-fn close_with(answer: api::Response) -> Response {
-    let mut response = to_axum(answer);
+fn close_with(reply: api::Response) -> Response {
+    let mut response = to_axum(reply);
     response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     response
 }
@@ -197,27 +197,27 @@ fn close_with(answer: api::Response) -> Response {
 /// requests itself.
 #[doc(hidden)]
 #[must_use]
-pub fn to_axum(answer: api::Response) -> Response {
-    match &answer.failure {
+pub fn to_axum(reply: api::Response) -> Response {
+    match &reply.failure {
         Some(error) if error.code().status() >= 500 => {
-            tracing::warn!(status = answer.status, error = error.without_path(), "request failed");
+            tracing::warn!(status = reply.status, error = error.without_path(), "request failed");
             tracing::debug!(%error, "request failure details");
         }
         // These callers have a valid token, so anonymous clients can't flood the log.
         Some(error) if matches!(error.code(), Code::AudienceMismatch | Code::ScopeMissing) => {
-            tracing::info!(status = answer.status, %error, "request refused");
+            tracing::info!(status = reply.status, %error, "request refused");
         }
-        Some(error) => tracing::debug!(status = answer.status, %error, "request refused"),
+        Some(error) => tracing::debug!(status = reply.status, %error, "request refused"),
         None => {}
     }
-    let body = match answer.body {
+    let body = match reply.body {
         api::Body::Bytes(bytes) => Body::from(Bytes::from_owner(WipedBytes(bytes))),
         api::Body::Events(subscription) => event_stream(subscription),
         _ => Body::empty(),
     };
     let mut response = Response::new(body);
-    *response.status_mut() = StatusCode::from_u16(answer.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    for (name, value) in answer.headers {
+    *response.status_mut() = StatusCode::from_u16(reply.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    for (name, value) in reply.headers {
         if let Ok(value) = HeaderValue::try_from(value) {
             response.headers_mut().append(HeaderName::from_static(name), value);
         }
@@ -238,7 +238,7 @@ impl AsRef<[u8]> for WipedBytes {
 fn event_stream(subscription: Subscription) -> Body {
     let (began, start) = (Instant::now(), Bytes::from(subscription.to_server_sent_event()));
     let next = move |mut subscription: Subscription| async move {
-        let left = subscription.lasts().map_or(KEEP_ALIVE, |lasts| lasts.saturating_sub(began.elapsed()));
+        let left = subscription.lasts().map_or(KEEP_ALIVE, |lifetime| lifetime.saturating_sub(began.elapsed()));
         if left.is_zero() {
             return None;
         }

@@ -18,7 +18,6 @@
 //! token or an accessor.
 
 mod access;
-mod ask;
 mod certificate;
 mod checks;
 mod cluster;
@@ -26,6 +25,7 @@ mod cluster;
 pub mod dotenv;
 mod env_file;
 mod facts;
+mod gather;
 mod policy;
 mod settings;
 #[cfg(test)]

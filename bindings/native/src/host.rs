@@ -108,16 +108,16 @@ impl NativeHost {
             *outgoing.body_mut() = Some(reqwest::Body::wrap(Upload::new(source).await?));
         }
         let response = client.execute(outgoing).await.map_err(|error| failure(&error))?;
-        let mut answer = Response::new(response.status().as_u16(), Zeroizing::new(Vec::new()));
+        let mut reply = Response::new(response.status().as_u16(), Zeroizing::new(Vec::new()));
         for (name, value) in response.headers() {
-            answer = answer.header(name.as_str(), value.as_bytes());
+            reply = reply.header(name.as_str(), value.as_bytes());
         }
         match request.transfer() {
             Some(Transfer::Download(sink)) if response.status().is_success() => {
                 download(response, sink).await?;
-                Ok(answer)
+                Ok(reply)
             }
-            _ => Ok(answer.with_body(read_body(response, MAX_ANSWER_BYTES).await?)),
+            _ => Ok(reply.with_body(read_body(response, MAX_ANSWER_BYTES).await?)),
         }
     }
 }

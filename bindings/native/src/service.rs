@@ -1,7 +1,7 @@
 //! Native support for policy enforcement (`baokit-service`): audit sinks and file-based providers. Requires the
 //! `service` feature.
 
-mod faults;
+mod errors;
 #[cfg(unix)]
 mod files;
 mod native;
@@ -21,7 +21,7 @@ pub use baokit_service::*;
 use tokio::sync::watch;
 use zeroize::Zeroizing;
 
-pub use faults::with_faults;
+pub use errors::with_faults;
 #[cfg(unix)]
 pub use files::FileStrategy;
 pub use native::{Enforcer, EnforcerBuilder, variable_names};

@@ -130,8 +130,8 @@ async fn secrets_never_appear_in_logs_errors_or_debug_output() {
         contains_canary(&format!("{:?}", CANARY.as_bytes())) && contains_canary(&format!("x{CANARY}y")),
         "the search must detect the canary"
     );
-    let shown: Vec<_> = outputs.iter().chain(logs.iter()).filter(|text| contains_canary(text)).collect();
-    assert!(shown.is_empty(), "{shown:#?}");
+    let output: Vec<_> = outputs.iter().chain(logs.iter()).filter(|text| contains_canary(text)).collect();
+    assert!(output.is_empty(), "{output:#?}");
     println!("{} log lines and {} outputs without the canary", logs.len(), outputs.len());
 }
 

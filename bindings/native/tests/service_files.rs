@@ -97,14 +97,14 @@ async fn unlisted_file_is_denied_whether_or_not_it_exists() {
     folder.write("there", "canary");
     folder.write("allowed", "value");
     let files = folder.strategy("allowed").with_store("other", folder.secrets());
-    let mut texts = Vec::new();
+    let mut strings = Vec::new();
     for pointer in ["file:there", "file:absent", "file:other:allowed", "file:nowhere:allowed", "file:Allowed"] {
         let error = files.read(pointer, None).await.unwrap_err();
         assert_eq!((error.code(), error.code().status()), (Code::PolicyDenied, 403), "{pointer}");
-        texts.push(error.to_string());
+        strings.push(error.to_string());
     }
-    texts.dedup();
-    assert_eq!(texts.len(), 1, "{texts:?}");
+    strings.dedup();
+    assert_eq!(strings.len(), 1, "{strings:?}");
     assert_eq!(code(&folder.strategy(""), "file:allowed").await, Code::PolicyDenied);
 }
 
@@ -196,8 +196,8 @@ async fn symlinks_must_resolve_to_regular_file_inside_folder() {
     }
     fs::create_dir(folder.secrets().join("folder")).unwrap();
     let _socket = std::os::unix::net::UnixListener::bind(folder.secrets().join("socket")).unwrap();
-    let made = std::process::Command::new("mkfifo").arg(folder.secrets().join("pipe")).status().unwrap();
-    assert!(made.success());
+    let created = std::process::Command::new("mkfifo").arg(folder.secrets().join("pipe")).status().unwrap();
+    assert!(created.success());
     for name in ["link-in", "link-absolute"] {
         assert_eq!(text(&folder.strategy(name), &format!("file:{name}")).await, "value");
     }

@@ -242,12 +242,12 @@ async fn call(client: &Client, handles: &Handles, step: &Value) -> Result<Value>
 }
 
 async fn send(client: &Client, step: &Value) -> Result<Value> {
-    let texts = |name: &str| step[name].as_object().into_iter().flatten();
+    let strings = |name: &str| step[name].as_object().into_iter().flatten();
     let mut request = client.send(text(step, "method"), text(step, "path"));
-    for (name, value) in texts("query") {
+    for (name, value) in strings("query") {
         request = request.query(name, value.as_str().unwrap());
     }
-    for (name, value) in texts("headers") {
+    for (name, value) in strings("headers") {
         request = request.header(name.as_str(), value.as_str().unwrap());
     }
     if !step["body"].is_null() {

@@ -7,7 +7,6 @@ use baokit_core::http::ApiRequest;
 use baokit_core::{CopyOptions, Settings};
 use futures_util::FutureExt;
 
-use crate::answers::{Change, Copied, IntoFfi, Metadata, Names, Renewal, Search, TokenInfo, Versions};
 use crate::background::AbortOnDrop;
 use crate::cancellation::{Cancellation, until_cancelled};
 use crate::error::Result;
@@ -15,6 +14,7 @@ use crate::host::FfiHost;
 use crate::item::{SecretItem, items};
 use crate::kv2::{Kv2, read_options};
 use crate::pages::{Pages, all};
+use crate::results::{Change, Copied, IntoFfi, Metadata, Names, Renewal, Search, TokenInfo, Versions};
 use crate::secret::{ApiResponse, Secret, SecretValue};
 use crate::timeout::Seconds;
 use crate::transport::Transport;

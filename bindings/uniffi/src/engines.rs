@@ -1,8 +1,8 @@
 //! Database leases and certificates.
 
-use crate::answers::{Certificate, IntoFfi, Lease, Leased};
 use crate::client::Client;
 use crate::error::Result;
+use crate::results::{Certificate, IntoFfi, Lease, Leased};
 use crate::timeout::Seconds;
 
 /// The names and lifetime of a certificate to issue.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use baokit_core::{Code, Error, Family};
 
-use crate::answers::{IntoFfi, Wrapped};
+use crate::results::{IntoFfi, Wrapped};
 use crate::secret::SecretValue;
 
 /// The result type of this crate.

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use futures_util::FutureExt;
 
-use crate::answers::{IntoFfi, KeptValue};
 use crate::background;
 use crate::cancellation::{Cancellation, until_cancelled};
 use crate::client::Client;
 use crate::engines::CertificateRequest;
 use crate::error::Result;
 use crate::host::FfiHost;
+use crate::results::{IntoFfi, KeptValue};
 use crate::timeout::Seconds;
 
 /// A credential that the client keeps valid in the background. Releasing it is like `close`, but doesn't wait for the

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use baokit_core::ReadOptions;
 
-use crate::answers::{Change, Entries, IntoFfi, Kv2Config, Metadata, Names, Versions, Written};
 use crate::client::Client;
 use crate::error::Result;
 use crate::pages::{Pages, all};
+use crate::results::{Change, Entries, IntoFfi, Kv2Config, Metadata, Names, Versions, Written};
 use crate::secret::Secret;
 use crate::timeout::Seconds;
 use crate::value::Value;

@@ -8,7 +8,6 @@
 
 #![allow(clippy::result_large_err, reason = "UniFFI passes records by value, and each error is only converted once")]
 
-mod answers;
 mod background;
 mod cancellation;
 mod client;
@@ -26,6 +25,7 @@ mod login_source;
 mod observer;
 mod options;
 mod pages;
+mod results;
 mod rotation;
 mod rotation_steps;
 #[cfg(feature = "rust-transport")]
@@ -44,7 +44,6 @@ mod value;
 mod warnings;
 mod watch;
 
-pub use answers::*;
 pub use cancellation::Cancellation;
 pub use client::Client;
 pub use detailed::{DetailedSecret, PathRead, UriRead};
@@ -59,6 +58,7 @@ pub use login_source::{LoginRequest, LoginSource};
 pub use observer::{ClientObserver, ObservedSpan, ObservedValue, SpanOutcome, library_version};
 pub use options::{build_client, parse_flag, setting_names};
 pub use pages::Pages;
+pub use results::*;
 pub use rotation::Rotation;
 pub use rotation_steps::{RotationSteps, StepError};
 pub use secret::{ApiResponse, Hidden, Secret, SecretDetails, SecretValue};

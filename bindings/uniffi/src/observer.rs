@@ -4,9 +4,9 @@ use std::collections::HashMap;
 
 use baokit_core::observe::{AttributeValue, Kind, Observer, Outcome, Span, TraceParent};
 
-use crate::answers::{IntoFfi, Stats};
 use crate::client::Client;
 use crate::error::Result;
+use crate::results::{IntoFfi, Stats};
 
 /// Receives the start and the end of a client's operations and attempts. The methods must not block or throw.
 #[uniffi::export(callback_interface)]

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use baokit_core::Generator;
 
-use crate::answers::{IntoFfi, Rotated};
 use crate::client::Client;
 use crate::error::Result;
+use crate::results::{IntoFfi, Rotated};
 use crate::rotation_steps::{ForeignSteps, RotationSteps};
 use crate::timeout::Seconds;
 use crate::value::Value;

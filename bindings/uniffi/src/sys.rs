@@ -9,8 +9,8 @@ use std::collections::HashMap;
 use baokit_core::sys::MountConfig;
 
 use self::table::{Handle, operations};
-use crate::answers::*;
 use crate::client::Client;
+use crate::results::*;
 use crate::secret::Hidden;
 use crate::timeout::Seconds;
 use crate::value::Json;

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use async_lock::Mutex;
 
-use crate::answers::{IntoFfi, Watched};
 use crate::cancellation::{Cancellation, until_cancelled};
 use crate::client::{Client, Core};
 use crate::error::Result;
+use crate::results::{IntoFfi, Watched};
 
 /// A secret that is watched for new versions.
 #[derive(uniffi::Object)]

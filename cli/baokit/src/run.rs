@@ -31,7 +31,7 @@ use layers::Layers;
 use outputs::Output;
 use process::Process;
 use program::Program;
-use sources::{Sources, Values, Wanted};
+use sources::{References, Sources, Values};
 use supervisor::{Policy, Reload, Supervisor};
 use template::Content;
 use waiting::Waiting;
@@ -94,7 +94,7 @@ pub struct Arguments {
 
 pub async fn execute(arguments: Arguments, mut options: Options, mut environment: Environment) -> Result<u8> {
     let (outputs, expanded) = arguments.layers.load(&mut environment)?;
-    let mut wanted = Wanted::new();
+    let mut wanted = References::new();
     for output in &outputs {
         for reference in output.references() {
             wanted.entry(reference.clone()).or_insert_with(|| output.to_string());

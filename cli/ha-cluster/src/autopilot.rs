@@ -61,7 +61,7 @@ impl Autopilot {
         let nodes = at_leader.ha_status().await.unwrap_or_default();
         let probe = client.timeout(PROBE_TIMEOUT);
         let health = query_all(&probe, |client, url| async move { client.sys().at(&url)?.health().await }).await;
-        let asked: Vec<&str> = client.settings().nodes().iter().map(Origin::as_str).collect();
+        let configured: Vec<&str> = client.settings().nodes().iter().map(Origin::as_str).collect();
         let newest = state.servers.get(&state.leader).map_or(0, |leader| leader.last_index);
 
         let members: Vec<Member> = state
@@ -70,7 +70,8 @@ impl Autopilot {
             .map(|server| {
                 let url = node_at(&nodes, &server.address).map(|node| node.api_address.clone());
                 let is_silent = url.as_deref().is_some_and(|url| {
-                    asked.contains(&url) && health.get(url).is_none_or(|health| health.sealed || !health.initialized)
+                    configured.contains(&url)
+                        && health.get(url).is_none_or(|health| health.sealed || !health.initialized)
                 });
                 Member {
                     leader: server.id == state.leader,

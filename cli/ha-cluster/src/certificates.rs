@@ -15,7 +15,7 @@ use baokit::Client;
 pub use self::hosts::HostCertificates;
 use crate::cluster::{Cluster, PROBE_TIMEOUT};
 use crate::node::NodeId;
-use crate::pki::{Authorities, Authority, Due};
+use crate::pki::{Ca, CaSet, Due};
 use crate::process::ProcessState;
 use crate::up::{Outcome, Step};
 use crate::wait::Poller;
@@ -36,7 +36,7 @@ impl Cluster {
     ///
     /// # Errors
     /// Fails if a node is not running, or HAProxy can't load the file.
-    pub async fn add_authority(&self, progress: Progress<'_>) -> Result<()> {
+    pub async fn add_ca(&self, progress: Progress<'_>) -> Result<()> {
         let _lock = self.folder().lock().await?;
         add(&self.running()?, progress).await.map(drop)
     }
@@ -67,11 +67,11 @@ impl Cluster {
 
 /// Performs the rotation step that is due if the CA expires soon. Called by `up`.
 pub(crate) async fn renew(cluster: &Cluster, progress: Progress<'_>) -> Result<()> {
-    let authorities = Authorities::load(cluster.folder())?;
-    match authorities.due() {
+    let cas = CaSet::load(cluster.folder())?;
+    match cas.due() {
         // The last rotation was interrupted in its final step. `up` has just made HAProxy load `ca.crt`, so finish it
         // now. Otherwise the next `rotate-certs` would only finish that rotation, without creating a new CA.
-        Due::Nothing if authorities.has_changed() => authorities.remove_old_key(),
+        Due::Nothing if cas.has_changed() => cas.remove_old_key(),
         Due::Nothing => Ok(()),
         Due::Add => add(cluster, progress).await.map(drop),
         Due::Replace => replace(cluster, progress).await,
@@ -82,36 +82,36 @@ fn report(progress: Progress<'_>, text: String, outcome: Outcome) {
     progress(&Step { name: "certificates", text, outcome });
 }
 
-async fn add(cluster: &Cluster, progress: Progress<'_>) -> Result<Authorities> {
-    let mut authorities = Authorities::load(cluster.folder())?;
-    let is_new = !authorities.is_changing();
+async fn add(cluster: &Cluster, progress: Progress<'_>) -> Result<CaSet> {
+    let mut cas = CaSet::load(cluster.folder())?;
+    let is_new = !cas.is_changing();
     if is_new {
-        authorities.add(cluster.name())?;
+        cas.add(cluster.name())?;
     }
     // HAProxy reads `ca.crt` only on a reload. Its configuration lists the CAs, so that adding one triggers a reload.
     balancer::ensure(cluster).await?;
     let text = format!("{} contains the old and the new CA, and clients trust both", cluster.ca_file().display());
     report(progress, text, if is_new { Outcome::Changed } else { Outcome::Unchanged });
-    Ok(authorities)
+    Ok(cas)
 }
 
 async fn replace(cluster: &Cluster, progress: Progress<'_>) -> Result<()> {
-    let mut authorities = Authorities::load(cluster.folder())?;
-    if !authorities.has_changed() {
-        authorities = add(cluster, progress).await?;
+    let mut cas = CaSet::load(cluster.folder())?;
+    if !cas.has_changed() {
+        cas = add(cluster, progress).await?;
         wait_for_clients(cluster, progress).await;
         for (id, url) in cluster.nodes() {
-            let outcome = renew_node(cluster, authorities.newest()?, id, &url).await?;
+            let outcome = renew_node(cluster, cas.newest()?, id, &url).await?;
             report(progress, format!("{id} presents a certificate from the new CA"), outcome);
         }
     }
-    authorities.remove_old()?;
+    cas.remove_old()?;
     balancer::ensure(cluster).await?;
-    authorities.remove_old_key()?;
+    cas.remove_old_key()?;
     let text = format!(
         "removed the old CA from {}; the new one expires on {}",
         cluster.ca_file().display(),
-        authorities.newest()?.last_day()
+        cas.newest()?.last_day()
     );
     report(progress, text, Outcome::Changed);
     Ok(())
@@ -127,17 +127,16 @@ async fn wait_for_clients(cluster: &Cluster, progress: Progress<'_>) {
     }
 }
 
-/// Issues a certificate from `authority` unless the node already has one from that CA, then waits until the node
+/// Issues a certificate from `ca` unless the node already has one from that CA, then waits until the node
 /// presents it.
-async fn renew_node(cluster: &Cluster, authority: &Authority, id: NodeId, url: &str) -> Result<Outcome> {
+async fn renew_node(cluster: &Cluster, ca: &Ca, id: NodeId, url: &str) -> Result<Outcome> {
     let (service, mut outcome) = (cluster.service(id)?, Outcome::Unchanged);
-    if !authority.has_signed(cluster.folder(), id)? {
-        authority.sign(cluster.folder(), id)?;
+    if !ca.has_signed(cluster.folder(), id)? {
+        ca.sign(cluster.folder(), id)?;
         service.reload()?;
         outcome = Outcome::Changed;
     }
-    let client =
-        Client::builder().url(url).ca_pem(&authority.pem).without_credential().deadline(PROBE_TIMEOUT).build()?;
+    let client = Client::builder().url(url).ca_pem(&ca.pem).without_credential().deadline(PROBE_TIMEOUT).build()?;
     let poller = Poller::new(RELOAD_TIMEOUT);
     while client.sys().seal_status().await.is_err() {
         if !poller.wait().await {

@@ -188,8 +188,8 @@ impl Cluster {
             Action::Stop(id, _) => self.retire(id).await?,
             Action::Leave(id) => {
                 self.leave(id).await?;
-                if let Some(aside) = self.folder().set_aside(id)? {
-                    done(format!("its data is in {}", aside.display()));
+                if let Some(backup) = self.folder().retire_data(id)? {
+                    done(format!("its data is in {}", backup.display()));
                 }
             }
             Action::Forget(id) => {
@@ -220,7 +220,7 @@ impl Cluster {
             && !extra(id).exists()
             && let Some(text) = others.next().map(|path| files::read(&path)).transpose()?.flatten()
         {
-            self.folder().make_node(id)?;
+            self.folder().create_node(id)?;
             files::replace(&extra(id), text.as_bytes())?;
         }
         Ok(())
@@ -242,7 +242,7 @@ impl Cluster {
                 "remove one first",
             ));
         };
-        let (port, cluster_port) = ports::beside(self.state().balancer_port, id)?;
+        let (port, cluster_port) = ports::next_free(self.state().balancer_port, id)?;
         let version = self.version().to_owned();
         let known = self.state().nodes.iter().find(|node| node.version == version).map(|node| node.program.as_path());
         let program = server::find(Some(&version), known).await?.program;
@@ -287,12 +287,12 @@ impl Cluster {
     /// of voters.
     async fn require_quorum_without(&self, id: NodeId) -> Result<(bool, usize)> {
         let client = self.operator_builder()?.deadline(Duration::from_secs(5)).build()?;
-        let ask = async || {
+        let query = async || {
             let autopilot = client.sys().raft().autopilot_state().await?;
             let members = members(self, &client, &autopilot).await?;
             Ok((autopilot, members))
         };
-        let (autopilot, members) = ask().await.map_err(|error| {
+        let (autopilot, members) = query().await.map_err(|error| {
             let what = format!("{id} can't be changed, because the voters could not be read from a leader");
             self.operator_error(error).during(what)
         })?;

@@ -309,14 +309,14 @@ impl Cluster {
     /// Returns each reported leader and the number of nodes that report it, the most reported first.
     async fn reported_leaders(&self) -> Result<Vec<(NodeId, usize)>> {
         let client = self.probe(self.urls())?;
-        let mut questions = JoinSet::new();
+        let mut requests = JoinSet::new();
         for (_, url) in self.nodes() {
             let client = client.clone();
-            questions
+            requests
                 .spawn(async move { Ok::<_, baokit::Error>(client.sys().at(&url)?.leader().await?.leader_address) });
         }
         let mut votes = Vec::new();
-        while let Some(response) = questions.join_next().await {
+        while let Some(response) = requests.join_next().await {
             if let Ok(Ok(address)) = response {
                 votes.push(address);
             }
@@ -396,8 +396,8 @@ impl Cluster {
         // Verify the leader first: a deposed one would accept the request too.
         let named = self.reported_leaders().await?;
         let before = self.verified_leader(named.into_iter().map(|(id, _)| id)).await?;
-        let told = self.operator()?.sys().at(&self.url(before)?)?.step_down().await;
-        told.map_err(|error| self.operator_error(error))?;
+        let response = self.operator()?.sys().at(&self.url(before)?)?.step_down().await;
+        response.map_err(|error| self.operator_error(error))?;
         let (poller, give_up_at) = (Poller::new(nodes::ELECTION_TIMEOUT), Instant::now() + STEP_DOWN_TIMEOUT);
         loop {
             match self.leader().await {
@@ -503,7 +503,7 @@ mod tests {
     #[tokio::test]
     async fn down_stops_nodes_added_after_open() {
         let path = std::env::temp_dir().join(format!("ha-cluster-down-{}", std::process::id()));
-        let folder = Folder::make(&path).unwrap();
+        let folder = Folder::create(&path).unwrap();
         let base = Ports::choose(folder.path(), 4).unwrap().0.base();
         let save = |nodes| {
             let ports = Ports::at(base, nodes).unwrap();
@@ -512,7 +512,7 @@ mod tests {
         };
         let (opened, grown) = (save(3), save(4));
         let added = NodeId::new(4).unwrap();
-        folder.make_node(added).unwrap();
+        folder.create_node(added).unwrap();
         // The shell treats the argument `server` as a script name.
         std::fs::write(folder.node(added).path().join("server"), "while :; do sleep 0.1; done").unwrap();
         let service = grown.service(added).unwrap();

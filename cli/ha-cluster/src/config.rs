@@ -78,7 +78,7 @@ pub(crate) fn balancer(folder: &Folder, state: &State) -> String {
     }
     format!(
         "# Written by ha-cluster up; changes are overwritten.\n\
-# CAs in ca.crt, which is read only with this file: {authorities}\n\
+# CAs in ca.crt, which is read only with this file: {cas}\n\
 \n\
 defaults
   mode tcp
@@ -102,7 +102,7 @@ backend nodes
   default-server check check-ssl ca-file {ca} verify required check-sni localhost verifyhost localhost \
 inter 500ms fall 2 rise 1 on-marked-down shutdown-sessions
 {servers}",
-        authorities = pki::list(folder),
+        cas = pki::list(folder),
         port = state.balancer_port,
         ca = quoted(&folder.ca()),
     )
@@ -115,7 +115,7 @@ mod tests {
 
     fn with_cluster(check: impl FnOnce(&Folder, &State)) {
         let path = std::env::temp_dir().join(format!("ha-cluster config {:?}", std::thread::current().id()));
-        let folder = Folder::make(&path).unwrap();
+        let folder = Folder::create(&path).unwrap();
         check(&folder, &State::new("test".into(), "2.7.2".into(), "/opt/bao".into(), Ports::at(8200, 3).unwrap()));
         std::fs::remove_dir_all(path).unwrap();
     }

@@ -35,10 +35,10 @@ pub(crate) struct Pending {
 ///
 /// The file is always newly created: an existing one could be a symlink to another file, or readable by others.
 pub(crate) fn begin(path: &Path) -> Result<Pending> {
-    let beside = unfinished(path);
-    remove(&beside)?;
+    let temporary = unfinished(path);
+    remove(&temporary)?;
     let open = |path: &Path| OpenOptions::new().write(true).create_new(true).mode(PRIVATE).open(path);
-    let file = open(&beside).map_err(|error| Error::file("write", path, &error))?;
+    let file = open(&temporary).map_err(|error| Error::file("write", path, &error))?;
     Ok(Pending { file, path: path.to_owned() })
 }
 
@@ -48,13 +48,13 @@ impl Pending {
         let mut write = || -> io::Result<()> {
             self.file.write_all(content)?;
             self.file.sync_all()?;
-            put_in_place(&self.path)
+            rename_into_place(&self.path)
         };
         write().map_err(|error| Error::file("write", &self.path, &error))
     }
 }
 
-fn put_in_place(path: &Path) -> io::Result<()> {
+fn rename_into_place(path: &Path) -> io::Result<()> {
     fs::rename(unfinished(path), path)?;
     let folder = path.parent().unwrap_or(Path::new("/"));
     File::open(folder)?.sync_all()
@@ -62,11 +62,11 @@ fn put_in_place(path: &Path) -> io::Result<()> {
 
 /// Renames a fully written temporary file whose writer was killed before the rename.
 pub(crate) fn adopt(path: &Path) -> Result<()> {
-    let beside = unfinished(path);
+    let temporary = unfinished(path);
     let adopt = || -> io::Result<()> {
-        fs::set_permissions(&beside, fs::Permissions::from_mode(PRIVATE))?;
-        File::open(&beside)?.sync_all()?;
-        put_in_place(path)
+        fs::set_permissions(&temporary, fs::Permissions::from_mode(PRIVATE))?;
+        File::open(&temporary)?.sync_all()?;
+        rename_into_place(path)
     };
     adopt().map_err(|error| Error::file("write", path, &error))
 }

@@ -61,7 +61,7 @@ impl Folder {
 
     /// Opens the folder, creating it if needed, and restricts it to its owner. A folder with unrelated files is
     /// rejected and left untouched.
-    pub(crate) fn make(path: &Path) -> Result<Self> {
+    pub(crate) fn create(path: &Path) -> Result<Self> {
         if path.as_os_str().is_empty() {
             return Err(Error::usage("the folder path is empty", "specify a folder with --dir"));
         }
@@ -214,7 +214,7 @@ impl Folder {
     }
 
     /// Creates a node's folders if they are missing.
-    pub(crate) fn make_node(&self, id: NodeId) -> Result<()> {
+    pub(crate) fn create_node(&self, id: NodeId) -> Result<()> {
         let data = self.node(id).data();
         DirBuilder::new()
             .recursive(true)
@@ -229,22 +229,22 @@ impl Folder {
         let node = self.node(id);
         let time = node.unused_timestamp("abandoned");
         let (data, keys) = (node.data(), files::unfinished(&self.keys()));
-        let aside = node.0.join(format!("data.abandoned-{time}"));
+        let backup = node.0.join(format!("data.abandoned-{time}"));
         // Copy the keys first and remove them last, so that an interruption can't lose them.
         if let Some(text) = files::read(&keys)?.map(Zeroizing::new).filter(|text| !text.is_empty()) {
             files::replace(&node.0.join(format!("keys.json.abandoned-{time}")), text.as_bytes())?;
         }
-        fs::rename(&data, &aside).map_err(|error| Error::file("move aside", &data, &error))?;
+        fs::rename(&data, &backup).map_err(|error| Error::file("move aside", &data, &error))?;
         files::remove(&keys)?;
-        Ok(aside)
+        Ok(backup)
     }
 
     /// Moves a removed node's data aside and returns its new path, or `None` if it had no data.
-    pub(crate) fn set_aside(&self, id: NodeId) -> Result<Option<PathBuf>> {
+    pub(crate) fn retire_data(&self, id: NodeId) -> Result<Option<PathBuf>> {
         let node = self.node(id);
-        let aside = node.0.join(format!("{REPLACED}{}", node.unused_timestamp("replaced")));
-        match fs::rename(node.data(), &aside) {
-            Ok(()) => Ok(Some(aside)),
+        let backup = node.0.join(format!("{REPLACED}{}", node.unused_timestamp("replaced")));
+        match fs::rename(node.data(), &backup) {
+            Ok(()) => Ok(Some(backup)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(Error::file("move aside", &node.data(), &error)),
         }
@@ -438,7 +438,7 @@ fn entries(path: &Path) -> Result<Vec<PathBuf>> {
 
 fn is_same(file: &File, path: &Path) -> bool {
     match (file.metadata(), fs::metadata(path)) {
-        (Ok(held), Ok(there)) => (held.dev(), held.ino()) == (there.dev(), there.ino()),
+        (Ok(held), Ok(on_disk)) => (held.dev(), held.ino()) == (on_disk.dev(), on_disk.ino()),
         _ => false,
     }
 }
@@ -483,42 +483,42 @@ mod tests {
         let dir = TestDir::new("foreign");
         fs::set_permissions(&dir.0, fs::Permissions::from_mode(0o755)).unwrap();
         fs::write(dir.0.join("thesis.txt"), "mine").unwrap();
-        let error = Folder::make(&dir.0).unwrap_err().to_string();
+        let error = Folder::create(&dir.0).unwrap_err().to_string();
         assert!(error.contains("nothing in it was touched"), "{error}");
         assert_eq!(entries(&dir.0).unwrap(), [dir.0.join("thesis.txt")]);
         assert_eq!(fs::metadata(&dir.0).unwrap().mode() & 0o777, 0o755);
         // A file where the folder should be.
-        assert!(Folder::make(&dir.0.join("thesis.txt")).is_err());
+        assert!(Folder::create(&dir.0.join("thesis.txt")).is_err());
     }
 
     #[tokio::test]
     async fn new_folder_is_private_and_can_be_reopened() {
         let dir = TestDir::new("begun");
         let path = dir.0.join("a/b");
-        let folder = Folder::make(&path).unwrap();
+        let folder = Folder::create(&path).unwrap();
         assert_eq!(fs::metadata(folder.path()).unwrap().mode() & 0o777, 0o700);
         drop(folder.lock().await.unwrap());
-        assert!(Folder::make(&path).is_ok());
+        assert!(Folder::create(&path).is_ok());
         assert!(Folder::existing(&path).is_err());
         // Files whose names merely resemble ours count as unrelated.
         for name in [".ha-cluster.folder", ".ha-cluster.notes.new", ".ha-cluster.keys.json.new"] {
             fs::write(path.join(name), "mine").unwrap();
-            assert!(Folder::make(&path).is_err(), "{name}");
+            assert!(Folder::create(&path).is_err(), "{name}");
             fs::remove_file(path.join(name)).unwrap();
         }
         fs::write(dir.0.join("theirs"), "mine").unwrap();
         for name in [MARKER, ".ha-cluster.cluster.json.new"] {
             symlink(dir.0.join("theirs"), path.join(name)).unwrap();
-            assert!(Folder::make(&path).is_err() && Folder::existing(&path).is_err(), "{name}");
+            assert!(Folder::create(&path).is_err() && Folder::existing(&path).is_err(), "{name}");
             fs::remove_file(path.join(name)).unwrap();
         }
-        assert!(Folder::make(&path).is_ok());
+        assert!(Folder::create(&path).is_ok());
     }
 
     #[tokio::test]
     async fn second_lock_fails_while_first_is_held() {
         let dir = TestDir::new("lock");
-        let folder = Folder::make(&dir.0).unwrap();
+        let folder = Folder::create(&dir.0).unwrap();
         let held = folder.lock().await.unwrap();
         assert!(folder.lock().await.is_err());
         drop(held);
@@ -529,21 +529,21 @@ mod tests {
     fn path_with_special_characters_is_rejected() {
         let dir = TestDir::new("odd");
         for odd in ["a\"b", "a\\b", "a${b}", "a\nb"] {
-            assert!(Folder::make(&dir.0.join(odd).join("c")).is_err(), "{odd}");
+            assert!(Folder::create(&dir.0.join(odd).join("c")).is_err(), "{odd}");
         }
         assert!(entries(&dir.0).unwrap().is_empty(), "nothing was created");
-        assert!(Folder::make(&dir.0.join("a 'b' #ü")).is_ok());
+        assert!(Folder::create(&dir.0.join("a 'b' #ü")).is_ok());
     }
 
     #[test]
     fn make_private_fixes_and_reports_loose_permissions() {
         let dir = TestDir::new("modes");
-        let folder = Folder::make(&dir.0).unwrap();
+        let folder = Folder::create(&dir.0).unwrap();
         let ports = crate::ports::Ports::at(8200, 3).unwrap();
         let state = State::new("default".into(), "2.7.2".into(), "/opt/bao".into(), ports);
         folder.save(&state).unwrap();
         let (data, theirs) = (folder.node(NodeId::new(2).unwrap()).data(), dir.0.join("notes.txt"));
-        state.node_ids().for_each(|id| folder.make_node(id).unwrap());
+        state.node_ids().for_each(|id| folder.create_node(id).unwrap());
         fs::write(&theirs, "mine").unwrap();
         symlink(&theirs, folder.ca()).unwrap();
         files::replace(&folder.keys(), b"keys").unwrap();
@@ -559,18 +559,18 @@ mod tests {
     #[test]
     fn delete_keeps_unrelated_files() {
         let dir = TestDir::new("delete");
-        let folder = Folder::make(&dir.0).unwrap();
+        let folder = Folder::create(&dir.0).unwrap();
         let ports = crate::ports::Ports::at(8200, 3).unwrap();
         let state = State::new("default".into(), "2.7.2".into(), "/opt/bao".into(), ports);
         folder.save(&state).unwrap();
         for id in state.node_ids() {
-            folder.make_node(id).unwrap();
+            folder.create_node(id).unwrap();
             fs::write(folder.node(id).log(), "log").unwrap();
         }
         fs::write(dir.0.join("notes.txt"), "mine").unwrap();
         fs::create_dir(dir.0.join("node-1/data.abandoned-1")).unwrap();
-        assert!(folder.set_aside(NodeId::new(2).unwrap()).unwrap().is_some_and(|aside| aside.exists()));
-        assert_eq!(folder.set_aside(NodeId::new(2).unwrap()).unwrap(), None);
+        assert!(folder.retire_data(NodeId::new(2).unwrap()).unwrap().is_some_and(|backup| backup.exists()));
+        assert_eq!(folder.retire_data(NodeId::new(2).unwrap()).unwrap(), None);
         let mut left = folder.delete().unwrap();
         left.sort();
         assert_eq!(left, [dir.0.join("node-1/data.abandoned-1"), dir.0.join("notes.txt")]);
@@ -584,19 +584,19 @@ mod tests {
     #[test]
     fn abandon_data_keeps_keys_and_never_overwrites() {
         let dir = TestDir::new("aside");
-        let folder = Folder::make(&dir.0).unwrap();
+        let folder = Folder::create(&dir.0).unwrap();
         let id = NodeId::new(1).unwrap();
         let mut seen = Vec::new();
         for text in ["first", "second"] {
-            folder.make_node(id).unwrap();
+            folder.create_node(id).unwrap();
             fs::write(folder.node(id).data().join("vault.db"), text).unwrap();
             fs::write(files::unfinished(&folder.keys()), text).unwrap();
-            let aside = folder.abandon_data(id).unwrap();
-            assert!(!seen.contains(&aside) && !folder.node(id).data().exists());
-            assert_eq!(fs::read_to_string(aside.join("vault.db")).unwrap(), text);
-            let keys = aside.to_str().unwrap().replace("/data.", "/keys.json.");
+            let backup = folder.abandon_data(id).unwrap();
+            assert!(!seen.contains(&backup) && !folder.node(id).data().exists());
+            assert_eq!(fs::read_to_string(backup.join("vault.db")).unwrap(), text);
+            let keys = backup.to_str().unwrap().replace("/data.", "/keys.json.");
             assert_eq!(fs::read_to_string(keys).unwrap(), text);
-            seen.push(aside);
+            seen.push(backup);
         }
         assert!(!files::unfinished(&folder.keys()).exists());
     }

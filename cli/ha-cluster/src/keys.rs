@@ -28,7 +28,7 @@ pub(crate) enum KeysState {
     /// The file exists.
     Keys(Keys),
     /// The temporary file is complete, but `up` was interrupted before renaming it.
-    Unplaced(Keys),
+    Uncommitted(Keys),
     /// `up` was interrupted while initialising node-1, before any keys were saved.
     Interrupted,
     /// Initialisation has not started.
@@ -39,7 +39,7 @@ impl Keys {
     /// Loads the keys of an initialised cluster.
     pub(crate) fn load(folder: &Folder) -> Result<Self> {
         match Self::find(folder)? {
-            KeysState::Keys(keys) | KeysState::Unplaced(keys) => Ok(keys),
+            KeysState::Keys(keys) | KeysState::Uncommitted(keys) => Ok(keys),
             KeysState::Interrupted | KeysState::Nothing => Err(Error::new(
                 format!("the cluster has no keys yet: {} is not there", folder.keys().display()),
                 "run `up` to initialise the cluster",
@@ -49,25 +49,25 @@ impl Keys {
 
     /// Looks for the keys without modifying any file, because `up` may be writing them.
     pub(crate) fn find(folder: &Folder) -> Result<KeysState> {
-        if let Some(keys) = Self::in_place(folder)? {
+        if let Some(keys) = Self::load_committed(folder)? {
             return Ok(KeysState::Keys(keys));
         }
-        let beside = files::unfinished(&folder.keys());
-        let text = if files::is_regular(&beside) { files::read(&beside)?.map(Zeroizing::new) } else { None };
+        let temporary = files::unfinished(&folder.keys());
+        let text = if files::is_regular(&temporary) { files::read(&temporary)?.map(Zeroizing::new) } else { None };
         // Check again: `up` may have renamed the temporary file to `keys.json` in the meantime.
-        if let Some(keys) = Self::in_place(folder)? {
+        if let Some(keys) = Self::load_committed(folder)? {
             return Ok(KeysState::Keys(keys));
         }
         let Some(text) = text else { return Ok(KeysState::Nothing) };
-        Ok(Self::parse(&text).map_or(KeysState::Interrupted, KeysState::Unplaced))
+        Ok(Self::parse(&text).map_or(KeysState::Interrupted, KeysState::Uncommitted))
     }
 
     /// Renames the temporary file to `keys.json`. Only `up` may call this, while holding the lock.
-    pub(crate) fn place(folder: &Folder) -> Result<()> {
+    pub(crate) fn commit(folder: &Folder) -> Result<()> {
         files::adopt(&folder.keys())
     }
 
-    fn in_place(folder: &Folder) -> Result<Option<Self>> {
+    fn load_committed(folder: &Folder) -> Result<Option<Self>> {
         let path = folder.keys();
         let Some(text) = files::read(&path)?.map(Zeroizing::new) else { return Ok(None) };
         Self::parse(&text).map(Some).ok_or_else(|| {
@@ -82,8 +82,9 @@ impl Keys {
     }
 
     /// Saves the keys returned by initialisation.
-    pub(crate) fn keep(pending: Pending, told: Initialization) -> Result<Self> {
-        let keys = Self { unseal_keys_b64: told.shares, unseal_threshold: THRESHOLD, root_token: told.root_token };
+    pub(crate) fn keep(pending: Pending, response: Initialization) -> Result<Self> {
+        let keys =
+            Self { unseal_keys_b64: response.shares, unseal_threshold: THRESHOLD, root_token: response.root_token };
         let text = serde_json::to_string_pretty(&keys)
             .map(Zeroizing::new)
             .map_err(|_| Error::new("could not serialize the keys", "remove the cluster with `down --delete-data`"))?;
@@ -157,18 +158,18 @@ mod tests {
     #[test]
     fn find_accepts_only_complete_keys() {
         let path = std::env::temp_dir().join(format!("ha-cluster-keys-{}", std::process::id()));
-        let folder = Folder::make(&path).unwrap();
+        let folder = Folder::create(&path).unwrap();
         assert!(matches!(Keys::find(&folder).unwrap(), KeysState::Nothing));
         drop(Keys::begin(&folder).unwrap());
         assert!(matches!(Keys::find(&folder).unwrap(), KeysState::Interrupted));
         let good = r#"{"unseal_keys_b64":["a","b","c"],"unseal_threshold":3,"root_token":"s.x"}"#;
         // Simulate a kill between the write and the rename. Readers must not rename the file.
         fs::write(files::unfinished(&folder.keys()), good).unwrap();
-        let KeysState::Unplaced(keys) = Keys::find(&folder).unwrap() else { panic!() };
+        let KeysState::Uncommitted(keys) = Keys::find(&folder).unwrap() else { panic!() };
         assert_eq!(keys.shares().count(), 3);
         assert_eq!(Keys::load(&folder).unwrap().root_token().expose_str().unwrap(), "s.x");
         assert!(!folder.keys().exists());
-        Keys::place(&folder).unwrap();
+        Keys::commit(&folder).unwrap();
         assert!(matches!(Keys::find(&folder).unwrap(), KeysState::Keys(_)));
         assert_eq!(fs::read_to_string(folder.keys()).unwrap(), good);
         assert!(!files::unfinished(&folder.keys()).exists());

@@ -233,12 +233,12 @@ mod tests {
     #[tokio::test]
     async fn join_timeout_names_node_and_quotes_log() {
         let path = std::env::temp_dir().join(format!("ha-cluster-join-{}", std::process::id()));
-        let folder = Folder::make(&path).unwrap();
+        let folder = Folder::create(&path).unwrap();
         let found = server::find(Some("2.7.2"), None).await.unwrap();
         let (ports, _reserved) = Ports::choose(folder.path(), 3).unwrap();
         let state = State::new("join".into(), found.version, found.program, ports);
         let id = NodeId::new(2).unwrap();
-        folder.make_node(id).unwrap();
+        folder.create_node(id).unwrap();
         pki::ensure(&folder, "join", [id].into_iter()).unwrap();
         let text = config::node(&folder, &state, state.node(id).unwrap());
         files::write_if_changed(&folder.node(id).config(), &text).unwrap();
@@ -248,10 +248,10 @@ mod tests {
 
         let cluster = Cluster::new(folder, state);
         ensure_running(&cluster, id).await.unwrap();
-        let answered = wait_for_response(&cluster, id).await;
+        let responded = wait_for_response(&cluster, id).await;
         let opened = open_within(&cluster, &keys, &[id], Duration::from_secs(1)).await;
         cluster.service(id).unwrap().ensure_down().await.unwrap();
-        assert!(!answered.unwrap().initialized);
+        assert!(!responded.unwrap().initialized);
         let error = opened.unwrap_err().to_string();
         for words in ["node-2 did not join the cluster", "server.log ends with", "refused", "`data` folders"] {
             assert!(error.contains(words), "{words} is missing in {error}");

@@ -20,7 +20,7 @@ use crate::{Error, Result, files};
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The validity period of a CA.
-const AUTHORITY_DAYS: u32 = 3650;
+const CA_DAYS: u32 = 3650;
 
 /// How many days before the CA expires `up` adds the next one to `ca.crt`. Applications that read the file only at
 /// startup must restart before the old CA is replaced; see [`REPLACE_DAYS`].
@@ -47,26 +47,26 @@ const CA_NAME_PREFIX: &str = "baokit ha-cluster ";
 /// The certificates that [`ensure`] generated.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Generated {
-    pub authority: bool,
+    pub ca: bool,
     pub nodes: Vec<NodeId>,
 }
 
 /// Generates missing or invalid certificates, and renews node certificates before they expire.
 pub(crate) fn ensure(folder: &Folder, name: &str, nodes: impl Iterator<Item = NodeId>) -> Result<Generated> {
-    let mut authorities = Authorities::load(folder)?;
-    let mut made = Generated { authority: authorities.own.is_empty(), nodes: Vec::new() };
-    if made.authority {
-        authorities.add(name)?;
+    let mut cas = CaSet::load(folder)?;
+    let mut generated = Generated { ca: cas.own.is_empty(), nodes: Vec::new() };
+    if generated.ca {
+        cas.add(name)?;
     }
     // Sign with the oldest CA, which every client already trusts.
-    let Some(oldest) = authorities.own.first() else { return Ok(made) };
+    let Some(oldest) = cas.own.first() else { return Ok(generated) };
     for id in nodes {
-        if !authorities.trusted.iter().any(|authority| has_signed(authority, folder, id).unwrap_or(false)) {
+        if !cas.trusted.iter().any(|ca| has_signed(ca, folder, id).unwrap_or(false)) {
             oldest.sign(folder, id)?;
-            made.nodes.push(id);
+            generated.nodes.push(id);
         }
     }
-    Ok(made)
+    Ok(generated)
 }
 
 /// The CA rotation step that `up` must perform.
@@ -80,24 +80,24 @@ pub(crate) enum Due {
 }
 
 /// The CAs of a cluster.
-pub(crate) struct Authorities {
+pub(crate) struct CaSet {
     folder: Folder,
     /// The unexpired certificates in `ca.crt`.
     trusted: Vec<String>,
     /// The trusted CAs whose keys are available, oldest first.
-    own: Vec<Authority>,
+    own: Vec<Ca>,
     /// Whether `ca.key` starts with a key whose certificate has been removed from `ca.crt`.
     has_old_key: bool,
 }
 
 /// A CA with its key.
-pub(crate) struct Authority {
+pub(crate) struct Ca {
     pub pem: String,
     key: Zeroizing<String>,
     issuer: Issuer<'static, KeyPair>,
 }
 
-impl Authorities {
+impl CaSet {
     pub(crate) fn load(folder: &Folder) -> Result<Self> {
         let certificates = files::read(&folder.ca())?.unwrap_or_default();
         let keys = files::read(&folder.ca_key())?.map(Zeroizing::new).unwrap_or_default();
@@ -109,20 +109,20 @@ impl Authorities {
             }
         }
         let keys = blocks(&keys);
-        let with_key = |pem: &String| keys.iter().find_map(|key| Authority::of(pem, key));
-        let own: Vec<Authority> = trusted.iter().filter_map(with_key).collect();
+        let with_key = |pem: &String| keys.iter().find_map(|key| Ca::of(pem, key));
+        let own: Vec<Ca> = trusted.iter().filter_map(with_key).collect();
         let first = keys.first().filter(|_| keys.len() > 1);
-        let has_old_key = first.is_some_and(|key| !own.iter().any(|authority| authority.key.trim() == key.trim()));
+        let has_old_key = first.is_some_and(|key| !own.iter().any(|ca| ca.key.trim() == key.trim()));
         Ok(Self { folder: folder.clone(), trusted, own, has_old_key })
     }
 
     pub(crate) fn due(&self) -> Due {
-        let ends_within = |pem: &String, days| is_valid_after(pem, DAY * days) != Some(true);
+        let expires_within = |pem: &String, days| is_valid_after(pem, DAY * days) != Some(true);
         match self.trusted.iter().find(|pem| self.is_ours(pem)) {
             // Replace the oldest CA if its key was lost, because it can no longer renew node certificates.
-            Some(oldest) if !self.own.iter().any(|authority| authority.pem == *oldest) => Due::Replace,
-            Some(oldest) if ends_within(oldest, REPLACE_DAYS) => Due::Replace,
-            Some(oldest) if ends_within(oldest, ADD_DAYS) && !self.is_changing() => Due::Add,
+            Some(oldest) if !self.own.iter().any(|ca| ca.pem == *oldest) => Due::Replace,
+            Some(oldest) if expires_within(oldest, REPLACE_DAYS) => Due::Replace,
+            Some(oldest) if expires_within(oldest, ADD_DAYS) && !self.is_changing() => Due::Add,
             _ => Due::Nothing,
         }
     }
@@ -141,13 +141,13 @@ impl Authorities {
         let name = |it: &X509Certificate<'_>| {
             it.subject().iter_common_name().any(|name| name.as_str().is_ok_and(|name| name.starts_with(CA_NAME_PREFIX)))
         };
-        self.own.iter().any(|authority| authority.pem == pem) || read(pem, name).unwrap_or(false)
+        self.own.iter().any(|ca| ca.pem == pem) || read(pem, name).unwrap_or(false)
     }
 
     /// Generates a new CA and adds it to `ca.crt`, without issuing any certificates from it.
     pub(crate) fn add(&mut self, name: &str) -> Result<()> {
-        let new = Authority::make(name, AUTHORITY_DAYS)?;
-        let keys: Vec<&str> = self.own.iter().chain([&new]).map(|authority| authority.key.as_str()).collect();
+        let new = Ca::generate(name, CA_DAYS)?;
+        let keys: Vec<&str> = self.own.iter().chain([&new]).map(|ca| ca.key.as_str()).collect();
         // Write the key first: if this is interrupted, a key without a certificate is harmless.
         files::replace(&self.folder.ca_key(), Zeroizing::new(keys.concat()).as_bytes())?;
         self.trusted.push(new.pem.clone());
@@ -157,7 +157,7 @@ impl Authorities {
     }
 
     /// Returns the CA that issues the node certificates after the rotation.
-    pub(crate) fn newest(&self) -> Result<&Authority> {
+    pub(crate) fn newest(&self) -> Result<&Ca> {
         let next = "run `up` to create it";
         self.own.last().ok_or_else(|| Error::new(format!("{} contains no CA", self.folder.ca().display()), next))
     }
@@ -176,7 +176,7 @@ impl Authorities {
     }
 }
 
-impl Authority {
+impl Ca {
     /// Pairs a CA certificate with its key. Returns `None` if either is invalid or they don't match.
     fn of(pem: &str, key: &str) -> Option<Self> {
         let pair = KeyPair::from_pem(key).ok()?;
@@ -187,8 +187,8 @@ impl Authority {
         Some(Self { pem: pem.to_owned(), key: Zeroizing::new(to_line(key)), issuer })
     }
 
-    fn make(name: &str, days: u32) -> Result<Self> {
-        let make = || -> Result<_, rcgen::Error> {
+    fn generate(name: &str, days: u32) -> Result<Self> {
+        let generate = || -> Result<_, rcgen::Error> {
             let mut params = CertificateParams::default();
             params.distinguished_name.push(DnType::CommonName, format!("{CA_NAME_PREFIX}{name}"));
             // Some TLS clients look up a CA by subject alone, so add the date to make it unique.
@@ -201,7 +201,7 @@ impl Authority {
             let secret = Zeroizing::new(key.serialize_pem());
             Ok((CertifiedIssuer::self_signed(params, key)?.pem(), secret))
         };
-        let (pem, key) = make().map_err(|error| failed("the private CA", &error))?;
+        let (pem, key) = generate().map_err(|error| failed("the private CA", &error))?;
         Self::of(&to_line(&pem), &key)
             .ok_or_else(|| Error::new("the generated CA is unusable", "please report this bug"))
     }
@@ -218,7 +218,7 @@ impl Authority {
 
     /// Generates a node's key and certificate. A running node loads them on SIGHUP.
     pub(crate) fn sign(&self, folder: &Folder, id: NodeId) -> Result<()> {
-        let make = || -> Result<_, rcgen::Error> {
+        let generate = || -> Result<_, rcgen::Error> {
             let mut params = CertificateParams::new(NAMES.map(str::to_owned))?;
             params.distinguished_name.push(DnType::CommonName, id.to_string());
             params.is_ca = IsCa::ExplicitNoCa;
@@ -229,7 +229,7 @@ impl Authority {
             let key = KeyPair::generate()?;
             Ok((params.signed_by(&key, &self.issuer)?.pem(), Zeroizing::new(key.serialize_pem())))
         };
-        let (pem, secret) = make().map_err(|error| failed(&format!("the certificate of {id}"), &error))?;
+        let (pem, secret) = generate().map_err(|error| failed(&format!("the certificate of {id}"), &error))?;
         // If only one file gets written, the two don't match, and the next command regenerates both.
         let node = folder.node(id);
         files::replace(&node.key(), secret.as_bytes())?;
@@ -285,7 +285,7 @@ fn is_valid_after(pem: &str, time: Duration) -> Option<bool> {
     read(pem, |it| it.validity().is_valid() && then < it.validity().not_after.timestamp())
 }
 
-fn has_signed(authority: &str, folder: &Folder, id: NodeId) -> Result<bool> {
+fn has_signed(ca: &str, folder: &Folder, id: NodeId) -> Result<bool> {
     let node = folder.node(id);
     let (Some(pem), Some(key)) = (files::read(&node.certificate())?, files::read(&node.key())?.map(Zeroizing::new))
     else {
@@ -294,8 +294,8 @@ fn has_signed(authority: &str, folder: &Folder, id: NodeId) -> Result<bool> {
     let fits = || -> Option<bool> {
         let key = KeyPair::from_pem(&key).ok()?.subject_public_key_info();
         let is_signed = |it: &X509Certificate<'_>| {
-            let by = |authority: &X509Certificate<'_>| it.verify_signature(Some(authority.public_key())).is_ok();
-            it.public_key().raw == key && read(authority, by).unwrap_or(false)
+            let by = |ca: &X509Certificate<'_>| it.verify_signature(Some(ca.public_key())).is_ok();
+            it.public_key().raw == key && read(ca, by).unwrap_or(false)
         };
         Some(read(&pem, is_signed)? && is_valid_after(&pem, DAY * RENEW_DAYS)?)
     };
@@ -317,8 +317,8 @@ mod tests {
     impl TestDir {
         fn new(name: &str) -> Self {
             let path = std::env::temp_dir().join(format!("ha-cluster-pki-{}-{name}", std::process::id()));
-            let folder = Folder::make(&path).unwrap();
-            ids().into_iter().for_each(|id| folder.make_node(id).unwrap());
+            let folder = Folder::create(&path).unwrap();
+            ids().into_iter().for_each(|id| folder.create_node(id).unwrap());
             Self(folder)
         }
 
@@ -326,8 +326,8 @@ mod tests {
             ensure(&self.0, "test", ids().into_iter()).unwrap()
         }
 
-        fn load(&self) -> Authorities {
-            Authorities::load(&self.0).unwrap()
+        fn load(&self) -> CaSet {
+            CaSet::load(&self.0).unwrap()
         }
 
         /// Returns the number of CA certificates and CA keys.
@@ -347,17 +347,17 @@ mod tests {
     fn certificates_are_regenerated_only_when_invalid() {
         let dir = TestDir::new("once");
         let folder = &dir.0;
-        assert_eq!(dir.ensure(), Generated { authority: true, nodes: ids() });
+        assert_eq!(dir.ensure(), Generated { ca: true, nodes: ids() });
         assert_eq!(dir.ensure(), Generated::default());
 
         let two = folder.node(ids()[1]);
         fs::write(two.certificate(), "broken").unwrap();
-        assert_eq!(dir.ensure(), Generated { authority: false, nodes: vec![ids()[1]] });
+        assert_eq!(dir.ensure(), Generated { ca: false, nodes: vec![ids()[1]] });
         // Another node's certificate doesn't match this key.
         fs::copy(folder.node(ids()[0]).certificate(), two.certificate()).unwrap();
-        assert_eq!(dir.ensure(), Generated { authority: false, nodes: vec![ids()[1]] });
+        assert_eq!(dir.ensure(), Generated { ca: false, nodes: vec![ids()[1]] });
         fs::remove_file(two.key()).unwrap();
-        assert_eq!(dir.ensure(), Generated { authority: false, nodes: vec![ids()[1]] });
+        assert_eq!(dir.ensure(), Generated { ca: false, nodes: vec![ids()[1]] });
         assert_eq!(dir.load().due(), Due::Nothing);
     }
 
@@ -367,13 +367,13 @@ mod tests {
         dir.ensure();
         let old = fs::read_to_string(dir.0.ca()).unwrap();
         fs::remove_file(dir.0.ca_key()).unwrap();
-        assert_eq!(dir.ensure(), Generated { authority: true, nodes: Vec::new() });
+        assert_eq!(dir.ensure(), Generated { ca: true, nodes: Vec::new() });
         assert!(fs::read_to_string(dir.0.ca()).unwrap().starts_with(&old));
         assert_eq!(dir.load().due(), Due::Replace);
         dir.load().remove_old().unwrap();
         assert_eq!((dir.count(), dir.load().due()), ((1, 1), Due::Nothing));
         // The old node certificates are no longer trusted.
-        assert_eq!(dir.ensure(), Generated { authority: false, nodes: ids() });
+        assert_eq!(dir.ensure(), Generated { ca: false, nodes: ids() });
     }
 
     #[test]
@@ -427,9 +427,9 @@ mod tests {
     fn expiring_ca_is_replaced_in_two_steps() {
         let dir = TestDir::new("due");
         for (days, due) in [(402, Due::Nothing), (399, Due::Add), (59, Due::Replace)] {
-            let authority = Authority::make("test", days).unwrap();
-            fs::write(dir.0.ca(), &authority.pem).unwrap();
-            fs::write(dir.0.ca_key(), authority.key.as_str()).unwrap();
+            let ca = Ca::generate("test", days).unwrap();
+            fs::write(dir.0.ca(), &ca.pem).unwrap();
+            fs::write(dir.0.ca_key(), ca.key.as_str()).unwrap();
             assert_eq!(dir.load().due(), due, "{days}");
         }
         dir.load().add("test").unwrap();

@@ -93,7 +93,7 @@ impl Ports {
 }
 
 /// Finds two free ports for a new node, next to those of the existing nodes.
-pub(crate) fn beside(base: u16, id: NodeId) -> Result<(u16, u16)> {
+pub(crate) fn next_free(base: u16, id: NodeId) -> Result<(u16, u16)> {
     let first = base.saturating_add(u16::from(id.number()) * STEP);
     let pairs =
         (0..STEP / 2 - 1).filter_map(|turn| Some((first.checked_add(2 * turn)?, first.checked_add(2 * turn + 1)?)));
@@ -107,17 +107,17 @@ pub(crate) fn beside(base: u16, id: NodeId) -> Result<(u16, u16)> {
 }
 
 /// Fails if another process is listening on `port`, or binding it is not permitted.
-pub(crate) async fn check(port: u16, who: &str) -> Result<()> {
+pub(crate) async fn check(port: u16, owner: &str) -> Result<()> {
     match used([port]).await.as_slice() {
         [] => match TcpListener::bind((Ipv4Addr::LOCALHOST, port)) {
             Err(error) if error.kind() == ErrorKind::PermissionDenied => Err(Error::new(
-                format!("{who} may not listen on port {port}: {error}"),
+                format!("{owner} may not listen on port {port}: {error}"),
                 format!("choose a --port-base above 1023; {PORTS_ARE_FIXED}"),
             )),
             _ => Ok(()),
         },
         _ => Err(Error::new(
-            format!("port {port}, which {who} needs, is in use by another process"),
+            format!("port {port}, which {owner} needs, is in use by another process"),
             format!("stop that process (see `lsof -i :{port}`), or choose another --port-base; {PORTS_ARE_FIXED}"),
         )),
     }
@@ -170,10 +170,10 @@ mod tests {
         assert_ne!(Ports::choose(folder, 3).unwrap().0, first, "the block is reserved, although unused so far");
         drop(reserved);
         let (id, (port, cluster_port)) = first.nodes().nth(1).unwrap();
-        assert_eq!(beside(first.base(), id).unwrap(), (port, cluster_port));
+        assert_eq!(next_free(first.base(), id).unwrap(), (port, cluster_port));
         let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, cluster_port)).unwrap();
         assert_ne!(Ports::choose(folder, 3).unwrap().0, first);
-        assert_eq!(beside(first.base(), id).unwrap(), (port + 2, port + 3));
+        assert_eq!(next_free(first.base(), id).unwrap(), (port + 2, port + 3));
         let error = check(cluster_port, "node-2").await.unwrap_err().to_string();
         assert!(error.contains("node-2") && error.contains("--port-base"), "{error}");
         assert_eq!(used(first.all().map(|(port, _)| port)).await, [cluster_port]);

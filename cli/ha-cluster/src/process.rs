@@ -27,7 +27,7 @@ const SIGNAL_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug)]
 pub(crate) struct Service {
     /// The name used in messages: `node-1` or `haproxy`.
-    pub who: String,
+    pub label: String,
     /// The start of the command line, from `argv[0]` up to the configuration file.
     argv: Vec<String>,
     /// The working directory and `HOME`, so that the process writes nothing elsewhere.
@@ -86,15 +86,15 @@ impl Processes {
 
 impl Service {
     /// Describes an OpenBao node, without starting it.
-    pub(crate) fn node(who: String, config: &Path, folder: PathBuf, log: PathBuf) -> Self {
+    pub(crate) fn node(label: String, config: &Path, folder: PathBuf, log: PathBuf) -> Self {
         let argv = vec!["bao".to_owned(), "server".to_owned(), format!("-config={}", config.display())];
-        Self { who, argv, folder, log }
+        Self { label, argv, folder, log }
     }
 
     /// Describes HAProxy, without starting it. It runs in the foreground (`-db`) so that it is a single process.
     pub(crate) fn balancer(config: &Path, folder: PathBuf, log: PathBuf) -> Self {
         let argv = ["haproxy", "-db", "-f"].map(str::to_owned).into_iter().chain([config.display().to_string()]);
-        Self { who: "haproxy".to_owned(), argv: argv.collect(), folder, log }
+        Self { label: "haproxy".to_owned(), argv: argv.collect(), folder, log }
     }
 
     /// Finds the service in the system's process list.
@@ -133,7 +133,7 @@ impl Service {
 
     /// Starts the service in its own process group, with a clean environment.
     pub(crate) fn start(&self, program: &Path, more: &[String]) -> Result<()> {
-        let failed = |error: &std::io::Error| Error::file("open", &self.log, error).during(&self.who);
+        let failed = |error: &std::io::Error| Error::file("open", &self.log, error).during(&self.label);
         let log = OpenOptions::new()
             .create(true)
             .append(true)
@@ -158,7 +158,7 @@ impl Service {
         // Tokio reaps the child when it exits, so a long-running caller accumulates no zombies.
         tokio::process::Command::from(command).spawn().map(drop).map_err(|error| {
             Error::new(
-                format!("{} could not be started with {}: {error}", self.who, program.display()),
+                format!("{} could not be started with {}: {error}", self.label, program.display()),
                 "check that the binary runs on this machine",
             )
         })
@@ -206,7 +206,7 @@ impl Service {
         while self.find().state() != state {
             if !poller.wait().await {
                 return Err(Error::new(
-                    format!("{} was not {} {}", self.who, state.as_str(), poller.within()),
+                    format!("{} was not {} {}", self.label, state.as_str(), poller.within()),
                     "check it with `status` and `ps`, then try again",
                 ));
             }
@@ -217,7 +217,7 @@ impl Service {
     fn signal(&self, signal: Signal) -> Result<()> {
         let found = self.find();
         if found.pids.is_empty() {
-            return Err(Error::new(format!("{} is not running", self.who), "start it with `up`"));
+            return Err(Error::new(format!("{} is not running", self.label), "start it with `up`"));
         }
         self.send(&found, signal)
     }
@@ -229,7 +229,7 @@ impl Service {
                 Ok(()) | Err(rustix::io::Errno::SRCH) => {}
                 Err(errno) => {
                     return Err(Error::new(
-                        format!("{} (process {}) could not be signalled: {errno}", self.who, pid.as_raw_nonzero()),
+                        format!("{} (process {}) could not be signalled: {errno}", self.label, pid.as_raw_nonzero()),
                         "run this as the user who started the cluster",
                     ));
                 }
@@ -241,8 +241,8 @@ impl Service {
     /// Quotes the last warnings and errors in the log, or its last lines if there are none.
     pub(crate) fn log_excerpt(&self) -> String {
         let log = tail(&self.log);
-        let telling = |line: &&str| ["[ERROR]", "[WARN]", "[ALERT]", "rror"].iter().any(|word| line.contains(word));
-        let mut lines: Vec<&str> = log.lines().rev().filter(telling).take(3).collect();
+        let is_relevant = |line: &&str| ["[ERROR]", "[WARN]", "[ALERT]", "rror"].iter().any(|word| line.contains(word));
+        let mut lines: Vec<&str> = log.lines().rev().filter(is_relevant).take(3).collect();
         if lines.is_empty() {
             lines = log.lines().rev().take(3).collect();
         }
@@ -293,8 +293,8 @@ mod tests {
         // After a move, the process is found as displaced from both the old and the new path.
         let moved = folder.with_extension("moved");
         std::fs::rename(&folder, &moved).unwrap();
-        let there = Service::node("node-1".into(), &moved.join("node.hcl"), moved.clone(), log.clone());
-        for service in [&service, &there] {
+        let moved_service = Service::node("node-1".into(), &moved.join("node.hcl"), moved.clone(), log.clone());
+        for service in [&service, &moved_service] {
             let found = service.find();
             assert_eq!(found.displaced, Some(found.pids()[0]));
         }

@@ -82,16 +82,16 @@ pub(crate) fn default_url(address: &str) -> String {
 }
 
 /// Queries all of the client's nodes concurrently. Returns the successful responses by node address.
-pub(crate) async fn query_all<T, F>(client: &Client, ask: impl Fn(Client, String) -> F) -> BTreeMap<String, T>
+pub(crate) async fn query_all<T, F>(client: &Client, query: impl Fn(Client, String) -> F) -> BTreeMap<String, T>
 where
     T: Send + 'static,
     F: Future<Output = baokit::Result<T>> + Send + 'static,
 {
-    let mut questions = JoinSet::new();
+    let mut requests = JoinSet::new();
     for node in client.settings().nodes() {
         let url = node.as_str().to_owned();
-        let question = ask(client.clone(), url.clone());
-        questions.spawn(async move { Some((url, question.await.ok()?)) });
+        let request = query(client.clone(), url.clone());
+        requests.spawn(async move { Some((url, request.await.ok()?)) });
     }
-    questions.join_all().await.into_iter().flatten().collect()
+    requests.join_all().await.into_iter().flatten().collect()
 }

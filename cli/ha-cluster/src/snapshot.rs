@@ -155,8 +155,8 @@ pub(crate) async fn before(client: &Client, folder: &Path, what: &str) -> Result
 
 async fn save(client: &Client, to: &Path, reason: &str) -> Result<Snapshot> {
     if to.as_os_str().as_encoded_bytes().ends_with(b"/") {
-        let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(to);
-        made.map_err(|error| Error::file("create the folder", to, &error))?;
+        let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(to);
+        created.map_err(|error| Error::file("create the folder", to, &error))?;
     }
     reject_other_file(to)?;
     let folder = if to.is_dir() { to } else { folder_of(to) };
@@ -228,10 +228,10 @@ fn name(cluster_id: &str, taken: SystemTime, reason: &str) -> Result<String> {
 fn is_own(name: &str) -> bool {
     let pattern = "openbao-xxxxxxxx-00000000T000000Z.snap";
     name.len() == pattern.len()
-        && name.bytes().zip(pattern.bytes()).all(|(byte, place)| match place {
+        && name.bytes().zip(pattern.bytes()).all(|(byte, expected)| match expected {
             b'x' => byte.is_ascii_hexdigit(),
             b'0' => byte.is_ascii_digit(),
-            _ => byte == place,
+            _ => byte == expected,
         })
 }
 

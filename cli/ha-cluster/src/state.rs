@@ -137,9 +137,9 @@ impl Node {
 
     /// Fails if one of the node's ports is in use.
     pub(crate) async fn check_ports(&self) -> Result<()> {
-        let who = self.id.to_string();
-        ports::check(self.port, &who).await?;
-        ports::check(self.cluster_port, &who).await
+        let label = self.id.to_string();
+        ports::check(self.port, &label).await?;
+        ports::check(self.cluster_port, &label).await
     }
 }
 

@@ -81,7 +81,7 @@ pub(crate) async fn look(cluster: &Cluster) -> Result<Status> {
         let (sealed, leader, voter, member, version) = (None, None, None, None, None);
         nodes.push(NodeStatus { id, url, process, sealed, leader, voter, member, version });
     }
-    let (responses, serves) = ask(cluster, &nodes).await;
+    let (responses, serves) = query_nodes(cluster, &nodes).await;
     for node in &mut nodes {
         if let Some(health) = responses.get(&node.id) {
             node.sealed = Some(health.sealed);
@@ -123,24 +123,24 @@ fn conflicts(cluster: &Cluster, nodes: &[NodeStatus], balancer: &BalancerStatus)
         free.iter().map(|port| format!("port {port} is in use by another program")).collect();
     for service in services {
         if let Some(pid) = service.find().displaced {
-            conflicts.push(format!("{} (process {pid}) runs in a folder that was moved or deleted", service.who));
+            conflicts.push(format!("{} (process {pid}) runs in a folder that was moved or deleted", service.label));
         }
     }
     Ok(conflicts)
 }
 
 /// Returns the health of each responding node, and whether any node responds through the load balancer.
-async fn ask(cluster: &Cluster, nodes: &[NodeStatus]) -> (BTreeMap<NodeId, Health>, bool) {
-    let mut questions = JoinSet::new();
+async fn query_nodes(cluster: &Cluster, nodes: &[NodeStatus]) -> (BTreeMap<NodeId, Health>, bool) {
+    let mut requests = JoinSet::new();
     let running = nodes.iter().filter(|node| node.process == ProcessState::Running);
-    let places = running.map(|node| (Some(node.id), node.url.clone())).chain([(None, cluster.balancer_url())]);
-    for (id, url) in places {
+    let addresses = running.map(|node| (Some(node.id), node.url.clone())).chain([(None, cluster.balancer_url())]);
+    for (id, url) in addresses {
         // Without certificates, no probe is possible, and every row shows as not responding.
         let Ok(client) = cluster.probe([url]) else { continue };
-        questions.spawn(async move { (id, client.sys().health().await) });
+        requests.spawn(async move { (id, client.sys().health().await) });
     }
     let (mut responses, mut serves) = (BTreeMap::new(), false);
-    while let Some(response) = questions.join_next().await {
+    while let Some(response) = requests.join_next().await {
         match response {
             Ok((Some(id), Ok(health))) => drop(responses.insert(id, health)),
             Ok((None, Ok(_))) => serves = true,
@@ -160,7 +160,7 @@ struct LeaderView {
 async fn leader(cluster: &Cluster, nodes: &[NodeStatus]) -> Result<LeaderView, String> {
     // Skip paused nodes, which would use up the deadline.
     let open: Vec<&String> = nodes.iter().filter(|node| node.sealed == Some(false)).map(|node| &node.url).collect();
-    let ask = async || -> Result<LeaderView> {
+    let query = async || -> Result<LeaderView> {
         Keys::load(cluster.folder())?;
         if open.is_empty() {
             return Err(Error::new("no node is unsealed", "run `up`"));
@@ -170,7 +170,7 @@ async fn leader(cluster: &Cluster, nodes: &[NodeStatus]) -> Result<LeaderView, S
         let members = members(cluster, &client, &autopilot).await.map_err(|error| cluster.operator_error(error))?;
         Ok(LeaderView { autopilot, members })
     };
-    ask().await.map_err(|error| error.what().to_owned())
+    query().await.map_err(|error| error.what().to_owned())
 }
 
 /// Queries the leader for the members. Other nodes are not reliable: a removed node may still list itself.

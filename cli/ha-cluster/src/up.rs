@@ -76,7 +76,7 @@ pub(crate) async fn up(
     progress: &(dyn Fn(&Step<'_>) + Send + Sync),
 ) -> Result<Cluster> {
     let options = &options.checked()?;
-    let folder = Folder::make(path)?;
+    let folder = Folder::create(path)?;
     let _lock = folder.lock().await?;
     let state = folder.load()?;
     let text = folder.path().display().to_string();
@@ -171,8 +171,8 @@ async fn create(
     let (ports, reserved) = match options.port_base {
         Some(base) => {
             let ports = Ports::at(base, nodes)?;
-            for (port, who) in ports.all() {
-                ports::check(port, &who).await?;
+            for (port, owner) in ports.all() {
+                ports::check(port, &owner).await?;
             }
             (ports, None)
         }
@@ -228,21 +228,21 @@ impl Up<'_> {
     fn certificates(&self) -> Result<()> {
         let folder = self.cluster.folder();
         for id in self.ids() {
-            folder.make_node(id)?;
+            folder.create_node(id)?;
         }
-        let made = pki::ensure(folder, self.cluster.name(), self.ids().into_iter())?;
-        for id in &made.nodes {
+        let generated = pki::ensure(folder, self.cluster.name(), self.ids().into_iter())?;
+        for id in &generated.nodes {
             let service = self.cluster.service(*id)?;
             if !service.find().pids().is_empty() {
                 service.reload()?;
             }
         }
-        let text = match (made.authority, made.nodes.as_slice()) {
+        let text = match (generated.ca, generated.nodes.as_slice()) {
             (false, []) => "a private CA and a certificate for each node".to_owned(),
             (true, _) => "created a private CA (ca.crt) and a certificate for each node".to_owned(),
             (false, nodes) => format!("issued a certificate for {}", list(nodes)),
         };
-        self.report("certificates", text, made != pki::Generated::default());
+        self.report("certificates", text, generated != pki::Generated::default());
         Ok(())
     }
 
@@ -272,7 +272,7 @@ impl Up<'_> {
         for service in nodes?.into_iter().chain([self.cluster.balancer()]) {
             if let Some(pid) = service.find().displaced {
                 let what =
-                    format!("{} (process {pid}) was started before this folder was moved or deleted", service.who);
+                    format!("{} (process {pid}) was started before this folder was moved or deleted", service.label);
                 return Err(Error::new(what, "stop it with `down`, then run `up` again; or move the old folder back"));
             }
         }
@@ -314,18 +314,18 @@ impl Up<'_> {
         let keys = self.cluster.folder().keys();
         let initialized = self.initialized().await?;
         let found = match Keys::find(self.cluster.folder())? {
-            KeysState::Unplaced(found) => {
-                Keys::place(self.cluster.folder())?;
+            KeysState::Uncommitted(found) => {
+                Keys::commit(self.cluster.folder())?;
                 KeysState::Keys(found)
             }
             found => found,
         };
         match (found, initialized.as_slice()) {
-            (KeysState::Keys(found) | KeysState::Unplaced(found), [_, ..]) => {
+            (KeysState::Keys(found) | KeysState::Uncommitted(found), [_, ..]) => {
                 self.report("initialise", format!("the keys are in {}", keys.display()), false);
                 Ok(found)
             }
-            (KeysState::Keys(_) | KeysState::Unplaced(_), []) => Err(Error::new(
+            (KeysState::Keys(_) | KeysState::Uncommitted(_), []) => Err(Error::new(
                 format!("{} contains a cluster's keys, but no node has its data", keys.display()),
                 "put the nodes' data folders back, or move keys.json away to start over, then run `up` again",
             )),
@@ -371,8 +371,8 @@ impl Up<'_> {
         };
         let pending = Keys::begin(self.cluster.folder())?;
         let client = self.cluster.unseal_client(id)?;
-        let told = client.sys().at(&url)?.init(SHARES, THRESHOLD).await?;
-        let keys = Keys::keep(pending, told)?;
+        let response = client.sys().at(&url)?.init(SHARES, THRESHOLD).await?;
+        let keys = Keys::keep(pending, response)?;
         let path = self.cluster.folder().keys();
         let text = format!("{SHARES} unseal keys (threshold {THRESHOLD}) and the root token: {}", path.display());
         self.report("initialise", text, true);
@@ -383,14 +383,14 @@ impl Up<'_> {
     /// empty, but its data and any partial keys are only moved aside, in case they belong to another cluster.
     async fn reinitialize(&self, id: NodeId) -> Result<Keys> {
         self.cluster.service(id)?.ensure_down().await?;
-        let aside = self.cluster.folder().abandon_data(id)?;
-        self.cluster.folder().make_node(id)?;
+        let backup = self.cluster.folder().abandon_data(id)?;
+        self.cluster.folder().create_node(id)?;
         nodes::ensure_running(&self.cluster, id).await?;
         nodes::wait_for_response(&self.cluster, id).await?;
         let text = format!(
             "{id} was initialised by an `up` that was interrupted before saving the keys; {id} starts over, and its \
              data is kept in {}",
-            aside.display()
+            backup.display()
         );
         self.report("initialise", text, true);
         self.initialize_first().await

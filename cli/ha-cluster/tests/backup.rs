@@ -102,8 +102,8 @@ async fn snapshots_at_intervals(dir: &TestDir, backup: &BackupDir) {
     fs::rename(dir.file("keys.json"), backup.path("away")).unwrap();
     until("a snapshot fails", async || lines("err").iter().any(|line| line.contains("failed, retrying in 1 s"))).await;
     fs::rename(backup.path("away"), dir.file("keys.json")).unwrap();
-    let so_far = lines("out").len();
-    until("snapshots resume", async || lines("out").len() >= so_far + 3).await;
+    let partial = lines("out").len();
+    until("snapshots resume", async || lines("out").len() >= partial + 3).await;
     Command::new("kill").arg(running.id().to_string()).status().unwrap();
     assert_eq!(running.wait().unwrap().code(), Some(0), "SIGTERM exits cleanly");
 
@@ -147,8 +147,8 @@ fn check_invalid_commands(dir: &TestDir, backup: &BackupDir, foreign: &str) {
     }
     assert_eq!(dir.run(["snapshot", &backup.path("new.snap"), "--keep", "2"]).status, Some(2), "it needs a folder");
     fs::write(backup.path("share.json"), "\"s.secret\"").unwrap();
-    let said = dir.run(["restore", &backup.path("good.snap"), "--keys", &backup.path("share.json")]);
-    assert!(said.err.contains("share.json") && !said.err.contains("s.secret"), "{}", said.err);
+    let output = dir.run(["restore", &backup.path("good.snap"), "--keys", &backup.path("share.json")]);
+    assert!(output.err.contains("share.json") && !output.err.contains("s.secret"), "{}", output.err);
     for wrong in ["1", "0s", "h", "1w"] {
         assert_eq!(dir.run(["snapshot", "--every", wrong]).status, Some(2), "{wrong}");
     }
@@ -156,16 +156,16 @@ fn check_invalid_commands(dir: &TestDir, backup: &BackupDir, foreign: &str) {
 
 /// Checks that the `autopilot` command reports a dead node immediately, although OpenBao takes 10 s to notice it.
 fn check_failure_tolerance(dir: &TestDir, balancer: &str, root: &str) {
-    let ask = |status| {
+    let query = |status| {
         let ran = dir.run(["autopilot", "--format", "json"]);
         assert_eq!(ran.status, Some(status), "{}{}", ran.out, ran.err);
         serde_json::from_str::<Value>(&ran.out).unwrap()
     };
-    let seen = ask(0);
+    let seen = query(0);
     assert_eq!((&seen["may_fail"], seen["members"].as_array().unwrap().len()), (&json!(1), 3));
     let standby = (0..3_usize).find(|at| seen["members"][at]["leader"] == false).unwrap();
     dir.run(["kill", seen["members"][standby]["id"].as_str().unwrap()]).ok();
-    let seen = ask(1);
+    let seen = query(1);
     assert_eq!((&seen["may_fail"], &seen["members"][standby]["up"]), (&json!(0), &json!(false)), "{seen}");
     dir.run(["up"]).ok();
     // The load balancer's address alone is enough.
@@ -278,8 +278,8 @@ async fn client_recovers_after_cluster_is_rebuilt_from_snapshot() {
     step("restored into the same cluster");
     // Restore another cluster's snapshot with its keys. The replaced data is backed up.
     let arguments = ["restore", &backup.path("foreign.snap"), "--keys", &backup.path("foreign.json")];
-    let said = dir.run(arguments).ok().err;
-    assert!(said.contains("-before-restore.snap") && said.contains("-before-restore.keys.json"), "{said}");
+    let output = dir.run(arguments).ok().err;
+    assert!(output.contains("-before-restore.snap") && output.contains("-before-restore.keys.json"), "{output}");
     dir.run(["status"]).ok();
     assert!(client.read(uri("secret-1")).await.is_err());
 

@@ -76,7 +76,7 @@ fn check_remote_rotation(dir: &TestDir, cluster: &Cluster) {
     fs::copy(cluster.ca_file(), &ca).unwrap();
     // The address of one node is enough.
     let url = cluster.urls().pop().unwrap();
-    let ask = |more: &[&str]| {
+    let check = |more: &[&str]| {
         let mut command = dir.command(["rotate-certs", "--url", &url].iter().chain(more));
         command.env("OPENBAO_CACERT", &ca).env("OPENBAO_TOKEN", cluster.root_token().unwrap().expose_str().unwrap());
         RunOutput::new(command.output().unwrap())
@@ -91,24 +91,27 @@ fn check_remote_rotation(dir: &TestDir, cluster: &Cluster) {
         assert!(ran.status.success(), "{script}\n{}", String::from_utf8_lossy(&ran.stderr));
     };
     let reloads = || fs::read_to_string(folder.join("asked")).unwrap().matches("systemctl reload openbao").count();
-    let first = ask(&[]).ok().out;
+    let first = check(&[]).ok().out;
     assert_eq!(
         first.matches("signed by OU=CA of ").count() + first.matches("signed by CN=baokit").count(),
         3,
         "{first}"
     );
-    assert_eq!(ask(&["--check"]).status, Some(0));
+    assert_eq!(check(&["--check"]).status, Some(0));
     // An intermediate CA in the file doesn't mean that a rotation is in progress.
     let request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -keyout unused.key";
     run(&format!("{request} -CA ../ca.crt -CAkey ../ca.key -subj /CN=intermediate >> ca.crt"));
-    let said = ask(&[]).ok().out;
-    assert!(said.contains("contains an intermediate CA") && said.lines().all(|line| line.starts_with('#')), "{said}");
-    ask(&["--check"]).ok();
+    let output = check(&[]).ok().out;
+    assert!(
+        output.contains("contains an intermediate CA") && output.lines().all(|line| line.starts_with('#')),
+        "{output}"
+    );
+    check(&["--check"]).ok();
     // Some editors strip the final newline.
     fs::write(&ca, cluster.ca_pem().unwrap().trim_end()).unwrap();
     run(&first);
-    assert_eq!(ask(&["--check"]).status, Some(1), "no node uses the new CA");
-    let second = ask(&[]).ok().out;
+    assert_eq!(check(&["--check"]).status, Some(1), "no node uses the new CA");
+    let second = check(&[]).ok().out;
     run(&format!("mv ca-new.key away\n{second}mv away ca-new.key"));
     assert_eq!(reloads(), 0, "there was nothing to load");
     run(&second);
@@ -145,9 +148,9 @@ async fn clients_see_no_errors_during_ca_rotation() {
     // Simulate `--prepare` with a new CA that expires soon.
     let (pem, key) = expiring_ca();
     let add = |name: &str, text: &str| {
-        let beside = dir.file("beside");
-        fs::write(&beside, dir.text(name) + text).unwrap();
-        fs::rename(beside, dir.file(name)).unwrap();
+        let other = dir.file("beside");
+        fs::write(&other, dir.text(name) + text).unwrap();
+        fs::rename(other, dir.file(name)).unwrap();
     };
     add("ca.key", &key);
     add("ca.crt", &pem);

@@ -82,17 +82,17 @@ fn watch_processes(end: &Arc<AtomicBool>) -> thread::JoinHandle<String> {
 }
 
 /// Checks that no secret appears in logs, command lines, environments or CLI output, and that all files are private.
-fn check_no_secret_leaks(dir: &TestDir, processes: &str, said: &str) {
+fn check_no_secret_leaks(dir: &TestDir, processes: &str, output: &str) {
     let secrets = secrets(dir);
     assert_clean(processes.as_bytes(), &secrets, "a command line");
-    assert_clean(said.as_bytes(), &secrets, "the progress of up");
+    assert_clean(output.as_bytes(), &secrets, "the progress of up");
     for arguments in [["status", "--format=json"], ["logs", "--lines=100000"]] {
         let ran = dir.run(arguments);
         assert_clean((ran.out + &ran.err).as_bytes(), &secrets, arguments[0]);
     }
-    let asked = dir.run(["env"]).ok().out;
+    let printed = dir.run(["env"]).ok().out;
     let only_keys: Vec<_> = secrets.iter().filter(|(name, _)| name != "the secret id").cloned().collect();
-    assert_clean(asked.as_bytes(), &only_keys, "env");
+    assert_clean(printed.as_bytes(), &only_keys, "env");
 
     let mut logs = 0;
     for path in files(dir.path()) {
@@ -295,8 +295,8 @@ async fn check_changes_under_load(dir: &TestDir) {
         fs::write(dir.file(&format!("node-{id}/extra.hcl")), extra).unwrap();
     }
     assert!(dir.run(["add", "--dry-run"]).ok().out.contains("start node-4 with OpenBao 2.6.2"));
-    let said = dir.run(["add"]).ok().err;
-    assert!(said.contains("new cluster ID"), "{said}");
+    let output = dir.run(["add"]).ok().err;
+    assert!(output.contains("new cluster ID"), "{output}");
     assert_eq!(status(dir).1["nodes"].as_array().unwrap().len(), 4);
 
     // Replace a node with corrupt data.
@@ -315,8 +315,8 @@ async fn check_changes_under_load(dir: &TestDir) {
     assert!(lines.any(|line| line.contains("started node-")));
     child.kill().unwrap();
     child.wait().unwrap();
-    let said = dir.run(["upgrade"]).ok();
-    assert!(!said.err.contains("snapshot"), "it was saved before the first node: {}", said.err);
+    let output = dir.run(["upgrade"]).ok();
+    assert!(!output.err.contains("snapshot"), "it was saved before the first node: {}", output.err);
     let (code, seen) = status(dir);
     assert_eq!(code, Some(0), "{seen}");
     assert!(seen["nodes"].as_array().unwrap().iter().all(|node| node["version"] == "2.7.2"), "{seen}");
@@ -392,8 +392,8 @@ fn check_fault_recovery(dir: &TestDir) {
 }
 
 fn check_step_down(dir: &TestDir) {
-    let said = dir.run(["step-down"]).ok().out;
-    assert!(said.contains("stepped down; node-"), "{said}");
+    let output = dir.run(["step-down"]).ok().out;
+    assert!(output.contains("stepped down; node-"), "{output}");
     is_healthy(dir);
 }
 
@@ -444,8 +444,8 @@ fn check_remote_changes(dir: &TestDir) {
         (&["replace", "node-2"], ["remove-peer node-2", "bao operator unseal"]),
         (&["upgrade", "--version", "2.8.0"], ["openbao=2.8.0", "step-down"]),
     ] {
-        let said = on_hosts(arguments).ok().out;
-        assert!(words.iter().all(|word| said.contains(word)), "{said}");
+        let output = on_hosts(arguments).ok().out;
+        assert!(words.iter().all(|word| output.contains(word)), "{output}");
     }
     check_upgrade_script(&on_hosts(&["upgrade", "--version", "2.8.0"]).ok().out);
     on_hosts(&["add", "node-2.internal"]).fails_with(&["node-2 is already a member, on 127.0.0.1"]);
@@ -469,9 +469,9 @@ fn check_remote_changes(dir: &TestDir) {
 /// Runs the printed script with stubs that echo their subcommand.
 fn check_upgrade_script(script: &str) {
     let run = |ha_cluster: &str| {
-        let programs =
+        let binaries =
             format!("ssh() {{ :; }}; sleep() {{ :; }}; bao() {{ echo $2; }}; ha-cluster() {{ {ha_cluster}; }}");
-        let output = Command::new("bash").args(["-c", &format!("{programs}\n{script}")]).output().unwrap();
+        let output = Command::new("bash").args(["-c", &format!("{binaries}\n{script}")]).output().unwrap();
         String::from_utf8(output.stdout).unwrap().replace('\n', " ")
     };
     assert_eq!(run("echo $1; false"), "snapshot ", "nothing happens without a snapshot");
@@ -484,16 +484,16 @@ fn check_upgrade_script(script: &str) {
 #[track_caller]
 fn kill_up_at(dir: &TestDir, step: &str) {
     let mut child = dir.command(["up"]).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
-    let mut said = Vec::new();
+    let mut output = Vec::new();
     let mut lines = BufReader::new(child.stderr.take().unwrap()).lines().map_while(Result::ok);
     let seen = lines.any(|line| {
         let is_step = line.split_whitespace().nth(1) == Some(step);
-        said.push(line);
+        output.push(line);
         is_step
     });
     child.kill().unwrap();
     child.wait().unwrap();
-    assert!(seen, "`up` exited before the step {step}: {said:#?}");
+    assert!(seen, "`up` exited before the step {step}: {output:#?}");
 }
 
 #[tokio::test]
@@ -582,8 +582,8 @@ async fn cluster_problems_are_reported_with_advice() {
     let _ = dir.run(["kill", "node-3"]);
     fs::rename(&data, &kept).unwrap();
     fs::rename(other.file("node-2/data"), &data).unwrap();
-    let said = dir.run(["up"]).fails_with(&["node-3", "data of another cluster", "replace node-3"]);
-    assert_clean(said.err.as_bytes(), &secrets(&dir), "the error");
+    let output = dir.run(["up"]).fails_with(&["node-3", "data of another cluster", "replace node-3"]);
+    assert_clean(output.err.as_bytes(), &secrets(&dir), "the error");
     // Follow the advice.
     dir.run(["replace", "node-3"]).ok();
     is_healthy(&dir);

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use support::{RunOutput, TestDir, until};
 
 /// Returns access control faults: the expected code, and the request that injects the fault.
-fn access_faults() -> Vec<(&'static str, &'static str, Value)> {
+fn access_problems() -> Vec<(&'static str, &'static str, Value)> {
     let policy = |path: &str, capabilities: &str| json!({"policy": format!("path \"{path}\" {{ capabilities = [{capabilities}] }}")});
     vec![
         ("POLICY_GRANTS_NOTHING", "sys/policies/acl/one", policy("secret/app/*", "\"read\"")),
@@ -116,8 +116,8 @@ fn replace_certificate(dir: &TestDir, cluster: &Cluster, id: NodeId, names: &[&s
     let mut params = CertificateParams::new(names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>()).unwrap();
     params.not_before = date_time_ymd(1970, 1, 1) + now - Duration::from_secs(300 * 86_400);
     params.not_after = params.not_before + Duration::from_secs(310 * 86_400);
-    let authority = KeyPair::from_pem(&dir.text("ca.key")).unwrap();
-    let issuer = Issuer::from_ca_cert_pem(&dir.text("ca.crt"), authority).unwrap();
+    let ca = KeyPair::from_pem(&dir.text("ca.key")).unwrap();
+    let issuer = Issuer::from_ca_cert_pem(&dir.text("ca.crt"), ca).unwrap();
     let key = KeyPair::generate().unwrap();
     let certificate = params.signed_by(&key, &issuer).unwrap();
     fs::write(dir.file(&format!("{id}/tls.crt")), certificate.pem()).unwrap();
@@ -164,7 +164,7 @@ async fn doctor_reports_injected_faults_and_passes_clean_cluster() {
     let notes = ["AUDIT_ONE_DEVICE", "SECRET_ID_UNLIMITED", "SNAPSHOT_NONE", "TOKEN_ROOT"];
     assert_eq!(clean.codes(), BTreeSet::from(notes), "{}", clean.text);
 
-    let (cluster, beside) = (dir.open(), TestDir::without_slot());
+    let (cluster, other) = (dir.open(), TestDir::without_slot());
     let client = cluster.operator().unwrap();
     let given = cluster.client_builder().unwrap();
     // Grow an audit log to the rotation size, as a sparse file.
@@ -187,14 +187,14 @@ async fn doctor_reports_injected_faults_and_passes_clean_cluster() {
     // The credential that applications already have still works.
     given.build().unwrap().lookup_self().await.unwrap();
 
-    for (_, path, body) in access_faults() {
+    for (_, path, body) in access_problems() {
         post(&client, path, body).await;
     }
     let leader = cluster.leader().await.unwrap();
     let standbys: Vec<_> = cluster.nodes().filter(|(id, _)| *id != leader).collect();
     replace_certificate(&dir, &cluster, leader, &["127.0.0.1", "localhost"]);
     replace_certificate(&dir, &cluster, standbys[0].0, &["openbao.internal"]);
-    let (env_file, folder) = (beside.file("app.env"), beside.file("snapshots"));
+    let (env_file, folder) = (other.file("app.env"), other.file("snapshots"));
     fs::create_dir_all(&folder).unwrap();
     fs::write(&env_file, SETTINGS).unwrap();
     fs::set_permissions(&env_file, Permissions::from_mode(0o644)).unwrap();
@@ -209,7 +209,7 @@ async fn doctor_reports_injected_faults_and_passes_clean_cluster() {
     let (env_file, folder) = (env_file.to_str().unwrap(), folder.to_str().unwrap());
     let found = doctor(&dir, &["--env-file", env_file, "--snapshots", folder]);
     assert_eq!(found.status, Some(1));
-    found.has(access_faults().iter().map(|(code, ..)| *code).chain(SETTINGS_CODES).chain([
+    found.has(access_problems().iter().map(|(code, ..)| *code).chain(SETTINGS_CODES).chain([
         "CERTIFICATE_ENDS",
         "SNAPSHOT_OLD",
         "TLS_REFUSED",
@@ -227,8 +227,8 @@ async fn doctor_reports_injected_faults_and_passes_clean_cluster() {
     let policy = include_str!("../../../bindings/native/src/doctor/policy.hcl");
     post(&client, "sys/policies/acl/doctor", json!({"policy": policy})).await;
     let token = async |policy: &str| {
-        let made = post(&client, "auth/token/create", json!({"policies": [policy], "ttl": "1h"})).await;
-        made["auth"]["client_token"].as_str().unwrap().to_owned()
+        let created = post(&client, "auth/token/create", json!({"policies": [policy], "ttl": "1h"})).await;
+        created["auth"]["client_token"].as_str().unwrap().to_owned()
     };
     let by_url = |url: &str, token: &str| {
         let mut command = dir.command(["doctor", "--json", "--url", url, "--snapshots", folder]);
@@ -238,7 +238,7 @@ async fn doctor_reports_injected_faults_and_passes_clean_cluster() {
     let good = format!("{},{}", cluster.url(leader).unwrap(), standbys[1].1);
     let found = by_url(&good, &token("doctor").await);
     assert_eq!(found.report["unchecked"], json!([]));
-    found.has(access_faults().iter().map(|(code, ..)| *code).chain(["SNAPSHOT_BROKEN"]));
+    found.has(access_problems().iter().map(|(code, ..)| *code).chain(["SNAPSHOT_BROKEN"]));
     let refused = by_url(&good, &token("default").await);
     let rule = r#"path "sys/audit" { capabilities = ["read", "sudo"] }"#;
     let missing = refused.report["unchecked"].as_array().unwrap();

@@ -60,7 +60,7 @@ fn write_program(path: &Path, script: &str) {
 struct FakeCluster {
     dir: TestDir,
     /// The folder with the fake `bao`, which is put on `PATH`.
-    programs: PathBuf,
+    bin_dir: PathBuf,
     base: u16,
     up: RunOutput,
 }
@@ -68,19 +68,19 @@ struct FakeCluster {
 impl FakeCluster {
     fn new() -> Self {
         let dir = TestDir::without_slot();
-        let programs = dir.path().with_extension("programs");
-        fs::create_dir(&programs).unwrap();
-        write_program(&programs.join("bao"), "echo 'OpenBao v9.9.9 (fake)'");
+        let bin_dir = dir.path().with_extension("programs");
+        fs::create_dir(&bin_dir).unwrap();
+        write_program(&bin_dir.join("bao"), "echo 'OpenBao v9.9.9 (fake)'");
         let (base, listener) = held_port();
         drop(listener);
-        let mut fake = Self { dir, programs, base, up: RunOutput::default() };
+        let mut fake = Self { dir, bin_dir, base, up: RunOutput::default() };
         // Use the `v` prefix that `bao version` prints.
         fake.up = fake.up(&["--version", "v9.9.9", "--port-base", &base.to_string()]);
         fake
     }
 
     fn up(&self, arguments: &[&str]) -> RunOutput {
-        let path = format!("{}:/usr/bin:/bin", self.programs.display());
+        let path = format!("{}:/usr/bin:/bin", self.bin_dir.display());
         let mut command = self.dir.command(["up"].iter().chain(arguments));
         RunOutput::new(command.env_remove("BAO_BIN").env("PATH", path).output().unwrap())
     }
@@ -88,7 +88,7 @@ impl FakeCluster {
 
 impl Drop for FakeCluster {
     fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.programs);
+        let _ = fs::remove_dir_all(&self.bin_dir);
     }
 }
 
@@ -97,7 +97,7 @@ fn bao_is_found_on_path_and_early_exit_is_reported() {
     let fake = FakeCluster::new();
     let up = &fake.up;
     assert_eq!(up.status, Some(1), "{}", up.err);
-    let program = fake.programs.join("bao");
+    let program = fake.bin_dir.join("bao");
     for words in [&format!("OpenBao 9.9.9 from {}", program.display()), "node-1 exited after it was started"] {
         assert!(up.err.contains(words), "{words} is missing in {}", up.err);
     }
@@ -157,7 +157,7 @@ fn full_disk_is_reported() {
     fs::create_dir(&folder).unwrap();
     let up = |shell: &str| {
         let script = "mount -t tmpfs -o size=8m tmpfs \"$1\" && exec \"$2\" up --version 9.9.9 --dir \"$1/cluster\"";
-        let path = format!("{}:/usr/bin:/bin", fake.programs.display());
+        let path = format!("{}:/usr/bin:/bin", fake.bin_dir.display());
         let mut command = Command::new("unshare");
         command.args([
             "--user",
@@ -226,9 +226,9 @@ fn invalid_cluster_json_is_left_untouched() {
 #[test]
 fn unwritable_stderr_does_not_panic() {
     let dir = TestDir::without_slot();
-    let (reader, nobody) = std::io::pipe().unwrap();
+    let (reader, closed_pipe) = std::io::pipe().unwrap();
     drop(reader);
-    let mut outputs = vec![Stdio::from(nobody)];
+    let mut outputs = vec![Stdio::from(closed_pipe)];
     if cfg!(target_os = "linux") {
         outputs.push(fs::File::options().write(true).open("/dev/full").unwrap().into());
     }

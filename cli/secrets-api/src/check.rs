@@ -9,26 +9,26 @@ use baokit::service::{ServerSettings, Validation, variable_names};
 use tokio::net::TcpListener;
 
 use crate::reload::Audit;
-use crate::{IN_MEMORY_MOUNT, enforcer, is_missing_url, say, settings};
+use crate::{IN_MEMORY_MOUNT, enforcer, is_missing_url, print_line, settings};
 
 /// Prints the mode, what it exposes, and all failures. Servers are queried only if the settings are valid.
 pub fn check() -> ExitCode {
     let Validation { server, enforced, errors, misspelled, rule_warnings, .. } = validate();
     if let Some(enforced) = &enforced {
-        say(&settings::mode(&server, enforced));
+        print_line(&settings::mode(&server, enforced));
         if errors.is_empty() {
-            enforced.warnings().iter().for_each(|warning| say(&format!("  {warning}")));
+            enforced.warnings().iter().for_each(|warning| print_line(&format!("  {warning}")));
         }
     }
-    misspelled.iter().for_each(|warning| say(&format!("  {warning}")));
+    misspelled.iter().for_each(|warning| print_line(&format!("  {warning}")));
     let failures = if errors.is_empty() {
         tokio::runtime::Runtime::new()
             .map_or_else(|error| vec![error.to_string()], |runtime| runtime.block_on(probe(server)))
     } else {
-        say("server checks were skipped because settings are missing or invalid");
+        print_line("server checks were skipped because settings are missing or invalid");
         errors.iter().map(ToString::to_string).chain(rule_warnings).collect()
     };
-    failures.iter().for_each(|failure| say(&format!("fails: {failure}")));
+    failures.iter().for_each(|failure| print_line(&format!("fails: {failure}")));
     if failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
@@ -74,7 +74,7 @@ async fn probe(settings: ServerSettings) -> Vec<String> {
         Ok((enforcer, _server)) => {
             for (name, result) in enforcer.check().await {
                 match result {
-                    Ok(()) => say(&format!("works: {name}")),
+                    Ok(()) => print_line(&format!("works: {name}")),
                     Err(error) => note(&format!("{name}: {error}")),
                 }
             }

@@ -2,11 +2,11 @@
 
 mod check;
 mod layers;
-mod places;
 mod reload;
 mod serve;
 mod settings;
 mod shutdown;
+mod slots;
 mod tls;
 
 use std::io::{IsTerminal, Write};
@@ -28,9 +28,9 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
-use crate::places::Slots;
 use crate::reload::Audit;
 use crate::serve::Server;
+use crate::slots::Slots;
 use crate::tls::Tls;
 
 const HELP: &str = "\
@@ -88,7 +88,7 @@ fn main() -> ExitCode {
         Some("") => {}
         Some("--check") => return check::check(),
         Some("-h" | "--help") => {
-            say(HELP);
+            print_line(HELP);
             return ExitCode::SUCCESS;
         }
         _ => {
@@ -165,9 +165,9 @@ async fn run(settings: Settings, audit: Audit) -> Result<(), Error> {
     let app = app.fallback(layers::not_found);
     let listener =
         TcpListener::bind(settings.bind).await.map_err(|error| format!("BIND {}: {error}", settings.bind))?;
-    say(&banner(if tls.is_some() { "https" } else { "http" }, listener.local_addr()?, &mode));
+    print_line(&banner(if tls.is_some() { "https" } else { "http" }, listener.local_addr()?, &mode));
     serve::serve(listener, Server { app, api, tls, slots, idle: settings.idle_timeout, shutdown }).await?;
-    say("secrets-api: stopped");
+    print_line("secrets-api: stopped");
     Ok(())
 }
 
@@ -180,7 +180,7 @@ fn raise_open_file_limit() {
 }
 
 /// Prints a line. Unlike `println!`, doesn't panic if standard output is closed.
-fn say(text: &str) {
+fn print_line(text: &str) {
     let _ = writeln!(std::io::stdout(), "{text}");
 }
 

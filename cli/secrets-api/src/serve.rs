@@ -22,8 +22,8 @@ use tokio::time::timeout;
 use tokio_io_timeout::TimeoutStream;
 
 use crate::layers;
-use crate::places::{Slot, Slots};
 use crate::shutdown::Shutdown;
+use crate::slots::{Slot, Slots};
 use crate::tls::Tls;
 
 /// How long a client has to complete the TLS handshake.

@@ -62,10 +62,10 @@ const BODY: &str = r#"{"uri": "openbao+kv2://secret/app/api#token", "value": "v"
 
 #[test]
 fn bound_token_requires_matching_client_certificate_over_https() {
-    let (issuer, folder, authority, stranger) = (Issuer::start(), TempDir::new(), Ca::new(), Ca::new());
-    let (server, ours) = (authority.sign(&folder, "127.0.0.1"), authority.sign(&folder, "billing"));
-    let (other, foreign) = (authority.sign(&folder, "other"), stranger.sign(&folder, "foreign"));
-    let ca = folder.write("ca.pem", &authority.0.pem());
+    let (issuer, folder, trusted_ca, untrusted_ca) = (Issuer::start(), TempDir::new(), Ca::new(), Ca::new());
+    let (server, ours) = (trusted_ca.sign(&folder, "127.0.0.1"), trusted_ca.sign(&folder, "billing"));
+    let (other, foreign) = (trusted_ca.sign(&folder, "other"), untrusted_ca.sign(&folder, "foreign"));
+    let ca = folder.write("ca.pem", &trusted_ca.0.pem());
     let service = Service::start(&[
         ("TLS_CERT", &server.certificate),
         ("TLS_KEY", &server.key),
@@ -90,11 +90,11 @@ fn bound_token_requires_matching_client_certificate_over_https() {
         let (status, body) = curl(&arguments);
         (status, body["code"].as_str().unwrap_or_default().to_owned())
     };
-    let there = ["--json", BODY, "--url", &url("/api/secrets")];
-    let made = curl(
-        &[&["--cacert", &ca, "-H", &bearer, "--cert", &ours.certificate, "--key", &ours.key][..], &there].concat(),
+    let target = ["--json", BODY, "--url", &url("/api/secrets")];
+    let created = curl(
+        &[&["--cacert", &ca, "-H", &bearer, "--cert", &ours.certificate, "--key", &ours.key][..], &target].concat(),
     );
-    assert_eq!(made.0, 200, "{made:?}");
+    assert_eq!(created.0, 200, "{created:?}");
     assert_eq!(call(Some(&ours), &[]), (200, String::new()));
     let refused = (401, "SENDER_KEY_MISMATCH".to_owned());
     assert_eq!(call(Some(&other), &[]), refused);
@@ -114,8 +114,8 @@ fn bound_token_requires_matching_client_certificate_over_https() {
 
 #[test]
 fn forwarded_certificate_is_accepted_only_from_trusted_proxy() {
-    let (issuer, folder, authority) = (Issuer::start(), TempDir::new(), Ca::new());
-    let (ours, other) = (authority.sign(&folder, "billing"), authority.sign(&folder, "other"));
+    let (issuer, folder, ca) = (Issuer::start(), TempDir::new(), Ca::new());
+    let (ours, other) = (ca.sign(&folder, "billing"), ca.sign(&folder, "other"));
     let service = Service::start(&[
         ("SECRETS_API_REQUIRE_AUTH", "true"),
         ("INBOUND_AUTH_MODE", "mtls"),
@@ -178,9 +178,9 @@ impl Drop for Envoy {
 #[test]
 #[ignore = "needs Envoy: tests/run service"]
 fn certificate_forwarded_by_envoy_is_accepted_and_cannot_be_forged() {
-    let (issuer, folder, authority) = (Issuer::start(), TempDir::new(), Ca::new());
-    let (server, ca) = (authority.sign(&folder, "127.0.0.1"), folder.write("ca.pem", &authority.0.pem()));
-    let (ours, other) = (authority.sign(&folder, "billing"), authority.sign(&folder, "other"));
+    let (issuer, folder, trusted_ca) = (Issuer::start(), TempDir::new(), Ca::new());
+    let (server, ca) = (trusted_ca.sign(&folder, "127.0.0.1"), folder.write("ca.pem", &trusted_ca.0.pem()));
+    let (ours, other) = (trusted_ca.sign(&folder, "billing"), trusted_ca.sign(&folder, "other"));
     let service = Service::start(&[
         ("SECRETS_API_REQUIRE_AUTH", "true"),
         ("INBOUND_AUTH_MODE", "mtls"),

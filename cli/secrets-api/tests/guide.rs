@@ -151,8 +151,8 @@ fn succeed_by_owner(pdp: &ExternalPdp) {
     // Write only metadata, so that the first rotation creates version 1.
     let token = [("X-Vault-Token", server.root_token())];
     let owner = json!({"custom_metadata": {"owner": "team-billing"}}).to_string();
-    let made = support::send(server.address(), "POST", "/v1/secret/metadata/app/api", &token, &owner);
-    assert_eq!(made.status, 204, "{}", code(&made));
+    let created = support::send(server.address(), "POST", "/v1/secret/metadata/app/api", &token, &owner);
+    assert_eq!(created.status, 204, "{}", code(&created));
     succeed_with_one_token(&environment, &issuer);
 }
 
@@ -207,9 +207,9 @@ fn identity_provider_from_npm_issues_dpop_bound_token() {
     let bound = provider.token(scopes, &["-H", &format!("DPoP: {}", proof("POST", provider.token_url(), ""))]);
     let authorization = format!("DPoP {bound}");
     let read = |proof: &str| service.value(&[("Authorization", &authorization), ("DPoP", proof)]);
-    let shown = proof("GET", "https://crud.example/api/secrets/value", &bound);
-    assert_eq!(read(&shown).status, 200);
-    assert_eq!(code(&read(&shown)), "DPOP_PROOF_REPLAYED");
+    let dpop_proof = proof("GET", "https://crud.example/api/secrets/value", &bound);
+    assert_eq!(read(&dpop_proof).status, 200);
+    assert_eq!(code(&read(&dpop_proof)), "DPOP_PROOF_REPLAYED");
     assert_eq!(code(&service.value(&[("Authorization", &format!("Bearer {bound}"))])), "DPOP_PROOF_INVALID");
 }
 
@@ -240,7 +240,7 @@ async fn cerbos_decides_by_subject_purpose_uri_and_owner() {
     let client = Client::builder().url(cerbos.url()).token("none").allowed_mounts(["secret"]).build().unwrap();
     // Set every field, since Cerbos rejects any that it doesn't know.
     let text = |text: &str| Some(text.to_owned());
-    let (mut caller, nobody) = (Caller::anonymous(), Caller::anonymous());
+    let (mut caller, anonymous) = (Caller::anonymous(), Caller::anonymous());
     (caller.subject, caller.issuer, caller.client_id) =
         (text("svc-billing"), text("https://issuer.example"), text("b"));
     (caller.audience, caller.token_jti) = (vec!["crud.secrets".to_owned()], text("jti"));
@@ -253,7 +253,7 @@ async fn cerbos_decides_by_subject_purpose_uri_and_owner() {
         (&caller, Purpose::Write, Some("team-billing"), false),
         (&caller, Purpose::Execute, Some("team-other"), false),
         (&caller, Purpose::Execute, None, false),
-        (&nobody, Purpose::Execute, Some("team-billing"), false),
+        (&anonymous, Purpose::Execute, Some("team-billing"), false),
     ];
     let names: Vec<_> = (0..cases.len()).map(|number| format!("openbao+kv2://secret/app/{number}")).collect();
     // The first round names different secrets, which are batched. The second gives one secret different owners, so its

@@ -138,18 +138,18 @@ fn client_disconnect_frees_request_slot() {
     let environment = [("ENABLE_AUTHORIZATION", "true"), ("PDP_URL", url.as_str()), ("MAX_CONCURRENT_REQUESTS", "1")];
     let service = Service::start(&environment);
     pdp.hold(true);
-    let ask = |number: usize| {
+    let send_request = |number: usize| {
         let mut socket = TcpStream::connect(service.address).unwrap();
         write!(socket, "GET {VALUE} HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
         wait("the PDP request", || (pdp.questions().len() == number).then_some(()));
         socket
     };
-    let first = ask(1);
+    let first = send_request(1);
     assert_eq!(service.value(&[]).status, 503, "the only slot is taken");
     drop(first);
     // Give the service time to notice the disconnect.
     std::thread::sleep(Duration::from_millis(300));
-    drop(ask(2));
+    drop(send_request(2));
 }
 
 #[test]

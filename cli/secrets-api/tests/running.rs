@@ -104,10 +104,10 @@ fn shutdown_completes_in_flight_request_and_exits_with_0() {
     let mut service = start_with_pdp(&pdp, &[]);
     assert_eq!(write(&service, "v"), 200);
     pdp.hold(true);
-    let asked = pdp.questions().len();
+    let evaluations = pdp.questions().len();
     let status = std::thread::scope(|scope| {
         let in_flight = scope.spawn(|| service.value(&[]).status);
-        wait("the PDP request", || (pdp.questions().len() > asked).then_some(()));
+        wait("the PDP request", || (pdp.questions().len() > evaluations).then_some(()));
         service.signal(Signal::TERM);
         wait("shutdown to start", || TcpStream::connect(service.address).err());
         pdp.hold(false);
@@ -122,10 +122,10 @@ fn event_stream_and_idle_connection_do_not_delay_shutdown() {
     let mut service = Service::start(&[]);
     let mut stream = events(&service);
     let _idle = TcpStream::connect(service.address).unwrap();
-    let begun = Instant::now();
+    let started = Instant::now();
     service.signal(Signal::INT);
     assert_eq!(service.wait_for_exit().code(), Some(0));
-    assert!(begun.elapsed() < Duration::from_secs(5), "{:?}", begun.elapsed());
+    assert!(started.elapsed() < Duration::from_secs(5), "{:?}", started.elapsed());
     let mut rest = String::new();
     stream.read_to_string(&mut rest).unwrap();
     assert!(rest.ends_with("0\r\n\r\n"), "the stream must close with a final chunk: {rest:?}");
@@ -152,10 +152,10 @@ fn excess_requests_get_503_while_health_checks_succeed() {
     let service = start_with_pdp(&pdp, &[("MAX_CONCURRENT_REQUESTS", "1")]);
     assert_eq!(write(&service, "v"), 200);
     pdp.hold(true);
-    let asked = pdp.questions().len();
+    let evaluations = pdp.questions().len();
     std::thread::scope(|scope| {
         let first = scope.spawn(|| service.value(&[]).status);
-        wait("the PDP request", || (pdp.questions().len() > asked).then_some(()));
+        wait("the PDP request", || (pdp.questions().len() > evaluations).then_some(()));
         let second = service.value(&[("X-Request-ID", "mine")]);
         assert_eq!((second.status, code(&second).as_str()), (503, "OVERLOADED"));
         assert_eq!(second.header("retry-after"), Some("1"));

@@ -14,14 +14,14 @@ use support::{Service, TempDir, VALUE};
 fn stall(service: &Service, text: &str) -> (String, Duration) {
     let mut socket = TcpStream::connect(service.address).unwrap();
     socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
-    let begun = Instant::now();
+    let started = Instant::now();
     socket.write_all(text.as_bytes()).unwrap();
     let mut response = Vec::new();
     // A reset also counts as closed; a read timeout doesn't.
     if let Err(error) = socket.read_to_end(&mut response) {
         assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset, "{text}: {error}");
     }
-    (String::from_utf8_lossy(&response).into_owned(), begun.elapsed())
+    (String::from_utf8_lossy(&response).into_owned(), started.elapsed())
 }
 
 const SIZE: usize = 1_000_000;

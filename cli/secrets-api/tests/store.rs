@@ -38,8 +38,8 @@ fn server_with(settings: &Value) -> (Server, String) {
     let token = [("X-Vault-Token", unsealing.root_token.as_str())];
     let mount = json!({"type": "kv", "options": {"version": "2"}}).to_string();
     for path in ["pep", "secret"] {
-        let made = send(server.address(), "POST", &format!("/v1/sys/mounts/{path}"), &token, &mount);
-        assert_eq!(made.status, 204, "{made:?}");
+        let created = send(server.address(), "POST", &format!("/v1/sys/mounts/{path}"), &token, &mount);
+        assert_eq!(created.status, 204, "{created:?}");
     }
     let secret = json!({"data": {"token": CANARY}}).to_string();
     // The server returns 400 until the new mount is ready.

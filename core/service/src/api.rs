@@ -13,7 +13,6 @@
 //! A valid `traceparent` is passed on as a header, also to OpenBao. An invalid or repeated one is ignored, and so are
 //! `tracestate` and `baggage`.
 
-mod answer;
 mod body;
 mod bulk;
 mod cors;
@@ -22,6 +21,7 @@ mod openapi;
 mod patterns;
 mod query;
 mod request;
+mod response;
 mod route;
 
 use std::sync::Arc;
@@ -31,10 +31,10 @@ use baokit_core::config::Origin;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-pub use self::answer::{Body, Response};
 use self::input::{Input, Target};
 use self::query::Query;
 pub use self::request::Request;
+pub use self::response::{Body, Response};
 use self::route::{Action, Guarded, Open, Route};
 use crate::bearer::{Presented, certificate};
 use crate::caller::{Context, SenderKey};
@@ -101,21 +101,22 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
     /// Handles a request. Error responses are JSON with `error`, `code` and `message`.
     pub async fn handle(&self, request: Request<'_>) -> Response {
         let origin = request.header("origin");
-        let answer = match cors::preflight(&request).filter(|_| !self.enforcer.settings().allowed_origins.is_empty()) {
-            Some(answer) => answer,
-            None => self.answer(request).await,
+        let response = match cors::preflight(&request).filter(|_| !self.enforcer.settings().allowed_origins.is_empty())
+        {
+            Some(response) => response,
+            None => self.dispatch(request).await,
         };
-        self.share(origin, answer)
+        self.share(origin, response)
     }
 
     /// Adds CORS headers to a response built by the host, such as one from [`turn_away`](Self::turn_away), if `origin`
     /// is in `SECRETS_ALLOWED_ORIGINS`. [`handle`](Self::handle) does this automatically.
     #[must_use]
-    pub fn share(&self, origin: Option<&str>, answer: Response) -> Response {
-        cors::share(answer, origin, &self.enforcer.settings().allowed_origins)
+    pub fn share(&self, origin: Option<&str>, response: Response) -> Response {
+        cors::share(response, origin, &self.enforcer.settings().allowed_origins)
     }
 
-    async fn answer(&self, mut request: Request<'_>) -> Response {
+    async fn dispatch(&self, mut request: Request<'_>) -> Response {
         let route = match route::find(request.method, request.path) {
             Ok(route) => route,
             Err(methods) if methods.is_empty() => return Response::error(&Error::new(Code::RouteNotFound), false),
@@ -144,7 +145,7 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
                 let mut description = openapi::document(settings.public_url.as_ref());
                 // This endpoint is unauthenticated, so don't reveal the mounts in production.
                 if settings.is_development() {
-                    patterns::add(&mut description, &self.enforcer.places());
+                    patterns::add(&mut description, &self.enforcer.base_uris());
                 }
                 Response::json(200, &description)
             }
@@ -223,7 +224,7 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
         }
         let (uri, window) = (resource.as_str().to_owned(), operation.window());
         let outcome = self.enforcer.run(who, resource, operation).await?;
-        Ok(answer::outcome(&uri, self.enforcer.audit().references(), &outcome, window))
+        Ok(response::outcome(&uri, self.enforcer.audit().references(), &outcome, window))
     }
 
     async fn transfer(&self, who: &mut Who<'_>, body: body::Transfer, moves: bool) -> Result<Response> {
@@ -232,7 +233,7 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
         let destination = to.as_str().to_owned();
         let permits = self.enforcer.permit_transfer(who, from, to, moves).await?;
         let outcome = self.enforcer.transfer(permits, body.overwrite).await?;
-        Ok(answer::outcome(&destination, self.enforcer.audit().references(), &outcome, None))
+        Ok(response::outcome(&destination, self.enforcer.audit().references(), &outcome, None))
     }
 
     async fn events(&self, who: &mut Who<'_>, after: Option<&str>) -> Result<Response> {

@@ -43,7 +43,7 @@ use crate::{Code, Error, Result};
 /// The maximum access token length, in bytes.
 const MAX_TOKEN: usize = 16 * 1024;
 /// The maximum length of a key ID or issuer that is quoted in an error, in bytes.
-const MAX_SHOWN: usize = 128;
+const MAX_ECHOED_BYTES: usize = 128;
 
 /// The credentials of a request, as the host received them.
 #[derive(Clone, Copy, Default)]
@@ -255,11 +255,11 @@ impl Bearer {
             let issuer = displayable(claims.caller.issuer.as_deref().unwrap_or_default(), b":/");
             invalid(format!("the token's iss{issuer} is not exactly OIDC_ISSUER"))
         })?;
-        let begun = keys.begun();
+        let fetch_count = keys.fetch_count();
         let mut set = keys.get(host, 0).await?;
         if kid.is_some_and(|kid| !set.has(kid)) {
             // Refetch, since the issuer may have rotated its keys. Keys that this request just fetched are reused.
-            set = keys.get(host, begun).await?;
+            set = keys.get(host, fetch_count).await?;
         }
         // A concurrent request may have verified this token in the meantime.
         let known = known.or_else(|| self.lock().get(&hash));
@@ -272,7 +272,7 @@ impl Bearer {
             let mut thumbprint = self.signer(&jws, kid, &set).await;
             // Boxed to keep the future small for valid tokens. Keys that this request just fetched are final.
             if thumbprint.is_err()
-                && set.generation <= begun
+                && set.generation <= fetch_count
                 && let Some(newer) = Box::pin(keys.newer(host, &set)).await
             {
                 set = newer;
@@ -410,7 +410,11 @@ fn certificate_of(claims: &Claims, presented: Option<&SenderKey>) -> Result<Opti
 /// that are neither URL-unreserved nor in `more`.
 fn displayable(text: &str, more: &[u8]) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) || more.contains(&byte);
-    if (1..=MAX_SHOWN).contains(&text.len()) && text.bytes().all(plain) { format!(" ({text})") } else { String::new() }
+    if (1..=MAX_ECHOED_BYTES).contains(&text.len()) && text.bytes().all(plain) {
+        format!(" ({text})")
+    } else {
+        String::new()
+    }
 }
 
 fn invalid(reason: impl Into<Cow<'static, str>>) -> Error {

@@ -381,7 +381,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         let verdict = match found {
             Some(found) => found,
             // Boxed to keep the future small for requests that have a grant.
-            None => Box::pin(self.ask(pdp, &binding, &caller, access, progress)).await?,
+            None => Box::pin(self.query_pdp(pdp, &binding, &caller, access, progress)).await?,
         };
         match verdict {
             Verdict::Granted(basis) => Ok((caller, basis)),
@@ -418,7 +418,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     }
 
     /// Queries the PDP and stores its decision.
-    async fn ask(
+    async fn query_pdp(
         &self,
         pdp: &Pdp,
         binding: &Binding,
@@ -430,8 +430,9 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         let attributes = attributes.map_err(Error::without_details)?;
         let (tenant_id, purpose, resource) = (self.guard.tenant(), access.purpose, access.resource.as_str());
         let question = Question { tenant_id, caller, purpose, resource, attributes };
-        let asked = self.host.now().monotonic;
-        let (decision, refusal) = self.record_pdp_metrics(asked, pdp.judge(&self.host, &question).await)?;
+        let started = self.host.now().monotonic;
+        let (decision, refusal) =
+            self.record_pdp_metrics(started, pdp.evaluate_with_reason(&self.host, &question).await)?;
         if let Some(refusal) = refusal {
             progress.denied_by(Basis::of(&decision));
             return Err(refusal);
@@ -440,9 +441,9 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     }
 
     /// Records the latency of a PDP call, and whether it failed.
-    fn record_pdp_metrics<T>(&self, asked: Duration, response: Result<T>) -> Result<T> {
+    fn record_pdp_metrics<T>(&self, started: Duration, response: Result<T>) -> Result<T> {
         let metrics = self.audit.metrics();
-        metrics.pdp_latency(self.host.now().monotonic.saturating_sub(asked));
+        metrics.pdp_latency(self.host.now().monotonic.saturating_sub(started));
         response.inspect_err(|_| metrics.pdp_error())
     }
 
@@ -496,13 +497,13 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     }
 
     /// Returns the base URIs of all allowed KVv2 mounts, such as `openbao+kv2://secret`.
-    pub(crate) fn places(&self) -> Vec<String> {
-        let places = |settings: &baokit_core::Settings| {
+    pub(crate) fn base_uris(&self) -> Vec<String> {
+        let base_uris = |settings: &baokit_core::Settings| {
             // Skip non-KV mounts, whose names have a scheme prefix, as in `azure:vault`.
             let mounts = settings.tenant().mounts().iter().filter(|mount| !mount.wire().contains(':'));
             mounts.map(|mount| format!("{}://{}", settings.provider(), mount.wire())).collect::<Vec<_>>()
         };
-        self.clients.values().flat_map(|client| places(client.settings())).collect()
+        self.clients.values().flat_map(|client| base_uris(client.settings())).collect()
     }
 
     /// Returns the client's per-operation timeout. It also limits calls to host-registered providers, and the total

@@ -116,7 +116,7 @@ impl EngineOperation {
 }
 
 /// Executes a permitted operation on the role or key that `uri` names.
-pub(crate) async fn carry_out<H: Host>(
+pub(crate) async fn execute<H: Host>(
     client: &Client<H>,
     guard: &TenantGuard,
     uri: &ForeignUri,

@@ -41,7 +41,7 @@ pub(crate) struct OnBehalfOf<'a> {
 }
 
 /// Executes a permitted operation.
-pub(crate) async fn carry_out<H: Host>(
+pub(crate) async fn execute<H: Host>(
     client: &Client<H>,
     resource: &Resource,
     operation: Operation,
@@ -54,7 +54,7 @@ pub(crate) async fn carry_out<H: Host>(
             if strong { options.strong() } else { options }
         }
         // Boxed to keep the future small for reads.
-        _ => return Box::pin(carry_out_other(client, resource, operation, behalf)).await,
+        _ => return Box::pin(execute_other(client, resource, operation, behalf)).await,
     };
     let secret = client.read_uri(resource.uri()?.uri(), options).await?;
     let version = secret.version();
@@ -62,7 +62,7 @@ pub(crate) async fn carry_out<H: Host>(
 }
 
 /// Executes an operation other than reading a value.
-async fn carry_out_other<H: Host>(
+async fn execute_other<H: Host>(
     client: &Client<H>,
     resource: &Resource,
     operation: Operation,
@@ -112,7 +112,7 @@ pub(crate) fn changed(old: u64, new: u64) -> Outcome {
     Outcome::Changed(Changed::new((old > 0).then_some(old), Some(new)))
 }
 
-fn version_list(there: &Versions) -> VersionList {
+fn version_list(stored: &Versions) -> VersionList {
     let each = |version: &Version| {
         let mut entry = VersionEntry::new(version.version());
         entry.created_time = Some(version.created_time().to_owned());
@@ -120,8 +120,8 @@ fn version_list(there: &Versions) -> VersionList {
         entry.destroyed = version.is_destroyed();
         entry
     };
-    let mut list = VersionList::new(there.versions().iter().map(each).collect());
-    list.current_version = Some(there.current_version());
+    let mut list = VersionList::new(stored.versions().iter().map(each).collect());
+    list.current_version = Some(stored.current_version());
     list
 }
 
@@ -204,11 +204,11 @@ async fn stamp_existing<H: Host>(
     metadata: &Metadata,
     behalf: &OnBehalfOf<'_>,
 ) -> baokit_core::Result<()> {
-    let there = metadata.custom_metadata();
-    if there.contains_key(CREATED_BY) {
+    let stored = metadata.custom_metadata();
+    if stored.contains_key(CREATED_BY) {
         return Ok(());
     }
-    let (change, cas) = (behalf.change(there), metadata.versions().metadata_version());
+    let (change, cas) = (behalf.change(stored), metadata.versions().metadata_version());
     client.kv2_patch_metadata(uri.mount_wire(), uri.path_wire(), &change, cas).await
 }
 
@@ -225,10 +225,10 @@ impl OnBehalfOf<'_> {
         options.partition(baokit_core::Partition::new(tenant, &principal, Purpose::Execute.as_str(), sender_key))
     }
 
-    fn change(&self, there: &BTreeMap<String, String>) -> MetadataChange {
+    fn change(&self, stored: &BTreeMap<String, String>) -> MetadataChange {
         let subject = metadata_text(self.caller.subject());
         let marks = [(CREATED_BY, subject.clone()), (CREATED_AT, rfc3339(self.wall)), (OWNER, subject)];
-        let missing = marks.into_iter().filter(|(key, _)| !there.contains_key(*key));
+        let missing = marks.into_iter().filter(|(key, _)| !stored.contains_key(*key));
         missing.fold(MetadataChange::new(), |change, (key, value)| change.custom(key, value))
     }
 }

@@ -38,7 +38,7 @@ mod engines;
 mod json;
 mod kv2;
 mod names;
-mod shared_answer;
+mod single_flight;
 mod strategy;
 
 pub use api::SecretsApi;

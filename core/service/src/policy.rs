@@ -48,14 +48,15 @@ use crate::settings::Settings;
 /// # Errors
 /// [`Code::AudienceMismatch`], listing the token's audience.
 pub fn check_audience(settings: &Settings, caller: &Caller) -> Result<()> {
-    if caller.audience.is_empty() || settings.audiences().any(|ours| caller.audience.iter().any(|there| there == ours))
+    if caller.audience.is_empty()
+        || settings.audiences().any(|ours| caller.audience.iter().any(|candidate| candidate == ours))
     {
         return Ok(());
     }
-    let (there, ours) =
+    let (actual, ours) =
         (format_names(&mut caller.audience.iter().map(String::as_str)), format_names(&mut settings.audiences()));
     Err(Error::new(Code::AudienceMismatch)
-        .because(format!("the token's aud is {there}, but SECRETS_AUDIENCE is {ours}")))
+        .because(format!("the token's aud is {actual}, but SECRETS_AUDIENCE is {ours}")))
 }
 
 /// Checks that the token has the scope for `purpose`, if `SECRETS_ENFORCE_SCOPES` is on. A caller without a token has
@@ -66,18 +67,18 @@ pub fn check_audience(settings: &Settings, caller: &Caller) -> Result<()> {
 /// [`Code::ScopeMissing`], listing the required scope and the token's scopes.
 pub fn check_scope(settings: &Settings, caller: &Caller, purpose: Purpose) -> Result<()> {
     let scope = purpose.scope();
-    let is_it = |there: &String| {
-        let of = there.strip_suffix(scope).and_then(|of| of.strip_suffix('/'));
-        there == scope
+    let is_it = |candidate: &String| {
+        let of = candidate.strip_suffix(scope).and_then(|of| of.strip_suffix('/'));
+        candidate == scope
             || of.is_some_and(|of| settings.audiences().any(|ours| ours == of))
-            || settings.scope_map.iter().any(|(name, meant)| name == there && meant == scope)
+            || settings.scope_map.iter().any(|(name, meant)| name == candidate && meant == scope)
     };
     if !settings.enforce_scopes || caller.scopes.iter().any(is_it) {
         return Ok(());
     }
-    let there = format_names(&mut caller.scopes.iter().map(String::as_str));
+    let actual = format_names(&mut caller.scopes.iter().map(String::as_str));
     let claims = settings.scope_claims.join(", ");
-    let reason = format!("the token lacks the scope {scope}; in SECRETS_SCOPE_CLAIMS ({claims}) it has {there}");
+    let reason = format!("the token lacks the scope {scope}; in SECRETS_SCOPE_CLAIMS ({claims}) it has {actual}");
     Err(Error::new(Code::ScopeMissing).because(reason))
 }
 

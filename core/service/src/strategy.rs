@@ -9,7 +9,7 @@ use crate::providers::{Listed, Strategy};
 use crate::resource::Resource;
 
 /// Executes a permitted operation.
-pub(crate) async fn carry_out(strategy: &dyn Strategy, resource: &Resource, operation: Operation) -> Result<Outcome> {
+pub(crate) async fn execute(strategy: &dyn Strategy, resource: &Resource, operation: Operation) -> Result<Outcome> {
     let (reference, version) = resource.reference();
     let is_read = matches!(operation, Operation::Read | Operation::ReadAtLeast { .. });
     if version.is_some() && !is_read {

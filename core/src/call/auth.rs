@@ -138,7 +138,7 @@ impl<'a> Login<'a> {
     /// It is safe to retry: a second login only creates a second token, which expires with its lease. A single-use
     /// secret ID is consumed by the first attempt, so the retry is rejected.
     pub fn call(&self) -> Result<Call<LoginResponse>> {
-        log_in_at(&self.path, &Fields(&self.parameters))
+        login_call_at(&self.path, &Fields(&self.parameters))
     }
 
     /// Encodes the login as inline authentication headers.
@@ -154,8 +154,8 @@ impl<'a> Login<'a> {
 }
 
 /// Posts `body` to a login endpoint. `path` starts with `auth/`, and is percent-encoded.
-pub(crate) fn log_in_at(path: &str, body: &impl Serialize) -> Result<Call<LoginResponse>> {
-    let call = Call::with_body(Method::Post, format!("/v1/{path}"), Replay::Harmless, body, parse_log_in)?;
+pub(crate) fn login_call_at(path: &str, body: &impl Serialize) -> Result<Call<LoginResponse>> {
+    let call = Call::with_body(Method::Post, format!("/v1/{path}"), Replay::Harmless, body, parse_login)?;
     Ok(call.unauthenticated().bypassing_cache())
 }
 
@@ -180,7 +180,7 @@ impl<T> Call<T> {
     }
 }
 
-fn parse_log_in(spec: &RequestSpec, response: ServerResponse) -> Result<LoginResponse> {
+fn parse_login(spec: &RequestSpec, response: ServerResponse) -> Result<LoginResponse> {
     let in_doubt = response.in_doubt;
     if response.is_success() && requires_mfa(&response.response) {
         return Err(mfa_error(spec));
@@ -193,7 +193,7 @@ fn parse_log_in(spec: &RequestSpec, response: ServerResponse) -> Result<LoginRes
         Some((SecretString::from(token), lease_duration, renewable, num_uses))
     });
     let (token, lease_duration, renewable, num_uses) = grant.map_err(|error| match error.code() {
-        Code::AuthenticationFailed if cause.is_some() => error.because(cause.unwrap_or(LOG_IN_REFUSED)),
+        Code::AuthenticationFailed if cause.is_some() => error.because(cause.unwrap_or(LOGIN_REJECTED)),
         Code::AuthenticationFailed if in_doubt => {
             error.because("an earlier attempt may have succeeded and used up the secret ID")
         }
@@ -201,7 +201,7 @@ fn parse_log_in(spec: &RequestSpec, response: ServerResponse) -> Result<LoginRes
         Code::RequestRejected | Code::PermissionDenied if matches!(spec.bearer, Bearer::None) => {
             Error::new(Code::AuthenticationFailed)
                 .about(spec.path().to_owned())
-                .because(cause.unwrap_or(LOG_IN_REFUSED))
+                .because(cause.unwrap_or(LOGIN_REJECTED))
         }
         _ => error,
     })?;
@@ -235,7 +235,7 @@ pub(crate) fn mfa_error(spec: &RequestSpec) -> Error {
     Error::new(Code::AuthenticationFailed).about(spec.path().to_owned()).because(reason)
 }
 
-pub(crate) const LOG_IN_REFUSED: &str = "the login was refused: the server doesn't accept the role or its credential";
+pub(crate) const LOGIN_REJECTED: &str = "the login was refused: the server doesn't accept the role or its credential";
 
 /// Explains a rejected login, if its cause is known. The server's own message may quote the credential.
 pub(crate) fn refusal_cause(response: &Response) -> Option<&'static str> {
@@ -253,7 +253,7 @@ pub(crate) fn refusal_cause(response: &Response) -> Option<&'static str> {
             "the login was refused: AWS rejected the signature; check the key, the clock and aws_region",
         ),
     ];
-    let cause = CAUSES.iter().find(|(words, _)| response.status() >= 400 && response.says(words));
+    let cause = CAUSES.iter().find(|(words, _)| response.status() >= 400 && response.body_contains(words));
     cause.map(|(_, reason)| *reason)
 }
 
@@ -390,9 +390,9 @@ pub(crate) fn look_up_lease(token: Arc<SecretString>) -> Call<LoginResponse> {
 /// A token's lease after a renewal.
 ///
 /// ```
-/// # use baokit_core_testing::{answering, run};
+/// # use baokit_core_testing::{client_returning, run};
 /// # run(async {
-/// # let client = answering(r#"{"auth":{"client_token":"hvs.x","lease_duration":1800,"renewable":true}}"#);
+/// # let client = client_returning(r#"{"auth":{"client_token":"hvs.x","lease_duration":1800,"renewable":true}}"#);
 /// let renewal = client.renew_self(Some(1800)).await?;
 /// assert_eq!((renewal.lease_duration(), renewal.is_renewable()), (1800, true)); // seconds
 /// # Ok(())

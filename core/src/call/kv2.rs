@@ -169,14 +169,14 @@ impl ReadResponse {
 /// only if the secret has its own `ttl` or `lease` key, which KVv2 never has at that level.
 pub(super) fn parse_kv2<T>(
     spec: &RequestSpec,
-    answer: ServerResponse,
+    response: ServerResponse,
     parser: impl FnOnce(Object) -> Option<Option<T>>,
 ) -> Result<T> {
     // A deleted version returns 404 with a success body.
-    if !answer.is_success() && !answer.is_deleted_version() {
-        return Err(answer.into_error(spec));
+    if !response.is_success() && !response.is_deleted_version() {
+        return Err(response.into_error(spec));
     }
-    let parsed = answer.parse(spec, |mut document| {
+    let parsed = response.parse(spec, |mut document| {
         if document.has("lease_duration") && document.get("lease_duration") != Some(0_u64) {
             return Some(None);
         }
@@ -252,24 +252,24 @@ pub(crate) enum WriteResponse {
 
 /// `POST mount/data/path`. With `cas`, a retry can't create a second version.
 pub(crate) fn write_call(at: Address<'_>, data: &SecretValue, cas: Option<u64>) -> Result<Call<WriteResponse>> {
-    change_data(Method::Post, at, data, cas, |spec, answer| {
-        if answer.response.status() == 204 {
+    change_data(Method::Post, at, data, cas, |spec, response| {
+        if response.response.status() == 204 {
             // Only KVv1 returns 204. It has stored the value under a literal `data/` prefix.
             return Err(wrong_engine(spec));
         }
-        parse_write(spec, answer)
+        parse_write(spec, response)
     })
 }
 
 /// `PATCH mount/data/path`: merges `changes` into the latest version. With `cas`, a retry can't merge them twice.
 pub(crate) fn patch_call(at: Address<'_>, changes: &SecretValue, cas: Option<u64>) -> Result<Call<WriteResponse>> {
-    change_data(Method::Patch, at, changes, cas, |spec, answer| {
+    change_data(Method::Patch, at, changes, cas, |spec, response| {
         // The secret doesn't exist, or its latest version is deleted.
-        if answer.is_not_found() || answer.is_deleted_version() {
+        if response.is_not_found() || response.is_deleted_version() {
             let reason = "there is nothing to patch";
             return Err(Error::new(Code::NotFound).about(spec.path().to_owned()).because(reason));
         }
-        parse_write(spec, answer)
+        parse_write(spec, response)
     })
 }
 
@@ -293,12 +293,12 @@ struct WrittenFields {
     created_time: String,
 }
 
-fn parse_write(spec: &RequestSpec, answer: ServerResponse) -> Result<WriteResponse> {
-    if answer.is_success() {
-        let WrittenFields { version, created_time } = ServerResponse::data(spec, answer)?;
+fn parse_write(spec: &RequestSpec, response: ServerResponse) -> Result<WriteResponse> {
+    if response.is_success() {
+        let WrittenFields { version, created_time } = ServerResponse::data(spec, response)?;
         return Ok(WriteResponse::Version(Written { version, created_time }));
     }
-    let error = answer.into_error(spec);
+    let error = response.into_error(spec);
     if error.code() == Code::CasConflict { Ok(WriteResponse::Mismatch(error)) } else { Err(error) }
 }
 

@@ -67,12 +67,12 @@ pub(super) fn change<T>(
 }
 
 /// Applies `parser` to the body of a successful response.
-fn document<T>(spec: &RequestSpec, answer: ServerResponse, parser: fn(Object) -> Option<T>) -> Result<T> {
-    if answer.is_success() { answer.parse(spec, parser) } else { Err(answer.into_error(spec)) }
+fn document<T>(spec: &RequestSpec, response: ServerResponse, parser: fn(Object) -> Option<T>) -> Result<T> {
+    if response.is_success() { response.parse(spec, parser) } else { Err(response.into_error(spec)) }
 }
 
-fn done(spec: &RequestSpec, answer: ServerResponse) -> Result<()> {
-    document(spec, answer, |_| Some(()))
+fn done(spec: &RequestSpec, response: ServerResponse) -> Result<()> {
+    document(spec, response, |_| Some(()))
 }
 
 /// `GET /api/secrets/value`: reads the secret, or the key that the URI names. The latest version must be at least
@@ -80,11 +80,11 @@ fn done(spec: &RequestSpec, answer: ServerResponse) -> Result<()> {
 pub(crate) fn read(uri: &str, min_version: u64, strong: bool) -> Call<Secret> {
     let least = if min_version > 0 { min_version.to_string() } else { String::new() };
     let parameters = [("uri", uri), ("minVersion", &least), ("strong", if strong { "true" } else { "" })];
-    query(Method::Get, "/value", &parameters, Replay::Harmless, |spec, answer| {
-        document(spec, answer, |mut answer| {
-            let version = answer.get("version")?;
+    query(Method::Get, "/value", &parameters, Replay::Harmless, |spec, response| {
+        document(spec, response, |mut response| {
+            let version = response.get("version")?;
             // The response has no creation time; only the metadata endpoint reports it.
-            Some(Secret { created_time: String::new(), ..Secret::new(version, answer.take("value")) })
+            Some(Secret { created_time: String::new(), ..Secret::new(version, response.take("value")) })
         })
     })
 }
@@ -92,10 +92,10 @@ pub(crate) fn read(uri: &str, min_version: u64, strong: bool) -> Call<Secret> {
 /// The version numbers before and after a change. The old version is 0 for a new secret.
 pub(crate) type Versions = (u64, u64);
 
-fn versions(spec: &RequestSpec, answer: ServerResponse) -> Result<Versions> {
-    document(spec, answer, |answer| {
-        let old = if answer.is_null("old_version") { 0 } else { answer.get("old_version")? };
-        Some((old, answer.get("new_version")?))
+fn versions(spec: &RequestSpec, response: ServerResponse) -> Result<Versions> {
+    document(spec, response, |response| {
+        let old = if response.is_null("old_version") { 0 } else { response.get("old_version")? };
+        Some((old, response.get("new_version")?))
     })
 }
 
@@ -133,8 +133,8 @@ pub(crate) fn set_owner(uri: &str, owner: &str) -> Result<Call<()>> {
 
 /// `GET /api/secrets/metadata/detail`.
 pub(crate) fn metadata(uri: &str) -> Call<Metadata> {
-    query(Method::Get, "/metadata/detail", &[("uri", uri)], Replay::Harmless, |spec, answer| {
-        let parsed = ServerResponse::whole(spec, answer).map(to_openbao_format)?.and_then(Metadata::parse).flatten();
+    query(Method::Get, "/metadata/detail", &[("uri", uri)], Replay::Harmless, |spec, response| {
+        let parsed = ServerResponse::whole(spec, response).map(to_openbao_format)?.and_then(Metadata::parse).flatten();
         parsed.ok_or_else(|| Error::new(Code::MalformedAnswer).because("the metadata has unexpected JSON"))
     })
 }
@@ -179,8 +179,8 @@ pub(crate) fn names(prefix: &str, after: &str, limit: usize) -> Call<(Vec<String
     let limit = limit.min(MAX_PAGE_SIZE).to_string();
     // Send `after` even if it is empty: an empty name sorts before all others, which selects the first page.
     let endpoint = append_encoded("/metadata?after=", after);
-    query(Method::Get, &endpoint, &[("prefix", prefix), ("limit", &limit)], Replay::Harmless, |spec, answer| {
-        document(spec, answer, |answer| answer.parse().map(|Page { items, complete }| (items, complete)))
+    query(Method::Get, &endpoint, &[("prefix", prefix), ("limit", &limit)], Replay::Harmless, |spec, response| {
+        document(spec, response, |response| response.parse().map(|Page { items, complete }| (items, complete)))
     })
 }
 
@@ -190,10 +190,10 @@ pub(crate) fn search(prefix: &str, text: &str, offset: usize) -> Call<(Vec<Strin
     let (offset, limit) = (offset.to_string(), MAX_PAGE_SIZE.to_string());
     let parameters = [("prefix", prefix), ("offset", &offset), ("limit", &limit)];
     // Send `q` even if it is empty: an empty string matches every name.
-    query(Method::Get, &append_encoded("/search?q=", text), &parameters, Replay::Harmless, |spec, answer| {
-        document(spec, answer, |answer| {
-            let Page { items, complete } = answer.parse()?;
-            Some((items, answer.get("total")?, complete))
+    query(Method::Get, &append_encoded("/search?q=", text), &parameters, Replay::Harmless, |spec, response| {
+        document(spec, response, |response| {
+            let Page { items, complete } = response.parse()?;
+            Some((items, response.get("total")?, complete))
         })
     })
     .expensive()

@@ -9,7 +9,7 @@ use secrecy::SecretString;
 
 use super::credential::JWT_FUNCTION;
 use super::draft::Draft;
-use super::log_in::Login;
+use super::login::Login;
 use super::{Consistency, Credential, DpopKey, Pem, Settings};
 use super::{LoginRequest, Source, TokenFunction};
 use crate::error::Result;
@@ -168,8 +168,8 @@ impl<T> Builder<T> {
             credential.check()?;
             draft.credential = Some(credential);
             // Keep `inline` and a login namespace that was set in code: they apply to any credential.
-            let namespace = draft.log_in.namespace.take().filter(|raw| !raw.is_variable());
-            draft.log_in = Login { inline: draft.log_in.inline, namespace, ..Login::default() };
+            let namespace = draft.login.namespace.take().filter(|raw| !raw.is_variable());
+            draft.login = Login { inline: draft.login.inline, namespace, ..Login::default() };
             Ok(())
         })
     }
@@ -390,8 +390,8 @@ impl<T> Builder<T> {
 
     fn jwt_source(mut self, source: Source) -> Self {
         self.draft.credential = None;
-        self.draft.log_in.override_env("id_token");
-        self.draft.log_in.computed.jwt_function = Some(source);
+        self.draft.login.override_env("id_token");
+        self.draft.login.computed.jwt_function = Some(source);
         self
     }
 

@@ -207,7 +207,7 @@ impl Credential {
     /// # Errors
     /// [`Code::InvalidSetting`] if the namespace is invalid.
     pub fn in_namespace(self, namespace: &str) -> Result<Self> {
-        let path = super::log_in::namespace(namespace).map_err(|reason| invalid("auth_namespace", reason))?;
+        let path = super::login::namespace(namespace).map_err(|reason| invalid("auth_namespace", reason))?;
         Ok(Self::Elsewhere(Box::new(self), path.unwrap_or_default().into()))
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use secrecy::ExposeSecret;
 
-use super::log_in::Login;
+use super::login::Login;
 use super::lookup::RawSetting;
 use super::table::{SETTINGS, Setting};
 use super::{
@@ -31,7 +31,7 @@ pub(super) struct Draft {
     /// A credential that was built in code.
     pub credential: Option<Credential>,
     /// Login settings from the environment or from a binding's options.
-    pub log_in: Login,
+    pub login: Login,
     /// A client certificate whose key isn't set yet. If no key follows, the certificate's PEM text must contain one.
     pub certificate: Option<RawSetting>,
     warnings: Vec<Warning>,
@@ -52,7 +52,7 @@ impl Draft {
             urls: Vec::new(),
             urls_key: String::new(),
             credential: None,
-            log_in: Login::default(),
+            login: Login::default(),
             certificate: None,
             warnings: Vec::new(),
             verify_key: String::new(),
@@ -87,11 +87,11 @@ impl Draft {
             return missing(format!("{prefix}_URL"), "url");
         }
         let is_agent = self.urls_key.ends_with("_AGENT_ADDR") || self.urls.iter().all(|node| node.socket().is_some());
-        if let Some(file) = self.log_in.take_cli_token_file() {
+        if let Some(file) = self.login.take_cli_token_file() {
             self.ignore(&file.key, "it is the CLI's token file; to read the JWT from a file, set OPENBAO_TOKEN_FILE");
         }
-        let ignored_token = self.log_in.ignored_token();
-        let Some(credential) = self.log_in.credential(self.credential, is_agent, prefix)? else {
+        let ignored_token = self.login.ignored_token();
+        let Some(credential) = self.login.credential(self.credential, is_agent, prefix)? else {
             return missing(format!("{prefix}_TOKEN, or {prefix}_ROLE_ID and {prefix}_SECRET_ID"), "token");
         };
         if self.values.is_via_secrets_api {
@@ -161,7 +161,7 @@ impl Draft {
         self.warn_of_other_product(&raw.key);
         if setting.is_credential && !raw.is_variable() {
             self.credential = None;
-            self.log_in.override_env(setting.name);
+            self.login.override_env(setting.name);
         }
         set(self, raw)
     }
@@ -174,8 +174,8 @@ impl Draft {
         if count > MAX_NODES {
             return Err(invalid(key, format!("{count} nodes; {MAX_NODES} are allowed")));
         }
-        let place = |index: usize| if count == 1 { key.to_owned() } else { format!("{key}, entry {}", index + 1) };
-        let urls = urls.enumerate().map(|(index, url)| Origin::parse(url).map_err(|error| error.about(place(index))));
+        let label = |index: usize| if count == 1 { key.to_owned() } else { format!("{key}, entry {}", index + 1) };
+        let urls = urls.enumerate().map(|(index, url)| Origin::parse(url).map_err(|error| error.about(label(index))));
         self.urls = urls.collect::<Result<_>>()?;
         self.warn_of_other_product(key);
         self.urls_key = key.to_owned();
@@ -184,7 +184,7 @@ impl Draft {
 
     /// Sets the address of a Secrets API, and discards the OpenBao login settings, which don't apply to it.
     pub fn put_secrets_api(&mut self, url: &str) -> Result<()> {
-        (self.values.is_via_secrets_api, self.log_in) = (true, Login::default());
+        (self.values.is_via_secrets_api, self.login) = (true, Login::default());
         self.put_urls("secrets_api", [url].into_iter())
     }
 

@@ -101,14 +101,14 @@ impl Variables<'_> {
     /// string.
     fn first_non_empty(&self, name: &str) -> Option<RawSetting> {
         let hides = !matches!(name, "URL" | "TOKEN" | "ROLE_ID" | "SECRET_ID");
-        for (place, prefix) in self.prefixes.iter().enumerate() {
+        for (index, prefix) in self.prefixes.iter().enumerate() {
             let found = self.get(format!("{prefix}_{name}"));
             let is_empty = found.as_ref().is_some_and(|found| found.value.is_empty());
             let found = match found.filter(|_| !is_empty) {
-                None if name == "URL" && place > 0 => self.non_empty(&format!("{prefix}_ADDR")),
+                None if name == "URL" && index > 0 => self.non_empty(&format!("{prefix}_ADDR")),
                 found => found,
             };
-            if found.is_some() || (hides && place == 1 && is_empty) {
+            if found.is_some() || (hides && index == 1 && is_empty) {
                 return found;
             }
         }
@@ -174,7 +174,7 @@ pub(super) fn read_first(draft: &mut Draft, variables: &Variables<'_>, setting: 
     // Many systems set VAULT_AUTH_PATH and similar variables for other applications. Ignore them if there is a token
     // or an AppRole.
     let is_set = |name| variables.non_empty(&format!("{own}_{name}")).is_some();
-    let is_used = || draft.log_in.has_credential() && !is_set("IDENTITY") && !is_set("PASSWORD_FILE");
+    let is_used = || draft.login.has_credential() && !is_set("IDENTITY") && !is_set("PASSWORD_FILE");
     if setting.name.starts_with("auth_") && is_used() && !found.key.starts_with(own) {
         if setting.name != "auth_role" && !matches!(found.value.as_str(), "token" | "approle") {
             draft.ignore(&found.key, &format!("with a token or an AppRole, only {own}_AUTH_* is used"));
@@ -189,7 +189,7 @@ pub(super) fn read_own(draft: &mut Draft, variables: &Variables<'_>, setting: &S
     let name = setting.variables.first().map(|name| name.replacen('*', variables.prefixes[0], 1));
     let Some(found) = name.and_then(|name| variables.non_empty(&name)) else { return Ok(()) };
     // An entry point may have read the file into the variable.
-    if let Some(value) = draft.log_in.secret_id.as_ref().filter(|_| setting.name == "secret_id_file") {
+    if let Some(value) = draft.login.secret_id.as_ref().filter(|_| setting.name == "secret_id_file") {
         let reason = format!("{} is used instead", value.key);
         draft.ignore(&found.key, &reason);
         return Ok(());
@@ -200,7 +200,7 @@ pub(super) fn read_own(draft: &mut Draft, variables: &Variables<'_>, setting: &S
 /// Also reads the variables of GitHub Actions, because `identity` may be set later, in code.
 pub(super) fn read_identity(draft: &mut Draft, variables: &Variables<'_>, setting: &Setting) -> Result<()> {
     let (url, token) = ("ACTIONS_ID_TOKEN_REQUEST_URL", "ACTIONS_ID_TOKEN_REQUEST_TOKEN");
-    draft.log_in.computed.github = (variables.non_empty(url), variables.non_empty(token));
+    draft.login.computed.github = (variables.non_empty(url), variables.non_empty(token));
     read_own(draft, variables, setting)
 }
 

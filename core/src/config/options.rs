@@ -99,7 +99,7 @@ impl<T> Builder<T> {
     pub fn from_options<E>(options: Options, lookup: impl Fn(&str) -> Result<Option<String>, E>) -> Result<Self, E> {
         let whole = |number: Option<f64>| number.map(|number| number.to_string());
         let flag = |flag: Option<bool>| flag.map(|flag| flag.to_string());
-        let texts = [
+        let strings = [
             ("url", options.url),
             ("token", options.token),
             ("role_id", options.role_id),
@@ -116,8 +116,8 @@ impl<T> Builder<T> {
             ("tenant_id", options.tenant_id),
             ("accept_legacy", flag(options.accept_legacy)),
         ];
-        let texts = texts.into_iter().filter_map(|(name, value)| Some((name, value?)));
-        let mut builder = Self::from_environment(options.provider.as_deref(), lookup)?.options(texts);
+        let strings = strings.into_iter().filter_map(|(name, value)| Some((name, value?)));
+        let mut builder = Self::from_environment(options.provider.as_deref(), lookup)?.options(strings);
         if let Some(urls) = options.urls {
             builder = builder.urls(urls);
         }

@@ -27,7 +27,7 @@ impl ClockSkew {
     /// Adopts the time of a response that rejects a proof, if it differs from `expected`, the time that the client
     /// assumed when the response arrived. Returns `true` in that case.
     fn correct(&self, host: &impl Host, response: &Response, expected: u64) -> bool {
-        let rejects_proof = response.status() == 401 && response.says("invalid_dpop_proof");
+        let rejects_proof = response.status() == 401 && response.body_contains("invalid_dpop_proof");
         let date = response.header_value("date").filter(|_| rejects_proof);
         let time = date.and_then(|date| httpdate::parse_http_date(date).ok()?.duration_since(UNIX_EPOCH).ok());
         let Some(time) = time.map(|time| time.as_secs()).filter(|time| time.abs_diff(expected) >= MIN_SKEW) else {

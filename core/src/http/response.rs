@@ -120,7 +120,7 @@ impl Response {
     }
 
     /// Returns `true` if the body is UTF-8 and contains `words`.
-    pub(crate) fn says(&self, words: &str) -> bool {
+    pub(crate) fn body_contains(&self, words: &str) -> bool {
         std::str::from_utf8(&self.body).is_ok_and(|text| text.contains(words))
     }
 

@@ -119,7 +119,7 @@ impl<H: Host> Client<H> {
                         return Err(error.because("timed out waiting for a concurrent read of the secret"));
                     }
                     waiter.wait(&self.host, limit.min(left)).await;
-                    waiter.answer(deadline).filter(|answer| match answer {
+                    waiter.result(deadline).filter(|shared_result| match shared_result {
                         Ok(secret) => secret.version() >= query.min_version,
                         Err(_) => shares_error,
                     })

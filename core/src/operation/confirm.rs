@@ -121,7 +121,7 @@ impl<H: Host> Operation<'_, H> {
             let seen_revision = self.session(|session| session.seen.revision());
             let (wrote, run) = match self.send_guarded(call, &mut in_doubt).await {
                 Err(error) => return Err(self.remove_from_kv1(at, error).await),
-                Ok(answered) => answered,
+                Ok(result) => result,
             };
             let written = match wrote {
                 WriteResponse::Version(written) => Some(written),
@@ -269,13 +269,13 @@ impl<H: Host> Operation<'_, H> {
     /// version was seen before the write was sent, the secret has been recreated.
     fn record_written(&self, at: Address<'_>, key: &str, written: &Written, seen_revision: u64) {
         let seen = Observation::of(written.version(), written.created_time(), None);
-        let fell = self.session(|session| {
+        let lowered_from = self.session(|session| {
             if !at.is_ambiguous() {
                 session.mounts.saw_kv2(at.parts().0);
             }
             session.record_write(key, &seen, None, seen_revision)
         });
-        self.report_regression(key, fell, seen.version);
+        self.report_regression(key, lowered_from, seen.version);
     }
 
     /// Reads `version` from the leader, or the newest version if it is `None`.

@@ -61,19 +61,19 @@ impl<H: Host> Operation<'_, H> {
             return self.run(call).await;
         }
         // A standby would rewrap with its own newest key version, which the caller may be about to retire.
-        let mut answer = if call.spec.path().rsplit('/').nth(1) == Some(EngineAction::Rewrap.name()) {
+        let mut response = if call.spec.path().rsplit('/').nth(1) == Some(EngineAction::Rewrap.name()) {
             Box::pin(self.send_fresh(&call.spec, Route::Leader, None, false)).await?
         } else {
             self.send_routed(call.spec.clone(), Routing::default()).await?
         };
         // Standbys serve transit, and may not know a new key or version yet.
         if call.spec.replay == Replay::Harmless
-            && answer.1.served_by != ServedBy::Leader
-            && answer.0.lacks_transit_key()
+            && response.1.served_by != ServedBy::Leader
+            && response.0.lacks_transit_key()
         {
-            answer = Box::pin(self.confirm_rejection(&call.spec, answer)).await?;
+            response = Box::pin(self.confirm_rejection(&call.spec, response)).await?;
         }
-        Ok(self.name_node_on_error(call.parse(answer.0), answer.1)?.0)
+        Ok(self.name_node_on_error(call.parse(response.0), response.1)?.0)
     }
 }
 

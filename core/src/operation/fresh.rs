@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::leader::LeaderRead;
-use super::{Answer, Operation};
+use super::{CallResponse, Operation};
 use crate::call::status::{self, NodeStatus};
 use crate::call::{Call, RequestSpec};
 use crate::error::{Code, Reason, Result};
@@ -61,12 +61,16 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Sends a read as the setting `consistency` requires. Concurrent reads in `partition` may share the request.
-    pub(super) async fn send_read(&self, spec: &Arc<RequestSpec>, partition: Option<Partition>) -> Result<Answer> {
+    pub(super) async fn send_read(
+        &self,
+        spec: &Arc<RequestSpec>,
+        partition: Option<Partition>,
+    ) -> Result<CallResponse> {
         self.enter().await?;
         let now = self.client.host.now().monotonic;
-        let tries_leader =
+        let should_try_leader =
             self.session(|session| session.rules.is_active(Rule::ReadsGoToLeader) && session.leader.admits_read(now));
-        let route = if tries_leader { Route::PreferLeader(self.leader_wait()) } else { Route::Any };
+        let route = if should_try_leader { Route::PreferLeader(self.leader_wait()) } else { Route::Any };
         self.send_fresh(spec, route, partition, true).await
     }
 
@@ -77,17 +81,17 @@ impl<H: Host> Operation<'_, H> {
         route: Route,
         partition: Option<Partition>,
         confirms_missing: bool,
-    ) -> Result<Answer> {
+    ) -> Result<CallResponse> {
         let mut routing = Routing::new(route, None);
         if route != Route::Any && self.client.settings.nodes().len() > 1 {
             routing = Box::pin(self.route_to_listed(route)).await?;
         }
         routing.partition = partition;
-        let mut answer = self.send_routed(spec.clone(), routing).await?;
+        let mut reply = self.send_routed(spec.clone(), routing).await?;
         if route == Route::Any {
-            return Ok(answer);
+            return Ok(reply);
         }
-        let (response, run) = &answer;
+        let (response, run) = &reply;
         let is_missing = response.response.status() == 404 && !response.is_deleted_version();
         if run.served_by == ServedBy::Unknown
             && (response.is_success() || response.is_deleted_version() || (is_missing && confirms_missing))
@@ -95,14 +99,19 @@ impl<H: Host> Operation<'_, H> {
             && !spec.is_about_client()
         {
             // Boxed so that this rare path doesn't enlarge the future of every read.
-            answer = Box::pin(self.repeat_fresh(spec, route, answer)).await?;
+            reply = Box::pin(self.repeat_fresh(spec, route, reply)).await?;
         }
-        self.track_leader(answer.1.served_by);
-        Ok(answer)
+        self.track_leader(reply.1.served_by);
+        Ok(reply)
     }
 
     /// Improves on the response of an unknown node, if the client has found a way to the leader since.
-    async fn repeat_fresh(&self, spec: &Arc<RequestSpec>, route: Route, mut first: Answer) -> Result<Answer> {
+    async fn repeat_fresh(
+        &self,
+        spec: &Arc<RequestSpec>,
+        route: Route,
+        mut first: CallResponse,
+    ) -> Result<CallResponse> {
         let Survey { is_forwarded, standbys, has_list } = self.survey().await;
         // A node that responds without an index would ignore the next request's index too.
         if is_forwarded && (!first.0.is_success() || first.0.response.header_value("x-vault-index").is_some()) {
@@ -128,7 +137,11 @@ impl<H: Host> Operation<'_, H> {
 
     /// Repeats a request that a standby may have rejected only because it lags behind. Returns `rejected` if there is
     /// no way to the leader. The response is never wrapped, because that would store it.
-    pub(super) async fn confirm_rejection(&self, spec: &Arc<RequestSpec>, rejected: Answer) -> Result<Answer> {
+    pub(super) async fn confirm_rejection(
+        &self,
+        spec: &Arc<RequestSpec>,
+        rejected: CallResponse,
+    ) -> Result<CallResponse> {
         let Survey { is_forwarded, standbys, has_list } = self.survey().await;
         if is_forwarded || (standbys == Standbys::Serve && has_list) {
             let repeated = self.send_fresh(spec, Route::Leader, None, false).await?;
@@ -279,7 +292,7 @@ fn next_search(session: &mut Session, began: Duration, now: Duration, until: Dur
     if now >= until || session.breaker.is_open() {
         return Search::Done(None);
     }
-    match session.leader.search.under_way(now) {
+    match session.leader.search.in_flight(now) {
         Some((waiter, limit)) => Search::Wait(waiter, limit.min(until - now)),
         None => Search::Run(session.leader.search.begin(now, until - now)),
     }

@@ -223,8 +223,8 @@ impl<H: Host> Client<H> {
     ) -> Result<Secret> {
         check_versions(version.as_slice())?;
         let operation = self.begin();
-        let (shown, run) = operation.read_consistent(at, version, call, options).await?;
-        require_data(shown.version_state(), at, &at.key(), version).map_err(|error| operation.with_node(&run, error))
+        let (read, run) = operation.read_consistent(at, version, call, options).await?;
+        require_data(read.version_state(), at, &at.key(), version).map_err(|error| operation.with_node(&run, error))
     }
 
     /// Reads the settings of a KVv2 mount. Endpoint: `GET mount/config`.

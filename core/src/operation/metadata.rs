@@ -98,24 +98,24 @@ impl<H: Host> Operation<'_, H> {
             }
             // Without `cas`, a rejection can only mean that a patch found no secret.
             let Some(cas) = cas else { return Err(self.with_node(&run, not_found(at))) };
-            let doubtful = |error: Error| if in_doubt { error.into_indeterminate() } else { error };
+            let mark_indeterminate = |error: Error| if in_doubt { error.into_indeterminate() } else { error };
             let (held, looked) = match self.metadata(at, AT_LEADER).await {
                 // Without read permission, the mismatch can't be verified.
                 Err(error) if error.code() == Code::PermissionDenied && !in_doubt => {
                     return Err(self.with_node(&run, Error::new(Code::CasConflict).about(at.metadata_path())));
                 }
-                result => result.map_err(doubtful)?,
+                result => result.map_err(mark_indeterminate)?,
             };
-            let version = self.metadata_version(at, held.as_deref(), &looked).map_err(doubtful)?;
+            let version = self.metadata_version(at, held.as_deref(), &looked).map_err(mark_indeterminate)?;
             if held.is_none() && how == CustomMetadata::Merge {
-                return Err(self.with_node(&run, doubtful(not_found(at))));
+                return Err(self.with_node(&run, mark_indeterminate(not_found(at))));
             }
             if version != cas {
                 let is_next = in_doubt && Some(version) == cas.checked_add(1);
                 if is_next && held.is_some_and(|held| change.is_in(&held, how)) {
                     return Ok(());
                 }
-                return Err(self.with_node(&run, doubtful(conflict(at, version, cas))));
+                return Err(self.with_node(&run, mark_indeterminate(conflict(at, version, cas))));
             }
             self.avoid_lagging_node(&run, &at.metadata_path(), in_doubt).await?;
         }

@@ -156,8 +156,8 @@ fn merge(held: &Value, changes: &Value) -> Value {
     let unchanged = held.as_object().into_iter().flatten().filter(|(name, _)| !changes.contains_key(*name));
     let mut all = json_object(unchanged.map(|(name, value)| (name, value.clone())));
     for (name, change) in changes.iter().filter(|(_, change)| !change.is_null()) {
-        let there = held.get(name).unwrap_or(&Value::Null);
-        all.insert(name.clone(), if change.is_array() { without_nulls(change) } else { merge(there, change) });
+        let stored = held.get(name).unwrap_or(&Value::Null);
+        all.insert(name.clone(), if change.is_array() { without_nulls(change) } else { merge(stored, change) });
     }
     Value::Object(all)
 }
@@ -171,8 +171,8 @@ fn difference(held: &Value, wanted: &Value) -> Value {
     }
     for (name, value) in wanted {
         match held.get(name) {
-            Some(there) if there == value => {}
-            there => drop(changes.insert(name.clone(), difference(there.unwrap_or(&Value::Null), value))),
+            Some(stored) if stored == value => {}
+            stored => drop(changes.insert(name.clone(), difference(stored.unwrap_or(&Value::Null), value))),
         }
     }
     Value::Object(changes)

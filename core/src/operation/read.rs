@@ -105,8 +105,8 @@ impl<H: Host> Operation<'_, H> {
     /// Reads the whole secret that a URI names, ignoring its fragment.
     pub(super) async fn read_secret(&self, uri: &SecretUri, options: ReadOptions) -> Result<(Secret, CallSummary)> {
         let (at, pin) = (Address::of(uri), uri.version().map(u64::from));
-        let (shown, run) = self.read_consistent(at, pin, kv2::read_call(at, pin), options).await?;
-        self.name_node_on_error(require_data(shown.version_state(), at, uri, pin), run)
+        let (read, run) = self.read_consistent(at, pin, kv2::read_call(at, pin), options).await?;
+        self.name_node_on_error(require_data(read.version_state(), at, uri, pin), run)
     }
 
     /// Reads version `pin` of a secret, or the newest version if `pin` is `None`.
@@ -116,8 +116,8 @@ impl<H: Host> Operation<'_, H> {
         pin: Option<u64>,
         options: ReadOptions,
     ) -> Result<(VersionState, CallSummary)> {
-        let (shown, run) = self.read_consistent(at, pin, kv2::read_call(at, pin), options).await?;
-        Ok((shown.version_state(), run))
+        let (read, run) = self.read_consistent(at, pin, kv2::read_call(at, pin), options).await?;
+        Ok((read.version_state(), run))
     }
 
     /// Reads the metadata of a secret. Returns `None` if the secret doesn't exist.
@@ -126,8 +126,8 @@ impl<H: Host> Operation<'_, H> {
         at: Address<'_>,
         options: ReadOptions,
     ) -> Result<(Option<Box<Metadata>>, CallSummary)> {
-        let (shown, run) = self.read_consistent(at, None, metadata::read(at), options).await?;
-        Ok((if let ReadResponse::Metadata(metadata) = shown { metadata } else { None }, run))
+        let (read, run) = self.read_consistent(at, None, metadata::read(at), options).await?;
+        Ok((if let ReadResponse::Metadata(metadata) = read { metadata } else { None }, run))
     }
 
     /// Reads the metadata of a secret, and fails if the secret doesn't exist.
@@ -160,7 +160,7 @@ impl<H: Host> Operation<'_, H> {
                 self.session(|session| {
                     session.note(key, &seen, seen_revision, &self.shared_read);
                     if let Some(position) = read.1.position.filter(|_| seen.version > known.version) {
-                        session.seen.shown_at(key, seen.version, position);
+                        session.seen.record_position(key, seen.version, position);
                     }
                     if seen.version > 0 && !may_be_another_mounts {
                         session.mounts.saw_kv2(at.parts().0);
@@ -174,9 +174,9 @@ impl<H: Host> Operation<'_, H> {
             Some(Err(error)) if error.code() != Code::StaleRead => Err(self.with_mount(at, error).await),
             outdated => {
                 let outdated = outdated.and_then(Result::ok);
-                let doubted = outdated.and_then(|(value, run)| Some((self.suspect(&run)?, value.observation())));
+                let suspect = outdated.and_then(|(value, run)| Some((self.suspect(&run)?, value.observation())));
                 // Boxed so that this rare path doesn't enlarge the future of every read.
-                Box::pin(self.read_confirmed(at, pin, &call, options, doubted)).await
+                Box::pin(self.read_confirmed(at, pin, &call, options, suspect)).await
             }
         };
         if result.as_ref().is_ok_and(|read| self.lacks_leader(read, options) && !read.0.is_missing())
@@ -255,7 +255,7 @@ impl<H: Host> Operation<'_, H> {
         let key = at.key();
         self.session(|session| match result {
             Ok(ReadResponse::Version(_)) => session.cache.gone(&key, pin, &self.shared_read),
-            Ok(shown) => session.cache.shown(&key, shown.versions(), &self.shared_read),
+            Ok(read) => session.cache.apply_metadata(&key, read.versions(), &self.shared_read),
             // Purge only if the data path was denied: metadata and subkeys have their own permissions.
             Err(error) if error.code() == Code::PermissionDenied && spec.path() == at.data_path() => {
                 session.cache.purge(&key, &self.shared_read);
@@ -267,14 +267,14 @@ impl<H: Host> Operation<'_, H> {
         });
     }
 
-    /// Reads from the leader and records the result. `doubted` is the node that seemed stale, and its response.
+    /// Reads from the leader and records the result. `suspect` is the node that seemed stale, and its response.
     async fn read_confirmed(
         &self,
         at: Address<'_>,
         pin: Option<u64>,
         call: &Call<ReadResponse>,
         options: ReadOptions,
-        doubted: Option<(NodeId, Observation)>,
+        suspect: Option<(NodeId, Observation)>,
     ) -> Result<(ReadResponse, CallSummary)> {
         let key = &at.key();
         let mut leader_read = LeaderRead::new(self, &call.spec);
@@ -300,9 +300,9 @@ impl<H: Host> Operation<'_, H> {
             Err(error) => return Err(self.with_mount(at, error).await),
         };
         let seen = value.observation();
-        let fell = self.session(|session| session.confirm(key, &seen, pin, seen_revision, &self.shared_read));
-        self.report_regression(key, fell, seen.version);
-        if let Some((node, before)) = doubted
+        let lowered_from = self.session(|session| session.confirm(key, &seen, pin, seen_revision, &self.shared_read));
+        self.report_regression(key, lowered_from, seen.version);
+        if let Some((node, before)) = suspect
             && before == seen
         {
             self.session(|session| session.nodes.trust(node));
@@ -349,9 +349,9 @@ impl<H: Host> Operation<'_, H> {
         (pin.is_some() || seen.version >= options.min_version) && (!is_checked || is_monotonic)
     }
 
-    /// Warns if `found` is lower than `fell`, the version of the secret that was seen earlier.
-    pub(super) fn report_regression(&self, key: &str, fell: Option<u64>, found: u64) {
-        if let Some(seen) = fell.filter(|seen| *seen > found) {
+    /// Warns if `found` is lower than `lowered_from`, the version of the secret that was seen earlier.
+    pub(super) fn report_regression(&self, key: &str, lowered_from: Option<u64>, found: u64) {
+        if let Some(seen) = lowered_from.filter(|seen| *seen > found) {
             let secret = self.client.shared.name(key);
             self.client.host.notice(&Notice::VersionRegressed { secret, seen, found });
         }

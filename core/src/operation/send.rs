@@ -93,11 +93,11 @@ impl<H: Host> Client<H> {
             let read = if is_checked {
                 ServerResponse::checked
             } else {
-                |_: &RequestSpec, answer: ServerResponse| {
-                    if answer.response.status() == 403 {
+                |_: &RequestSpec, reply: ServerResponse| {
+                    if reply.response.status() == 403 {
                         count_as_failed(Code::PermissionDenied);
                     }
-                    Ok(answer.response)
+                    Ok(reply.response)
                 }
             };
             let call = request.call(read)?;
@@ -113,7 +113,7 @@ impl<H: Host> Client<H> {
                     count_as_failed(error.code());
                     error.into_response().map(RawResponse::into_http)
                 }
-                answer => answer,
+                reply => reply,
             }
         };
         self.span("send", "").run(work).await

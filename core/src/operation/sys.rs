@@ -151,9 +151,9 @@ impl<'a, H: Host> Sys<'a, H> {
     /// Returns the Raft operations: members, autopilot and snapshots.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"{"data":{"config":{"servers":[]}}}"#);
+    /// # let client = client_returning(r#"{"data":{"config":{"servers":[]}}}"#);
     /// let raft = client.sys().raft();
     /// println!("{} members", raft.configuration().await?.servers.len());
     /// # Ok(())

@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::retry::{Progress, RetriedRequest};
 use super::verdict::{self, Verdict};
 use super::{Input, Step};
-use crate::call::answer::ErrorResponse;
-use crate::call::auth::{LOG_IN_REFUSED, Proof, mfa_error, refusal_cause, requires_mfa};
+use crate::call::auth::{LOGIN_REJECTED, Proof, mfa_error, refusal_cause, requires_mfa};
+use crate::call::response::ErrorResponse;
 use crate::error::Code;
 use crate::http::{FailureKind, Response};
 use crate::session::Session;
@@ -83,7 +83,7 @@ fn outcome(request: &RetriedRequest, response: &Response) -> Outcome {
             match error.code() {
                 Code::AuthenticationFailed => cause.into_iter().fold(error, |error, cause| error.because(cause)),
                 Code::RequestRejected | Code::PermissionDenied if is_login => {
-                    error.because(cause.unwrap_or(LOG_IN_REFUSED))
+                    error.because(cause.unwrap_or(LOGIN_REJECTED))
                 }
                 _ if is_login || refusal == ErrorResponse::Foreign => return Outcome::Unchecked,
                 // The inline login succeeded, and the request itself failed.

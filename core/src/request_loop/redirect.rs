@@ -65,7 +65,7 @@ impl RetriedRequest {
         mut refused: AttemptError,
         input: Input,
     ) -> Progress {
-        if matches!(input, Input::Response(response) if response.says(r#""leader_cluster_address":"http"#)) {
+        if matches!(input, Input::Response(response) if response.body_contains(r#""leader_cluster_address":"http"#)) {
             refused.scope = Scope::Node;
             refused.error = self.error(Code::NoLeader, LEADER_UNREACHABLE);
         }
@@ -90,7 +90,7 @@ impl RetriedRequest {
             let reason = "the node redirected a request that is for this node only";
             return Err(AttemptError::at_all_nodes(Executed::Maybe, self.error(Code::RedirectRefused, reason)));
         }
-        let found = session.nodes.redirected(&origin, path, &self.spec.target, &self.asked);
+        let found = session.nodes.redirected(&origin, path, &self.spec.target, &self.tried);
         if found.is_none() && path != &*self.spec.target {
             let error = self.error(Code::PathRewritten, "a redirect to another path");
             return Err(AttemptError::at_all_nodes(Executed::Maybe, error));
@@ -109,7 +109,7 @@ impl RetriedRequest {
             let reason = "a redirect; this change can't be repeated safely, so it wasn't followed";
             return refused(Code::NoLeader, reason);
         }
-        if self.asked.contains(&node) {
+        if self.tried.contains(&node) {
             return refused(Code::NoLeader, "the nodes redirect to each other");
         }
         Ok(node)

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::retry::{Progress, RetriedRequest};
 use crate::call::ServerResponse;
-use crate::call::answer::ErrorResponse;
+use crate::call::response::ErrorResponse;
 use crate::error::Error;
 use crate::http::Response;
 use crate::session::Session;
@@ -27,7 +27,7 @@ impl RetriedRequest {
         !risks_lockout
             && self.reflects_health()
             && self.refusal.is_none()
-            && session.nodes.choose_trusted(&self.asked).is_some()
+            && session.nodes.choose_trusted(&self.tried).is_some()
     }
 
     pub(super) fn confirm_refusal(&mut self, session: &mut Session, now: Duration, refusal: Refusal) -> Progress {

@@ -22,8 +22,8 @@ use super::refusal::Refusal;
 use super::route::Routing;
 use super::verdict::{self, AttemptError, Executed, Scope, Verdict};
 use super::{Input, Step};
-use crate::call::answer::ErrorResponse;
 use crate::call::auth::{INLINE_NAMESPACE, Proof};
+use crate::call::response::ErrorResponse;
 use crate::call::{Needs, Replay, RequestSpec, ServerResponse};
 use crate::error::{Code, Error, Reason, Result};
 use crate::http::{Header, Method, Request, Response};
@@ -69,13 +69,13 @@ pub(crate) struct RetriedRequest {
     /// The node of the last attempt.
     pub node: Option<NodeId>,
     /// The nodes tried since the last backoff.
-    pub(super) asked: Vec<NodeId>,
+    pub(super) tried: Vec<NodeId>,
     /// The number of attempts, and when the last one was sent.
-    pub tries: u32,
+    pub attempts: u32,
     pub(super) sent: Duration,
     /// Whether the last attempt had a shortened timeout, and how many such attempts timed out.
     had_short_timeout: bool,
-    unanswered: usize,
+    short_timeouts: usize,
     /// The cluster index that the last attempt required.
     required_index: Option<Arc<ClusterIndex>>,
     /// Whether the responding node confirmed that it has reached `required_index`.
@@ -115,11 +115,11 @@ impl RetriedRequest {
             backoff: Backoff::new(seed),
             nonce: seed,
             node: None,
-            asked: Vec::new(),
-            tries: 0,
+            tried: Vec::new(),
+            attempts: 0,
             sent: Duration::ZERO,
             had_short_timeout: false,
-            unanswered: 0,
+            short_timeouts: 0,
             required_index: None,
             is_current: false,
             position: None,
@@ -148,7 +148,7 @@ impl RetriedRequest {
 
     /// Adds the node and the number of attempts to an error.
     pub fn with_node(&self, session: &Session, error: Error) -> Error {
-        session.nodes.name_in(error, self.node, self.tries)
+        session.nodes.name_in(error, self.node, self.attempts)
     }
 
     /// Creates an error about this request's path.
@@ -162,7 +162,7 @@ impl RetriedRequest {
         }
         match input {
             Input::Start => {
-                self.asked.clear();
+                self.tried.clear();
                 self.refusal = None;
                 self.routing.restart();
                 self.next_node(session, now)
@@ -170,7 +170,7 @@ impl RetriedRequest {
             Input::Elapsed => {
                 // Keep the list of tried nodes while a rejection is pending, so that a different node confirms it.
                 if self.refusal.is_none() {
-                    self.asked.clear();
+                    self.tried.clear();
                 }
                 self.next_node(session, now)
             }
@@ -193,8 +193,8 @@ impl RetriedRequest {
         }
         if !self.reflects_health() {
             let left = match self.only {
-                Some(only) => Some(only).filter(|only| !self.asked.contains(only)),
-                None => session.nodes.choose(&self.asked),
+                Some(only) => Some(only).filter(|only| !self.tried.contains(only)),
+                None => session.nodes.choose(&self.tried),
             };
             return match left {
                 Some(node) => self.send_within_budget(session, now, node),
@@ -202,9 +202,9 @@ impl RetriedRequest {
                 None => self.wait(session, now),
             };
         }
-        self.routing.advance(session, now, self.deadline, self.tries == 0);
+        self.routing.advance(session, now, self.deadline, self.attempts == 0);
         if self.refusal.is_some() {
-            return match session.nodes.choose_trusted(&self.asked) {
+            return match session.nodes.choose_trusted(&self.tried) {
                 Some(node) => self.send_within_budget(session, now, node),
                 // No node is left to confirm the rejection, so return it.
                 None => self.give_up(session),
@@ -212,14 +212,14 @@ impl RetriedRequest {
         }
         match session.breaker.may_send(self.needs(session), now) {
             Admission::Send => {
-                match self.routing.preferred(&self.asked).or_else(|| session.nodes.choose(&self.asked)) {
+                match self.routing.preferred(&self.tried).or_else(|| session.nodes.choose(&self.tried)) {
                     Some(node) if std::mem::take(&mut self.met_outage) => self.send_attempt(session, now, node),
                     Some(node) => self.send_within_budget(session, now, node),
                     None => self.wait(session, now),
                 }
             }
             Admission::SendAsProbe => {
-                self.asked.clear();
+                self.tried.clear();
                 let Some(node) = session.nodes.next_round_robin() else { return self.give_up(session) };
                 let progress = self.send_attempt(session, now, node);
                 self.is_probe = true;
@@ -247,7 +247,7 @@ impl RetriedRequest {
 
     /// Sends a first attempt immediately. A retry is sent only when the retry budget allows it.
     fn send_within_budget(&mut self, session: &mut Session, now: Duration, node: NodeId) -> Progress {
-        if self.tries > 0
+        if self.attempts > 0
             && let Err(wait) = session.retry_budget.take(now)
         {
             return self.sleep(session, now, wait);
@@ -270,8 +270,8 @@ impl RetriedRequest {
             Some(proof @ Proof::Token(_)) => {
                 headers.extend(proof.token().map(|token| Header::secret("x-vault-token", token.clone())));
             }
-            Some(Proof::Inline(log_in)) => {
-                headers.extend(log_in.iter().cloned());
+            Some(Proof::Inline(login)) => {
+                headers.extend(login.iter().cloned());
                 if let Some(namespace) = &session.namespace {
                     headers.push(Header::plain(INLINE_NAMESPACE, namespace.to_string()));
                 }
@@ -321,8 +321,8 @@ impl RetriedRequest {
             closes: self.spec.closes || (session.nodes.len() == 1 && (self.cause.is_some() || self.met_outage)),
         };
         self.node = Some(node);
-        self.asked.push(node);
-        self.tries = self.tries.saturating_add(1);
+        self.tried.push(node);
+        self.attempts = self.attempts.saturating_add(1);
         self.sent = now;
         let limit = self.limit(session, now);
         Progress::Next(Step::Send(request, limit.min(left)))
@@ -330,8 +330,8 @@ impl RetriedRequest {
 
     /// Undoes the last attempt, which wasn't sent after all.
     pub fn take_back(&mut self) {
-        self.tries = self.tries.saturating_sub(1);
-        self.asked.pop();
+        self.attempts = self.attempts.saturating_sub(1);
+        self.tried.pop();
     }
 
     /// Sends the attempt that was undone, to the same node. Choosing again would skip that node in the rotation.
@@ -358,7 +358,7 @@ impl RetriedRequest {
         }
         // Allow a slow cluster four times its recent latency.
         let limit = SHORT_TIMEOUT.max(session.nodes.latency() * 4);
-        ATTEMPT_TIMEOUT.min(limit * (1 << (self.unanswered / nodes).min(3)))
+        ATTEMPT_TIMEOUT.min(limit * (1 << (self.short_timeouts / nodes).min(3)))
     }
 
     /// Backs off before the next round of attempts.
@@ -384,17 +384,17 @@ impl RetriedRequest {
         match verdict::of_response(&self.spec, &response) {
             // Treat a rejected inline login like a rejected token.
             Verdict::Refused(error_response)
-                if matches!(self.proof, Some(Proof::Inline(..))) && error_response.refuses_log_in() =>
+                if matches!(self.proof, Some(Proof::Inline(..))) && error_response.rejects_login() =>
             {
                 let error = error_response.into_error(&self.spec, response.status());
-                self.on_token_dead(session, now, error.answered(response))
+                self.on_token_dead(session, now, error.with_response(response))
             }
-            Verdict::Success => self.on_answer(session, now, response, None),
-            Verdict::Refused(error_response) => self.on_answer(session, now, response, Some(error_response)),
-            Verdict::TokenDead(error) => self.on_token_dead(session, now, error.answered(response)),
+            Verdict::Success => self.on_server_response(session, now, response, None),
+            Verdict::Refused(error_response) => self.on_server_response(session, now, response, Some(error_response)),
+            Verdict::TokenDead(error) => self.on_token_dead(session, now, error.with_response(response)),
             Verdict::Deferred(error) => {
                 self.served(session, Needs::Leader);
-                Progress::Done(Err(self.with_node(session, error.answered(response))))
+                Progress::Done(Err(self.with_node(session, error.with_response(response))))
             }
             // A standby redirects if it can't reach the leader.
             Verdict::Redirect if response.status() == 307 && self.routing.time_left(now).is_some() => {
@@ -403,7 +403,7 @@ impl RetriedRequest {
             }
             Verdict::Redirect => self.on_redirect(session, now, &response),
             Verdict::AttemptError(failed) => {
-                let error = failed.error.answered(response);
+                let error = failed.error.with_response(response);
                 self.on_attempt_error(session, now, AttemptError { error, ..failed })
             }
         }
@@ -422,7 +422,7 @@ impl RetriedRequest {
     }
 
     /// Handles a success, or the rejection in `error_response`.
-    fn on_answer(
+    fn on_server_response(
         &mut self,
         session: &mut Session,
         now: Duration,
@@ -435,9 +435,9 @@ impl RetriedRequest {
             Some(_) => Evidence::LeaderRead,
             None => Evidence::Floor,
         };
-        let asked = self.required_index.as_deref();
+        let required = self.required_index.as_deref();
         let index = response.header_value("x-vault-index");
-        let freshness = index.map(|index| session.index.note(index, asked, evidence));
+        let freshness = index.map(|index| session.index.note(index, required, evidence));
         self.position = index.and_then(|index| session.index.position(index));
         if freshness.is_none() && error_response.is_none() && !self.spec.is_about_node() {
             session.index.note_absence();
@@ -466,7 +466,7 @@ impl RetriedRequest {
             if error_response.is_none() && self.spec.replay == Replay::Guarded {
                 session.nodes.acknowledged(node);
             } else {
-                session.nodes.answered(node);
+                session.nodes.record_response(node);
             }
         }
         Progress::Done(Ok(ServerResponse { response, error_response, in_doubt: self.in_doubt }))
@@ -485,7 +485,7 @@ impl RetriedRequest {
             session.nodes.suspect(node);
         }
         self.cause = Some(self.error(Code::StaleRead, "the node returned older data than this client has seen"));
-        match session.nodes.choose(&self.asked).filter(|_| node.is_some()) {
+        match session.nodes.choose(&self.tried).filter(|_| node.is_some()) {
             Some(next) => self.send_attempt(session, now, next),
             // No other node is left. Retrying wouldn't help, so let the operation fall back to a leader read.
             None => self.give_up(session),
@@ -513,11 +513,11 @@ impl RetriedRequest {
             && self.spec.method.is_read()
             && self.spec.wrap_ttl.is_some();
         if timed_out && self.had_short_timeout {
-            self.unanswered += 1;
+            self.short_timeouts += 1;
             let nodes = session.nodes.len();
             // During an outage each probe may come from a different call, so the breaker counts their timeouts.
-            let all_timed_out = self.is_probe && session.breaker.count_unanswered(self.needs(session), nodes);
-            if all_timed_out || self.unanswered >= nodes {
+            let all_timed_out = self.is_probe && session.breaker.count_timeout(self.needs(session), nodes);
+            if all_timed_out || self.short_timeouts >= nodes {
                 // The nodes may be slow rather than dead. Allow the full timeout until responses show their latency.
                 session.nodes.record_latency(ATTEMPT_TIMEOUT);
             }
@@ -531,7 +531,7 @@ impl RetriedRequest {
         let was_cut_short = now >= self.deadline && timed_out;
         let is_more_informative = |cause: &Error| was_cut_short || (is_unreachable && cause.code() == Code::NoLeader);
         self.cause = Some(match self.cause.take().filter(is_more_informative) {
-            Some(cause) => cause.unanswered(),
+            Some(cause) => cause.without_response(),
             None => error,
         });
         if let Some(node) = self.node.filter(|_| self.reflects_health()) {
@@ -546,13 +546,13 @@ impl RetriedRequest {
         let all_handshakes_failed = self.handshake_failures > 0 && self.handshake_failures >= nodes;
         let is_sent_once =
             self.in_doubt && self.spec.replay == Replay::Unsafe && session.rules.is_active(Rule::NoBlindRetry);
-        let nobody_wraps = wraps_nothing && session.nodes.choose(&self.asked).is_none();
+        let no_node_wraps = wraps_nothing && session.nodes.choose(&self.tried).is_none();
         // Don't retry an expensive read that a proxy gave up on: the server is probably still executing it.
         let is_still_running = self.spec.is_expensive
             && self.spec.is_read()
             && self.in_doubt
             && now.saturating_sub(self.sent) >= ATTEMPT_TIMEOUT;
-        if scope == Scope::AllNodes || all_handshakes_failed || is_sent_once || is_still_running || nobody_wraps {
+        if scope == Scope::AllNodes || all_handshakes_failed || is_sent_once || is_still_running || no_node_wraps {
             return self.give_up(session);
         }
         if let Some(retry_after) = throttled {

@@ -97,9 +97,9 @@ impl Routing {
         *self = Self { served_by: ServedBy::Fallback(now), partition: self.partition, ..Self::default() };
     }
 
-    /// Returns the leader, if it is known and isn't in `asked`.
-    pub(super) fn preferred(&self, asked: &[NodeId]) -> Option<NodeId> {
-        self.leader.filter(|leader| !asked.contains(leader))
+    /// Returns the leader, if it is known and isn't in `tried`.
+    pub(super) fn preferred(&self, tried: &[NodeId]) -> Option<NodeId> {
+        self.leader.filter(|leader| !tried.contains(leader))
     }
 
     /// Returns the index that the response must have reached.
@@ -136,7 +136,7 @@ impl RetriedRequest {
     /// Identifies the last attempt, if other reads may share it.
     pub(super) fn flight_key(&self, token: Option<Generation>) -> Option<Key> {
         // With inline authentication, each sharer would count the response as a login attempt.
-        let is_first = self.tries == 1 && !self.is_probe && self.refused.is_none() && !self.carries_credential();
+        let is_first = self.attempts == 1 && !self.is_probe && self.refused.is_none() && !self.carries_credential();
         let (partition, is_forwarded) = (self.routing.partition.filter(|_| is_first)?, self.routing.is_forwarded);
         Some(Key { target: self.spec.target.clone(), partition, token, node: self.node, is_forwarded })
     }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::call::answer::ErrorResponse;
+use crate::call::response::ErrorResponse;
 use crate::call::{Bearer, RequestSpec, approval, secrets_api};
 use crate::error::{Code, Error};
 use crate::http::{Failure, FailureKind, Method, Response, Transfer};
@@ -107,7 +107,7 @@ pub(super) fn of_response(spec: &RequestSpec, response: &Response) -> Verdict {
         // A node status endpoint reports its state in the status code, so let the call parse the response.
         return Verdict::Refused(error_response);
     }
-    if status == 400 && PLAIN_TO_TLS.iter().any(|phrase| response.says(phrase)) {
+    if status == 400 && PLAIN_TO_TLS.iter().any(|phrase| response.body_contains(phrase)) {
         let reason = "the port expects TLS: use https://";
         let error = Error::new(Code::TlsFailed).about(spec.path().to_owned()).because(reason);
         return Verdict::AttemptError(AttemptError::at_node(Executed::No, error));

@@ -52,7 +52,7 @@ pub(crate) fn read_json<T: DeserializeOwned>(json: &[u8]) -> Result<T, JsonError
 /// # Errors
 /// [`Code::InvalidValue`] if it is invalid or nested deeper than 127 levels. The error doesn't quote the input.
 pub fn from_json(json: &[u8]) -> Result<SecretValue> {
-    read_json(json).map_err(|fault| Error::new(Code::InvalidValue).because(format!("the value {}", fault.what)))
+    read_json(json).map_err(|error| Error::new(Code::InvalidValue).because(format!("the value {}", error.what)))
 }
 
 /// Serialises `value` into a request body.

@@ -118,7 +118,7 @@ impl Cache {
             let age = now.saturating_sub(entry.fetched);
             has_fallback = age < ttl.saturating_add(stale);
             is_refresh = age < ttl;
-            if now < entry.refresh_from && has_fallback || is_refresh && record.read.is_under_way(now) {
+            if now < entry.refresh_from && has_fallback || is_refresh && record.read.is_in_flight(now) {
                 record.is_used = true;
                 self.metrics.hit(age, ttl);
                 return Some(Lookup::Hit(entry.secret.clone()));
@@ -126,7 +126,7 @@ impl Cache {
         }
         // Cap the lease at the TTL: a waiter gets the result of an earlier request, which mustn't be older than that.
         let lease = LEASE.min(ttl);
-        if let Some((waiter, left)) = record.read.under_way(now)
+        if let Some((waiter, left)) = record.read.in_flight(now)
             && !query.strong
             && !record.is_overtaken
             && lease.saturating_sub(left) <= query.max_age
@@ -201,7 +201,7 @@ impl Cache {
     ) -> Option<Arc<CachedSecret>> {
         let now = at.monotonic;
         let config = self.config?;
-        let record = self.store.get_mut(read.record).filter(|record| record.read.is_made_by(&read.requester))?;
+        let record = self.store.get_mut(read.record).filter(|record| record.read.is_owned_by(&read.requester))?;
         let mut served = None;
         // Serve stale entries only if the cluster is unavailable.
         let longest = if error.is_outage() { config.ttl.saturating_add(config.stale_if_error) } else { config.ttl };
@@ -264,7 +264,7 @@ impl Cache {
 
     /// Invalidates the versions that the metadata reports as deleted or scheduled for deletion. `versions` is `None` if
     /// the secret doesn't exist.
-    pub fn shown(&mut self, path: &str, versions: Option<&Versions>, by: &ReadId) {
+    pub fn apply_metadata(&mut self, path: &str, versions: Option<&Versions>, by: &ReadId) {
         let Some(versions) = versions else { return self.gone(path, None, by) };
         let is_gone = |version: &&Version| version.is_destroyed() || version.deletion_time().is_some();
         for version in versions.versions().iter().filter(is_gone).map(Version::version) {

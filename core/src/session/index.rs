@@ -124,9 +124,9 @@ impl IndexTracker {
         Self { is_removed, ..Self::default() }
     }
 
-    /// Records a response's index, and compares it with `asked`, the index that the request required. The new index
+    /// Records a response's index, and compares it with `required`, the index that the request required. The new index
     /// replaces the stored one if it is newer, belongs to another cluster, or can't be compared.
-    pub fn note(&mut self, text: &str, asked: Option<&ClusterIndex>, evidence: Evidence) -> Freshness {
+    pub fn note(&mut self, text: &str, required: Option<&ClusterIndex>, evidence: Evidence) -> Freshness {
         let known = [&self.furthest, &self.floor].into_iter().flatten().find(|known| *known.text == *text);
         let new = match known {
             Some(known) => known.clone(),
@@ -143,7 +143,7 @@ impl IndexTracker {
             (Some(new), Some(old)) => new.compared_with(old),
             _ => Freshness::Unknown,
         };
-        let freshness = compare(asked);
+        let freshness = compare(required);
         let is_lowered = evidence == Evidence::Authoritative && freshness == Freshness::Behind;
         let replaces = |old: &Option<Arc<ClusterIndex>>| {
             !old.as_ref().is_some_and(|old| Arc::ptr_eq(old, &new))
@@ -211,9 +211,9 @@ mod tests {
         Base64::encode_string(format!(r#"{{"cluster":"{cluster}","value":"{value}"}}"#).as_bytes())
     }
 
-    fn after(texts: &[&str]) -> Option<Arc<str>> {
+    fn after(strings: &[&str]) -> Option<Arc<str>> {
         let mut seen = IndexTracker::default();
-        for text in texts {
+        for text in strings {
             seen.note(text, None, Evidence::Floor);
         }
         seen.furthest().map(|index| index.text.clone())
@@ -240,25 +240,25 @@ mod tests {
     fn response_is_compared_with_required_index_not_latest() {
         let mut seen = IndexTracker::default();
         seen.note(&index("a", "5"), None, Evidence::Floor);
-        let asked = seen.furthest();
+        let required = seen.furthest();
         seen.note(&index("a", "9"), None, Evidence::Floor);
-        assert_eq!(seen.note(&index("a", "7"), asked.as_deref(), Evidence::Floor), Freshness::Fresh);
-        assert_eq!(seen.note(&index("a", "4"), asked.as_deref(), Evidence::Floor), Freshness::Behind);
-        assert_eq!(seen.note("opaque", asked.as_deref(), Evidence::Floor), Freshness::Unknown);
+        assert_eq!(seen.note(&index("a", "7"), required.as_deref(), Evidence::Floor), Freshness::Fresh);
+        assert_eq!(seen.note(&index("a", "4"), required.as_deref(), Evidence::Floor), Freshness::Behind);
+        assert_eq!(seen.note("opaque", required.as_deref(), Evidence::Floor), Freshness::Unknown);
         seen.note(&index("a", "9"), None, Evidence::Floor);
-        assert_eq!(seen.note(&index("b", "1"), asked.as_deref(), Evidence::Floor), Freshness::OtherCluster);
+        assert_eq!(seen.note(&index("b", "1"), required.as_deref(), Evidence::Floor), Freshness::OtherCluster);
     }
 
     #[test]
     fn lower_index_from_leader_is_accepted() {
         let mut seen = IndexTracker::default();
         seen.note(&index("a", "9"), None, Evidence::Floor);
-        let asked = seen.furthest();
+        let required = seen.furthest();
         for _ in 0..2 {
             // The second iteration is a concurrent request with the same result.
-            assert_eq!(seen.note(&index("a", "3"), asked.as_deref(), Evidence::Authoritative), Freshness::Fresh);
+            assert_eq!(seen.note(&index("a", "3"), required.as_deref(), Evidence::Authoritative), Freshness::Fresh);
         }
-        assert_eq!(seen.note(&index("a", "3"), asked.as_deref(), Evidence::Floor), Freshness::Behind);
+        assert_eq!(seen.note(&index("a", "3"), required.as_deref(), Evidence::Floor), Freshness::Behind);
         assert_eq!(seen.furthest().map(|index| index.text.to_string()), Some(index("a", "3")));
     }
 
@@ -288,15 +288,15 @@ mod tests {
         ] {
             let mut seen = IndexTracker::default();
             assert_eq!(seen.note(known, None, Evidence::Floor), Freshness::Unknown, "no index was required");
-            let asked = seen.furthest();
-            assert_eq!(seen.note(response, asked.as_deref(), Evidence::Floor), noted, "{known} {response}");
+            let required = seen.furthest();
+            assert_eq!(seen.note(response, required.as_deref(), Evidence::Floor), noted, "{known} {response}");
         }
         // The cluster has changed since the request was sent.
         let mut seen = IndexTracker::default();
         seen.note(&five, None, Evidence::Floor);
-        let asked = seen.furthest();
+        let required = seen.furthest();
         seen.note(&index("b", "1"), None, Evidence::Floor);
-        assert_eq!(seen.note(&index("b", "2"), asked.as_deref(), Evidence::Floor), Freshness::Unknown);
+        assert_eq!(seen.note(&index("b", "2"), required.as_deref(), Evidence::Floor), Freshness::Unknown);
     }
 
     #[test]

@@ -150,7 +150,7 @@ impl SeenVersions {
     }
 
     /// Records that a node at `position` in the cluster's log showed `version`, if that is still the newest.
-    pub fn shown_at(&mut self, key: &str, version: u64, position: u64) {
+    pub fn record_position(&mut self, key: &str, version: u64, position: u64) {
         if let Some(last) = self.used(key).filter(|last| last.version == version) {
             last.position = position;
         }
@@ -331,24 +331,24 @@ mod tests {
     #[test]
     fn late_response_does_not_override_newer_state() {
         let mut table = Table::of(&[data(5)]);
-        let begun = table.0.revision();
-        table.0.note("s", &of(5, "old", true), begun);
-        table.0.note("s", &data(5), begun);
+        let started = table.0.revision();
+        table.0.note("s", &of(5, "old", true), started);
+        table.0.note("s", &data(5), started);
         assert!(!table.admits(data(5), None), "its deletion was seen later");
-        table.0.note("s", &data(6), begun);
+        table.0.note("s", &data(6), started);
         assert_eq!(table.last().version, 6);
-        table.0.confirm("s", &data(8), None, begun);
+        table.0.confirm("s", &data(8), None, started);
         assert_eq!(table.last().version, 8, "a late leader read can advance the version");
-        assert_eq!(table.0.confirm("s", &data(2), None, begun), None);
+        assert_eq!(table.0.confirm("s", &data(2), None, started), None);
         assert_eq!(table.last().version, 8, "a late leader read can't lower the version");
     }
 
     #[test]
     fn write_that_overlaps_noticed_recreation_requires_leader_read() {
         let (mut table, nothing, written) = (Table::of(&[data(1)]), Observation::default(), of(1, "anew", false));
-        let begun = table.0.revision();
+        let started = table.0.revision();
         assert_eq!(table.confirm(nothing), Some(1));
-        table.0.confirm("s", &written, None, begun);
+        table.0.confirm("s", &written, None, started);
         assert!(!table.admits(nothing, None), "it may be older than the write");
         assert!(!table.admits(written, None), "it may be older than the leader read");
         assert_eq!(table.confirm(written), None);
@@ -358,16 +358,16 @@ mod tests {
     #[test]
     fn recreated_secret_is_distinguished_from_old_one() {
         let mut table = Table::of(&[data(5), of(5, "old", true)]);
-        let begun = table.0.revision();
+        let started = table.0.revision();
         assert_eq!(table.confirm(of(2, "anew", false)), Some(5));
         assert!(table.admits(of(2, "anew", false), None) && table.admits(of(6, "anew", false), None));
         assert!(!table.admits(data(5), None) && !table.admits(of(2, "old", true), Some(2)), "from the old secret");
-        table.0.note("s", &data(5), begun);
-        table.0.confirm("s", &data(4), None, begun);
+        table.0.note("s", &data(5), started);
+        table.0.confirm("s", &data(4), None, started);
         assert_eq!(table.last().version, 2, "late responses are ignored");
-        let begun = table.0.revision();
+        let started = table.0.revision();
         table.0.changed("s", &[1], true);
-        table.0.confirm("s", &of(3, "newer", false), None, begun);
+        table.0.confirm("s", &of(3, "newer", false), None, started);
         assert_eq!(table.last().version, 3, "a write is recorded despite a concurrent deletion");
         assert_eq!(table.confirm(of(3, "another", false)), Some(3), "the same version with another creation time");
         assert_eq!(table.confirm(of(3, "another", false)), None);

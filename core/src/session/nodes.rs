@@ -45,15 +45,15 @@ impl Nodes {
         Self { list, order, latency: Duration::ZERO, never_responded: true }
     }
 
-    /// Returns the best node that isn't in `asked`.
-    pub fn choose(&self, asked: &[NodeId]) -> Option<NodeId> {
-        let left = self.order.iter().copied().filter(|id| !asked.contains(id));
+    /// Returns the best node that isn't in `tried`.
+    pub fn choose(&self, tried: &[NodeId]) -> Option<NodeId> {
+        let left = self.order.iter().copied().filter(|id| !tried.contains(id));
         left.min_by_key(|id| self.rank(*id))
     }
 
-    /// Returns the best node that is neither in `asked` nor suspect.
-    pub fn choose_trusted(&self, asked: &[NodeId]) -> Option<NodeId> {
-        let left = self.order.iter().copied().filter(|id| !asked.contains(id) && !self.is_suspect(*id));
+    /// Returns the best node that is neither in `tried` nor suspect.
+    pub fn choose_trusted(&self, tried: &[NodeId]) -> Option<NodeId> {
+        let left = self.order.iter().copied().filter(|id| !tried.contains(id) && !self.is_suspect(*id));
         left.min_by_key(|id| self.rank(*id))
     }
 
@@ -80,9 +80,9 @@ impl Nodes {
     }
 
     /// Adds the node's address and the number of attempts to an error.
-    pub fn name_in(&self, error: Error, node: Option<NodeId>, tries: u32) -> Error {
+    pub fn name_in(&self, error: Error, node: Option<NodeId>, attempts: u32) -> Error {
         match node.and_then(|node| self.origin(node)) {
-            Some(origin) => error.at(origin.as_str(), tries),
+            Some(origin) => error.at(origin.as_str(), attempts),
             None => error,
         }
     }
@@ -91,10 +91,10 @@ impl Nodes {
         self.list.iter().position(|known| known.origin == *origin).map(NodeId)
     }
 
-    /// Returns the node that a redirect for `target` points to. If several share the host, prefers one not in `asked`.
-    pub fn redirected(&self, origin: &Origin, path: &str, target: &str, asked: &[NodeId]) -> Option<NodeId> {
+    /// Returns the node that a redirect for `target` points to. If several share the host, prefers one not in `tried`.
+    pub fn redirected(&self, origin: &Origin, path: &str, target: &str, tried: &[NodeId]) -> Option<NodeId> {
         let meant = self.list.iter().enumerate().filter(|(_, node)| node.origin.matches_redirect(origin, path, target));
-        meant.map(|(index, _)| NodeId(index)).min_by_key(|id| asked.contains(id))
+        meant.map(|(index, _)| NodeId(index)).min_by_key(|id| tried.contains(id))
     }
 
     /// Returns all nodes in the order in which they would be tried.
@@ -137,11 +137,11 @@ impl Nodes {
     /// Records that the node acknowledged a write, which proves that it is the leader or can reach it.
     pub fn acknowledged(&mut self, id: NodeId) {
         self.trust(id);
-        self.answered(id);
+        self.record_response(id);
     }
 
     /// Records a valid response, and moves the node to the front.
-    pub fn answered(&mut self, id: NodeId) {
+    pub fn record_response(&mut self, id: NodeId) {
         if let Some(node) = self.list.get_mut(id.0) {
             node.failed = false;
         }
@@ -181,7 +181,7 @@ mod tests {
         assert_eq!(nodes.choose(&[]), Some(NodeId(2)));
         nodes.failed(NodeId(2));
         assert_eq!(nodes.choose(&[]), Some(NodeId(0)));
-        nodes.answered(NodeId(2));
+        nodes.record_response(NodeId(2));
         assert_eq!(nodes.choose(&[]), Some(NodeId(2)));
     }
 }

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use secrecy::{ExposeSecret, SecretString};
 
-use super::log_in_step::{LoginStep, check_creation_path, first, trim_file};
 use super::login_backoff::LoginBackoff;
+use super::login_step::{LoginStep, check_creation_path, first, trim_file};
 use crate::call::auth::{LeasedProof, LoginResponse, Proof, Renewal, look_up_lease, renew_proof};
 use crate::call::wrapping::unwrap_secret_id;
 use crate::call::{Call, Replay, RequestSpec};
@@ -97,7 +97,7 @@ pub(crate) enum Renewed {
     /// The new lease, and the time at which it was requested.
     Lease(LeasedProof, Duration),
     Refused,
-    NoAnswer,
+    NoResponse,
 }
 
 #[derive(Debug)]
@@ -108,7 +108,7 @@ pub(crate) struct Tokens {
     token: Option<Token>,
     generations: u64,
     /// The in-flight login, renewal, replacement or inline trial.
-    log_in: SharedRequest,
+    login: SharedRequest,
     pub backoff: LoginBackoff,
     /// How long before expiry a token is renewed.
     threshold: Duration,
@@ -119,7 +119,7 @@ pub(crate) struct Tokens {
     dead: Option<Proof>,
     /// The number of unwrap requests that got no response. If nonzero, this client may have spent its wrapping token
     /// itself, so a spent token doesn't imply theft.
-    pub unanswered_unwraps: u32,
+    pub lost_unwraps: u32,
     /// Whether a server has accepted any token of this client.
     pub was_accepted: bool,
 }
@@ -143,11 +143,11 @@ impl Tokens {
             namespace,
             token: None,
             generations: 0,
-            log_in: SharedRequest::default(),
+            login: SharedRequest::default(),
             threshold,
             unknown: is_looked_up.then(UnknownLease::default),
             dead: None,
-            unanswered_unwraps: 0,
+            lost_unwraps: 0,
             was_accepted: false,
         };
         if let Some(token) = given {
@@ -177,9 +177,9 @@ impl Tokens {
             && let Some((proof, generation)) = self.reserve_use()
         {
             if self.is_inline() && self.backoff.needs_trial(now) {
-                return Ok(match self.log_in.under_way(now) {
+                return Ok(match self.login.in_flight(now) {
                     Some((waiter, left)) => Need::Wait(waiter, left),
-                    None => Need::Trial(self.log_in.begin(now, LEASE), proof, generation),
+                    None => Need::Trial(self.login.begin(now, LEASE), proof, generation),
                 });
             }
             // Don't renew a limited-use token: the renewal would take a use that another request may have reserved.
@@ -190,7 +190,7 @@ impl Tokens {
                 (None, None) => false,
             };
             let is_due = is_due | self.token.as_mut().is_some_and(|token| std::mem::take(&mut token.is_due));
-            if !is_due || self.log_in.is_under_way(now) {
+            if !is_due || self.login.is_in_flight(now) {
                 return Ok(Need::Use(proof, generation));
             }
             let (step, purpose) = match (proof.token(), lease) {
@@ -202,20 +202,20 @@ impl Tokens {
                 (_, Some(_)) if self.logs_in() => (self.step(None)?, Purpose::Replacement),
                 _ => return Ok(Need::Use(proof, generation)),
             };
-            return Ok(Need::Get(self.log_in.begin(now, LEASE), step, purpose, Some((proof, generation))));
+            return Ok(Need::Get(self.login.begin(now, LEASE), step, purpose, Some((proof, generation))));
         }
-        if let Some((waiter, left)) = self.log_in.under_way(now)
+        if let Some((waiter, left)) = self.login.in_flight(now)
             && rules.is_active(Rule::OneLogIn)
         {
             return Ok(Need::Wait(waiter, left));
         }
         let step = self.step(None)?;
-        Ok(Need::Get(self.log_in.begin(now, LEASE), step, Purpose::Login, None))
+        Ok(Need::Get(self.login.begin(now, LEASE), step, Purpose::Login, None))
     }
 
     /// Makes the next request renew the token, or replace it if it can't be renewed.
     pub fn refresh(&mut self, now: Duration) -> Refresh {
-        if let Some((waiter, limit)) = self.log_in.under_way(now) {
+        if let Some((waiter, limit)) = self.login.in_flight(now) {
             return Refresh::InFlight(waiter, limit);
         }
         let is_replaceable = self.logs_in() || self.is_loaded() || self.unknown.is_some();
@@ -368,13 +368,13 @@ impl Tokens {
 
     /// Extends the requester's claim on the shared login. Returns `false` if it stalled and another call took over.
     pub fn extend(&mut self, requester: &Requester, now: Duration) -> bool {
-        self.log_in.extend(requester, now.saturating_add(LEASE))
+        self.login.extend(requester, now.saturating_add(LEASE))
     }
 
     /// Completes a login or replacement with a token that was requested at `sent`.
     pub fn obtained(&mut self, requester: &Requester, grant: LeasedProof, sent: Duration) {
         // If another call took over, its token is the one in use.
-        if self.log_in.finish(requester, None) {
+        if self.login.finish(requester, None) {
             let lease = self.lease(&grant, sent);
             self.put(grant.proof, lease, grant.num_uses);
         }
@@ -382,12 +382,12 @@ impl Tokens {
 
     /// Ends an inline trial, so that its waiters check the backoff again.
     pub fn end_trial(&mut self, requester: &Requester) {
-        self.log_in.finish(requester, None);
+        self.login.finish(requester, None);
     }
 
     /// Fails a login, and passes the error to all waiters with deadlines up to `until`.
     pub fn failed(&mut self, requester: &Requester, error: Error, until: Duration) {
-        self.log_in.finish(requester, Some(Err((error, until))));
+        self.login.finish(requester, Some(Err((error, until))));
     }
 
     /// Completes a renewal, or a failed replacement, of the token `generation`. If there was no response, it is retried
@@ -396,13 +396,13 @@ impl Tokens {
     /// Returns `true` if the lease was unknown before, in which case it may be about to expire.
     pub fn renewed(&mut self, requester: &Requester, generation: Generation, renewed: Renewed, now: Duration) -> bool {
         let before = self.token.as_ref().filter(|token| token.generation == generation).map(|token| token.lease);
-        let (true, Some(before)) = (self.log_in.finish(requester, None), before) else { return false };
+        let (true, Some(before)) = (self.login.finish(requester, None), before) else { return false };
         let lease = match (renewed, before) {
-            (Renewed::NoAnswer, None) => {
+            (Renewed::NoResponse, None) => {
                 self.unknown.iter_mut().for_each(|unknown| unknown.postpone(now));
                 return true;
             }
-            (Renewed::NoAnswer, Some(before)) => {
+            (Renewed::NoResponse, Some(before)) => {
                 let pause = (before.use_until.saturating_sub(now) / 4).max(MIN_RETRY_DELAY);
                 Some(Lease { refresh_from: now.saturating_add(pause), ..before })
             }
@@ -490,7 +490,7 @@ impl Tokens {
     /// releasing the lock, to wake its waiters.
     pub fn forget(&mut self) -> Option<Requester> {
         (self.token, self.dead, self.credential) = (None, None, None);
-        self.log_in.stop()
+        self.login.stop()
     }
 }
 

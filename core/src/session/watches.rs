@@ -93,7 +93,7 @@ impl Watches {
                 _ => now,
             };
         }
-        if let Some((waiter, left)) = watched.poll.under_way(now) {
+        if let Some((waiter, left)) = watched.poll.in_flight(now) {
             return WatchAction::Wait(Some(watched.number), waiter, left);
         }
         if now < next && !watched.poll.is_abandoned() {
@@ -123,7 +123,7 @@ impl Watches {
         now: Duration,
         next: Duration,
     ) {
-        if let Some(watched) = self.secrets.get_mut(key).filter(|watched| watched.poll.is_made_by(requester)) {
+        if let Some(watched) = self.secrets.get_mut(key).filter(|watched| watched.poll.is_owned_by(requester)) {
             watched.poll.finish(requester, None);
             (watched.last, watched.next) = (now, next);
             watched.outcome = outcome.map(|outcome| (watched.number, outcome));

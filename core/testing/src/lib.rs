@@ -34,7 +34,7 @@ pub fn server() -> Client<World> {
 /// Returns a client whose server responds to every request with `document`. Use it for features that the dev server
 /// doesn't model, such as clustering.
 #[must_use]
-pub fn answering(document: &str) -> Client<World> {
+pub fn client_returning(document: &str) -> Client<World> {
     let document = document.to_owned();
     client(move |_| json(200, document.clone()))
 }

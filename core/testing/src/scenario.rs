@@ -76,7 +76,7 @@ impl Seen {
 /// How the server handles a request.
 pub enum Reply {
     /// Returns this response.
-    Answer(Response),
+    Response(Response),
     /// Returns a 404 for a deleted version. As in OpenBao, it is wrapped on request.
     Gone(Response),
     /// Fails without a response.
@@ -92,12 +92,12 @@ pub fn json(status: u16, body: impl Into<String>) -> Reply {
 
 /// A response with the content type `kind`.
 pub fn raw(status: u16, kind: &str, body: Vec<u8>) -> Reply {
-    Reply::Answer(Response::new(status, Zeroizing::new(body)).header("Content-Type", kind.as_bytes()))
+    Reply::Response(Response::new(status, Zeroizing::new(body)).header("Content-Type", kind.as_bytes()))
 }
 
 /// A redirect to `location`.
 pub fn redirect(location: &str) -> Reply {
-    Reply::Answer(Response::new(307, Zeroizing::new(Vec::new())).header("Location", location.as_bytes()))
+    Reply::Response(Response::new(307, Zeroizing::new(Vec::new())).header("Location", location.as_bytes()))
 }
 
 /// Adds an `X-Vault-Index` header to `reply`.
@@ -105,7 +105,7 @@ pub fn at_index(reply: Reply, cluster: &str, value: u64) -> Reply {
     use base64ct::{Base64, Encoding};
     let index = Base64::encode_string(format!(r#"{{"cluster":"{cluster}","value":"{value}"}}"#).as_bytes());
     match reply {
-        Reply::Answer(response) => Reply::Answer(response.header("X-Vault-Index", index.as_bytes())),
+        Reply::Response(response) => Reply::Response(response.header("X-Vault-Index", index.as_bytes())),
         Reply::Gone(response) => Reply::Gone(response.header("X-Vault-Index", index.as_bytes())),
         reply => reply,
     }
@@ -114,7 +114,7 @@ pub fn at_index(reply: Reply, cluster: &str, value: u64) -> Reply {
 /// Adds a `Retry-After` header to `reply`.
 pub fn retry_after(reply: Reply, seconds: &str) -> Reply {
     match reply {
-        Reply::Answer(response) => Reply::Answer(response.header("Retry-After", seconds.as_bytes())),
+        Reply::Response(response) => Reply::Response(response.header("Retry-After", seconds.as_bytes())),
         reply => reply,
     }
 }
@@ -148,7 +148,7 @@ pub fn gone(version: u64) -> Reply {
     let body = format!(
         r#"{{"data":{{"data":null,"metadata":{{"created_time":"{EPOCH}","custom_metadata":null,"deletion_time":"2026-02-01T00:00:00Z","destroyed":false,"version":{version}}}}}}}"#
     );
-    let Reply::Answer(response) = json(404, body) else { panic!("json() returns a response") };
+    let Reply::Response(response) = json(404, body) else { panic!("json() returns a response") };
     Reply::Gone(response)
 }
 
@@ -210,10 +210,10 @@ pub fn modelled(model: &mut Model, seen: &Seen) -> Reply {
     for (name, value) in &seen.headers {
         request = request.header(name, value);
     }
-    let answer = model.handle(START + seen.at, &request);
-    let response = Response::new(answer.status, Zeroizing::new(answer.body));
+    let reply = model.handle(START + seen.at, &request);
+    let response = Response::new(reply.status, Zeroizing::new(reply.body));
     let with = |response: Response, (name, value): &(String, String)| response.header(name, value.as_bytes());
-    Reply::Answer(answer.headers.iter().fold(response, with))
+    Reply::Response(reply.headers.iter().fold(response, with))
 }
 
 type Server = Box<dyn FnMut(&Seen) -> (Duration, Reply)>;
@@ -261,13 +261,13 @@ impl World {
             let reply = server(seen);
             if seen.target == "/v1/sys/wrapping/wrap" {
                 return match reply {
-                    Reply::Answer(response) if response.status() == 200 => json(200, wrap_info("wrap-nothing")),
+                    Reply::Response(response) if response.status() == 200 => json(200, wrap_info("wrap-nothing")),
                     refused => refused,
                 };
             }
             let is_wrapped = seen.header("x-vault-wrap-ttl").is_some()
                 && match &reply {
-                    Reply::Answer(response) => response.status() == 200,
+                    Reply::Response(response) => response.status() == 200,
                     reply => matches!(reply, Reply::Gone(_)),
                 };
             if !is_wrapped {
@@ -500,14 +500,14 @@ impl Host for World {
         {
             let mount = path.split('/').next().unwrap_or_default();
             let about = value!({"path": format!("{mount}/"), "type": "kv", "options": {"version": "2"}});
-            let Reply::Answer(response) = json(200, value!({ "data": about }).to_string()) else {
+            let Reply::Response(response) = json(200, value!({ "data": about }).to_string()) else {
                 panic!("json() returns a response")
             };
             return Ok(response);
         }
         if !self.0.forwards_health_checks.get()
             && request.target().starts_with("/v1/sys/health?standbyok=true&sealedcode")
-            && let Reply::Answer(response) = health(false, "disabled")
+            && let Reply::Response(response) = health(false, "disabled")
         {
             return Ok(response);
         }
@@ -531,7 +531,7 @@ impl Host for World {
         let (after, reply) = (self.0.server.borrow_mut())(&seen);
         self.sleep(after).await;
         match reply {
-            Reply::Answer(response) | Reply::Gone(response) => match request.transfer() {
+            Reply::Response(response) | Reply::Gone(response) => match request.transfer() {
                 Some(Transfer::Download(sink)) if response.status() == 200 => {
                     let is_json = response.body().first() == Some(&b'{');
                     let body = if is_json || response.body().is_empty() { SNAPSHOT } else { response.body() };

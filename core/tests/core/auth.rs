@@ -376,7 +376,7 @@ impl StrongRead for Client<World> {
 fn rejected_inline_auth_fails_without_retry() {
     // The `X-Vault-Inline-Auth-Failed` header marks a failed login, whatever the status and body.
     let by_header = |reply| match reply {
-        Reply::Answer(response) => Reply::Answer(response.header("X-Vault-Inline-Auth-Failed", b"true")),
+        Reply::Response(response) => Reply::Response(response.header("X-Vault-Inline-Auth-Failed", b"true")),
         reply => reply,
     };
     let refusals: [Box<dyn Fn() -> Reply>; 10] = [
@@ -394,10 +394,10 @@ fn rejected_inline_auth_fails_without_retry() {
     for refusal in refusals {
         let world = World::new(move |_| refusal());
         let client = client(&world, Ok(Credential::user_pass("ann", "canary").unwrap().inline()));
-        for tries in 1..=2 {
+        for attempts in 1..=2 {
             world.pass(10);
             let error = world.run(client.read(URI)).unwrap_err();
-            assert_eq!((error.code(), world.seen().len()), (Code::AuthenticationFailed, tries));
+            assert_eq!((error.code(), world.seen().len()), (Code::AuthenticationFailed, attempts));
             assert!(!format!("{error} {error:?}").contains("canary"));
         }
     }

@@ -73,16 +73,16 @@ fn missing_version_and_missing_secret_have_different_error_codes() {
 #[test]
 fn rotation_writes_nothing_if_permission_is_lost_while_recording() {
     for (is_lost, code) in [(true, Code::Indeterminate), (false, Code::PermissionDenied)] {
-        let mut tries = 0;
+        let mut attempts = 0;
         let (world, client) = served(1, move |seen| match (seen.target.as_str(), seen.method) {
-            ("/v1/secret/metadata/app", Method::Get) if tries > 0 => permission_denied(),
+            ("/v1/secret/metadata/app", Method::Get) if attempts > 0 => permission_denied(),
             ("/v1/secret/metadata/app", Method::Get) => json(
                 200,
                 r#"{"data":{"current_version":1,"current_metadata_version":0,"custom_metadata":null,"versions":{"1":{"created_time":"2026-01-01T00:00:00Z","deletion_time":"","destroyed":false}}}}"#,
             ),
             ("/v1/secret/metadata/app", _) => {
-                tries += 1;
-                match tries {
+                attempts += 1;
+                match attempts {
                     1 if is_lost => Reply::Fail(FailureKind::AfterSend),
                     _ => errors(400, "metadata check-and-set parameter does not match the current version"),
                 }
@@ -104,23 +104,23 @@ fn number_above_2_53_is_rejected_locally_with_its_json_pointer() {
     // OpenBao rounds the first number, and returns the second with different digits: 1152921504606847000.
     for number in [9_007_199_254_740_993_u64, 1 << 60] {
         let (scalar, whole) = (value!(number), SecretValue::from(value!({"a": [1, {"token": number}]})));
-        let place = "'/a/1/token'";
-        assert_error(world.run(client.write(URI, whole.clone())), Code::InvalidValue, &[URI, place, "as a string"]);
-        assert_error(world.run(client.write(KEY, whole.clone())), Code::InvalidValue, &[KEY, place, "as a string"]);
+        let location = "'/a/1/token'";
+        assert_error(world.run(client.write(URI, whole.clone())), Code::InvalidValue, &[URI, location, "as a string"]);
+        assert_error(world.run(client.write(KEY, whole.clone())), Code::InvalidValue, &[KEY, location, "as a string"]);
         assert_error(world.run(client.write(KEY, scalar.clone())), Code::InvalidValue, &[KEY, "''", "as a string"]);
         assert_error(world.run(client.rotate(KEY, scalar)), Code::InvalidValue, &[KEY, "as a string"]);
         for cas in [None, Some(3)] {
             let write = client.kv2_write("secret", "app", &whole, cas);
-            assert_error(world.run(write), Code::InvalidValue, &["secret/app", place, "as a string"]);
+            assert_error(world.run(write), Code::InvalidValue, &["secret/app", location, "as a string"]);
         }
         let given = client.rotation().value(whole.clone());
-        assert_error(world.run(client.rotate_with(URI, &given)), Code::InvalidValue, &[URI, place, "as a string"]);
+        assert_error(world.run(client.rotate_with(URI, &given)), Code::InvalidValue, &[URI, location, "as a string"]);
     }
     assert!(world.seen().is_empty());
 
     // A value derived from the current secret is validated as soon as it is built.
-    let made = client.rotation().make(|_, _| value!({"n": u64::MAX}));
-    assert_error(world.run(client.rotate_with(URI, &made)), Code::InvalidValue, &[URI, "'/n'", "as a string"]);
+    let rotation = client.rotation().make(|_, _| value!({"n": u64::MAX}));
+    assert_error(world.run(client.rotate_with(URI, &rotation)), Code::InvalidValue, &[URI, "'/n'", "as a string"]);
     assert_eq!(world.writes(), 0);
 
     // Large numbers that another client stored are accepted and written back unchanged.

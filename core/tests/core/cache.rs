@@ -205,15 +205,15 @@ fn expired_entry_is_not_served_while_cluster_is_up() {
 fn denial_evicts_entries_in_all_partitions() {
     let (world, response) = scripted(|| secret(1));
     let client = world.client(cached(CacheConfig::new(TTL).stale_if_error(STALE)));
-    for who in ["a", "b"] {
-        read_for(&world, &client, who).unwrap();
+    for partition in ["a", "b"] {
+        read_for(&world, &client, partition).unwrap();
     }
     response.set(permission_denied);
     pass(&world, TTL * 96 / 100);
     assert_eq!(code(&read_for(&world, &client, "a")), Code::PermissionDenied);
     assert_eq!(client.cache_metrics().entries, 0);
     response.set(unreachable);
-    for who in ["a", "b"] {
-        assert_eq!(code(&read_for(&world, &client, who)), Code::ServerUnreachable);
+    for partition in ["a", "b"] {
+        assert_eq!(code(&read_for(&world, &client, partition)), Code::ServerUnreachable);
     }
 }

@@ -130,8 +130,8 @@ fn version_with_past_or_invalid_deletion_time_is_not_cached() {
         || ending(1, "2026-02-01T00:00:00+01:00"),
         || ending(1, "-"),
     ];
-    for answer in responses {
-        let (world, _) = scripted(answer);
+    for response in responses {
+        let (world, _) = scripted(response);
         let client = client(&world);
         for _ in 0..2 {
             assert_eq!(version(&read(&world, &client, URI)), 1);
@@ -144,14 +144,14 @@ fn version_with_past_or_invalid_deletion_time_is_not_cached() {
 }
 
 /// Returns a world whose secret is at version 1. After the first second, wrapped data reads report it missing, and
-/// metadata and subkeys requests get `answer`.
-fn with_metadata(answer: Responder) -> World {
+/// metadata and subkeys requests get `response`.
+fn with_metadata(response: Responder) -> World {
     World::wrapping(move |seen| match seen.target.contains("/data/") || seen.at < SECOND {
         true if seen.is_wrapped() && seen.at >= SECOND => nothing(),
         true => secret(1),
         // The node passes the leader probe, so its 404s are authoritative.
         false if seen.target == "/v1/sys/wrapping/wrap" => json(200, "{}"),
-        false => answer(),
+        false => response(),
     })
 }
 
@@ -164,9 +164,9 @@ fn not_found_from_metadata_or_subkeys_invalidates_path() {
         |world, client| world.run(client.metadata(WHOLE)).err(),
         |world, client| world.run(client.kv2_subkeys("secret", "app", None, 0, ReadOptions::new())).err(),
     ];
-    for (answer, expected) in [(nothing as Responder, Code::SecretNotFound), (no_mount, Code::MountNotFound)] {
+    for (response, expected) in [(nothing as Responder, Code::SecretNotFound), (no_mount, Code::MountNotFound)] {
         for query in queries {
-            let world = with_metadata(answer);
+            let world = with_metadata(response);
             let client = client(&world);
             for uri in [URI, PINNED] {
                 read(&world, &client, uri).unwrap();

@@ -279,11 +279,11 @@ fn proxy_redacts_password() {
 fn named_options_are_equivalent_to_setters() {
     let values = [("ca_path", "/ca"), ("tls_server_name", "bao.internal"), ("proxy", "http://proxy.example")];
     assert_eq!(values.map(|(name, _)| name), MORE_OPTIONS[..3]);
-    let said = values.iter().fold(given(minimal_options()), |builder, (name, value)| builder.option(name, value));
-    let said = said.build().unwrap();
-    assert_eq!((said.tls().ca_setting(), said.tls().server_name()), ("ca_path", Some("bao.internal")));
+    let configured = values.iter().fold(given(minimal_options()), |builder, (name, value)| builder.option(name, value));
+    let configured = configured.build().unwrap();
+    assert_eq!((configured.tls().ca_setting(), configured.tls().server_name()), ("ca_path", Some("bao.internal")));
     let set = builder().ca(Pem::File("/ca".into())).tls_server_name("bao.internal").proxy("http://proxy.example");
-    assert_eq!(said.describe(), set.build().unwrap().describe());
+    assert_eq!(configured.describe(), set.build().unwrap().describe());
     for (name, value) in [("ca_path", ""), ("tls_server_name", "a/b"), ("proxy", "ftp://canary"), ("colour", "canary")]
     {
         let error = build_error(given(minimal_options()).option(name, value));

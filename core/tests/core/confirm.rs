@@ -139,7 +139,7 @@ fn leader_read_of_unsupported_path_fails_immediately() {
     // OpenBao wraps this response too.
     let world =
         World::wrapping(|_| match json(404, r#"{"data":null,"warnings":["Invalid path for a versioned K/V"]}"#) {
-            Reply::Answer(response) => Reply::Gone(response),
+            Reply::Response(response) => Reply::Gone(response),
             reply => reply,
         });
     let options = ReadOptions::new().strong();
@@ -269,7 +269,7 @@ fn lost_write_response_is_resolved_from_leader_versions() {
         (|_| errors(500, "boom"), UNREAD, UNREAD),
         (|_| Reply::Fail(FailureKind::AfterSend), UNREAD, UNREAD),
     ];
-    for (place, (held, after_read, without)) in cases.into_iter().enumerate() {
+    for (index, (held, after_read, without)) in cases.into_iter().enumerate() {
         for (has_read, wanted) in [(true, after_read), (false, without)] {
             let mut is_first_read = has_read;
             let world = after_lost_response(move |seen| match seen.target.as_str() {
@@ -282,15 +282,15 @@ fn lost_write_response_is_resolved_from_leader_versions() {
                 true => world.run(client.rotate(URI, "new")).map(|change| change.new_version),
                 false => write(&world, &client, 3),
             };
-            assert_eq!((place, world.writes()), (place, 2));
+            assert_eq!((index, world.writes()), (index, 2));
             assert!(world.elapsed() <= 2 * SECOND);
             match (result, wanted) {
-                (Ok(version), Ok(wanted)) => assert_eq!((place, version), (place, wanted)),
+                (Ok(version), Ok(wanted)) => assert_eq!((index, version), (index, wanted)),
                 (Err(error), Err((code, reason))) => {
-                    assert_eq!((place, error.code()), (place, code), "{error}");
-                    assert!(error.to_string().contains(reason) && error.node().is_some(), "{place}: {error}");
+                    assert_eq!((index, error.code()), (index, code), "{error}");
+                    assert!(error.to_string().contains(reason) && error.node().is_some(), "{index}: {error}");
                 }
-                (result, _) => panic!("{place}, {has_read}: {result:?}"),
+                (result, _) => panic!("{index}, {has_read}: {result:?}"),
             }
         }
     }

@@ -40,7 +40,7 @@ fn is_write(seen: &Seen) -> bool {
 /// Returns the kind and node of each request after the first `from`: `r` is an unwrapped read, `w` a wrapped read, `u`
 /// an unwrap, `p` a leader probe and `x` any other request.
 fn trace(world: &World, from: usize) -> String {
-    let tell = |seen: &Seen| {
+    let describe = |seen: &Seen| {
         let kind = match seen.target.as_str() {
             UNWRAP => 'u',
             PROBE => 'p',
@@ -50,7 +50,7 @@ fn trace(world: &World, from: usize) -> String {
         };
         format!("{kind}{}", seen.node_index())
     };
-    world.seen()[from..].iter().map(tell).collect::<Vec<_>>().join(" ")
+    world.seen()[from..].iter().map(describe).collect::<Vec<_>>().join(" ")
 }
 
 #[test]
@@ -135,8 +135,8 @@ fn node_is_not_deprioritized_if_leader_confirms_its_older_version() {
     let world = World::wrapping(move |seen| match (is_write(seen), seen.node_index()) {
         (true, _) => written(5),
         (_, 2) if dead => Reply::Fail(FailureKind::Connect),
-        (_, place) => {
-            dead = place == 2;
+        (_, node) => {
+            dead = node == 2;
             holding(2, "x", LATER)
         }
     });
@@ -395,10 +395,10 @@ fn health_and_snapshot_requests_carry_no_index() {
     let file = world.run(client.sys().raft().snapshot(Vec::new())).unwrap();
     assert_eq!(file, scenario::SNAPSHOT, "the snapshot is written only once");
     let seen = world.seen();
-    let asked: Vec<&str> = seen.iter().skip(1).filter_map(|seen| seen.target.split('?').next()).collect();
+    let requests: Vec<&str> = seen.iter().skip(1).filter_map(|seen| seen.target.split('?').next()).collect();
     // Both nodes are queried to find the leader.
     let leader = "/v1/sys/leader";
-    assert_eq!(asked, ["/v1/sys/health", leader, leader, "/v1/sys/storage/raft/snapshot"]);
+    assert_eq!(requests, ["/v1/sys/health", leader, leader, "/v1/sys/storage/raft/snapshot"]);
     assert!(seen.iter().all(|seen| seen.header("x-vault-index").is_none()));
 }
 
@@ -415,7 +415,7 @@ fn undecodable_index_is_forwarded_but_does_not_confirm_deletion() {
             _ => secret(1),
         };
         match reply {
-            Reply::Answer(response) => Reply::Answer(response.header("X-Vault-Index", b"opaque")),
+            Reply::Response(response) => Reply::Response(response.header("X-Vault-Index", b"opaque")),
             reply => reply,
         }
     })

@@ -52,8 +52,8 @@ impl Cloud {
         let result = self.world.run(client.read(URI));
         let message = result.as_ref().err().map(Error::to_string);
         let (settings, requests) = (client.settings(), self.requests.borrow());
-        let shown = format!("{result:?} {message:?} {settings:?} {} {requests:?} {:?}", settings.describe(), self.aws);
-        assert!(!shown.contains("canary"), "{shown}");
+        let output = format!("{result:?} {message:?} {settings:?} {} {requests:?} {:?}", settings.describe(), self.aws);
+        assert!(!output.contains("canary"), "{output}");
         result?;
         let login = self.world.seen().remove(0);
         Ok((login.target, serde_json::from_str(&login.body).unwrap()))
@@ -89,7 +89,7 @@ impl Host for &Cloud {
         let attempt = self.requests.borrow().len();
         self.requests.borrow_mut().push((self.world.elapsed(), request));
         match (self.issuer)(attempt) {
-            Reply::Answer(response) | Reply::Gone(response) => Ok(response),
+            Reply::Response(response) | Reply::Gone(response) => Ok(response),
             Reply::Fail(kind) => Err(Failure::new(kind, "injected failure")),
             Reply::Never => std::future::pending().await,
         }

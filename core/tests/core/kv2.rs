@@ -138,7 +138,7 @@ fn destroyed() -> Reply {
     let body = format!(
         r#"{{"data":{{"data":null,"metadata":{{"created_time":"{EPOCH}","custom_metadata":null,"deletion_time":"","destroyed":true,"version":2}}}}}}"#
     );
-    let Reply::Answer(response) = json(404, body) else { panic!("expected a response") };
+    let Reply::Response(response) = json(404, body) else { panic!("expected a response") };
     Reply::Gone(response)
 }
 
@@ -328,13 +328,13 @@ fn metadata_update_is_resent_with_same_cas_after_lost_response() {
 /// Changes metadata on a server that rejects every change as a CAS mismatch. If `is_lost`, the first response is lost.
 /// Reads return `after` once a change was sent. Returns the result and the number of changes sent.
 fn mismatches(is_lost: bool, merges: bool, cas: Option<u64>, after: fn() -> Reply) -> (Result<(), Code>, usize) {
-    let mut tries = 0;
-    let world = World::wrapping(move |seen| match (seen.method, tries) {
+    let mut attempts = 0;
+    let world = World::wrapping(move |seen| match (seen.method, attempts) {
         (Method::Get, 0) => metadata(5, ""),
         (Method::Get, _) if seen.target.starts_with("/v1/secret/") => after(),
         _ if !seen.target.starts_with("/v1/secret/") => json(200, "{}"),
         (_, count) => {
-            tries = count + 1;
+            attempts = count + 1;
             if is_lost && count == 0 { Reply::Fail(FailureKind::AfterSend) } else { errors(400, METADATA_MISMATCH) }
         }
     });

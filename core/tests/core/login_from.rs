@@ -42,8 +42,8 @@ fn function(path: &'static str, body: fn(usize) -> Value) -> (Arc<AtomicUsize>, 
 fn read(world: &World, client: &Client<World>) -> Result<(), Error> {
     let (result, settings) = (world.run(client.read(URI)).map(drop), client.settings());
     let message = result.as_ref().err().map(Error::to_string);
-    let shown = format!("{result:?} {message:?} {settings:?} {} {:?}", settings.describe(), world.notices());
-    assert!(!shown.contains("canary"), "{shown}");
+    let output = format!("{result:?} {message:?} {settings:?} {} {:?}", settings.describe(), world.notices());
+    assert!(!output.contains("canary"), "{output}");
     result
 }
 

@@ -1,10 +1,9 @@
 //! The core's tests, in a single binary because each extra binary takes seconds to compile and link.
 
-mod answers;
 mod auth;
 mod bad_input;
 mod cache;
-mod cache_ends;
+mod cache_eviction;
 mod cache_versions;
 mod config;
 mod config_table;
@@ -33,21 +32,22 @@ mod recovery;
 mod redirects;
 mod renewal;
 mod request_loop;
+mod results;
 mod rotation;
-mod rotation_company;
-mod rotation_outside;
+mod rotation_concurrency;
+mod rotation_external;
 mod rotation_values;
 mod secret;
+mod secret_limits;
 mod send;
 mod servers;
 mod session;
-mod silence;
+mod slow_nodes;
 mod sys;
 mod timeout;
 mod token_from;
 mod token_uses;
 mod transfer;
-mod turns;
 mod uri;
 mod watch;
 

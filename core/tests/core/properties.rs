@@ -316,10 +316,10 @@ proptest! {
             };
             Some(value.to_owned())
         };
-        let shown = match Settings::from_lookup(Provider::OpenBao, lookup) {
+        let output = match Settings::from_lookup(Provider::OpenBao, lookup) {
             Err(error) => format!("{error} {error:?}"),
             Ok(settings) => format!("{:?} {:?}", settings.credential(), settings.warnings()),
         };
-        prop_assert!(!shown.contains("canary"), "{}", shown);
+        prop_assert!(!output.contains("canary"), "{}", output);
     }
 }

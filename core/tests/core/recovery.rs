@@ -113,9 +113,9 @@ fn long_outage_fails_operations_at_deadline_with_cause() {
         let (client, world) = (&client, &world);
         async move {
             world.sleep(SECOND * i / 10).await;
-            let begun = world.elapsed();
+            let started = world.elapsed();
             let result = read(client).await;
-            (result.unwrap_err(), world.elapsed() - begun)
+            (result.unwrap_err(), world.elapsed() - started)
         }
     }));
     for (error, took) in results {
@@ -133,9 +133,9 @@ fn unresponsive_nodes_do_not_block_past_deadline() {
         let (client, world) = (&client, &world);
         async move {
             world.sleep(SECOND * i / 10).await;
-            let begun = world.elapsed();
+            let started = world.elapsed();
             let code = if i % 2 == 0 { read(client).await } else { write(client).await }.unwrap_err().code();
-            (code, world.elapsed() - begun)
+            (code, world.elapsed() - started)
         }
     }));
     assert!(results.iter().all(|(_, took)| *took <= 8 * SECOND), "{results:?}");
@@ -161,9 +161,9 @@ fn reads_continue_during_election_and_writes_resume_within_500_ms() {
             }
             let mut longest = Duration::ZERO;
             for _ in 0..60 {
-                let begun = world.elapsed();
+                let started = world.elapsed();
                 read(client).await.unwrap();
-                longest = longest.max(world.elapsed() - begun);
+                longest = longest.max(world.elapsed() - started);
                 world.sleep(SECOND / 10).await;
             }
             longest
@@ -191,9 +191,9 @@ fn cancelled_probe_does_not_block_other_operations() {
     // This read opens the circuit after its first attempt, and is cancelled while it probes.
     let dropped = with_timeout(&world, 7 * SECOND, read(&client));
     world.run(dropped);
-    let begun = world.elapsed();
+    let started = world.elapsed();
     world.run(read(&client)).unwrap();
-    assert!(world.elapsed() - begun <= SECOND, "{:?}", world.elapsed() - begun);
+    assert!(world.elapsed() - started <= SECOND, "{:?}", world.elapsed() - started);
 }
 
 /// Runs `work` and drops it after `limit`.
@@ -237,7 +237,7 @@ fn health_and_pinned_calls_bypass_open_circuit_without_closing_it() {
         let (client, world) = (&client, &world);
         async move {
             world.sleep(i * SECOND).await;
-            let begun = world.elapsed();
+            let started = world.elapsed();
             match i {
                 0 => drop(read(client).await),
                 1 => drop(client.sys().health().await.unwrap_or_else(|error| panic!("{error}"))),
@@ -246,7 +246,7 @@ fn health_and_pinned_calls_bypass_open_circuit_without_closing_it() {
                     drop(sys.mounts().await.unwrap_or_else(|error| panic!("{error}")));
                 }
             }
-            world.elapsed() - begun
+            world.elapsed() - started
         }
     }));
     assert!(results[0] >= 3 * SECOND, "the outage continues: {results:?}");
@@ -330,9 +330,9 @@ fn unconfirmed_denial_is_returned_at_deadline() {
     let results = world.run_all((0..1000).map(|_| read(&client)));
     let codes: Vec<_> = results.iter().map(|result| result.as_ref().unwrap_err().code()).collect();
     assert!(codes.iter().all(|code| *code == Code::PermissionDenied), "{:?}", codes.last());
-    let asked_twice = world.seen().len() - 1000;
-    assert!((100..=140).contains(&asked_twice), "{asked_twice}");
-    assert!(world.node_indexes()[1000..].iter().all(|place| *place == 2), "a node never confirms its own denial");
+    let queried_twice = world.seen().len() - 1000;
+    assert!((100..=140).contains(&queried_twice), "{queried_twice}");
+    assert!(world.node_indexes()[1000..].iter().all(|node| *node == 2), "a node never confirms its own denial");
 }
 
 #[test]
@@ -379,10 +379,10 @@ fn unseal_is_not_delayed_by_open_circuit() {
     });
     let client = world.client(World::settings(3).deadline(3 * SECOND));
     assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::ServerSealed);
-    let begun = world.elapsed();
+    let started = world.elapsed();
     let node = client.sys().at("http://127.0.0.1:2").unwrap();
     world.run(node.unseal("share")).unwrap();
-    assert!(world.elapsed() - begun < SECOND / 10, "{:?}", world.elapsed() - begun);
+    assert!(world.elapsed() - started < SECOND / 10, "{:?}", world.elapsed() - started);
     assert!(!is_sealed.get());
 }
 

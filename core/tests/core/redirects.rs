@@ -40,9 +40,9 @@ fn redirect_to_dead_leader_is_retried_until_new_leader_is_elected() {
     });
     let client = world.client(World::settings(1));
     assert_eq!(world.run(client.read(URI)).unwrap().version(), 1);
-    let asked = world.seen();
-    assert!(asked.iter().all(|seen| seen.target != "/v1/sys/leader" || seen.token.is_none()));
-    assert!(asked.len() < 50, "{} requests in 8 s", asked.len());
+    let requests = world.seen();
+    assert!(requests.iter().all(|seen| seen.target != "/v1/sys/leader" || seen.token.is_none()));
+    assert!(requests.len() < 50, "{} requests in 8 s", requests.len());
 
     let world = World::new(|seen| match seen.target.as_str() {
         "/v1/sys/leader" => json(200, leader("https://10.0.0.3:8201")),
@@ -50,7 +50,7 @@ fn redirect_to_dead_leader_is_retried_until_new_leader_is_elected() {
     });
     let client = world.client(World::settings(1).deadline(4 * SECOND));
     let node = client.settings().nodes()[0].as_str().to_owned();
-    let begun = world.now().monotonic;
+    let started = world.now().monotonic;
     for error in [
         world.run(client.read(URI)).unwrap_err(),
         world.run(client.sys().raft().autopilot_state()).unwrap_err(),
@@ -60,7 +60,7 @@ fn redirect_to_dead_leader_is_retried_until_new_leader_is_elected() {
         assert_eq!((error.code(), error.is_retryable()), (Code::NoLeader, true), "{error}");
         assert!(error.to_string().contains("check that a quorum of nodes is running"), "{error}");
     }
-    assert!(world.now().monotonic - begun > 14 * SECOND, "each call retries until its deadline");
+    assert!(world.now().monotonic - started > 14 * SECOND, "each call retries until its deadline");
     let error = world.run(client.kv2_write("secret", "app", &data(), Some(1))).unwrap_err();
     assert!(
         error.code() == Code::Indeterminate && error.to_string().contains("leader, which can't be reached"),

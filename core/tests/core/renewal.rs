@@ -84,10 +84,10 @@ fn concurrent_operations_renew_once_and_only_one_waits() {
     let client = client(&world);
     read_at(&world, &client, 0).unwrap();
     world.run(world.sleep(250 * SECOND));
-    let begun = world.elapsed();
+    let started = world.elapsed();
     let took = world.run_all((0..1000).map(|_| async {
         client.read(URI).await.unwrap();
-        world.elapsed() - begun
+        world.elapsed() - started
     }));
     assert_eq!(count(&world, RENEW), 1);
     assert_eq!(took.iter().filter(|took| !took.is_zero()).count(), 1);
@@ -142,10 +142,10 @@ fn hanging_renewal_delays_one_operation_by_two_seconds() {
     let client = client(&world);
     read_at(&world, &client, 0).unwrap();
     world.run(world.sleep(240 * SECOND));
-    let begun = world.elapsed();
+    let started = world.elapsed();
     let took = world.run_all((0..100).map(|_| async {
         client.read(URI).await.unwrap();
-        world.elapsed() - begun
+        world.elapsed() - started
     }));
     assert!(took.iter().all(|took| *took <= 2 * SECOND + Duration::from_millis(2)), "{took:?}");
     assert_eq!(took.iter().filter(|took| **took > SECOND).count(), 1);
@@ -171,9 +171,9 @@ fn failed_renewal_does_not_fail_operations() {
         let client = client(&world);
         read_at(&world, &client, 0).unwrap();
         for at in 240..290 {
-            let begun = world.elapsed().max(at * SECOND);
+            let started = world.elapsed().max(at * SECOND);
             read_at(&world, &client, at).unwrap_or_else(|error| panic!("{i}: {error}"));
-            assert!(world.elapsed() - begun <= 2 * SECOND + Duration::from_millis(2), "{i}");
+            assert!(world.elapsed() - started <= 2 * SECOND + Duration::from_millis(2), "{i}");
         }
         assert!(count(&world, RENEW) <= 90, "{i}: {} renewals", count(&world, RENEW));
         assert_eq!(last_token(&world), "-2", "{i}");
@@ -203,10 +203,10 @@ fn cancelled_renewal_is_taken_over_by_next_operation() {
     let mut reader = Box::pin(client.read(URI));
     world.poll_once(&mut reader);
     drop(reader);
-    let begun = world.elapsed();
+    let started = world.elapsed();
     world.run(client.read(URI)).unwrap();
     assert_eq!((count(&world, RENEW), count(&world, LOGIN)), (2, 1));
-    assert!(world.elapsed() - begun < SECOND);
+    assert!(world.elapsed() - started < SECOND);
 }
 
 /// A server with one externally issued periodic token, which expires unless it is renewed within `period` seconds.

@@ -111,11 +111,11 @@ fn write_without_cas_is_not_retried_after_ambiguous_failure() {
 
 #[test]
 fn write_is_not_retried_if_other_error_wraps_retryable_message() {
-    let texts = [
+    let strings = [
         "1 error occurred:\n\t* failed to persist entry: Vault is sealed\n\n",
         "1 error occurred:\n\t* local node not active but active cluster node not found\n\n",
     ];
-    for text in texts {
+    for text in strings {
         let (world, client) = World::new(move |_| errors(500, text)).and_client(2);
         let error = world.run(client.kv2_write("secret", "app", &data(), None)).unwrap_err();
         assert_eq!((error.code(), world.writes()), (Code::Indeterminate, 1));

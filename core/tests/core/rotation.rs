@@ -157,7 +157,7 @@ fn rotation_that_creates_key_or_secret_reports_it_and_warns() {
         for is_recorded in [false, true] {
             let bao = Bao::new();
             let client = bao.client();
-            let told = if is_recorded {
+            let expected = if is_recorded {
                 let rotation = client.rotation();
                 let done = bao.run(client.rotate_with(&uri(end), &rotation)).unwrap();
                 let resumed = client.resume_rotation(rotation.operation_id());
@@ -166,7 +166,7 @@ fn rotation_that_creates_key_or_secret_reports_it_and_warns() {
             } else {
                 bao.run(client.rotate(&uri(end), "new")).unwrap().created
             };
-            assert_eq!(told.map(|created| created.as_str()), created, "{end}");
+            assert_eq!(expected.map(|created| created.as_str()), created, "{end}");
             let notices = bao.world.notices();
             let warning = named.map(|end| format!("ROTATION_CREATED: {}: ", uri(end)));
             assert_eq!(notices.is_empty(), created.is_none());

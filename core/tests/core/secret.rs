@@ -126,7 +126,7 @@ fn redacted_value_deserializes_but_serializes_as_placeholder() {
 fn common_types_convert_into_secret_value() {
     let (text, secret) = (CANARY.to_owned(), Secret::new(1, CANARY));
     let (hidden, value) = (SecretString::from(CANARY), SecretValue::from(CANARY));
-    let made: [SecretValue; 7] = [
+    let values: [SecretValue; 7] = [
         (&text).into(),
         (&hidden).into(),
         (&value).into(),
@@ -135,5 +135,5 @@ fn common_types_convert_into_secret_value() {
         hidden.into(),
         secret.into(),
     ];
-    assert!(made.iter().all(|made| *made == value));
+    assert!(values.iter().all(|other| *other == value));
 }

@@ -16,7 +16,7 @@ use serde_json::json as value;
 
 const PEM: &str = "-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----";
 
-fn answering(reply: fn() -> Reply) -> (World, Client<World>) {
+fn client_with_reply(reply: fn() -> Reply) -> (World, Client<World>) {
     let world = World::new(move |_| reply());
     let client = world.client(World::settings(1).deadline(5 * SECOND));
     (world, client)
@@ -24,7 +24,7 @@ fn answering(reply: fn() -> Reply) -> (World, Client<World>) {
 
 #[test]
 fn send_transmits_method_path_query_headers_and_body() {
-    let (world, client) = answering(|| json(200, "{}"));
+    let (world, client) = client_with_reply(|| json(200, "{}"));
     let request = ApiRequest::new("put", "/v1/transit/keys/ä")
         .query("after", "a/b&c")
         .query("limit", "2")
@@ -42,7 +42,7 @@ fn send_transmits_method_path_query_headers_and_body() {
 
 #[test]
 fn list_scan_and_head_are_supported_and_lists_allow_trailing_slash() {
-    let (world, client) = answering(|| json(200, "{}"));
+    let (world, client) = client_with_reply(|| json(200, "{}"));
     let send = |method: &str, path: &str| world.run(client.send(&ApiRequest::new(method, path).query("limit", "9")));
     send("LIST", "secret/metadata/app/").unwrap();
     send("scan", "secret/metadata").unwrap();
@@ -81,7 +81,7 @@ fn custom_headers_override_defaults_but_framing_headers_are_rejected() {
 
 #[test]
 fn wrapped_response_is_returned_unchanged() {
-    let (world, client) = answering(|| json(200, scenario::wrap_info("hvs.wrap")));
+    let (world, client) = client_with_reply(|| json(200, scenario::wrap_info("hvs.wrap")));
     let request = ApiRequest::new("GET", "secret/data/app").header("X-Vault-Wrap-TTL", "5m");
     let response = world.run(client.send(&request)).unwrap();
     assert_eq!(response.value().unwrap().expose()["wrap_info"]["token"], "hvs.wrap");
@@ -90,20 +90,20 @@ fn wrapped_response_is_returned_unchanged() {
 
 #[test]
 fn non_json_body_is_returned_but_html_is_rejected() {
-    let (world, client) = answering(|| raw(200, "application/pem-certificate-chain", PEM.into()));
+    let (world, client) = client_with_reply(|| raw(200, "application/pem-certificate-chain", PEM.into()));
     assert_eq!(world.run(client.request("GET", "pki/ca/pem", None)).unwrap().expose(), PEM);
     assert_eq!(world.run(client.send(&ApiRequest::new("GET", "pki/ca/pem"))).unwrap().body(), PEM.as_bytes());
 
-    let (world, client) = answering(|| raw(200, "application/pkix-crl", vec![0x30, 0x82, 0xff]));
+    let (world, client) = client_with_reply(|| raw(200, "application/pkix-crl", vec![0x30, 0x82, 0xff]));
     assert_eq!(world.run(client.send(&ApiRequest::new("GET", "pki/crl"))).unwrap().body(), [0x30, 0x82, 0xff]);
     assert_eq!(world.run(client.request("GET", "pki/crl", None)).unwrap_err().code(), Code::WrongType);
 
-    let (world, client) = answering(|| raw(200, "text/plain; version=0.0.4", b"vault_core_active 1".into()));
+    let (world, client) = client_with_reply(|| raw(200, "text/plain; version=0.0.4", b"vault_core_active 1".into()));
     let metrics = ApiRequest::new("GET", "sys/metrics").query("format", "prometheus");
     assert_eq!(world.run(client.send(&metrics)).unwrap().body(), b"vault_core_active 1");
 
     for page in [|| raw(200, "text/html; charset=utf-8", b"<html>".into()), || json(200, "")] {
-        let (world, client) = answering(page);
+        let (world, client) = client_with_reply(page);
         let request = ApiRequest::new("GET", "sys/mounts");
         assert_eq!(world.run(client.send(&request)).unwrap_err().code(), Code::MalformedAnswer);
         assert_eq!(world.run(client.request("GET", "sys/mounts", None)).unwrap_err().code(), Code::MalformedAnswer);
@@ -122,18 +122,18 @@ fn as_received_returns_any_status_after_usual_retries() {
         (|| errors(503, "Vault is sealed"), 503, 3),
         (|| errors(472, "a standby for disasters"), 472, 3),
     ];
-    for (reply, status, tries) in refusals {
-        let (world, client) = answering(reply);
+    for (reply, status, attempts) in refusals {
+        let (world, client) = client_with_reply(reply);
         let request = ApiRequest::new("GET", "secret/data/app");
         assert_eq!(world.run(client.send(&request.clone().as_received())).unwrap().status(), status);
-        assert!(world.seen().len() >= tries && world.elapsed() <= 5 * SECOND);
+        assert!(world.seen().len() >= attempts && world.elapsed() <= 5 * SECOND);
         world.run(client.send(&request)).unwrap_err();
     }
     // A deleted version is not an error.
-    let (world, client) = answering(|| gone(3));
+    let (world, client) = client_with_reply(|| gone(3));
     assert_eq!(world.run(client.send(&ApiRequest::new("GET", "secret/data/app"))).unwrap().status(), 404);
     // Without a response, even `as_received` fails.
-    let (world, client) = answering(|| Reply::Never);
+    let (world, client) = client_with_reply(|| Reply::Never);
     let request = ApiRequest::new("POST", "secret/data/app").as_received();
     assert_eq!(world.run(client.send(&request)).unwrap_err().code(), Code::Indeterminate);
     assert_eq!(world.seen().len(), 1);
@@ -151,10 +151,10 @@ fn slow_credential_and_certificate_requests_are_sent_once() {
 
 #[test]
 fn as_received_does_not_return_earlier_error_if_retry_times_out() {
-    let mut tries = 0;
+    let mut attempts = 0;
     let world = World::new(move |_| {
-        tries += 1;
-        if tries == 1 { errors(503, "Vault is sealed") } else { Reply::Never }
+        attempts += 1;
+        if attempts == 1 { errors(503, "Vault is sealed") } else { Reply::Never }
     });
     let client = world.client(World::settings(1).deadline(2 * SECOND));
     let request = ApiRequest::new("POST", "secret/data/app").as_received();
@@ -175,7 +175,7 @@ fn as_received_does_not_return_failed_login_response() {
 #[test]
 fn health_request_to_sealed_node_returns_without_retry_or_login() {
     let sealed = || json(503, r#"{"initialized":true,"sealed":true,"standby":true,"version":"2.7.2"}"#);
-    let (world, client) = answering(sealed);
+    let (world, client) = client_with_reply(sealed);
     assert_eq!(world.run(client.request("GET", "sys/health", None)).unwrap().expose()["sealed"], true);
     assert_eq!(world.run(client.send(&ApiRequest::new("HEAD", "sys/health").as_received())).unwrap().status(), 503);
     assert_eq!(world.run(client.send(&ApiRequest::new("HEAD", "sys/health"))).unwrap().status(), 503);
@@ -190,17 +190,17 @@ fn health_request_to_sealed_node_returns_without_retry_or_login() {
 
 #[test]
 fn server_messages_are_available_only_through_accessor() {
-    let (world, client) = answering(|| errors(400, "'token_ttl' cannot be greater than canary"));
+    let (world, client) = client_with_reply(|| errors(400, "'token_ttl' cannot be greater than canary"));
     let error = world.run(client.request("POST", "auth/approle/role/app", None)).unwrap_err();
     assert_eq!(error.server_messages().expose(), &value!(["'token_ttl' cannot be greater than canary"]));
     assert!(!format!("{error} {error:?} {:?}", error.server_messages()).contains("canary"));
     // Server messages are also available for a typed operation that has exhausted its retries.
-    let (world, client) = answering(|| errors(500, "canary"));
+    let (world, client) = client_with_reply(|| errors(500, "canary"));
     let read = world.run(client.read("openbao+kv2://secret/app")).unwrap_err();
     assert_eq!(read.server_messages().expose(), &value!(["canary"]));
     assert!(!format!("{read} {read:?}").contains("canary"));
     // No response was received.
-    let (world, client) = answering(|| Reply::Never);
+    let (world, client) = client_with_reply(|| Reply::Never);
     let error = world.run(client.request("GET", "sys/mounts", None)).unwrap_err();
     assert_eq!(error.server_messages().expose(), &value!([]));
     assert!(!error.to_string().contains(CANARY_TOKEN));
@@ -212,7 +212,7 @@ fn snapshot(bytes: &[u8]) -> Reply {
 
 #[test]
 fn truncated_snapshot_is_rejected() {
-    let (world, client) = answering(|| snapshot(&SNAPSHOT[..SNAPSHOT.len() / 2]));
+    let (world, client) = client_with_reply(|| snapshot(&SNAPSHOT[..SNAPSHOT.len() / 2]));
     let request = ApiRequest::new("GET", "sys/storage/raft/snapshot").as_received();
     assert_eq!(world.run(client.send(&request)).unwrap_err().code(), Code::MalformedAnswer);
 }
@@ -221,8 +221,8 @@ fn truncated_snapshot_is_rejected() {
 fn after_failover(settings: fn(usize) -> SettingsBuilder) -> (World, Client<World>) {
     let world = World::slow(|seen| match (seen.target.as_str(), seen.node_index()) {
         ("/v1/sys/mounts", 1) => (Duration::ZERO, errors(503, "Vault is sealed")),
-        ("/v1/sys/leader", place) => {
-            let leader = value!({"ha_enabled": true, "is_self": place == 3, "leader_address": ""});
+        ("/v1/sys/leader", node) => {
+            let leader = value!({"ha_enabled": true, "is_self": node == 3, "leader_address": ""});
             (Duration::ZERO, json(200, leader.to_string()))
         }
         // Respond more slowly than the usual attempt timeout allows.
@@ -259,7 +259,7 @@ fn node_specific_requests_do_not_fail_over() {
             World::new(|seen| if seen.node_index() == 1 { Reply::Fail(FailureKind::Connect) } else { json(200, "{}") });
         let client = world.client(World::settings(3).deadline(2 * SECOND));
         assert_eq!(world.run(client.request(method, path, None)).unwrap_err().code(), Code::ServerUnreachable);
-        assert!(world.node_indexes().iter().all(|place| *place == 1), "{path}");
+        assert!(world.node_indexes().iter().all(|node| *node == 1), "{path}");
     }
 }
 

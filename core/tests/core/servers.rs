@@ -18,8 +18,8 @@ fn data() -> SecretValue {
 }
 
 fn with_header(reply: Reply, name: &str, text: &str) -> Reply {
-    let Reply::Answer(response) = reply else { panic!("expected a response") };
-    Reply::Answer(response.header(name, text.as_bytes()))
+    let Reply::Response(response) = reply else { panic!("expected a response") };
+    Reply::Response(response.header(name, text.as_bytes()))
 }
 
 #[test]
@@ -61,8 +61,8 @@ fn non_retryable_errors_fail_immediately_with_advice() {
             world.run(client.read(URI)).unwrap_err(),
             world.run(client.kv2_write("secret", "app", &data(), None)).unwrap_err(),
         ] {
-            let shown = error.to_string();
-            assert!(error.code() == code && shown.contains(text) && !shown.contains("canary"), "{shown}");
+            let output = error.to_string();
+            assert!(error.code() == code && output.contains(text) && !output.contains("canary"), "{output}");
         }
         assert_eq!((world.seen().len(), world.elapsed() < SECOND), (2, true));
     }
@@ -76,9 +76,9 @@ fn non_retryable_errors_fail_immediately_with_advice() {
 fn rejected_token_error_lists_possible_causes() {
     let world = World::new(|_| errors(403, "permission denied"));
     let error = world.run(world.client(World::settings(1)).read(URI)).unwrap_err();
-    let shown = error.to_string();
+    let output = error.to_string();
     assert_eq!(error.code(), Code::AuthenticationFailed);
-    assert!(["expired", "entity is disabled", "CIDR"].iter().all(|cause| shown.contains(cause)), "{shown}");
+    assert!(["expired", "entity is disabled", "CIDR"].iter().all(|cause| output.contains(cause)), "{output}");
 }
 
 #[test]
@@ -90,9 +90,9 @@ fn inline_auth_failure_is_detected_by_header_or_mfa_message() {
         let inline = Credential::user_pass("ann", "canary").unwrap().inline();
         let client = world.client(World::settings(1).credential(inline));
         let error = world.run(client.read(URI)).unwrap_err();
-        let shown = error.to_string();
-        assert_eq!((error.code(), world.seen().len()), (Code::AuthenticationFailed, 1), "{shown}");
-        assert!(shown.contains(named) && !shown.contains("canary"), "{shown}");
+        let output = error.to_string();
+        assert_eq!((error.code(), world.seen().len()), (Code::AuthenticationFailed, 1), "{output}");
+        assert!(output.contains(named) && !output.contains("canary"), "{output}");
     }
     // Without the header, the same message is reported as a rejected request, not a failed login.
     let world = World::new(|_| errors(400, "canary: no such role"));
@@ -107,6 +107,6 @@ fn response_keeps_text_headers_and_drops_binary_ones() {
     assert_eq!(response.headers().collect::<Vec<_>>(), [("set-cookie", "a=b")]);
     let world = World::new(|_| with_header(json(200, "{}"), "X-Vault-Namespace", "team/"));
     let request = ApiRequest::new("GET", "sys/mounts");
-    let answer = world.run(world.client(World::settings(1)).send(&request)).unwrap();
-    assert_eq!(answer.header_value("X-Vault-Namespace"), Some("team/"));
+    let reply = world.run(world.client(World::settings(1)).send(&request)).unwrap();
+    assert_eq!(reply.header_value("X-Vault-Namespace"), Some("team/"));
 }

@@ -227,8 +227,8 @@ fn interrupted_snapshot_is_not_retried_into_same_writer() {
     for kind in [FailureKind::Body, FailureKind::Timeout] {
         let (world, client) = World::new(move |_| Reply::Fail(kind)).and_client(3);
         let error = world.run(client.sys().raft().snapshot(Vec::new())).unwrap_err();
-        let begun = world.seen().iter().filter(|seen| seen.target.contains("snapshot")).count();
-        assert_eq!((error.code(), begun), (Code::ConnectionLost, 1));
+        let requests = world.seen().iter().filter(|seen| seen.target.contains("snapshot")).count();
+        assert_eq!((error.code(), requests), (Code::ConnectionLost, 1));
     }
     // Nothing was written yet, so the request can fail over.
     let (world, client) = World::new(|seen| match seen.node.ends_with(":1") {

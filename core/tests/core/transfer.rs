@@ -102,12 +102,12 @@ fn move_that_cannot_delete_source_reports_completed_copy() {
 
 #[test]
 fn copy_with_lost_response_is_written_once() {
-    let mut tries = 0;
-    let world = World::wrapping(move |seen| match (seen.method, tries) {
+    let mut attempts = 0;
+    let world = World::wrapping(move |seen| match (seen.method, attempts) {
         (Method::Get, _) if seen.target.ends_with("from") => secret(3),
         (Method::Get, _) => secret(1),
         (_, 0) => {
-            tries = 1;
+            attempts = 1;
             Reply::Fail(FailureKind::AfterSend)
         }
         _ => errors(400, MISMATCH),

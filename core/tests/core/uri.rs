@@ -81,8 +81,8 @@ fn prefix_exposes_its_parts() {
 #[test]
 fn errors_name_problem_without_leaking_secrets() {
     let text = |input: &str| SecretUri::parse(input).unwrap_err().to_string();
-    let shown = text("openbao+kv2://secret/app/my name/x");
-    assert!(shown.contains("path \"my name\"") && shown.contains("%20"), "{shown}");
+    let output = text("openbao+kv2://secret/app/my name/x");
+    assert!(output.contains("path \"my name\"") && output.contains("%20"), "{output}");
     assert!(text("openbao+kv2://secret/a\u{1b}[31mb").contains("a\\u{1b}[31mb"));
     assert!(text("openbao+kv2://secret/a\u{202e}b").contains("\\u{202e}"));
     let long = text(&format!("openbao+kv2://secret/{} x", "y".repeat(1500)));

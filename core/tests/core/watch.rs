@@ -33,8 +33,8 @@ fn newest(version: u64, created: &str) -> Reply {
 /// Returns a world and a cell that sets the secret's latest version. Version 0 means that the secret is missing.
 fn world() -> (World, Rc<Cell<u64>>) {
     let current = Rc::new(Cell::new(1));
-    let shown = current.clone();
-    let world = World::new(move |seen| match (seen.target.as_str(), shown.get()) {
+    let served = current.clone();
+    let world = World::new(move |seen| match (seen.target.as_str(), served.get()) {
         (METADATA, 0) => nothing(),
         (METADATA, version) => newest(version, EPOCH),
         _ => secret(1),
@@ -74,8 +74,8 @@ fn watch_reports_current_version_immediately_and_each_new_one_once() {
     let events = run_both(&world, follow(&world, &client, 4), writer);
     assert_eq!(events[0].iter().map(|(version, _)| *version).collect::<Vec<_>>(), [1, 2, 3, 5]);
     assert!(events[0][0].1 <= SECOND);
-    for (place, (_, at)) in events[0].iter().enumerate().skip(1) {
-        let written = 100 * SECOND * u32::try_from(place).unwrap();
+    for (index, (_, at)) in events[0].iter().enumerate().skip(1) {
+        let written = 100 * SECOND * u32::try_from(index).unwrap();
         assert!(*at >= written && *at <= written + EVERY * 5 / 4 + SECOND, "{at:?} after {written:?}");
     }
 }
@@ -277,10 +277,10 @@ fn shortest_interval_applies_to_shared_polls() {
 #[test]
 fn new_watcher_never_gets_version_older_than_own_write() {
     let current = Rc::new(Cell::new(1));
-    let shown = current.clone();
+    let served = current.clone();
     let (world, client) = World::new(move |seen| match seen.target.as_str() {
-        METADATA => newest(shown.get(), EPOCH),
-        _ => written(shown.get()),
+        METADATA => newest(served.get(), EPOCH),
+        _ => written(served.get()),
     })
     .and_client(1);
     for pause in [SECOND, 3600 * SECOND] {
@@ -476,9 +476,9 @@ mod broken {
     fn without_last_seen_version_watcher_misses_own_write() {
         let first_event = |rule| {
             let current = Rc::new(Cell::new(1));
-            let shown = current.clone();
+            let served = current.clone();
             let world = World::new(move |seen| match seen.target.as_str() {
-                METADATA => newest(shown.get(), EPOCH),
+                METADATA => newest(served.get(), EPOCH),
                 _ => written(2),
             });
             let client = world.client(World::settings(1)).without(rule);

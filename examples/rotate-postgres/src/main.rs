@@ -72,9 +72,12 @@ async fn run() -> Result<()> {
 
     for _ in 0..ROTATIONS {
         let done = client.rotate_applied(SECRET, &to_the_other_role(client.rotation()), &roles).await?;
-        let made = pool.counts().made;
+        let succeeded = pool.counts().succeeded;
         let user = user(&client).await?;
-        step("rotate", &format!("{} -> {}, to {user}, after {made} connections", done.old_version, done.new_version));
+        step(
+            "rotate",
+            &format!("{} -> {}, to {user}, after {succeeded} connections", done.old_version, done.new_version),
+        );
         // Wait until no client uses the previous role, because the next rotation changes its password.
         pool.all_on(done.new_version).await?;
     }
@@ -91,7 +94,7 @@ async fn run() -> Result<()> {
     step("again", &format!("resuming again leaves it at version {}", again.new_version));
 
     let counts = pool.stop().await;
-    step("clients", &format!("{} connections, {} refused", counts.made, counts.refused));
+    step("clients", &format!("{} connections, {} refused", counts.succeeded, counts.refused));
     match counts.first_refusal {
         Some(reason) => Err(format!("a client was refused: {reason}").into()),
         None if done.new_version != before + 1 || again != done => Err("resuming wrote an extra version".into()),

@@ -27,7 +27,7 @@ pub struct Pool {
 #[derive(Debug, Default)]
 struct Shared {
     is_over: AtomicBool,
-    made: AtomicU64,
+    succeeded: AtomicU64,
     refused: AtomicU64,
     first_refusal: Mutex<Option<String>>,
     /// The version of the secret that each client uses.
@@ -38,7 +38,7 @@ struct Shared {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Counts {
     /// The number of connections that succeeded and ran their statement.
-    pub made: u64,
+    pub succeeded: u64,
     /// The number of failures: refused connections, failed statements, and failed reads of the secret.
     pub refused: u64,
     /// The reason for the first failure.
@@ -79,7 +79,7 @@ impl Pool {
     #[must_use]
     pub fn counts(&self) -> Counts {
         Counts {
-            made: self.shared.made.load(Ordering::Relaxed),
+            succeeded: self.shared.succeeded.load(Ordering::Relaxed),
             refused: self.shared.refused.load(Ordering::Relaxed),
             first_refusal: self.shared.first_refusal.lock().unwrap_or_else(PoisonError::into_inner).clone(),
         }
@@ -114,7 +114,7 @@ async fn work(shared: Arc<Shared>, number: usize, client: Client, uri: &'static 
         }
         for _ in 0..USES {
             match visit(&login).await {
-                Ok(()) => drop(shared.made.fetch_add(1, Ordering::Relaxed)),
+                Ok(()) => drop(shared.succeeded.fetch_add(1, Ordering::Relaxed)),
                 Err(error) => shared.refuse(error.to_string()),
             }
             tokio::time::sleep(PAUSE).await;

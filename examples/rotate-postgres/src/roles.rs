@@ -108,7 +108,7 @@ fn parts(secret: &Value) -> Result<(&'static str, &str), ApplyError> {
 /// Wraps a PostgreSQL error. Its messages mention roles and tables, but never passwords.
 fn failed(what: &str, error: &tokio_postgres::Error) -> ApplyError {
     match error.as_db_error() {
-        Some(said) => ApplyError::new(format!("{what}: {}", said.message())),
+        Some(db_error) => ApplyError::new(format!("{what}: {}", db_error.message())),
         None => ApplyError::new(format!("{what}: {error}")),
     }
 }

@@ -42,7 +42,7 @@ impl Postgres {
     /// # Errors
     /// Fails if PostgreSQL is not installed or doesn't start.
     pub async fn start() -> Result<Self> {
-        let programs = programs()?;
+        let bin_dir = bin_dir()?;
         let user = User::unprivileged()?;
         let folder = Folder::new(user)?;
         let password = random_text()?;
@@ -52,20 +52,20 @@ impl Postgres {
         user.own(&folder.path("password"))?;
         let data = folder.path("data");
         let words = ["--auth=scram-sha-256", "--encoding=UTF8", "--locale=C", "--no-sync", "--username", ADMIN];
-        let made = user
-            .command(&programs.join("initdb"), &folder)
+        let created = user
+            .command(&bin_dir.join("initdb"), &folder)
             .args(words)
             .args([OsStr::new("--pwfile"), folder.path("password").as_os_str(), "-D".as_ref(), data.as_os_str()])
             .output()?;
         fs::remove_file(folder.path("password"))?;
-        if !made.status.success() {
-            return Err(format!("initdb failed: {}", String::from_utf8_lossy(&made.stderr)).into());
+        if !created.status.success() {
+            return Err(format!("initdb failed: {}", String::from_utf8_lossy(&created.stderr)).into());
         }
 
         let port = free_port()?;
         let log = fs::File::create(folder.path("log"))?;
         let child = user
-            .command(&programs.join("postgres"), &folder)
+            .command(&bin_dir.join("postgres"), &folder)
             .args([OsStr::new("-D"), data.as_os_str(), "-p".as_ref(), port.to_string().as_ref()])
             // Listen on loopback only. The data is temporary, so skip fsync.
             .args(["-c", "listen_addresses=127.0.0.1", "-c", "unix_socket_directories=", "-c", "fsync=off"])
@@ -122,7 +122,7 @@ async fn version_of(admin: &Config, server: &mut Server, folder: &Folder) -> Res
 }
 
 /// Finds the folder with `initdb` and `postgres`: on `PATH`, or else Debian's newest version.
-fn programs() -> Result<PathBuf> {
+fn bin_dir() -> Result<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let mut debian: Vec<(u32, PathBuf)> = fs::read_dir(DEBIAN)
         .into_iter()

@@ -88,8 +88,8 @@ async fn leases(version: Version) {
 
     let secret = admin.request("GET", "secret/data/app/api", None).await.unwrap();
     assert_eq!((secret.lease_id(), secret.lease_duration(), secret.is_renewable()), (None, 0, false));
-    let stranger = builder().token("nonsense").build().unwrap();
-    assert_eq!(code(stranger.sys().renew_lease(&lease, None).await), Code::AuthenticationFailed);
+    let unauthorized = builder().token("nonsense").build().unwrap();
+    assert_eq!(code(unauthorized.sys().renew_lease(&lease, None).await), Code::AuthenticationFailed);
 }
 
 #[tokio::test]

@@ -86,7 +86,7 @@ fn current(kept: Kept<MockHost>) -> (Kept<MockHost>, Result<Arc<KeptValue>>) {
 /// Returns a service that has already authorised a read of `TYPICAL`.
 fn permitted() -> Permitted {
     let service = Permitted::new(TYPICAL);
-    drop((service.known(TYPICAL), service.shown(TYPICAL)));
+    drop((service.known(TYPICAL), service.presented(TYPICAL)));
     service
 }
 
@@ -100,7 +100,7 @@ fn enforce(service: Permitted) -> (Permitted, (ServiceResult<Permit>, String)) {
 #[library_benchmark]
 #[bench::shown(setup = permitted)]
 fn enforce_token(service: Permitted) -> (Permitted, (ServiceResult<Permit>, String)) {
-    let permit = black_box(service.shown(black_box(TYPICAL)));
+    let permit = black_box(service.presented(black_box(TYPICAL)));
     (service, permit)
 }
 

@@ -46,7 +46,7 @@ fn enforce_known(bencher: Bencher) {
 #[divan::bench(sample_size = 1000)]
 fn enforce_shown(bencher: Bencher) {
     let service = Permitted::new(TYPICAL);
-    bencher.bench_local(|| service.shown(black_box(TYPICAL)));
+    bencher.bench_local(|| service.presented(black_box(TYPICAL)));
 }
 
 #[divan::bench(sample_size = 100, args = ["ES256", "RS256", "EdDSA"])]

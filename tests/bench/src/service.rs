@@ -101,7 +101,7 @@ impl Permitted {
         let permitted = Self { enforcer, authorization, caller };
         for _ in 0..2 {
             drop(permitted.known(uri).0.expect("the PDP permits it"));
-            drop(permitted.shown(uri).0.expect("the PDP permits it"));
+            drop(permitted.presented(uri).0.expect("the PDP permits it"));
         }
         let metrics = permitted.enforcer.audit().metrics().render();
         assert!(metrics.contains("grant_miss_total 1\n"), "expected exactly one PDP query:\n{metrics}");
@@ -115,7 +115,7 @@ impl Permitted {
     }
 
     /// Like [`Permitted::known`], but the caller presents its token again.
-    pub fn shown(&self, uri: &str) -> (Result<Permit>, String) {
+    pub fn presented(&self, uri: &str) -> (Result<Permit>, String) {
         let headers = [self.authorization.as_str()];
         self.permit(Who::presented(presented(&headers), Context::default()), uri)
     }

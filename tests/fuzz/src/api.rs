@@ -37,22 +37,22 @@ fn fixture() -> Fixture {
     let mut fresh = Model::new(7, "root");
     for version in 1..=2 {
         let body = format!(r#"{{"data":{{"token":"{CANARY}-{version}","user":"app"}}}}"#);
-        let answer = fresh.handle(now, &ModelRequest::new("POST", "/v1/secret/data/app/api").token("root").body(body));
-        assert_eq!(answer.status, 200);
+        let reply = fresh.handle(now, &ModelRequest::new("POST", "/v1/secret/data/app/api").token("root").body(body));
+        assert_eq!(reply.status, 200);
     }
     let model = Rc::new(RefCell::new(fresh.clone()));
     let server = model.clone();
     let world = World::new(move |request, now| {
-        let mut asked = ModelRequest::new(request.method().as_str(), request.target());
+        let mut model_request = ModelRequest::new(request.method().as_str(), request.target());
         for header in request.headers() {
-            asked = asked.header(header.name(), header.expose());
+            model_request = model_request.header(header.name(), header.expose());
         }
         if let Some(body) = request.body() {
-            asked = asked.body(body.as_ref().to_vec());
+            model_request = model_request.body(body.as_ref().to_vec());
         }
-        let answer = server.borrow_mut().handle(now, &asked);
-        let response = HttpResponse::new(answer.status, Zeroizing::new(answer.body));
-        answer.headers.iter().fold(response, |response, (name, value)| response.header(name, value.as_bytes()))
+        let reply = server.borrow_mut().handle(now, &model_request);
+        let response = HttpResponse::new(reply.status, Zeroizing::new(reply.body));
+        reply.headers.iter().fold(response, |response, (name, value)| response.header(name, value.as_bytes()))
     });
     let lookup = |key: &str| match key {
         "OPENBAO_URL" => Some("https://bao.example:8200".to_owned()),
@@ -76,7 +76,8 @@ impl Fixture {
         let Response { status, headers, body, .. } = poll_once(self.api.handle(request));
         assert!(status != 500 && status != 502, "{status}");
         assert!((200..=599).contains(&status), "{status}");
-        let header = |name: &str| headers.iter().find(|(there, _)| *there == name).map(|(_, value)| value.as_str());
+        let header =
+            |name: &str| headers.iter().find(|(candidate, _)| *candidate == name).map(|(_, value)| value.as_str());
         assert_eq!(header("cache-control"), Some("no-store"));
         for (_, value) in &headers {
             assert!(value.bytes().all(|byte| (32..127).contains(&byte)), "invalid header value");
@@ -84,9 +85,10 @@ impl Fixture {
         let Body::Bytes(bytes) = body else { return (status, String::new()) };
         let text = String::from_utf8(bytes.to_vec()).expect("the response is UTF-8");
         if header("content-type") == Some("application/json") {
-            let said: Value = serde_json::from_str(&text).expect("the response is JSON");
+            let problem: Value = serde_json::from_str(&text).expect("the response is JSON");
             assert!(
-                status < 400 || ["error", "code", "message"].iter().all(|name| said[name].is_string() || status == 503)
+                status < 400
+                    || ["error", "code", "message"].iter().all(|name| problem[name].is_string() || status == 503)
             );
         }
         (status, text)
@@ -114,10 +116,10 @@ pub fn body(data: &[u8]) -> Verdict {
     let mut request = Request::new("POST", &path, "");
     request.headers = vec![("content-type", "application/json")];
     request.body = Zeroizing::new(body.to_vec());
-    let (status, answer) = FIXTURE.with(|cell| cell.get_or_init(fixture).send(request));
+    let (status, response) = FIXTURE.with(|cell| cell.get_or_init(fixture).send(request));
     // A response may echo a secret's name, but never its value.
     let named = serde_json::from_slice::<Value>(body).is_ok_and(|body| names_canary(&body));
-    assert!(named || !answer.contains(CANARY), "{status}: the response echoes a secret value");
+    assert!(named || !response.contains(CANARY), "{status}: the response echoes a secret value");
     Verdict::Keep
 }
 

@@ -21,7 +21,7 @@ struct Fixture {
     authorization: String,
     ath: String,
     holder: Key,
-    stranger: Key,
+    unknown_key: Key,
     proofs: Vec<String>,
 }
 
@@ -49,7 +49,7 @@ fn fixture() -> Fixture {
         authorization: format!("DPoP {token}"),
         ath,
         holder,
-        stranger: Key::ed(4),
+        unknown_key: Key::ed(4),
         proofs,
     };
     for proof in &fixture.proofs {
@@ -98,13 +98,13 @@ pub fn run(data: &[u8]) -> Verdict {
 
 fn signed(fixture: &Fixture, data: &[u8], by_holder: bool) -> Verdict {
     let Some((header, payload)) = halves(data) else { return Verdict::Reject };
-    let key = if by_holder { &fixture.holder } else { &fixture.stranger };
+    let key = if by_holder { &fixture.holder } else { &fixture.unknown_key };
     let filled = |text: &str| {
         let text = text.replace("@jwk", &key.jwk().to_string()).replace("@holder", &fixture.holder.jwk().to_string());
         text.replace("@ath", &fixture.ath)
     };
     let (header, payload) = (filled(header), filled(payload));
-    let Some(used) = fixture.accepts(&key.sign_texts(&header, &payload)) else { return Verdict::Keep };
+    let Some(used) = fixture.accepts(&key.sign_raw(&header, &payload)) else { return Verdict::Keep };
     assert!(by_holder, "accepted a proof signed with the wrong key");
     assert_eq!(used.jkt, fixture.holder.thumbprint());
     let header: Value = serde_json::from_str(&header).expect("the header is JSON");

@@ -66,10 +66,10 @@ fn key_set(fixture: &Fixture, data: &[u8]) -> Verdict {
         if accepts(&world, &bearer, token) {
             let key: Value = serde_json::from_str(key).expect("the key is JSON");
             let set = held["keys"].as_array().expect("the set has keys");
-            let is_it = |there: &Value| {
-                let texts =
-                    ["kty", "crv", "x", "y"].iter().all(|name| key[name] == there[name] || key.get(name).is_none());
-                texts && ["n", "e"].iter().all(|name| number(&key[name]) == number(&there[name]))
+            let is_it = |candidate: &Value| {
+                let has_same_strings =
+                    ["kty", "crv", "x", "y"].iter().all(|name| key[name] == candidate[name] || key.get(name).is_none());
+                has_same_strings && ["n", "e"].iter().all(|name| number(&key[name]) == number(&candidate[name]))
             };
             assert!(set.iter().any(is_it), "a token was accepted whose key is not in the set");
         }
@@ -92,8 +92,8 @@ fn document(fixture: &Fixture, data: &[u8]) -> Verdict {
     let bearer = Bearer::new(&fixture.with_discovery);
     let token = &fixture.keys[0].2;
     if accepts(&world, &bearer, token) {
-        let said: Value = serde_json::from_slice(data).expect("the document is JSON");
-        assert_eq!(said["issuer"], ISSUER);
+        let document: Value = serde_json::from_slice(data).expect("the document is JSON");
+        assert_eq!(document["issuer"], ISSUER);
     }
     for address in world.requested() {
         let read = url::Url::parse(&address).expect("the requested URL is valid");

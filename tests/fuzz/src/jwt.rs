@@ -16,7 +16,7 @@ struct Fixture {
     world: World,
     bearer: Bearer,
     signer: Key,
-    stranger: Key,
+    unknown_key: Key,
     tokens: Vec<String>,
 }
 
@@ -38,7 +38,7 @@ fn fixture() -> Fixture {
             ("SECRETS_API_REQUIRE_AUTH", "true"),
         ])),
         signer: Key::ed(1),
-        stranger: Key::ed(2),
+        unknown_key: Key::ed(2),
         tokens: keys.iter().map(|(kid, key)| key.token(kid, &claims)).collect(),
     };
     for token in &fixture.tokens {
@@ -88,8 +88,8 @@ pub fn run(data: &[u8]) -> Verdict {
 
 fn signed(fixture: &Fixture, data: &[u8], by_issuer: bool) -> Verdict {
     let Some((header, payload)) = halves(data) else { return Verdict::Reject };
-    let key = if by_issuer { &fixture.signer } else { &fixture.stranger };
-    let Some(caller) = fixture.accepts(&key.sign_texts(header, payload)) else { return Verdict::Keep };
+    let key = if by_issuer { &fixture.signer } else { &fixture.unknown_key };
+    let Some(caller) = fixture.accepts(&key.sign_raw(header, payload)) else { return Verdict::Keep };
     assert!(by_issuer, "accepted a token signed with an untrusted key");
     let header: Value = serde_json::from_str(header).expect("the header is JSON");
     assert_eq!(header["alg"], "EdDSA");

@@ -64,7 +64,7 @@ pub(crate) fn processors() -> usize {
 impl Campaign {
     /// Runs the seeds. Stops at the first failure unless `survey` is set.
     pub(crate) fn run(&self) -> Verdict {
-        let begun = Instant::now();
+        let started = Instant::now();
         let next = AtomicU64::new(self.first);
         // Lowered when a seed fails, so that higher seeds are skipped.
         let end = AtomicU64::new(self.first.saturating_add(self.count));
@@ -86,7 +86,7 @@ impl Campaign {
             let mut verdict = verdict.lock().unwrap_or_else(PoisonError::into_inner);
             verdict.add_report(&report);
             if self.progress && verdict.seeds.is_multiple_of(500) {
-                print_progress(verdict.seeds, self.count, begun.elapsed());
+                print_progress(verdict.seeds, self.count, started.elapsed());
             }
         };
         std::thread::scope(|scope| {
@@ -97,7 +97,7 @@ impl Campaign {
             eprint!("\r\x1b[K");
         }
         let mut verdict = verdict.into_inner().unwrap_or_else(PoisonError::into_inner);
-        verdict.time = begun.elapsed();
+        verdict.time = started.elapsed();
         verdict
     }
 }

@@ -20,7 +20,7 @@ pub(crate) async fn inject(world: Rc<World>, mut random: Random) {
                 | Fault::LateExecution
                 | Fault::LostForward
                 | Fault::Duplicate
-                | Fault::DuplicateAnswered
+                | Fault::DuplicateResponse
                 | Fault::TruncatedBody
                 | Fault::Cancelled
                 | Fault::ExternalFailure

@@ -62,10 +62,10 @@ pub(crate) enum Kind {
     Versions,
     LookupSelf,
     Transfer(Transfer),
-    /// Watches for `lasts`, or until the end of the run if that is `None`.
+    /// Watches for `duration`, or until the end of the run if that is `None`.
     Watch {
         every: Duration,
-        lasts: Option<Duration>,
+        duration: Option<Duration>,
     },
 }
 
@@ -173,7 +173,7 @@ pub(crate) struct Notification {
     /// When the version was written, in simulation time.
     pub(crate) created: Duration,
     /// The times at which the watcher asked for the next version and received it.
-    pub(crate) asked: Duration,
+    pub(crate) requested_at: Duration,
     pub(crate) at: Duration,
     /// The log length at delivery.
     pub(crate) length: usize,

@@ -12,9 +12,9 @@ use baokit_core::{Host, Now};
 use baokit_devserver::model;
 use zeroize::Zeroizing;
 
-use crate::cluster::answers;
 use crate::cluster::effect::Record;
 use crate::cluster::node::{ProcessState, address};
+use crate::cluster::responses;
 use crate::cluster::serve::{Inbound, Reply, serve};
 use crate::history::{ClientId, Invariant, Kind, Sent};
 use crate::random::Random;
@@ -95,7 +95,7 @@ pub(crate) enum Delivery {
     Late,
     Twice,
     /// Delivered twice with only the second response returned, as when a proxy retries.
-    TwiceAnswered,
+    TwiceWithSecondResponse,
     Truncated,
 }
 
@@ -115,7 +115,7 @@ impl Delivery {
             (Fault::LostResponse, Self::LostResponse),
             (Fault::LateExecution, Self::Late),
             (Fault::Duplicate, Self::Twice),
-            (Fault::DuplicateAnswered, Self::TwiceAnswered),
+            (Fault::DuplicateResponse, Self::TwiceWithSecondResponse),
             (Fault::TruncatedBody, Self::Truncated),
         ];
         for (fault, delivery) in all {
@@ -188,7 +188,7 @@ async fn send(world: &Rc<World>, client: ClientId, request: Request) -> Result<R
     });
     let Some(node_id) = node_id else {
         world.pause(0, 1).await;
-        return Ok(convert(answers::unavailable(None)));
+        return Ok(convert(responses::unavailable(None)));
     };
     let (sent, had_leader) = (world.now(), world.cluster.borrow().leader.is_some());
     let outcome = travel(world, node_id, Rc::new(Inbound::new(copy, Some(send)))).await;
@@ -282,7 +282,7 @@ async fn travel(world: &Rc<World>, node_id: usize, inbound: Rc<Inbound>) -> Resu
     let most = world.draw(|random| random.pick(&[5, 5000]).copied().unwrap_or(5));
     let more = world.draw(|random| random.millis(0, most));
     let (first, second) = match delivery {
-        Delivery::TwiceAnswered => (Mailbox::new(), mailbox.clone()),
+        Delivery::TwiceWithSecondResponse => (Mailbox::new(), mailbox.clone()),
         _ => (mailbox.clone(), Mailbox::new()),
     };
     let later = world.clone();
@@ -291,7 +291,7 @@ async fn travel(world: &Rc<World>, node_id: usize, inbound: Rc<Inbound>) -> Resu
         // Don't duplicate a request that was rejected or was a no-op.
         let changed = later.cluster.borrow().log.iter().any(|entry| entry.by.is_some() && entry.by == inbound.send);
         let executed = served && (inbound.reads || changed);
-        if executed && matches!(delivery, Delivery::Twice | Delivery::TwiceAnswered) {
+        if executed && matches!(delivery, Delivery::Twice | Delivery::TwiceWithSecondResponse) {
             deliver(later, node_id, inbound, more, delivery, second).await;
         }
     });

@@ -65,7 +65,7 @@ async fn attempt(client: &Client<SimulatedHost>, kind: &Kind, task: &Task<'_>) -
             };
             Outcome::Copied { source: copied.source_version, old: copied.old_version, new: copied.new_version }
         }
-        Kind::Watch { every, lasts } => task.watcher.watch(client, &uri, *every, *lasts).await,
+        Kind::Watch { every, duration } => task.watcher.watch(client, &uri, *every, *duration).await,
     })
 }
 

@@ -11,7 +11,7 @@ use crate::tally::Fault;
 
 /// Faults that are never injected, because core doesn't handle them yet. This is the only place where
 /// faults are disabled.
-const DISABLED: &[Fault] = &[Fault::DuplicateAnswered];
+const DISABLED: &[Fault] = &[Fault::DuplicateResponse];
 
 /// The number of spare keys, which only copies and moves write to.
 pub(crate) const SPARES: usize = 2;

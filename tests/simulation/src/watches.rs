@@ -38,15 +38,15 @@ impl Watcher {
         Self { world: world.clone(), op }
     }
 
-    /// Watches a secret for `lasts`, or until the end of the run if that is `None`.
+    /// Watches a secret for `duration`, or until the end of the run if that is `None`.
     pub(crate) async fn watch(
         &self,
         client: &Client<SimulatedHost>,
         uri: &str,
         every: Duration,
-        lasts: Option<Duration>,
+        duration: Option<Duration>,
     ) -> Outcome {
-        let mut end = pin!(self.end(lasts));
+        let mut end = pin!(self.end(duration));
         let mut work = pin!(self.follow(client, uri, every));
         poll_fn(|context| match work.as_mut().poll(context) {
             Poll::Ready(outcome) => Poll::Ready(outcome),
@@ -55,14 +55,14 @@ impl Watcher {
         .await
     }
 
-    async fn end(&self, lasts: Option<Duration>) {
-        let Some(lasts) = lasts else {
+    async fn end(&self, duration: Option<Duration>) {
+        let Some(duration) = duration else {
             while !self.world.healed.get() {
                 self.world.clock.sleep(PAUSE).await;
             }
             return self.world.clock.sleep(WATCH_AFTER_HEALING).await;
         };
-        self.world.clock.sleep(lasts).await;
+        self.world.clock.sleep(duration).await;
     }
 
     /// Records each version until a permanent error occurs.
@@ -72,23 +72,23 @@ impl Watcher {
             Err(error) => return failed(&error),
         };
         loop {
-            let asked = self.world.now();
+            let requested_at = self.world.now();
             match client.next_version(&mut watch).await {
-                Ok(version) => self.record(version.version(), version.created_time(), asked),
+                Ok(version) => self.record(version.version(), version.created_time(), requested_at),
                 Err(error) if TRANSIENT.contains(&error.code()) => self.world.clock.sleep(PAUSE).await,
                 Err(error) => return failed(&error),
             }
         }
     }
 
-    fn record(&self, version: u64, created_time: &str, asked: Duration) {
+    fn record(&self, version: u64, created_time: &str, requested_at: Duration) {
         let world = &self.world;
         world.note(Event::VersionNotified);
         world.trace(|| format!("op {} receives version {version}, created {created_time}", self.op.0));
         // A timestamp that doesn't parse must not match any log entry.
         let created = simulation_time(created_time).unwrap_or(Duration::MAX);
         let notified =
-            Notification { op: self.op, version, created, asked, at: world.now(), length: world.log_length() };
+            Notification { op: self.op, version, created, requested_at, at: world.now(), length: world.log_length() };
         world.history.borrow_mut().notified.push(notified);
     }
 }

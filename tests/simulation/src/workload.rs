@@ -162,8 +162,8 @@ impl User {
             89..=93 => Kind::DeleteVersions(vec![some]),
             94..=97 => Kind::Versions,
             98..=101 => {
-                let (every, lasts) = self.draw(|random| (random.between(1, 4), random.millis(100, 4000)));
-                Kind::Watch { every: Duration::from_secs(every), lasts: Some(lasts) }
+                let (every, duration) = self.draw(|random| (random.between(1, 4), random.millis(100, 4000)));
+                Kind::Watch { every: Duration::from_secs(every), duration: Some(duration) }
             }
             _ => Kind::LookupSelf,
         }
@@ -232,7 +232,7 @@ impl User {
             end_length: length,
             limit: self.deadline.saturating_add(match &kind {
                 Kind::Recorded(recorded) if recorded.applied => rotations::EXTERNAL_GRACE,
-                Kind::Watch { every, lasts } => every.saturating_mul(2).saturating_add(lasts.unwrap_or(FOREVER)),
+                Kind::Watch { every, duration } => every.saturating_mul(2).saturating_add(duration.unwrap_or(FOREVER)),
                 _ => Duration::ZERO,
             }),
             fresh,
@@ -262,13 +262,13 @@ impl User {
             _ => {}
         }
         match (&kind, &outcome) {
-            (Kind::Transfer(transfer), Outcome::Copied { .. }) if transfer.moves => world.note(Event::MoveMade),
-            (Kind::Transfer(_), Outcome::Copied { .. }) => world.note(Event::CopyMade),
+            (Kind::Transfer(transfer), Outcome::Copied { .. }) if transfer.moves => world.note(Event::MoveCompleted),
+            (Kind::Transfer(_), Outcome::Copied { .. }) => world.note(Event::CopyCompleted),
             (Kind::Transfer(_), Outcome::Failed(_, text)) if copied(text).is_some() => world.note(Event::PartialMove),
             _ => {}
         }
         if let (Kind::Recorded(recorded), Outcome::Rotated { .. }) = (&kind, &outcome) {
-            world.note(Event::RotationMade);
+            world.note(Event::RotationCompleted);
             if recorded.resumes {
                 world.note(Event::RotationResumed);
             }
@@ -309,7 +309,7 @@ impl User {
 
     /// Watches a key until the end of the run.
     async fn watch(self: Rc<Self>, every: Duration, key: usize) {
-        self.perform(Kind::Watch { every, lasts: None }, key, None).await;
+        self.perform(Kind::Watch { every, duration: None }, key, None).await;
     }
 
     /// Spawns the client's tasks, which share the rest of the script.

@@ -165,8 +165,8 @@ fn config(case: &Value, _: &BTreeMap<String, String>) -> ParsedCase {
 
 /// Returns an exchange that responds to a `GET` with 404.
 fn not_found(target: Option<String>) -> Exchange {
-    let answer = Some(Response::json(404, json!({"errors": []})));
-    Exchange { method: "GET".to_owned(), target, answer, ..Exchange::default() }
+    let response = Some(Response::json(404, json!({"errors": []})));
+    Exchange { method: "GET".to_owned(), target, response, ..Exchange::default() }
 }
 
 /// Builds a path case: a read that must either send the expected target or fail before sending.
@@ -278,7 +278,7 @@ impl Exchange {
         if self.token.is_none() && !has_token {
             return Err("an exchange needs a token if the environment has none".to_owned());
         }
-        if self.answer.is_none() && matches!(self.fault, None | Some(crate::flow::Fault::Truncate)) {
+        if self.response.is_none() && matches!(self.fault, None | Some(crate::flow::Fault::Truncate)) {
             return Err("an exchange without an answer".to_owned());
         }
         Ok(())

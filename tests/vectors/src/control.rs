@@ -107,11 +107,11 @@ async fn handle_connection(stream: TcpStream, shared: Arc<Shared>) {
         // Drop the connection if the client disconnects or doesn't speak HTTP.
         let Ok(Some(request)) = request else { return };
         shared.activity.notify_one();
-        let (status, answer) = match answer(&shared, &request) {
-            Ok(answer) => (200, answer),
+        let (status, body) = match respond(&shared, &request) {
+            Ok(body) => (200, body),
             Err(HttpError(status, text)) => (status, json!({"error": text})),
         };
-        if connection.write_json(status, &answer.to_string()).await.is_err() {
+        if connection.write_json(status, &body.to_string()).await.is_err() {
             return;
         }
         if (request.method.as_str(), request.target.as_str()) == ("POST", "/end") {
@@ -133,7 +133,7 @@ impl From<Misuse> for HttpError {
     }
 }
 
-fn answer(shared: &Shared, request: &Request) -> Result<Value, HttpError> {
+fn respond(shared: &Shared, request: &Request) -> Result<Value, HttpError> {
     let suite = &shared.suite;
     let (path, query) = request.target.split_once('?').unwrap_or((&request.target, ""));
     let names: Vec<_> = path.trim_start_matches('/').split('/').collect();

@@ -306,7 +306,8 @@ pub(crate) struct Exchange {
     pub body: Option<Value>,
     #[serde(default)]
     pub times: Times,
-    pub answer: Option<Response>,
+    #[serde(rename = "answer")]
+    pub response: Option<Response>,
     pub fault: Option<Fault>,
 }
 

@@ -4,10 +4,10 @@
 //! and [`control`] exposes it over HTTP.
 
 mod cases;
+mod compare;
 pub mod control;
 mod flow;
 mod http;
-mod judge;
 mod play;
 mod script;
 mod suite;

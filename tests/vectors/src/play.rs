@@ -168,39 +168,39 @@ async fn perform(mut connection: Connection, exchange: &Exchange, shared: &Share
         }
         Some(Fault::Truncate) | None => {}
     }
-    let answer = exchange.answer.as_ref()?;
-    let (head, mut body) = compose(answer, shared);
+    let response = exchange.response.as_ref()?;
+    let (head, mut body) = compose(response, shared);
     if exchange.fault == Some(Fault::Truncate) {
         body.truncate(body.len() / 2);
     }
     // A write error means that the client has disconnected, which isn't a failure.
     let written = connection.write(&[head.as_bytes(), &body].concat()).await;
-    if answer.announce.is_some() {
+    if response.announce.is_some() {
         let _ = tokio::time::timeout(HOLD, connection.until_closed()).await;
         return None;
     }
-    if shared.no_keep_alive || answer.until_close || written.is_err() || exchange.fault.is_some() {
+    if shared.no_keep_alive || response.until_close || written.is_err() || exchange.fault.is_some() {
         connection.finish().await;
         return None;
     }
     Some(connection)
 }
 
-fn compose(answer: &Response, shared: &Shared) -> (String, Vec<u8>) {
-    let mut head = format!("HTTP/1.1 {} \r\n", answer.status);
-    for (name, value) in &answer.headers {
+fn compose(response: &Response, shared: &Shared) -> (String, Vec<u8>) {
+    let mut head = format!("HTTP/1.1 {} \r\n", response.status);
+    for (name, value) in &response.headers {
         head.push_str(&format!("{name}: {}\r\n", resolve(value, shared)));
     }
-    let (body, kind) = answer.body().unwrap_or((Vec::new(), ""));
+    let (body, kind) = response.body().unwrap_or((Vec::new(), ""));
     if !kind.is_empty() {
         head.push_str(&format!("Content-Type: {kind}\r\n"));
     }
     // A 204 response has no body and no `Content-Length`.
-    if answer.status != 204 && !answer.until_close {
-        let length = answer.announce.unwrap_or(body.len() as u64);
+    if response.status != 204 && !response.until_close {
+        let length = response.announce.unwrap_or(body.len() as u64);
         head.push_str(&format!("Content-Length: {length}\r\n"));
     }
-    if shared.no_keep_alive || answer.until_close {
+    if shared.no_keep_alive || response.until_close {
         head.push_str("Connection: close\r\n");
     }
     head.push_str("\r\n");

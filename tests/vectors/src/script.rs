@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
+use crate::compare::matches;
 use crate::flow::{Exchange, Node};
 use crate::http::Request;
-use crate::judge::matches;
 
 /// The expected requests of one flow, and how many of them have arrived.
 #[derive(Debug)]
@@ -83,8 +83,8 @@ impl Script {
         // The lookup may be for the mount or for a path under it.
         let mount = mount.split_once("/data/").map_or(mount, |(mount, _)| mount);
         let data = json!({"path": format!("{mount}/"), "type": "kv", "options": {"version": "2"}});
-        let answer = json!({"method": "GET", "answer": {"status": 200, "json": {"data": data}}});
-        serde_json::from_value(answer).ok()
+        let response = json!({"method": "GET", "answer": {"status": 200, "json": {"data": data}}});
+        serde_json::from_value(response).ok()
     }
 
     /// Returns a default exchange for a cluster whose standbys forward every request, if `request` is the client's own
@@ -209,11 +209,11 @@ mod tests {
     fn mount_lookup_defaults_to_kv2_unless_scripted() {
         let target = "/v1/sys/internal/ui/mounts/secret";
         let about = request(target, "");
-        let answer = Script::new(&[], false, None).arrive(0, &about).unwrap().answer.unwrap();
-        assert_eq!(answer.json.unwrap()["data"]["options"]["version"], "2");
+        let response = Script::new(&[], false, None).arrive(0, &about).unwrap().response.unwrap();
+        assert_eq!(response.json.unwrap()["data"]["options"]["version"], "2");
         let listed = json!({"method": "GET", "target": target, "answer": {"status": 403}});
         let mut script = Script::new(&[serde_json::from_value(listed).unwrap()], false, None);
-        assert_eq!(script.arrive(0, &about).unwrap().answer.unwrap().status, 403);
+        assert_eq!(script.arrive(0, &about).unwrap().response.unwrap().status, 403);
         assert!(script.arrive(0, &about).is_none());
     }
 

@@ -5,15 +5,15 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use serde_json::{Map, Value, json};
 
 use crate::cases::{Case, Expected, KINDS, Scenario, load};
+use crate::compare::{Outcome, check, check_parse, check_settings, check_steps};
 use crate::flow::Expectation;
-use crate::judge::{Outcome, check, check_parse, check_settings, check_steps};
 use crate::play::MockCluster;
 
 /// Runs the test cases for one binding. Rust tests call it directly; other bindings use the control API.
 ///
 /// [`Suite::start`] must be called within a tokio runtime.
 pub struct Suite {
-    face: String,
+    binding: String,
     cases: Vec<Case>,
     states: Mutex<Vec<State>>,
 }
@@ -42,19 +42,19 @@ pub enum Misuse {
 
 impl std::fmt::Debug for Suite {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Suite").field("face", &self.face).field("cases", &self.cases.len()).finish_non_exhaustive()
+        f.debug_struct("Suite").field("face", &self.binding).field("cases", &self.cases.len()).finish_non_exhaustive()
     }
 }
 
 impl Suite {
-    /// Loads all cases for the binding named `face`.
+    /// Loads all cases for the binding named `binding`.
     ///
     /// # Errors
     /// Fails with a description if a vector file is invalid.
-    pub fn load(face: impl Into<String>) -> Result<Self, String> {
+    pub fn load(binding: impl Into<String>) -> Result<Self, String> {
         let cases = load()?;
         let states = Mutex::new(cases.iter().map(|_| State::Open).collect());
-        Ok(Self { face: face.into(), cases, states })
+        Ok(Self { binding: binding.into(), cases, states })
     }
 
     /// Returns the inputs of all cases, optionally filtered by `kind`.
@@ -158,7 +158,7 @@ impl Suite {
             let counts: Map<_, _> = counts.into_iter().map(|(name, count)| (name, count.into())).collect();
             kinds.insert(kind.to_owned(), counts.into());
         }
-        json!({"face": self.face, "kinds": kinds, "failures": failures, "skipped": skipped})
+        json!({"face": self.binding, "kinds": kinds, "failures": failures, "skipped": skipped})
     }
 
     /// Returns `true` if every case passed or was skipped.
@@ -175,7 +175,7 @@ impl Suite {
             |name: &str, cells: [String; 5]| format!("{name:<10}{}\n", cells.map(|cell| format!("{cell:>8}")).concat());
         let count = |kind: &str, name: &str| tally.pointer(&format!("/kinds/{kind}/{name}")).map(ToString::to_string);
         let rows = KINDS.map(|kind| row(kind, COUNTS.map(|name| count(kind, name).unwrap_or_default())));
-        row(&self.face, COUNTS.map(str::to_owned)) + &rows.concat()
+        row(&self.binding, COUNTS.map(str::to_owned)) + &rows.concat()
     }
 }
 

@@ -131,8 +131,8 @@ fn control_api_runs_case_and_writes_report() {
     let report = std::env::temp_dir().join(format!("flow-server-{}.json", std::process::id()));
     let mut program = FlowServer::start(&["--face", "by hand", "--report", report.to_str().unwrap()]);
     let nothing = Value::Null;
-    let (status, answer) = program.request("GET", "/cases?kind=flow", &nothing);
-    let cases = answer["cases"].as_array().unwrap();
+    let (status, body) = program.request("GET", "/cases?kind=flow", &nothing);
+    let cases = body["cases"].as_array().unwrap();
     let case = cases.iter().find(|case| case["name"] == "read one key").unwrap();
     assert_eq!((status, case["steps"][0]["op"].as_str()), (200, Some("read")));
     let id = case["id"].as_str().unwrap();

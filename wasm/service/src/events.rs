@@ -51,7 +51,7 @@ impl State {
     async fn next(&mut self) -> Option<String> {
         let now = self.host.now().monotonic;
         let Some(end) = self.end else {
-            self.end = Some(self.subscription.lasts().map_or(Duration::MAX, |lasts| now.saturating_add(lasts)));
+            self.end = Some(self.subscription.lasts().map_or(Duration::MAX, |lifetime| now.saturating_add(lifetime)));
             return Some(self.subscription.to_server_sent_event());
         };
         let left = end.saturating_sub(now);

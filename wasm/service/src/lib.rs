@@ -145,8 +145,8 @@ impl Service {
             "timeout" => Code::BodyTimeout,
             _ => Code::Overloaded,
         };
-        let answer = self.api.share(origin.as_deref(), self.api.turn_away(code));
-        to_js_response(&self.platform, answer, self.host.clone())
+        let response = self.api.share(origin.as_deref(), self.api.turn_away(code));
+        to_js_response(&self.platform, response, self.host.clone())
     }
 }
 

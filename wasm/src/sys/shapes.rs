@@ -33,7 +33,7 @@ extern "C" {
     #[wasm_bindgen(catch, js_name = time)]
     fn seconds(value: &JsValue, name: &str) -> Result<f64, JsValue>;
     #[wasm_bindgen(catch, js_name = pairs)]
-    fn texts(object: &JsValue, name: &str) -> Result<Vec<String>, JsValue>;
+    fn string_pairs(object: &JsValue, name: &str) -> Result<Vec<String>, JsValue>;
 }
 
 #[wasm_bindgen(raw_module = "../operator.js")]
@@ -105,7 +105,7 @@ pub fn mount_config(kind: &Text, options: Option<&MountOptions>) -> Result<Mount
     let mut config = MountConfig::new(kind.text("kind")?);
     if let Some(options) = options {
         config = config.description(word(Some(options), "description")?.unwrap_or_default());
-        for (name, value) in pairs(&texts(&options.options(), "options")?) {
+        for (name, value) in pairs(&string_pairs(&options.options(), "options")?) {
             config = config.option(name, value);
         }
     }

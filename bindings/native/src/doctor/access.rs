@@ -186,12 +186,12 @@ fn groups(tokens: &[&Token]) -> String {
     let mut groups: Vec<(usize, String)> = groups.into_iter().map(|(name, count)| (count, name)).collect();
     groups.sort_by_key(|(count, _)| Reverse(*count));
     let rest: usize = groups.iter().skip(MAX_GROUPS).map(|(count, _)| count).sum();
-    let mut shown: Vec<String> =
+    let mut names: Vec<String> =
         groups.iter().take(MAX_GROUPS).map(|(count, name)| format!("{count} × {name}")).collect();
     if rest > 0 {
-        shown.push(format!("{rest} others"));
+        names.push(format!("{rest} others"));
     }
-    shown.join("; ")
+    names.join("; ")
 }
 
 fn check_role(role: &Role, facts: &Facts) -> Vec<Finding> {

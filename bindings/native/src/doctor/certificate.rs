@@ -47,15 +47,15 @@ pub async fn shown_certificates(client: &Client, node: &Origin) -> Vec<Vec<u8>> 
         let connector = TlsConnector::from(Arc::new(crate::tls::config(settings.tls(), true).ok()?));
         let stream = TcpStream::connect((host, node.port())).await.ok()?;
         let stream = connector.connect(name, stream).await.ok()?;
-        let shown = stream.get_ref().1.peer_certificates()?;
-        Some(shown.iter().map(|der| der.to_vec()).collect())
+        let presented = stream.get_ref().1.peer_certificates()?;
+        Some(presented.iter().map(|der| der.to_vec()).collect())
     };
     timeout(HANDSHAKE_TIMEOUT, handshake).await.ok().flatten().unwrap_or_default()
 }
 
 pub(super) async fn of_node(client: &Client, node: &Origin) -> Vec<Certificate> {
-    let shown = shown_certificates(client, node).await;
-    shown.iter().filter_map(|der| Certificate::parse(node.as_str(), der)).collect()
+    let presented = shown_certificates(client, node).await;
+    presented.iter().filter_map(|der| Certificate::parse(node.as_str(), der)).collect()
 }
 
 /// Returns the certificate in the client's CA file that expires last. During a CA rotation, the file contains both the
@@ -63,6 +63,6 @@ pub(super) async fn of_node(client: &Client, node: &Origin) -> Vec<Certificate> 
 pub(super) fn latest_ca(settings: &Settings) -> Option<Certificate> {
     let Some(Pem::File(path)) = settings.tls().ca() else { return None };
     let text = std::fs::read(path).ok()?;
-    let authorities = CertificateDer::pem_slice_iter(&text).filter_map(|der| Certificate::parse(path, &der.ok()?));
-    authorities.max_by_key(|certificate| certificate.end)
+    let cas = CertificateDer::pem_slice_iter(&text).filter_map(|der| Certificate::parse(path, &der.ok()?));
+    cas.max_by_key(|certificate| certificate.end)
 }

@@ -39,8 +39,8 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
 pub(super) fn summary(facts: &Facts) -> String {
     let mut parts = Vec::new();
     if !facts.nodes.is_empty() {
-        let answering = facts.nodes.iter().filter(|node| node.health.is_some()).count();
-        parts.push(format!("{answering} of {} nodes respond", facts.nodes.len()));
+        let responding = facts.nodes.iter().filter(|node| node.health.is_some()).count();
+        parts.push(format!("{responding} of {} nodes respond", facts.nodes.len()));
     }
     let versions: Vec<String> = versions_of(facts).into_iter().collect();
     if !versions.is_empty() {
@@ -169,7 +169,7 @@ fn certificates(facts: &Facts) -> impl Iterator<Item = Finding> {
         let (left, life) = (certificate.end - facts.now, certificate.end - certificate.begin);
         let what = format!("the certificate of {} expires in {} days", certificate.of, left.max(0) / DAY);
         let fix = "renew it, then reload OpenBao: systemctl reload openbao (SIGHUP)";
-        (left < (30 * DAY).min(life / 4)).then(|| CERTIFICATE_ENDS.found(what, fix))
+        (left < (30 * DAY).min(life / 4)).then(|| CERTIFICATE_EXPIRY.found(what, fix))
     })
 }
 

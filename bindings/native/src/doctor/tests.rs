@@ -88,7 +88,7 @@ PDP_URL=https://pdp.internal
 ";
 
 /// Each case is the expected code, a JSON pointer into the facts, and the value to put there.
-fn faults() -> Vec<(&'static str, &'static str, Value)> {
+fn problems() -> Vec<(&'static str, &'static str, Value)> {
     let policy = |path: &str, capabilities: &[&str]| {
         json!(["bad", format!("path \"{path}\" {{ capabilities = {capabilities:?} }}")])
     };
@@ -206,7 +206,7 @@ fn with_settings(text: &str) -> Vec<Finding> {
 }
 
 #[test]
-fn checks_report_faulty_setups_and_pass_healthy_one() {
+fn checks_report_broken_setups_and_pass_healthy_one() {
     assert_eq!(facts(healthy()).report().findings, []);
     assert_eq!(with_settings(GOOD), []);
     assert_eq!(
@@ -221,9 +221,9 @@ fn checks_report_faulty_setups_and_pass_healthy_one() {
     );
     // This check needs a real file, so ha-cluster's tests cover it.
     let mut covered = BTreeSet::from(["SETTINGS_FILE_OPEN"]);
-    for (code, place, value) in faults() {
+    for (code, pointer, value) in problems() {
         let mut changed = healthy();
-        let (parent, key) = place.rsplit_once('/').unwrap();
+        let (parent, key) = pointer.rsplit_once('/').unwrap();
         let parent = changed.pointer_mut(parent).unwrap();
         match key.parse::<usize>() {
             Ok(index) if parent.is_array() => parent[index] = value,
@@ -231,7 +231,7 @@ fn checks_report_faulty_setups_and_pass_healthy_one() {
         }
         let report = facts(changed).report();
         let found = report.findings.iter().find(|finding| finding.code == code);
-        let found = found.unwrap_or_else(|| panic!("{code} at {place} is not found: {report}"));
+        let found = found.unwrap_or_else(|| panic!("{code} at {pointer} is not found: {report}"));
         assert!(!found.fix.is_empty() && !found.what.is_empty());
         assert!(!report.to_json().contains("marker"));
         covered.insert(code);

@@ -147,7 +147,7 @@ fn options() -> serde_saphyr::Options {
 
 /// Describes a parse error and its line. The parser's own message isn't used, since it may quote the file.
 fn cause(text: &str, error: &serde_saphyr::Error) -> String {
-    let line = error.location().map_or(0, |place| place.line());
+    let line = error.location().map_or(0, |location| location.line());
     let has_tab = |line: &str| line.trim_start_matches(' ').starts_with('\t') && !line.trim().is_empty();
     let tab = (1..=line).zip(text.lines()).find(|(_, line)| has_tab(line));
     let (what, line) = match (error.without_snippet(), tab) {

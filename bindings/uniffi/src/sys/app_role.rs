@@ -1,7 +1,7 @@
 //! AppRole administration: roles, role IDs and secret IDs.
 
 use super::table::{Handle, operations};
-use crate::answers::*;
+use crate::results::*;
 use crate::secret::Hidden;
 use crate::timeout::Seconds;
 

@@ -7,8 +7,8 @@ use baokit_core::sys::Join;
 use baokit_core::{Code, Error};
 
 use super::table::{Handle, operations};
-use crate::answers::*;
 use crate::host::FfiHost;
+use crate::results::*;
 
 /// Raft cluster operations.
 #[derive(uniffi::Object)]

@@ -21,7 +21,7 @@ macro_rules! operations {
                 let client = self.0.client();
                 let $handle = self.0.with_client(client.core(timeout));
                 let $it = $open;
-                Ok(crate::answers::IntoFfi::into_ffi(client.run($call).await?))
+                Ok(crate::results::IntoFfi::into_ffi(client.run($call).await?))
             })*
         }
     };

@@ -33,7 +33,7 @@ pub async fn execute(is_json: bool, options: &Options, environment: &Environment
     let ttl = field("ttl").and_then(Value::as_u64).unwrap_or_default().max(text("expire_time").is_some().into());
     let address = settings.nodes().iter().map(|node| node.as_str()).collect::<Vec<_>>().join(",");
     let source = source(client, options, environment)?;
-    let texts = [
+    let strings = [
         ("name", text("display_name")),
         ("role", text("meta/role").or_else(|| text("meta/role_name"))),
         ("entity_id", text("entity_id")),
@@ -43,11 +43,11 @@ pub async fn execute(is_json: bool, options: &Options, environment: &Environment
         ("namespace", text("namespace_path")),
     ];
     if is_json {
-        let texts = texts.into_iter().map(|(name, text)| (name, json!(text)));
-        return output::print_json(&texts.chain([("policies", json!(policies)), ("ttl", json!(ttl))]).collect());
+        let strings = strings.into_iter().map(|(name, text)| (name, json!(text)));
+        return output::print_json(&strings.chain([("policies", json!(policies)), ("ttl", json!(ttl))]).collect());
     }
     let (policies, expiry) = (Vec::from_iter(policies).join(", "), expiry(ttl));
-    let rows = texts.into_iter().chain([("policies", Some(&*policies)), ("token", Some(&*expiry))]);
+    let rows = strings.into_iter().chain([("policies", Some(&*policies)), ("token", Some(&*expiry))]);
     output::print_table(["KEY", "VALUE"], rows.filter_map(|(name, text)| Some([name.to_owned(), text?.to_owned()])))
 }
 

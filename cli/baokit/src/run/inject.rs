@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use super::files::Access;
-use super::sources::{Sources, Values, Wanted};
+use super::sources::{References, Sources, Values};
 use super::template::Content;
 use crate::connection::Options;
 use crate::environment::Environment;
@@ -48,7 +48,7 @@ pub async fn execute(arguments: Arguments, options: &Options, environment: &Envi
     }
     let content = Content::read(template)?;
     let name = template.map_or_else(|| "standard input".to_owned(), |path| path.display().to_string());
-    let wanted: Wanted = content.references().into_iter().map(|it| (it.clone(), name.clone())).collect();
+    let wanted: References = content.references().into_iter().map(|it| (it.clone(), name.clone())).collect();
     if wanted.is_empty() {
         return arguments.write(&content, &Values::new());
     }

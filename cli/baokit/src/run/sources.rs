@@ -25,7 +25,7 @@ const REVOKE_TIMEOUT: Duration = Duration::from_secs(5);
 pub type Values = BTreeMap<Reference, Option<SecretValue>>;
 
 /// Each reference, with the variable or file that names it in messages.
-pub type Wanted = BTreeMap<Reference, String>;
+pub type References = BTreeMap<Reference, String>;
 
 pub enum Update {
     /// The values may be unchanged.
@@ -36,7 +36,7 @@ pub enum Update {
 
 pub struct Sources<'a> {
     client: Client,
-    wanted: &'a Wanted,
+    wanted: &'a References,
     leases: Vec<Lease<'a>>,
     /// The interval of `--watch`.
     interval: Option<Duration>,
@@ -46,7 +46,7 @@ pub struct Sources<'a> {
 }
 
 impl<'a> Sources<'a> {
-    pub fn new(client: Client, wanted: &'a Wanted, interval: Option<Duration>, waiting: Option<Waiting>) -> Self {
+    pub fn new(client: Client, wanted: &'a References, interval: Option<Duration>, waiting: Option<Waiting>) -> Self {
         Self { client, wanted, leases: Vec::new(), interval, last_read: Instant::now(), waiting }
     }
 

@@ -52,8 +52,8 @@ pub async fn execute(arguments: Arguments, options: &connection::Options, enviro
         return Err(Error::usage("--format github writes to $GITHUB_ENV: remove --output"));
     }
     let github_env = (format == Format::Github).then(|| github::open(environment)).transpose()?;
-    let is_shown = output.is_none() && io::stdout().is_terminal();
-    if is_shown && !reveal {
+    let is_terminal = output.is_none() && io::stdout().is_terminal();
+    if is_terminal && !reveal {
         return Err(Error::usage("this would show secrets on the terminal: add --output FILE, a pipe or --reveal"));
     }
     crate::uri::require_stored(&uri)?;
@@ -61,7 +61,7 @@ pub async fn execute(arguments: Arguments, options: &connection::Options, enviro
     let client = &connection.client;
     let location = Location::parse(client, &crate::kv1::resolve(client, &uri))?;
     let encoder = Encoder::new(format, location.is_folder(), &naming, &allow);
-    let bar = if is_shown || !location.is_folder() { ProgressBar::hidden() } else { progress_bar("Exporting", 0) };
+    let bar = if is_terminal || !location.is_folder() { ProgressBar::hidden() } else { progress_bar("Exporting", 0) };
 
     let result = match &output {
         // `eval` would run half a script, whatever the exit code.

@@ -23,7 +23,7 @@ fn run_page(page: &str) -> usize {
 }
 
 #[test]
-fn documented_commands_print_what_they_say() {
+fn documented_commands_print_documented_output() {
     assert!(run_page("docs/guide/command.md") >= 10);
     assert!(run_page("README.md") >= 1);
 }

@@ -239,9 +239,9 @@ fn terminal_receives_no_control_characters_from_the_server() {
     for (url, arguments) in commands {
         let mut command = fixture.command(arguments);
         command.env("BAO_ADDR", url).env("TENANT_ALLOWED_MOUNTS", "secret");
-        let shown = command.on_terminal().wait().stdout.replace("\r\n", "");
-        assert!(shown.contains("odd") || shown.contains("REQUEST_REJECTED"), "{shown:?}");
-        assert!(!shown.contains(|c: char| c.is_control() || c == '\u{202e}'), "{shown:?}");
+        let screen = command.on_terminal().wait().stdout.replace("\r\n", "");
+        assert!(screen.contains("odd") || screen.contains("REQUEST_REJECTED"), "{screen:?}");
+        assert!(!screen.contains(|c: char| c.is_control() || c == '\u{202e}'), "{screen:?}");
     }
 }
 
@@ -282,17 +282,17 @@ fn prompt_consumes_a_long_paste_so_that_the_shell_never_sees_it() {
     let mut terminal = fixture.command(&["write", KEY]).on_terminal();
     terminal.wait_for("(hidden): ");
     terminal.type_keys(&format!("{MARKER}\n").repeat(600));
-    let shown = terminal.wait().stdout;
-    assert!(shown.contains("several lines") && !shown.contains(MARKER), "{shown}");
+    let screen = terminal.wait().stdout;
+    assert!(screen.contains("several lines") && !screen.contains(MARKER), "{screen}");
 }
 
 #[test]
-fn destroy_asks_on_a_terminal() {
+fn destroy_prompts_on_a_terminal() {
     let fixture = with_secret();
-    for (answer, is_destroyed) in [("\r", false), ("no\r", false), ("y\r", true)] {
+    for (typed, is_destroyed) in [("\r", false), ("no\r", false), ("y\r", true)] {
         let mut terminal = fixture.command(&["destroy", SECRET, "1"]).on_terminal();
         terminal.wait_for(&format!("version 1 of {SECRET}? [y/N]"));
-        terminal.type_keys(answer);
+        terminal.type_keys(typed);
         assert_eq!(terminal.wait().status.success(), is_destroyed);
         assert_eq!(fixture.get("app/db").is_null(), is_destroyed);
     }

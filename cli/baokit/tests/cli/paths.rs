@@ -153,7 +153,7 @@ fn role_uri_errors_name_the_correction() {
 }
 
 #[test]
-fn empty_list_says_so() {
+fn empty_list_prints_a_notice() {
     let fixture = Fixture::new();
     fixture.put("db", json!({"a": 1}));
     assert_eq!(fixture.run(&["list", "secret/db"]).warning("is empty, or isn't a folder"), "");

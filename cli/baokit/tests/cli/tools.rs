@@ -52,9 +52,9 @@ fn consistency_comes_from_the_environment() {
         let mut command = fixture.command(&["resolve", "openbao+kv2://secret/app"]);
         command.env("TENANT_ALLOWED_MOUNTS", "secret").env("OPENBAO_CONSISTENCY", mode).finish()
     };
-    for (mode, shown) in [("", "leader"), ("session", "session")] {
+    for (mode, expected) in [("", "leader"), ("session", "session")] {
         let output = resolve(mode).success();
-        assert!(output.lines().any(|line| line.contains("consistency") && line.contains(shown)), "{output}");
+        assert!(output.lines().any(|line| line.contains("consistency") && line.contains(expected)), "{output}");
     }
     resolve("eventual").failure(1, "OPENBAO_CONSISTENCY");
 }

@@ -24,7 +24,7 @@ pub struct HostCertificates {
     /// The value of `OPENBAO_CACERT`, quoted for a shell.
     file: String,
     /// The CAs in the `OPENBAO_CACERT` file, newest last.
-    authorities: Vec<CaSummary>,
+    cas: Vec<CaSummary>,
     /// Whether the file contains a CA that is signed by another CA.
     has_intermediate: bool,
     nodes: Vec<(Origin, Option<NodeCertificate>)>,
@@ -62,8 +62,8 @@ impl HostCertificates {
         };
         let text = files::read(path.as_ref())?.unwrap_or_default();
         let blocks: Vec<Block> = Block::iter_from_buffer(text.as_bytes()).filter_map(Result::ok).collect();
-        let authorities: Vec<X509Certificate<'_>> = blocks.iter().filter_map(|block| block.parse_x509().ok()).collect();
-        if authorities.is_empty() {
+        let cas: Vec<X509Certificate<'_>> = blocks.iter().filter_map(|block| block.parse_x509().ok()).collect();
+        if cas.is_empty() {
             return Err(Error::new(
                 format!("{path} contains no certificate"),
                 "set OPENBAO_CACERT to the cluster's CA file",
@@ -71,19 +71,19 @@ impl HostCertificates {
         }
         let mut nodes = Vec::new();
         for node in members(client).await? {
-            let shown = doctor::shown_certificates(client, &node).await;
-            let shown = shown.first().and_then(|der| NodeCertificate::read(der, &authorities));
-            nodes.push((node, shown));
+            let presented = doctor::shown_certificates(client, &node).await;
+            let presented = presented.first().and_then(|der| NodeCertificate::read(der, &cas));
+            nodes.push((node, presented));
         }
-        let has_intermediate = authorities.iter().any(|ca| ca.issuer() != ca.subject());
-        let authorities = authorities.iter().map(CaSummary::of).collect();
-        Ok(Self { file: quoted(path), authorities, has_intermediate, nodes })
+        let has_intermediate = cas.iter().any(|ca| ca.issuer() != ca.subject());
+        let cas = cas.iter().map(CaSummary::of).collect();
+        Ok(Self { file: quoted(path), cas, has_intermediate, nodes })
     }
 
     /// Returns `true` if every node presents a certificate from a CA in the file.
     #[must_use]
     pub fn is_trusted(&self) -> bool {
-        self.nodes.iter().all(|(_, shown)| shown.is_some())
+        self.nodes.iter().all(|(_, presented)| presented.is_some())
     }
 
     /// Returns `true` if every node presents a certificate from the newest CA, which is the last one in the file. If
@@ -95,8 +95,8 @@ impl HostCertificates {
 
     /// Returns the nodes whose certificates aren't from the newest CA yet.
     fn outdated(&self) -> impl Iterator<Item = (&Origin, &NodeCertificate)> {
-        let shown = self.nodes.iter().filter_map(|(node, shown)| Some((node, shown.as_ref()?)));
-        shown.filter(|(_, shown)| shown.by + 1 < self.authorities.len())
+        let presented = self.nodes.iter().filter_map(|(node, presented)| Some((node, presented.as_ref()?)));
+        presented.filter(|(_, presented)| presented.by + 1 < self.cas.len())
     }
 }
 
@@ -119,7 +119,7 @@ impl CaSummary {
 }
 
 impl NodeCertificate {
-    fn read(der: &[u8], authorities: &[X509Certificate<'_>]) -> Option<Self> {
+    fn read(der: &[u8], cas: &[X509Certificate<'_>]) -> Option<Self> {
         let (_, certificate) = X509Certificate::from_der(der).ok()?;
         let signed = |ca: &X509Certificate<'_>| certificate.verify_signature(Some(ca.public_key())).is_ok();
         let names = certificate.subject_alternative_name().ok().flatten();
@@ -135,17 +135,17 @@ impl NodeCertificate {
             }
             _ => None,
         });
-        Some(Self { by: authorities.iter().rposition(signed)?, until: last_day(&certificate), names: names.collect() })
+        Some(Self { by: cas.iter().rposition(signed)?, until: last_day(&certificate), names: names.collect() })
     }
 }
 
 /// Formats each line as a shell comment, so that commands can follow.
 impl fmt::Display for HostCertificates {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (node, shown) in &self.nodes {
-            match shown.as_ref().and_then(|shown| Some((shown, self.authorities.get(shown.by)?))) {
-                Some((shown, by)) => {
-                    writeln!(f, "# {node}: until {}, signed by {} (until {})", shown.until, by.name, by.until)?;
+        for (node, presented) in &self.nodes {
+            match presented.as_ref().and_then(|presented| Some((presented, self.cas.get(presented.by)?))) {
+                Some((presented, by)) => {
+                    writeln!(f, "# {node}: until {}, signed by {} (until {})", presented.until, by.name, by.until)?;
                 }
                 None => writeln!(f, "# {node}: no response, or its certificate is not from a CA in {}", self.file)?,
             }
@@ -170,7 +170,7 @@ impl HostCertificates {
                  rotates the cluster's own CA.\n"
             );
         }
-        if self.authorities.len() == 1 {
+        if self.cas.len() == 1 {
             return format!(
                 "\n# To rotate the CA, first make all clients trust the new one too. In the folder with ca.key:\n\
                  {OPENSSL} -days 3650 -subj \"/CN=OpenBao CA $(date +%F)\" \
@@ -188,14 +188,14 @@ impl HostCertificates {
         }
         // Chain the commands with `&&`: if openssl fails, the new key must not be copied with the previous node's
         // certificate.
-        let certify = |(node, shown): (&Origin, &NodeCertificate)| {
+        let certify = |(node, presented): (&Origin, &NodeCertificate)| {
             let host = host(node);
             format!(
                 "{OPENSSL} -CA ca-new.crt -CAkey ca-new.key -days 365 -subj \"/CN={host}\" \
                  -addext basicConstraints=critical,CA:FALSE -addext \"subjectAltName={}\" -keyout tls.key -out tls.crt &&\n\
                  tar c tls.crt tls.key | ssh {host} sudo -u openbao tar x -C /opt/openbao/tls &&\n\
                  ssh -n {host} sudo systemctl reload openbao\n",
-                shown.names.join(",")
+                presented.names.join(",")
             )
         };
         let commands: String = self.outdated().map(certify).collect();

@@ -158,7 +158,7 @@ fn delete_older(snapshot: &Snapshot, keep: Option<u16>) -> Result<()> {
 /// Saves a snapshot at each interval. A failure is reported and retried after at most [`RETRY_DELAY`].
 async fn repeat(every: Duration, save: impl AsyncFn() -> Result<Snapshot>, keep: Option<u16>) -> Result<()> {
     loop {
-        let begun = Instant::now();
+        let started = Instant::now();
         let pause = match save().await {
             Ok(snapshot) => {
                 // Keep the normal interval if pruning fails: an early retry would only fill the disk.
@@ -173,7 +173,7 @@ async fn repeat(every: Duration, save: impl AsyncFn() -> Result<Snapshot>, keep:
                 pause
             }
         };
-        sleep_until(begun + pause).await;
+        sleep_until(started + pause).await;
     }
 }
 

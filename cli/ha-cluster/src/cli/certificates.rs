@@ -48,7 +48,7 @@ impl Command {
         }
         eprint_line(plan.trim_end());
         if prepare {
-            cluster.add_authority(&print_step).await?;
+            cluster.add_ca(&print_step).await?;
         } else {
             cluster.rotate_certificates(&print_step).await?;
         }

@@ -39,7 +39,7 @@ pub(super) struct New {
     state: State,
     old: OldKeys,
     /// Whether the old CA is available, so that clients can keep their CA file.
-    has_authority: bool,
+    has_ca: bool,
 }
 
 impl New {
@@ -72,8 +72,8 @@ impl New {
                 "add the missing file: clients trust only this CA",
             ));
         }
-        let (is_interrupted, has_authority) = (interrupted.is_some(), has("ca.crt"));
-        Ok(Self { folder: folder.to_owned(), staging, is_interrupted, state, has_authority, old })
+        let (is_interrupted, has_ca) = (interrupted.is_some(), has("ca.crt"));
+        Ok(Self { folder: folder.to_owned(), staging, is_interrupted, state, has_ca, old })
     }
 
     pub(super) async fn run(self, snapshot: &Snapshot, progress: &(dyn Fn(&Step<'_>) + Send + Sync)) -> Result<()> {
@@ -81,20 +81,20 @@ impl New {
             interrupted.down(true).await?;
             check_ports(&self.state, None).await?;
         }
-        let place = Folder::make(&self.folder)?;
-        let lock = place.lock().await?;
-        if place.load()?.is_some() {
-            let what = format!("another command has just created a cluster in {}", place.path().display());
+        let target = Folder::create(&self.folder)?;
+        let lock = target.lock().await?;
+        if target.load()?.is_some() {
+            let what = format!("another command has just created a cluster in {}", target.path().display());
             return Err(Error::new(what, "run the command again to restore the snapshot into that one"));
         }
-        let folder = Folder::make(&self.staging)?;
+        let folder = Folder::create(&self.staging)?;
         let locks = (lock, folder.lock().await?);
         folder.save(&self.state)?;
         let cluster = Cluster::new(folder, self.state);
         let done = restore_first(&cluster, snapshot, &self.old, progress).await;
-        let done = done.and(place.delete()).and_then(|_| {
-            let moved = fs::rename(cluster.path(), place.path());
-            moved.map_err(|error| Error::file("move the new cluster to", place.path(), &error))
+        let done = done.and(target.delete()).and_then(|_| {
+            let moved = fs::rename(cluster.path(), target.path());
+            moved.map_err(|error| Error::file("move the new cluster to", target.path(), &error))
         });
         drop(locks);
         if let Err(error) = done {
@@ -170,19 +170,22 @@ async fn restore_first(
     node.port = free.map_err(|error| Error::new(format!("no port is free: {error}"), "stop other processes"))?.port();
     let node = node.clone();
     let alone = Cluster::new(folder.clone(), state);
-    folder.make_node(node.id)?;
+    folder.create_node(node.id)?;
     pki::ensure(folder, cluster.name(), std::iter::once(node.id))?;
     files::write_if_changed(&folder.node(node.id).config(), &config::node(folder, alone.state(), &node))?;
     nodes::ensure_running(&alone, node.id).await?;
     nodes::wait_for_response(&alone, node.id).await?;
 
     let opener = alone.unseal_client(node.id)?;
-    let made = opener.sys().init(1, 1).await?;
-    for share in &made.shares {
+    let initialization = opener.sys().init(1, 1).await?;
+    for share in &initialization.shares {
         opener.sys().unseal(share.clone()).await?;
     }
-    let client =
-        Client::builder().url(node.url()).ca_pem(alone.ca_pem()?).token(made.root_token.expose_str()?).build()?;
+    let client = Client::builder()
+        .url(node.url())
+        .ca_pem(alone.ca_pem()?)
+        .token(initialization.root_token.expose_str()?)
+        .build()?;
     let poller = Poller::new(nodes::ELECTION_TIMEOUT);
     while let Err(error) = leader(&client).await {
         if !poller.wait().await {
@@ -207,7 +210,7 @@ impl fmt::Display for New {
         writeln!(f, "  1. create a new cluster in {folder}: OpenBao {version}, ports from {port}")?;
         writeln!(f, "  2. restore the snapshot into its first node, and unseal it with the old keys")?;
         writeln!(f, "  3. join the other nodes: {count} in total, ready after about 30 s")?;
-        if !self.has_authority {
+        if !self.has_ca {
             writeln!(f, "  {} has no ca.crt and ca.key: clients need the new ca.crt", self.old.folder.display())?;
         }
         Ok(())

@@ -105,11 +105,11 @@ fn combine(shares: &[Zeroizing<Vec<u8>>]) -> Option<Zeroizing<Vec<u8>>> {
         return Some(only.clone());
     }
     let shares: Vec<(u8, &[u8])> =
-        shares.iter().map(|share| share.split_last().map(|(place, values)| (*place, values))).collect::<Option<_>>()?;
+        shares.iter().map(|share| share.split_last().map(|(x, values)| (*x, values))).collect::<Option<_>>()?;
     let mut key = Zeroizing::new(vec![0; shares.first()?.1.len()]);
-    for (place, values) in &shares {
-        let others = shares.iter().map(|(other, _)| *other).filter(|other| other != place);
-        let weight = others.fold(1, |weight, other| multiply(weight, multiply(other, inverse(other ^ place))));
+    for (x, values) in &shares {
+        let others = shares.iter().map(|(other, _)| *other).filter(|other| other != x);
+        let weight = others.fold(1, |weight, other| multiply(weight, multiply(other, inverse(other ^ x))));
         key.iter_mut().zip(*values).for_each(|(byte, value)| *byte ^= multiply(*value, weight));
     }
     Some(key)

@@ -37,8 +37,8 @@ impl IdentityProvider {
         let admin = format!("Authorization: Bearer {}", token(&["--data", login, &endpoint("master")]));
         let realm = format!("@{}", root().join("tests/identity/keycloak.json").display());
         let json = "Content-Type: application/json";
-        let made = slow_curl(&["-H", &admin, "-H", json, "--data", &realm, &format!("{address}/admin/realms")]);
-        assert_eq!(made.0, 201, "{}", made.1);
+        let created = slow_curl(&["-H", &admin, "-H", json, "--data", &realm, &format!("{address}/admin/realms")]);
+        assert_eq!(created.0, 201, "{}", created.1);
         // Warm up the endpoints: the first request to each is slow, and the service times out after 5 s.
         for path in [".well-known/openid-configuration", "protocol/openid-connect/certs"] {
             assert_eq!(slow_curl(&[&format!("{}/{path}", keycloak.issuer)]).0, 200);
@@ -78,10 +78,10 @@ impl IdentityProvider {
         });
         // The admin port may open later than the public one.
         let retry = ["--retry", "9", "--retry-delay", "1", "--retry-connrefused", "--data"];
-        let made = slow_curl(
+        let created = slow_curl(
             &[&retry[..], &[&client.to_string(), &format!("http://127.0.0.1:{admin}/admin/clients")]].concat(),
         );
-        assert_eq!(made.0, 201, "{}", made.1);
+        assert_eq!(created.0, 201, "{}", created.1);
         hydra
     }
 
@@ -104,8 +104,8 @@ impl IdentityProvider {
 
     /// Requests a token with `scopes` for the `billing` client. `arguments` are passed to curl.
     pub fn token(&self, scopes: &str, arguments: &[&str]) -> String {
-        let asked = format!("grant_type=client_credentials&scope={scopes}");
-        let client = ["--user", "billing:billing-secret", "--data", &asked];
+        let form = format!("grant_type=client_credentials&scope={scopes}");
+        let client = ["--user", "billing:billing-secret", "--data", &form];
         token(&[&client, arguments, &[self.token_url()]].concat())
     }
 }

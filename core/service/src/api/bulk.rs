@@ -6,7 +6,7 @@ use baokit_core::Host;
 use serde_json::{Value, json};
 
 use super::SecretsApi;
-use super::answer::Response;
+use super::response::Response;
 use crate::enforcer::Who;
 use crate::error::Result;
 use crate::operation::{Operation, Outcome};
@@ -40,26 +40,26 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
                     .push(json!({"op": name, "uri": uri, "status": 424, "code": "NOT_ATTEMPTED", "message": message}));
                 continue;
             }
-            let begun = now();
-            let (uri, result) = self.carry_out(who, uri, operation).await;
+            let started = now();
+            let (uri, result) = self.run_item(who, uri, operation).await;
             // If the caller itself was rejected, nothing has run and every other operation would fail too.
             if let Some(error) = who.refusal() {
                 return Err(error.clone());
             }
             if result.is_err() {
-                lost = lost.saturating_add(now().saturating_sub(begun));
+                lost = lost.saturating_add(now().saturating_sub(started));
                 stopped = !continue_on_error || lost >= self.enforcer.deadline();
             }
             failure = failure.or(result.as_ref().err().cloned());
             results.push(result_of(&name, &uri, &result));
         }
-        let mut answer = Response::json(200, &json!({"results": results}));
+        let mut response = Response::json(200, &json!({"results": results}));
         // The host only logs the first failure; the audit log has them all.
-        answer.failure = failure;
-        Ok(answer)
+        response.failure = failure;
+        Ok(response)
     }
 
-    async fn carry_out(&self, who: &mut Who<'_>, uri: String, operation: Operation) -> (String, Result<Outcome>) {
+    async fn run_item(&self, who: &mut Who<'_>, uri: String, operation: Operation) -> (String, Result<Outcome>) {
         match self.enforcer.admit(who, &uri, &operation) {
             Ok(resource) => {
                 let canonical = resource.as_str().to_owned();

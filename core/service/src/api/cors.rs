@@ -3,8 +3,8 @@
 use baokit_core::config::Origin;
 use zeroize::Zeroizing;
 
-use super::answer::Response;
 use super::request::Request;
+use super::response::Response;
 
 /// The allowed request headers, in addition to the CORS-safelisted ones.
 const HEADERS: &str = "authorization, content-type, dpop, last-event-id, traceparent, x-correlation-id, x-request-id";
@@ -25,12 +25,12 @@ pub(super) fn preflight(request: &Request<'_>) -> Option<Response> {
 }
 
 /// Adds CORS headers to the response if `origin` is allowed.
-pub(super) fn share(answer: Response, origin: Option<&str>, allowed: &[Origin]) -> Response {
+pub(super) fn share(response: Response, origin: Option<&str>, allowed: &[Origin]) -> Response {
     let is_allowed = |origin: &&str| !allowed.is_empty() && Origin::parse(origin).is_ok_and(|it| allowed.contains(&it));
     match origin.filter(is_allowed) {
         Some(origin) => {
-            answer.with("access-control-allow-origin", origin).with("access-control-expose-headers", EXPOSED)
+            response.with("access-control-allow-origin", origin).with("access-control-expose-headers", EXPOSED)
         }
-        None => answer,
+        None => response,
     }
 }

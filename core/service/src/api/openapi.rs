@@ -41,8 +41,8 @@ pub(crate) fn document(public_url: Option<&Endpoint>) -> Value {
 fn operation(route: &Route) -> Value {
     // Leave `mount` undocumented: it exists for legacy clients that send a bare path, and for a better error message.
     let parameters = route.query.iter().filter(|name| **name != "mount").map(|name| parameter(route, name));
-    let (body, answer) = schema_names(&route.action);
-    let kind = match answer {
+    let (body, response) = schema_names(&route.action);
+    let kind = match response {
         "Events" => "text/event-stream",
         "Text" => "text/plain",
         _ => "application/json",
@@ -62,7 +62,7 @@ fn operation(route: &Route) -> Value {
             Action::Guarded(action) => Some(action.purposes()),
         },
         "responses": {
-            "200": {"description": "Success", "content": content(kind, answer)},
+            "200": {"description": "Success", "content": content(kind, response)},
             "default": {"description": "The request was rejected or failed", "content": content("application/json", "Error")},
         },
     }))
@@ -85,7 +85,7 @@ fn schema_names(action: &Action) -> (Option<&'static str>, &'static str) {
             Guarded::Change("patch", _) => (Some("Patch"), "Change"),
             Guarded::Change("owner", _) => (Some("Owner"), "Done"),
             Guarded::Change(..) => (Some("Numbers"), "Done"),
-            Guarded::Engine(EngineOperation { schemas: [body, answer], .. }) => (Some(body), answer),
+            Guarded::Engine(EngineOperation { schemas: [body, response], .. }) => (Some(body), response),
             Guarded::Bulk => (Some("Bulk"), "Results"),
             Guarded::Copy | Guarded::Move => (Some("Transfer"), "Change"),
             Guarded::Events => (None, "Events"),
@@ -152,15 +152,15 @@ fn schemas() -> Value {
         ("/Bulk/properties/operations/maxItems", super::body::MAX_BULK.into()),
     ];
     for (pointer, value) in filled {
-        if let Some(place) = schemas.pointer_mut(pointer) {
-            *place = value;
+        if let Some(target) = schemas.pointer_mut(pointer) {
+            *target = value;
         }
     }
     for route in ROUTES.iter() {
         if let (Action::Guarded(Guarded::Engine(engine)), Value::Object(schemas)) = (&route.action, &mut schemas) {
-            let [body, answer] = engine.schemas;
+            let [body, response] = engine.schemas;
             schemas.entry(body).or_insert_with(|| string_fields(engine.fields));
-            schemas.entry(answer).or_insert_with(|| {
+            schemas.entry(response).or_insert_with(|| {
                 let required: Vec<_> = ["uri"].iter().chain(engine.response_fields()).collect();
                 json!({"type": "object", "required": required, "properties": {"uri": {"type": "string"}}})
             });

@@ -46,7 +46,7 @@ impl Query {
 
     /// Returns the value of `key`, which may be empty.
     pub fn given(&self, key: &str) -> Option<&str> {
-        self.0.iter().find(|(there, _)| *there == key).map(|(_, value)| value.as_str())
+        self.0.iter().find(|(candidate, _)| *candidate == key).map(|(_, value)| value.as_str())
     }
 
     /// Returns the value of `key`, unless it is empty.

@@ -50,11 +50,11 @@ impl<'a> Request<'a> {
     }
 
     pub(crate) fn all(&self, name: &str) -> Vec<&'a str> {
-        self.headers.iter().filter(|(there, _)| *there == name).map(|(_, value)| *value).collect()
+        self.headers.iter().filter(|(candidate, _)| *candidate == name).map(|(_, value)| *value).collect()
     }
 
     pub(crate) fn header(&self, name: &str) -> Option<&'a str> {
-        self.headers.iter().find(|(there, _)| *there == name).map(|(_, value)| *value)
+        self.headers.iter().find(|(candidate, _)| *candidate == name).map(|(_, value)| *value)
     }
 
     /// Extracts the correlation headers.

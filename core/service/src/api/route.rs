@@ -227,7 +227,7 @@ impl Guarded {
 /// `GET`, and the host must drop the body.
 pub(crate) fn find(method: &str, path: &str) -> Result<&'static Route, Vec<&'static str>> {
     let method = if method == "HEAD" { "GET" } else { method };
-    let there = || ROUTES.iter().filter(|route| route.path == path);
+    let matching = || ROUTES.iter().filter(|route| route.path == path);
     let allowed = |route: &Route| if route.method == "GET" { "GET, HEAD" } else { route.method };
-    there().find(|route| route.method == method).ok_or_else(|| there().map(allowed).collect())
+    matching().find(|route| route.method == method).ok_or_else(|| matching().map(allowed).collect())
 }

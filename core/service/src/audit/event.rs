@@ -179,8 +179,8 @@ impl Event {
     /// Returns `true` if any string field other than `ts` and `salt_id` contains `text`.
     pub(super) fn mentions(&self, text: &str) -> bool {
         let Ok(Value::Object(fields)) = serde_json::to_value(self) else { return false };
-        let mut texts = fields.iter().filter(|(name, _)| !matches!(name.as_str(), "ts" | "salt_id"));
-        texts.any(|(_, value)| value.as_str().is_some_and(|field| field.contains(text)))
+        let mut strings = fields.iter().filter(|(name, _)| !matches!(name.as_str(), "ts" | "salt_id"));
+        strings.any(|(_, value)| value.as_str().is_some_and(|field| field.contains(text)))
     }
 }
 

@@ -143,18 +143,18 @@ pub struct Subscription {
     seen: u64,
     /// The sequence number of the last event that is too old to deliver.
     oldest: u64,
-    lasts: Option<Duration>,
+    lifetime: Option<Duration>,
 }
 
 impl Subscription {
     pub(super) fn new(recent: Arc<Recent>, after: Option<&str>) -> Self {
         // Start from the oldest event if the ID is from another process, since the subscriber may have seen none here.
         let seen = after.map_or_else(|| recent.last(), |id| recent.number(id).unwrap_or_default());
-        Self { recent, seen, oldest: 0, lasts: None }
+        Self { recent, seen, oldest: 0, lifetime: None }
     }
 
     pub(crate) fn lasting(mut self, time: Duration) -> Self {
-        self.lasts = Some(time);
+        self.lifetime = Some(time);
         self
     }
 
@@ -175,7 +175,7 @@ impl Subscription {
     /// Returns the subscription's maximum duration, or `None` if it is unlimited. The host must enforce the limit.
     #[must_use]
     pub fn lasts(&self) -> Option<Duration> {
-        self.lasts
+        self.lifetime
     }
 
     /// Waits for the next event. This method is cancel safe.

@@ -159,8 +159,8 @@ fn scopes(claims: &Map<String, Value>, name: &str) -> Result<Vec<String>> {
 }
 
 fn strings(list: &[Value], name: &str) -> Result<Vec<String>> {
-    let texts = list.iter().map(|entry| entry.as_str().map(str::to_owned)).collect::<Option<_>>();
-    texts.ok_or_else(|| invalid(format!("the token's {name} is a list with non-string entries")))
+    let strings = list.iter().map(|entry| entry.as_str().map(str::to_owned)).collect::<Option<_>>();
+    strings.ok_or_else(|| invalid(format!("the token's {name} is a list with non-string entries")))
 }
 
 /// Looks up a claim by name, or by a dotted path such as `realm_access.roles`.

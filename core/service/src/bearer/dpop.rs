@@ -92,13 +92,13 @@ pub(super) async fn verify(proofs: &[&str], expected: &Expected<'_>) -> Result<U
 
 /// Returns the proof's expiry time. Fails if `iat` is more than [`LEEWAY`] from now.
 fn end(claims: &Map<String, Value>, wall: Duration) -> Result<Duration> {
-    let made = claims.get("iat").and_then(|value| value.as_u64().or_else(|| value.as_f64().and_then(truncate)));
-    let made = Duration::from_secs(made.ok_or_else(|| invalid_proof("the proof has no iat"))?);
-    let until = made.saturating_add(LEEWAY);
+    let issued_at = claims.get("iat").and_then(|value| value.as_u64().or_else(|| value.as_f64().and_then(truncate)));
+    let issued_at = Duration::from_secs(issued_at.ok_or_else(|| invalid_proof("the proof has no iat"))?);
+    let until = issued_at.saturating_add(LEEWAY);
     if wall >= until {
         return Err(invalid_proof("the proof's iat is at least a minute old: create a new proof for each request"));
     }
-    if made > wall.saturating_add(LEEWAY) {
+    if issued_at > wall.saturating_add(LEEWAY) {
         return Err(invalid_proof("the proof's iat is in the future: check the clocks of caller and service"));
     }
     Ok(until)

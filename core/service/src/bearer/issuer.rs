@@ -97,7 +97,7 @@ impl Location {
 }
 
 /// Validates a discovery document and returns its `jwks_uri`.
-fn key_set(issuer: &str, asked: &Origin, document: &[u8]) -> Result<Location> {
+fn key_set(issuer: &str, queried: &Origin, document: &[u8]) -> Result<Location> {
     let document =
         json::object(document).map_err(|reason| keys_error(format!("the issuer's discovery document {reason}")))?;
     let named = document.get("issuer").and_then(Value::as_str).unwrap_or_default();
@@ -109,8 +109,8 @@ fn key_set(issuer: &str, asked: &Origin, document: &[u8]) -> Result<Location> {
     let url = url.ok_or_else(|| keys_error("the issuer's discovery document has no jwks_uri"))?;
     let wrong = || keys_error("the issuer's jwks_uri is not an https URL, or has a user or a fragment");
     // Allow HTTP only if the issuer uses it, and non-loopback HTTP only if the issuer is non-loopback too.
-    let is_plain = asked.scheme() == Scheme::Http;
-    let address = Endpoint::read_document(url, is_plain && !asked.is_loopback()).map_err(|_| wrong())?;
+    let is_plain = queried.scheme() == Scheme::Http;
+    let address = Endpoint::read_document(url, is_plain && !queried.is_loopback()).map_err(|_| wrong())?;
     if address.origin().scheme() == Scheme::Http && !is_plain {
         return Err(wrong());
     }

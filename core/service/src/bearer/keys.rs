@@ -97,7 +97,7 @@ impl Keys {
     }
 
     /// Returns the number of fetches started so far.
-    pub fn begun(&self) -> u64 {
+    pub fn fetch_count(&self) -> u64 {
         self.lock().fetches
     }
 
@@ -175,11 +175,11 @@ impl State {
         let age = |set: &KeySet| now.saturating_sub(set.fetched);
         let current = self.set.clone().filter(|set| set.generation > after && age(set) < KEYS_MAX_AGE);
         let failed = self.failed.clone().filter(|(at, _)| now.saturating_sub(*at) < FAILURE_BACKOFF);
-        let under_way = self.request.under_way(now);
+        let in_flight = self.request.in_flight(now);
         let is_limited = after > 0 || self.request.is_abandoned();
         let pause =
             if is_limited { self.began.saturating_add(MIN_INTERVAL).saturating_sub(now) } else { Duration::ZERO };
-        let can_fetch = under_way.is_none() && failed.is_none() && pause.is_zero();
+        let can_fetch = in_flight.is_none() && failed.is_none() && pause.is_zero();
         if let Some(set) = current.filter(|set| after > 0 || age(set) < REFRESH || !can_fetch) {
             return Next::Use(set);
         }
@@ -190,7 +190,7 @@ impl State {
             let reason = "too many requests are waiting for the issuer's keys to refresh";
             return Next::Fail(keys_error(reason).with_retry_after(MIN_INTERVAL));
         }
-        if let Some((waiter, left)) = under_way {
+        if let Some((waiter, left)) = in_flight {
             return Next::Wait(waiter, left);
         }
         if !pause.is_zero() {

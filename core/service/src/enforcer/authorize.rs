@@ -67,7 +67,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         progress: &Progress,
     ) -> Result<(Arc<Caller>, Vec<Evaluation>)> {
         let caller = self.check_caller(who, purpose, progress).await?;
-        let mut decisions = self.ask_all(&caller, purpose, accesses).await?;
+        let mut decisions = self.query_pdp_batch(&caller, purpose, accesses).await?;
         for (access, decision) in accesses.iter().zip(&mut decisions) {
             if self.check_rules(&caller, access).is_err() {
                 *decision = Evaluation::default();
@@ -77,7 +77,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     }
 
     /// Queries the PDP, or permits everything if no PDP is configured.
-    async fn ask_all(&self, caller: &Caller, purpose: Purpose, accesses: &[Access]) -> Result<Vec<Evaluation>> {
+    async fn query_pdp_batch(&self, caller: &Caller, purpose: Purpose, accesses: &[Access]) -> Result<Vec<Evaluation>> {
         let Some(pdp) = &self.pdp else {
             let permit = || (Decision { permit: true, ..Decision::default() }, None);
             return Ok(accesses.iter().map(|_| permit()).collect());
@@ -88,8 +88,9 @@ impl<H: Host, S: Store> Enforcer<H, S> {
             let resource = access.resource.as_str();
             questions.push(Question { tenant_id, caller, purpose, resource, attributes });
         }
-        let asked = self.host.now().monotonic;
-        let mut decisions = self.record_pdp_metrics(asked, pdp.judge_all(&self.host, &questions).await)?;
+        let started = self.host.now().monotonic;
+        let mut decisions =
+            self.record_pdp_metrics(started, pdp.evaluate_all_with_reasons(&self.host, &questions).await)?;
         for (decision, _) in decisions.iter_mut().filter(|(decision, _)| decision.permit) {
             decision.ttl.get_or_insert(self.settings.grant_ttl);
             decision.max_uses.get_or_insert(self.settings.grant_max_uses);

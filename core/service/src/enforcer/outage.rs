@@ -33,9 +33,9 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         if let Some(known) = self.attributes_in_outage(access).await {
             return Ok(known);
         }
-        let asked = self.now();
+        let started = self.now();
         let found = self.attributes(access, caller).await?;
-        self.keep_attributes(access, asked, &found);
+        self.keep_attributes(access, started, &found);
         Ok(found)
     }
 

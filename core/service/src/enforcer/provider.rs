@@ -90,11 +90,11 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         {
             let client = self.clients.get(&Provider::OpenBao).ok_or_else(|| Error::new(Code::OperationNotSupported))?;
             self.mounts.verify(client, uri.mount_and_name().0, engine).await?;
-            return Box::pin(engines::carry_out(client, self.guard.engines(), uri, operation, body)).await;
+            return Box::pin(engines::execute(client, self.guard.engines(), uri, operation, body)).await;
         }
         if let Some(client) = self.client_of(resource) {
             self.verify_mount(client, resource).await?;
-            return kv2::carry_out(client, resource, operation, behalf).await;
+            return kv2::execute(client, resource, operation, behalf).await;
         }
         match self.strategy(resource, behalf.caller) {
             Some(provider) => {
@@ -102,7 +102,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
                     Purpose::Execute | Purpose::ReadMetadata => CoreCode::DeadlineExceeded,
                     _ => CoreCode::Indeterminate,
                 };
-                Box::pin(self.with_deadline(late, strategy::carry_out(&*provider, resource, operation))).await
+                Box::pin(self.with_deadline(late, strategy::execute(&*provider, resource, operation))).await
             }
             None => Err(Error::new(Code::OperationNotSupported)),
         }
@@ -172,12 +172,17 @@ impl<H: Host, S: Store> Enforcer<H, S> {
 
     /// Returns the same mount and path at the other `VAULT_FALLBACK_ORDER` providers, skipping those that aren't
     /// configured or that the tenant guard rejects. Each is a separate resource and needs its own decision.
-    pub(super) fn fallbacks(&self, asked: &Resource) -> Vec<Resource> {
-        let Resource::Secret(uri) = asked else { return Vec::new() };
+    pub(super) fn fallbacks(&self, requested: &Resource) -> Vec<Resource> {
+        let Resource::Secret(uri) = requested else { return Vec::new() };
         let (scheme, rest) = uri.as_str().split_once("://").unwrap_or_default();
         let others = self.settings.fallback.iter().filter(|provider| **provider != scheme);
-        let there = others.filter_map(|provider| self.guard.secret(&format!("{provider}://{rest}"), None, None).ok());
-        there.filter(|there| self.client_of(there).is_some() || self.providers.find(there.as_str()).is_some()).collect()
+        let candidates =
+            others.filter_map(|provider| self.guard.secret(&format!("{provider}://{rest}"), None, None).ok());
+        candidates
+            .filter(|candidate| {
+                self.client_of(candidate).is_some() || self.providers.find(candidate.as_str()).is_some()
+            })
+            .collect()
     }
 }
 

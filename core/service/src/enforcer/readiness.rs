@@ -13,7 +13,7 @@ use futures_util::future::{join_all, select_all, select_ok};
 use super::Enforcer;
 use crate::error::{Code, Error, Result};
 use crate::policy::Store;
-use crate::shared_answer::SharedResult;
+use crate::single_flight::SharedResult;
 
 /// How long a probe's result is cached.
 const MAX_AGE: Duration = Duration::from_secs(1);

@@ -1,6 +1,6 @@
 //! Local access rules, which allow callers specific purposes under a prefix, without a PDP. Everything else is denied.
 
-mod mistakes;
+mod lint;
 
 use std::borrow::Cow;
 
@@ -110,10 +110,10 @@ fn invalid_setting(reason: impl Into<Cow<'static, str>>) -> baokit_core::Error {
 }
 
 fn unknown_field(name: &str) -> String {
-    let shown: String = name.chars().take(MAX_FIELD_NAME).collect();
-    let meant = FIELDS.into_iter().find(|field| strsim::osa_distance(&shown.to_ascii_lowercase(), field) <= 1);
+    let excerpt: String = name.chars().take(MAX_FIELD_NAME).collect();
+    let meant = FIELDS.into_iter().find(|field| strsim::osa_distance(&excerpt.to_ascii_lowercase(), field) <= 1);
     let hint = meant.map(|field| format!(" (did you mean {field}?)")).unwrap_or_default();
-    format!("unknown field {}{hint}; {SHAPE}", shown.escape_debug())
+    format!("unknown field {}{hint}; {SHAPE}", excerpt.escape_debug())
 }
 
 fn string(fields: &Map<String, Value>, name: &str) -> Result<Option<String>, String> {

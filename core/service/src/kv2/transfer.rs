@@ -64,14 +64,14 @@ async fn copy_stamp<H: Host>(client: &Client<H>, from: &SecretUri, to: &SecretUr
         Err(error) if error.code() == CoreCode::PermissionDenied => return Ok(()),
         source => source?,
     };
-    let there = client.metadata(to.as_str()).await?;
-    let taken = [CREATED_BY, CREATED_AT, OWNER].into_iter().filter(|key| !there.custom_metadata().contains_key(*key));
+    let stored = client.metadata(to.as_str()).await?;
+    let taken = [CREATED_BY, CREATED_AT, OWNER].into_iter().filter(|key| !stored.custom_metadata().contains_key(*key));
     let taken: Vec<_> = taken.filter_map(|key| Some((key, source.custom_metadata().get(key)?))).collect();
     if taken.is_empty() {
         return Ok(());
     }
     let change = taken.into_iter().fold(MetadataChange::new(), |change, (key, value)| change.custom(key, value));
     // An unguarded write is safe, because no one else knows about the new secret yet.
-    let (change, cas) = (change.allow_unguarded(), there.versions().metadata_version());
+    let (change, cas) = (change.allow_unguarded(), stored.versions().metadata_version());
     client.kv2_patch_metadata(to.mount_wire(), to.path_wire(), &change, cas).await
 }

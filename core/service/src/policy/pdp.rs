@@ -1,10 +1,10 @@
 //! A policy decision point (PDP) client for the OpenID AuthZEN Authorization API 1.0. It fails closed: any response
 //! other than a decision is an error.
 
-mod answer;
 mod credential;
 mod discovery;
 mod question;
+mod response;
 
 use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -15,15 +15,15 @@ use baokit_core::{Host, within};
 use secrecy::SecretString;
 use zeroize::Zeroizing;
 
-pub use self::answer::Decision;
-pub(crate) use self::answer::Evaluation;
 pub(crate) use self::question::parts;
 pub use self::question::{Question, ResourceAttributes};
+pub use self::response::Decision;
+pub(crate) use self::response::Evaluation;
 
 use self::discovery::Endpoints;
 use crate::error::{Code, Error, Result};
 use crate::settings::{PdpCredential, PdpSettings};
-use crate::shared_answer::SharedResult;
+use crate::single_flight::SharedResult;
 
 /// The timeout for one evaluation, including discovery, fetching a token and one retry.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
@@ -81,16 +81,16 @@ impl Pdp {
     /// [`Code::ObligationNotSupported`] for a permit with an obligation that the service can't fulfil;
     /// [`Code::PdpUnreachable`] if the PDP returns no decision.
     pub async fn evaluate<H: Host>(&self, host: &H, question: &Question<'_>) -> Result<Decision> {
-        let (decision, refusal) = self.judge(host, question).await?;
+        let (decision, refusal) = self.evaluate_with_reason(host, question).await?;
         refusal.map_or(Ok(decision), Err)
     }
 
     /// Like `evaluate`, but returns a permit with an unsupported obligation as a denial, along with the reason.
-    pub(crate) async fn judge<H: Host>(&self, host: &H, question: &Question<'_>) -> Result<Evaluation> {
+    pub(crate) async fn evaluate_with_reason<H: Host>(&self, host: &H, question: &Question<'_>) -> Result<Evaluation> {
         let work = async {
             let endpoints = self.endpoints(host).await?;
             let body = question::one(question, self.settings.has_opaque_ids)?;
-            answer::one(self.ask(host, &endpoints.one, body, question).await?.body())
+            response::one(self.post(host, &endpoints.one, body, question).await?.body())
         };
         with_timeout(host, work).await
     }
@@ -105,18 +105,22 @@ impl Pdp {
     /// # Errors
     /// [`Code::PdpUnreachable`]. One malformed decision fails the whole call.
     pub async fn evaluate_all<H: Host>(&self, host: &H, questions: &[Question<'_>]) -> Result<Vec<Decision>> {
-        Ok(self.judge_all(host, questions).await?.into_iter().map(|(decision, _)| decision).collect())
+        Ok(self.evaluate_all_with_reasons(host, questions).await?.into_iter().map(|(decision, _)| decision).collect())
     }
 
     /// Like `evaluate_all`, but includes the reason when an unsupported obligation causes a denial.
-    pub(crate) async fn judge_all<H: Host>(&self, host: &H, questions: &[Question<'_>]) -> Result<Vec<Evaluation>> {
+    pub(crate) async fn evaluate_all_with_reasons<H: Host>(
+        &self,
+        host: &H,
+        questions: &[Question<'_>],
+    ) -> Result<Vec<Evaluation>> {
         let mut decisions = Vec::with_capacity(questions.len());
         for batch in questions.chunks(MAX_BATCH) {
-            match with_timeout(host, self.ask_all(host, batch)).await? {
+            match with_timeout(host, self.evaluate_batch(host, batch)).await? {
                 Some(responses) => decisions.extend(responses),
                 None => {
                     for question in batch {
-                        decisions.push(self.judge(host, question).await?);
+                        decisions.push(self.evaluate_with_reason(host, question).await?);
                     }
                 }
             }
@@ -125,18 +129,18 @@ impl Pdp {
     }
 
     /// Evaluates one batch. Returns `None` if its requests must be sent individually.
-    async fn ask_all<H: Host>(&self, host: &H, batch: &[Question<'_>]) -> Result<Option<Vec<Evaluation>>> {
+    async fn evaluate_batch<H: Host>(&self, host: &H, batch: &[Question<'_>]) -> Result<Option<Vec<Evaluation>>> {
         let ([first, _, ..], Some(target)) = (batch, self.endpoints(host).await?.many) else { return Ok(None) };
         if question::is_ambiguous(batch) {
             return Ok(None);
         }
         let body = question::many(batch, self.settings.has_opaque_ids)?;
-        let response = self.ask(host, &target, body, first).await?;
-        answer::many(response.body(), batch.len()).map(Some)
+        let response = self.post(host, &target, body, first).await?;
+        response::many(response.body(), batch.len()).map(Some)
     }
 
     /// Posts an evaluation request. Fails unless the response is JSON with status 200.
-    async fn ask<H: Host>(
+    async fn post<H: Host>(
         &self,
         host: &H,
         target: &str,

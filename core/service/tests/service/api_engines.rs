@@ -150,12 +150,12 @@ impl Engines {
 fn permitted_caller_can_create_renew_and_revoke_database_lease() {
     let engines = Engines::new();
     let lease = |uri: &str, scope| engines.send("/api/secrets/lease", json!({"uri": uri}), scope);
-    let (status, made) = lease(ROLE, "secrets.lease");
+    let (status, created) = lease(ROLE, "secrets.lease");
     let value = json!({"username": "v-app", "password": "generated"});
     let expected = json!({
         "uri": ROLE, "value": value, "lease_id": "database/creds/app/abc", "lease_duration": 3600, "renewable": true,
     });
-    assert_eq!((status, made), (200, expected));
+    assert_eq!((status, created), (200, expected));
     let question = engines.requests.borrow().iter().find(|(what, _)| what == "question").unwrap().1.clone();
     assert_eq!((&question["action"]["name"], &question["resource"]["id"]), (&json!("lease"), &json!(ROLE)));
     let event = engines.event();

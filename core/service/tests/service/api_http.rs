@@ -51,7 +51,7 @@ fn cors_allows_only_configured_origins() {
         service.world.run(service.api.handle(req.request()))
     };
     let value = |response: &baokit_service::api::Response, name: &str| {
-        response.headers.iter().find(|(there, _)| *there == name).map(|(_, value)| value.clone())
+        response.headers.iter().find(|(candidate, _)| *candidate == name).map(|(_, value)| value.clone())
     };
     for origin in ["https://app.example", "http://localhost:3000"] {
         let response = preflight(&service, origin);
@@ -269,8 +269,8 @@ fn bulk_request_authenticates_once_and_authorizes_each_operation() {
     let req = req.clone().dpop(&token, &service.proof(&key, &req, &token, "p"));
     let denied = (403, Some("SECRET_AUTHZ_FAILED"));
     assert_eq!(statuses(&service.send(&req).ok()), [denied, (200, None), denied, (200, None), denied]);
-    let asked: Vec<_> = service.state.borrow().questions.iter().map(|q| q["action"]["name"].clone()).collect();
-    assert_eq!(asked, ["write", "delete"], "each operation is evaluated separately");
+    let requests: Vec<_> = service.state.borrow().questions.iter().map(|q| q["action"]["name"].clone()).collect();
+    assert_eq!(requests, ["write", "delete"], "each operation is evaluated separately");
     assert_eq!(
         service.send(&req).error(),
         (401, "DPOP_PROOF_REPLAYED"),
@@ -350,15 +350,15 @@ fn resumed_stream_replays_only_recent_events() {
 #[test]
 fn event_stream_lasts_until_token_expiry_or_one_minute() {
     let service = Service::new(&[]);
-    let lasts = |seconds: i64| {
+    let stream_duration = |seconds: i64| {
         let token = service.token(json!({"exp": service.wall() as i64 + seconds}));
         service.send(&TestRequest::get("/api/secrets/events").bearer(&token)).events.unwrap().lasts().unwrap().as_secs()
     };
-    assert!((59..=60).contains(&lasts(3600)), "limited by the lifetime of the freshly fetched keys");
-    let short = lasts(-30);
+    assert!((59..=60).contains(&stream_duration(3600)), "limited by the lifetime of the freshly fetched keys");
+    let short = stream_duration(-30);
     assert!((29..=30).contains(&short), "includes one minute of leeway: {short}");
     service.pass(20);
-    assert!((39..=40).contains(&lasts(3600)), "limited by the remaining lifetime of the cached keys");
+    assert!((39..=40).contains(&stream_duration(3600)), "limited by the remaining lifetime of the cached keys");
 }
 
 #[test]
@@ -420,9 +420,9 @@ fn openapi_description_matches_routes_and_bulk_request_validation() {
             _ => {}
         }
     }
-    let there: BTreeSet<_> =
+    let defined: BTreeSet<_> =
         document["components"]["schemas"].as_object().unwrap().keys().map(String::as_str).collect();
-    assert_eq!(used, there);
+    assert_eq!(used, defined);
     // The description and the API accept the same bodies.
     let schema = json!({"$ref": "#/components/schemas/Bulk"});
     let operations = [
@@ -475,12 +475,12 @@ fn backend_failure_details_are_hidden_from_caller_but_not_from_host() {
     service.down(Upstream::Bao);
     let req = TestRequest::value(APP).bearer(&service.token(json!({})));
     // The test harness checks every response for leaked node addresses.
-    let told = service.send(&req);
+    let reply = service.send(&req);
     let advice = baokit_core::Code::ServerUnreachable.advice();
-    assert_eq!(told.body["message"], format!("SERVER_UNREACHABLE: {advice}"));
+    assert_eq!(reply.body["message"], format!("SERVER_UNREACHABLE: {advice}"));
     let response = service.world.run(service.api.handle(req.request()));
     assert!(response.failure.unwrap().to_string().contains("127.0.0.1"));
-    assert_eq!((told.body["failed"].as_str(), told.header("retry-after")), (Some("backend"), Some("1")));
+    assert_eq!((reply.body["failed"].as_str(), reply.header("retry-after")), (Some("backend"), Some("1")));
     let ready = service.send(&TestRequest::get("/readyz"));
     assert_eq!((ready.status, ready.header("retry-after")), (503, Some("1")));
     let bulk = json!({"operations": [{"op": "delete", "uri": APP}]});
@@ -488,17 +488,17 @@ fn backend_failure_details_are_hidden_from_caller_but_not_from_host() {
 
     service.pass(3600);
     service.down(Upstream::Issuer);
-    let told = service.alice(&TestRequest::value(APP)).body;
-    assert_eq!(told["message"], format!("KEYS_UNREACHABLE: {}", baokit_service::Code::KeysUnreachable.advice()));
+    let reply = service.alice(&TestRequest::value(APP)).body;
+    assert_eq!(reply["message"], format!("KEYS_UNREACHABLE: {}", baokit_service::Code::KeysUnreachable.advice()));
 
     // Errors in the request itself are reported in detail.
-    let told = service.send(&TestRequest::value("openbao+kv2://secret/a/../b")).body;
-    assert!(told["message"].as_str().unwrap().contains(".."), "{told}");
+    let reply = service.send(&TestRequest::value("openbao+kv2://secret/a/../b")).body;
+    assert!(reply["message"].as_str().unwrap().contains(".."), "{reply}");
 
     // A not-found error names the secret, but not the node.
     let open = Service::open();
-    let told = open.send(&TestRequest::value("openbao+kv2://secret/none")).body;
-    assert!(told["message"].as_str().unwrap().starts_with("SECRET_NOT_FOUND: openbao+kv2://secret/none; "), "{told}");
+    let reply = open.send(&TestRequest::value("openbao+kv2://secret/none")).body;
+    assert!(reply["message"].as_str().unwrap().starts_with("SECRET_NOT_FOUND: openbao+kv2://secret/none; "), "{reply}");
 }
 
 #[test]
@@ -544,11 +544,12 @@ fn bulk_request_skips_remaining_operations_after_30_s_of_failures() {
         let service = Service::new(&[]);
         service.state.borrow_mut().down.extend(down);
         service.state.borrow_mut().hung.extend(hung);
-        let begun = service.world.elapsed();
+        let started = service.world.elapsed();
         let body = service.alice(&bulk(json!(vec![json!({"op": "delete", "uri": uri}); 100]), true)).ok();
-        let (failed, rest): (Vec<_>, Vec<_>) = statuses(&body).into_iter().partition(|(_, there)| *there == Some(code));
+        let (failed, rest): (Vec<_>, Vec<_>) =
+            statuses(&body).into_iter().partition(|(_, actual)| *actual == Some(code));
         assert_eq!((failed.len(), rest.len()), (failures, 100 - failures), "{body}");
         assert!(rest.iter().all(|result| *result == (424, Some("NOT_ATTEMPTED"))));
-        assert!(service.world.elapsed() - begun < std::time::Duration::from_secs(40));
+        assert!(service.world.elapsed() - started < std::time::Duration::from_secs(40));
     }
 }

@@ -85,8 +85,9 @@ fn paging_until_complete_returns_all_items() {
     let after = |last: Option<&Value>| last.map_or("", |last| last.as_str().unwrap()).to_owned();
     let by_name = all(&service, |names| page("10").query("after", &after(names.last())));
     assert_eq!(by_name.len(), 25);
-    let asked = service.requests_to(Upstream::Bao).into_iter().filter(|seen| seen.target.contains("/secret/metadata"));
-    let targets: Vec<_> = asked.map(|seen| seen.target).collect();
+    let requests =
+        service.requests_to(Upstream::Bao).into_iter().filter(|seen| seen.target.contains("/secret/metadata"));
+    let targets: Vec<_> = requests.map(|seen| seen.target).collect();
     assert!(targets.iter().all(|target| target.contains("limit=11") || target.contains("after=")), "{targets:?}");
     assert_eq!(targets.len(), 4, "one per page, plus one for entries that a policy may have hidden: {targets:?}");
     for limit in ["5", "10", "100"] {

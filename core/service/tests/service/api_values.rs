@@ -123,8 +123,8 @@ fn null_is_stored_only_with_allow_null() {
         json!({"user": "app"}),
         "in a patch, null removes a key"
     );
-    let asked = json!({"uri": APP, "value": {"token": null}, "allowNull": true});
-    assert_eq!(patch(asked).error(), (400, "INVALID_REQUEST"));
+    let payload = json!({"uri": APP, "value": {"token": null}, "allowNull": true});
+    assert_eq!(patch(payload).error(), (400, "INVALID_REQUEST"));
 }
 
 #[test]
@@ -167,8 +167,8 @@ fn updating_key_of_large_secret_requires_patch_capability() {
             let operation = json!({"op": op, "uri": uri, "value": value});
             let bulk = service.send(&TestRequest::post("/api/secrets/bulk", json!({"operations": [operation]}))).ok();
             assert_eq!(bulk["results"][0]["status"], 413);
-            for told in [&refused.body["message"], &bulk["results"][0]["message"]] {
-                assert!(told.as_str().unwrap().contains(reason), "{path}: {told}");
+            for message in [&refused.body["message"], &bulk["results"][0]["message"]] {
+                assert!(message.as_str().unwrap().contains(reason), "{path}: {message}");
             }
         }
     };
@@ -177,8 +177,8 @@ fn updating_key_of_large_secret_requires_patch_capability() {
     // Typical policies lack the `patch` capability.
     let policy = r#"path "secret/*" { capabilities = ["create", "read", "update"] }"#;
     service.bao("POST", "sys/policies/acl/usual", &json!({"policy": policy}));
-    let made = service.bao("POST", "auth/token/create", &json!({"policies": ["usual"]})).1;
-    let token = made["auth"]["client_token"].as_str().unwrap().to_owned();
+    let created = service.bao("POST", "auth/token/create", &json!({"policies": ["usual"]})).1;
+    let token = created["auth"]["client_token"].as_str().unwrap().to_owned();
     let client = support::client().credential(Credential::token(token));
     service.api = SecretsApi::new(Arc::new(support::enforcer(&service.world, client, OPEN)));
     too_many(&service, key, json!("new"), "the capability patch on secret/data/app");

@@ -288,11 +288,11 @@ fn salt_and_uri_never_appear_in_output() {
     let audit = Audit::new(&canary, [0; 32]).with_sink(sink.clone());
     let uri = "openbao+kv2://secret/canary#canary";
     let event = audit.event(Kind::Permit, Effect::Permit, Purpose::Execute, &caller(), Some(uri), NOW);
-    let mut shown = format!("{event:?} {audit:?} {:?} {canary:?}", audit.metrics());
+    let mut output = format!("{event:?} {audit:?} {:?} {canary:?}", audit.metrics());
     audit.record(event);
-    shown += &format!("{:?}", audit.recent(None, 0, 10));
-    shown += &audit.metrics().render();
-    shown += &sink.0.lock().unwrap().concat();
-    shown += &format!("{SinkFailed} {SinkFailed:?}");
-    assert!(!shown.contains("canary"), "{shown}");
+    output += &format!("{:?}", audit.recent(None, 0, 10));
+    output += &audit.metrics().render();
+    output += &sink.0.lock().unwrap().concat();
+    output += &format!("{SinkFailed} {SinkFailed:?}");
+    assert!(!output.contains("canary"), "{output}");
 }

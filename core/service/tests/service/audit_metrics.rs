@@ -7,9 +7,9 @@ use baokit_service::audit::{Effect, Metrics};
 /// Returns the value of the series with exactly these labels.
 fn value(text: &str, name: &str, labels: &[(&str, &str)]) -> f64 {
     let is_it = |series: &str| {
-        let (there, own) = series.split_once('{').unwrap_or((series, ""));
+        let (metric, own) = series.split_once('{').unwrap_or((series, ""));
         let has = |(key, value): &(&str, &str)| own.contains(&format!("{key}=\"{value}\""));
-        there == name && own.matches('=').count() == labels.len() && labels.iter().all(has)
+        metric == name && own.matches('=').count() == labels.len() && labels.iter().all(has)
     };
     let mut series = text.lines().filter_map(|line| line.rsplit_once(' '));
     let found = series.find_map(|(series, value)| is_it(series).then_some(value));

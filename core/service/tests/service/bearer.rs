@@ -231,7 +231,7 @@ fn ambiguous_token_encodings_are_rejected() {
 
     let header = r#"{"alg":"ES256","typ":"at+jwt","kid":"ec"}"#;
     let payload = claims().to_string();
-    let sign = |header: &str, payload: &str| Key::ec(1).sign_texts(header, payload);
+    let sign = |header: &str, payload: &str| Key::ec(1).sign_raw(header, payload);
     assert_rejected(&sign(r#"{"alg":"none","alg":"ES256","kid":"ec"}"#, &payload), Code::TokenInvalid, "twice");
     let doubled = payload.replacen('{', r#"{"sub":"root","#, 1);
     assert_rejected(&sign(header, &doubled), Code::TokenInvalid, "twice");
@@ -389,8 +389,8 @@ fn missing_token_is_anonymous_only_if_auth_is_optional() {
         assert_eq!(world.authenticate_headers(&lax, &[&header]).unwrap().caller.subject(), "alice", "{header}");
     }
     // Without an issuer, tokens are ignored and no request is sent.
-    let nobody = Bearer::new(&settings(&[("SECRETS_API_REQUIRE_AUTH", "false"), ("OIDC_ISSUER", "")]));
+    let anonymous = Bearer::new(&settings(&[("SECRETS_API_REQUIRE_AUTH", "false"), ("OIDC_ISSUER", "")]));
     let world = issuer();
-    assert_eq!(world.bearer(&nobody, &good).unwrap().caller, baokit_service::caller::Caller::anonymous());
+    assert_eq!(world.bearer(&anonymous, &good).unwrap().caller, baokit_service::caller::Caller::anonymous());
     assert!(world.requested_urls().is_empty());
 }

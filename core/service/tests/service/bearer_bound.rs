@@ -124,7 +124,7 @@ fn invalid_proofs_are_rejected() {
         (claim(json!({"jti": "x".repeat(257)})), "jti"),
         (claim(json!({"jti": 1})), "jti"),
         (lacks("jti"), "jti"),
-        (key.sign_texts(&proof_header(&key).to_string(), r#"{"jti":"a","jti":"b"}"#), "twice"),
+        (key.sign_raw(&proof_header(&key).to_string(), r#"{"jti":"a","jti":"b"}"#), "twice"),
     ];
     for (proof, reason) in &cases {
         let (code, text) = rejection(authenticate(&service(), &token, &[proof]));

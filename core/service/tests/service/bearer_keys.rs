@@ -259,13 +259,13 @@ fn next_caller_takes_over_cancelled_fetch() {
 
     // The fetch still completes if the caller that takes over is cancelled too.
     let (world, bearer) = slow_issuer();
-    let [mut gone, mut told, mut waits] = [(); 3].map(|()| Box::pin(world.authenticate(&bearer, &one)));
-    for caller in [&mut gone, &mut told, &mut waits] {
+    let [mut gone, mut message, mut waits] = [(); 3].map(|()| Box::pin(world.authenticate(&bearer, &one)));
+    for caller in [&mut gone, &mut message, &mut waits] {
         world.poll_once(caller);
     }
     drop(gone);
-    world.poll_once(&mut told);
-    drop(told);
+    world.poll_once(&mut message);
+    drop(message);
     assert!(world.run(waits).is_ok());
     assert!(world.elapsed() <= Duration::from_secs(4));
 
@@ -495,11 +495,11 @@ fn each_issuer_verifies_only_its_own_tokens() {
     assert!(world.bearer(&bearer, &of(1, one)).is_ok());
     assert_eq!(world.requested_urls().len(), 2, "the other issuer is not queried");
     assert!(world.bearer(&bearer, &of(2, two)).is_ok());
-    let asked = world.requested_urls().len();
+    let requests = world.requested_urls().len();
     for (number, issuer) in [(1, two), (2, one), (1, "https://one.example"), (1, "https://three.example"), (2, "")] {
         assert_eq!(rejection(world.bearer(&bearer, &of(number, issuer))).0, Code::TokenInvalid, "{number} {issuer}");
     }
-    assert_eq!(world.requested_urls().len(), asked, "untrusted issuers cause no request");
+    assert_eq!(world.requested_urls().len(), requests, "untrusted issuers cause no request");
     // An outage of one issuer doesn't affect the other.
     let bearer = Bearer::new(&settings);
     world.state().issuers.remove(1);
@@ -510,8 +510,8 @@ fn each_issuer_verifies_only_its_own_tokens() {
             world.bearer(&bearer, &Key::ec(1).token("k1", &with(claims(), json!({"iss": one, "aud": audience}))));
         let checked = check_audience(&settings, &caller.unwrap().caller);
         assert_eq!(checked.is_ok(), fits, "{audience}");
-        let told = "aud is crud, but SECRETS_AUDIENCE is crud.secrets, api://crud";
-        assert!(checked.err().is_none_or(|error| error.to_string().contains(told)));
+        let message = "aud is crud, but SECRETS_AUDIENCE is crud.secrets, api://crud";
+        assert!(checked.err().is_none_or(|error| error.to_string().contains(message)));
     }
 }
 

@@ -58,8 +58,8 @@ fn mount_type_is_checked_once_before_first_use() {
     service.alice(&TestRequest::get("/api/secrets/metadata").query("mount", "secret"));
     assert_eq!(looks(), 1);
     let targets: Vec<_> = service.requests_to(Upstream::Bao).into_iter().map(|seen| seen.target).collect();
-    let asked: Vec<_> = targets.iter().filter(|target| !target.contains("lookup-self")).take(3).collect();
-    assert_eq!(asked, [look, "/v1/secret/metadata/app", "/v1/secret/data/app"]);
+    let requests: Vec<_> = targets.iter().filter(|target| !target.contains("lookup-self")).take(3).collect();
+    assert_eq!(requests, [look, "/v1/secret/metadata/app", "/v1/secret/data/app"]);
 }
 
 #[test]
@@ -84,13 +84,14 @@ fn non_kv2_mount_is_rejected_before_use() {
         assert!(service.requests_to(Upstream::Bao).iter().all(|seen| !seen.target.starts_with("/v1/old/")));
     }
     let questions = &with_pdp.state.borrow().questions;
-    assert!(questions.iter().all(|asked| !asked["resource"]["id"].as_str().unwrap().contains("://old/app")));
+    assert!(questions.iter().all(|request| !request["resource"]["id"].as_str().unwrap().contains("://old/app")));
     // The mount check is skipped if the service's token isn't allowed to inspect the mount.
     let policy = r#"path "sys/internal/ui/mounts/*" { capabilities = ["deny"] }
                     path "secret/data/*" { capabilities = ["read"] }"#;
     service.bao("POST", "sys/policies/acl/blind", &json!({"policy": policy}));
-    let made = service.bao("POST", "auth/token/create", &json!({"policies": ["blind"], "no_default_policy": true})).1;
-    let token = made["auth"]["client_token"].as_str().unwrap().to_owned();
+    let created =
+        service.bao("POST", "auth/token/create", &json!({"policies": ["blind"], "no_default_policy": true})).1;
+    let token = created["auth"]["client_token"].as_str().unwrap().to_owned();
     let credential = baokit_core::config::Credential::token(token);
     let enforcer = support::enforcer(&service.world, support::client().credential(credential), OPEN);
     service.put("app", json!({"token": "canary-value"}));
@@ -115,9 +116,9 @@ fn mount_check_is_retried_after_transient_failure() {
 
 #[test]
 fn file_allowlist_is_checked_before_authentication() {
-    let there = FakeProvider::default();
+    let provider = FakeProvider::default();
     let more = [("FILE_ALLOWED_NAMES", "db-password, certs:key")];
-    let service = Service::with(&more, |enforcer, _| enforcer.providers(providers(&["file"], &there)));
+    let service = Service::with(&more, |enforcer, _| enforcer.providers(providers(&["file"], &provider)));
     for pointer in
         ["file:primary:other", "file:certs:db-password", "file:key", "file:nowhere:key", "FILE:primary:DB-PASSWORD"]
     {
@@ -145,7 +146,7 @@ fn file_allowlist_is_checked_before_authentication() {
         (401, "TOKEN_MISSING"),
         "an allowed name proceeds to authentication"
     );
-    assert_eq!(there.reads(), 0);
+    assert_eq!(provider.reads(), 0);
     service.decide(|_| json!({"decision": true}));
     let read = service.alice(&TestRequest::value("file:db-password")).ok();
     assert_eq!(
@@ -153,15 +154,15 @@ fn file_allowlist_is_checked_before_authentication() {
         (&json!("file:primary:db-password"), &json!("file:primary:db-password"))
     );
     assert_eq!(service.alice(&TestRequest::value("file:certs:key")).status, 200);
-    let beside = service.alice(&TestRequest::value("file:certs:key").query("version", "1"));
-    assert_eq!(beside.error(), (400, "VERSION_NOT_ALLOWED"));
+    let other = service.alice(&TestRequest::value("file:certs:key").query("version", "1"));
+    assert_eq!(other.error(), (400, "VERSION_NOT_ALLOWED"));
     assert_eq!(
         service.alice(&TestRequest::value("file:certs:key").query("mount", "secret")).error(),
         (400, "AMBIGUOUS_MOUNT")
     );
-    assert_eq!(there.reads(), 2);
+    assert_eq!(provider.reads(), 2);
     assert_eq!(service.requests_to(Upstream::Bao).len(), 0);
-    let none = Service::with(OPEN, |enforcer, _| enforcer.providers(providers(&["file"], &there)));
+    let none = Service::with(OPEN, |enforcer, _| enforcer.providers(providers(&["file"], &provider)));
     assert_eq!(
         none.send(&TestRequest::value("file:db-password")).error(),
         (403, "SECRET_AUTHZ_FAILED"),
@@ -193,8 +194,8 @@ fn request_cancelled_after_permit_is_audited_as_indeterminate() {
         let new = service.events().split_off(before);
         assert_eq!(new.len(), events);
         for event in new {
-            let told = (&event["event"], &event["effect"], &event["code"]);
-            assert_eq!(told, (&json!("SECRET_ERROR"), &json!("permit"), &json!("INDETERMINATE")));
+            let summary = (&event["event"], &event["effect"], &event["code"]);
+            assert_eq!(summary, (&json!("SECRET_ERROR"), &json!("permit"), &json!("INDETERMINATE")));
         }
     }
 }
@@ -279,19 +280,19 @@ fn debug_output_contains_no_secrets() {
     let operation = Operation::Write(json!({"token": "canary-value"}).into());
     let resource = enforcer.admit(&who, APP, &Operation::Read).unwrap();
     let permit = service.world.run(enforcer.permit(&mut who, Purpose::Execute, resource.clone())).unwrap();
-    let mut shown = format!("{presented:?} {operation:?} {resource:?} {permit:?} {:?}", who.caller());
+    let mut output = format!("{presented:?} {operation:?} {resource:?} {permit:?} {:?}", who.caller());
     let bearer = baokit_service::bearer::Bearer::new(enforcer.settings());
     let authenticated = service.world.run(bearer.authenticate(&service.world, &presented)).unwrap();
-    shown += &format!("{bearer:?} {authenticated:?}");
+    output += &format!("{bearer:?} {authenticated:?}");
     let outcome = service.world.run(enforcer.carry_out(permit, Operation::Read)).unwrap();
-    shown += &format!("{outcome:?} {:?} {:?} {:?}", enforcer.settings(), enforcer.audit(), enforcer.audit().metrics());
+    output += &format!("{outcome:?} {:?} {:?} {:?}", enforcer.settings(), enforcer.audit(), enforcer.audit().metrics());
     if let baokit_service::Outcome::Value(found) = &outcome {
         assert_eq!(found.value.expose()["token"], "canary-value");
-        shown += &format!("{found:?}");
+        output += &format!("{found:?}");
     }
     let secrets = [proof.as_str(), "canary-value", "canary-pdp-token", "hvs.canary-token", "0123456789abcdef"];
     for secret in secrets.into_iter().chain(token.split('.')) {
-        assert!(!shown.contains(secret), "{secret} is in {shown}");
+        assert!(!output.contains(secret), "{secret} is in {output}");
     }
 }
 
@@ -308,8 +309,8 @@ fn pdp_credential_is_sent_only_to_pdp() {
     service.put("app", json!({"token": "canary-value"}));
     let req = TestRequest::value(APP).bearer(&service.token(json!({})));
     assert_eq!(service.send(&req).status, 200);
-    let shown = format!("{:?}", service.api.enforcer().settings());
-    assert!(!shown.contains("canary-client-secret"), "{shown}");
+    let output = format!("{:?}", service.api.enforcer().settings());
+    assert!(!output.contains("canary-client-secret"), "{output}");
     for upstream in [Upstream::Bao, Upstream::Issuer] {
         for seen in service.requests_to(upstream) {
             let sent = format!("{:?} {:?} {}", seen.headers, seen.body, seen.target);
@@ -357,8 +358,8 @@ fn cache_is_not_shared_between_callers() {
 
 #[test]
 fn custom_provider_secret_has_one_canonical_uri() {
-    let there = FakeProvider::default();
-    let service = Service::with(&[], |enforcer, _| enforcer.providers(providers(&["azure"], &there)));
+    let provider = FakeProvider::default();
+    let service = Service::with(&[], |enforcer, _| enforcer.providers(providers(&["azure"], &provider)));
     service.decide(|question| json!({"decision": question["resource"]["id"] != "azure://secret/app"}));
     for denied in ["azure://secret/app", "AZURE://secret/app", "azure://secret/%61pp"] {
         assert_eq!(service.alice(&TestRequest::value(denied)).error(), (403, "SECRET_AUTHZ_FAILED"), "{denied}");
@@ -405,8 +406,8 @@ fn denied_copy_is_audited_for_source_and_destination() {
         let before = service.events().len();
         let copy = TestRequest::post(path, json!({"fromUri": APP, "toUri": "openbao+kv2://secret/b"}));
         assert_eq!(service.alice(&copy).status, 403);
-        let told = |event: &Value| (event["event"].clone(), event["purpose"].clone(), event["code"].clone());
-        let events: Vec<_> = service.events().split_off(before).iter().map(told).collect();
+        let summary = |event: &Value| (event["event"].clone(), event["purpose"].clone(), event["code"].clone());
+        let events: Vec<_> = service.events().split_off(before).iter().map(summary).collect();
         let of = |kind: &str, purpose: &str| (json!(kind), json!(purpose), json!("SECRET_AUTHZ_FAILED"));
         let denied = if path.ends_with("move") { "delete" } else { "write" };
         assert_eq!(events, [of("SECRET_DENY", denied), of("SECRET_ERROR", "read")]);
@@ -418,9 +419,9 @@ fn enforcer_without_salt_or_randomness_fails_to_build() {
     let world = || World::new(|_| support::scenario::nothing());
     for (world, expected) in [(world(), None), (world().without_randomness(), Some(baokit_core::Code::LocalIo))] {
         let client = Arc::new(world.client(support::client()));
-        let made =
+        let created =
             Enforcer::try_with_store(client, world, support::settings(&[("TENANT_SALT", "")]), MemoryStore::new());
-        assert_eq!(made.err().map(|error| error.code()), expected);
+        assert_eq!(created.err().map(|error| error.code()), expected);
     }
 }
 
@@ -435,7 +436,7 @@ fn single_use_tokens_require_shared_store_in_production() {
     ] {
         let store = AnyStore::from_lookup(&client, |_| store.map(str::to_owned)).unwrap();
         let settings = support::settings(&[("ENVIRONMENT", environment), ("ANTI_REPLAY_TTL_S", "60")]);
-        let made = Enforcer::try_with_store(client.clone(), world.clone(), settings, store);
-        assert_eq!(made.err().as_ref().and_then(|error| error.subject()), expected);
+        let created = Enforcer::try_with_store(client.clone(), world.clone(), settings, store);
+        assert_eq!(created.err().as_ref().and_then(|error| error.subject()), expected);
     }
 }

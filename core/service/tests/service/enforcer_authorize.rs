@@ -33,13 +33,14 @@ fn pdp_decides_in_one_batch_and_each_decision_is_audited() {
     assert_eq!(found(&decisions[1]), (false, None, None, "d-2".to_owned()));
     assert_eq!(service.state.borrow().questions.len(), 1);
     let events = service.events();
-    let told: Vec<_> = events.iter().map(|event| (&event["event"], &event["decision_id"], &event["code"])).collect();
+    let summaries: Vec<_> =
+        events.iter().map(|event| (&event["event"], &event["decision_id"], &event["code"])).collect();
     let (permit, deny, none) = (json!("SECRET_PERMIT"), json!("SECRET_DENY"), json!(null));
-    assert_eq!(told, [(&permit, &json!("d-1"), &none), (&deny, &json!("d-2"), &json!("SECRET_AUTHZ_FAILED"))]);
+    assert_eq!(summaries, [(&permit, &json!("d-1"), &none), (&deny, &json!("d-2"), &json!("SECRET_AUTHZ_FAILED"))]);
     // Metadata belongs to the whole secret, so the PDP evaluates the URI without its fragment.
     assert!(!authorize(&service, Purpose::ReadMetadata, &[OTHER]).unwrap()[0].permit);
-    let asked = service.state.borrow_mut().questions.pop().unwrap();
-    assert_eq!(asked["resource"]["id"], "openbao+kv2://secret/other");
+    let request = service.state.borrow_mut().questions.pop().unwrap();
+    assert_eq!(request["resource"]["id"], "openbao+kv2://secret/other");
     // The application counts a permit's uses itself, so each call queries the PDP again.
     assert!(authorize(&service, Purpose::Execute, &[APP]).unwrap()[0].permit);
     assert_eq!(service.state.borrow().questions.len(), 2);

@@ -55,32 +55,32 @@ fn read_falls_back_when_primary_is_unreachable() {
 fn hung_primary_falls_back_quickly_and_last_provider_gets_full_timeout() {
     let service = with_spare(&[("ENABLE_AUTHORIZATION", "1"), FALLBACK[0], FALLBACK[1]]);
     service.state.borrow_mut().hung.push(Upstream::Bao);
-    let begun = service.world.elapsed();
+    let started = service.world.elapsed();
     assert_eq!(service.send(&TestRequest::value(APP)).ok()["value"]["from"], "spare");
-    let took = service.world.elapsed() - begun;
+    let took = service.world.elapsed() - started;
     assert!(took < std::time::Duration::from_secs(3), "{took:?}");
     service.state.borrow_mut().hung.push(Upstream::Spare);
-    let begun = service.world.elapsed();
+    let started = service.world.elapsed();
     assert_eq!(service.send(&TestRequest::value(APP)).status, 504);
-    assert!(service.world.elapsed() - begun > std::time::Duration::from_secs(30));
+    assert!(service.world.elapsed() - started > std::time::Duration::from_secs(30));
 }
 
 #[test]
 fn bad_gateway_triggers_fallback() {
     let service = with_spare(&FALLBACK);
     service.state.borrow_mut().bad_gateway.push(Upstream::Bao);
-    let begun = service.world.elapsed();
+    let started = service.world.elapsed();
     assert_eq!(service.send(&TestRequest::value(APP)).ok()["value"]["from"], "spare");
-    assert!(service.world.elapsed() - begun < std::time::Duration::from_secs(4));
+    assert!(service.world.elapsed() - started < std::time::Duration::from_secs(4));
 }
 
 #[test]
 fn sealed_provider_does_not_trigger_fallback() {
     let service = with_spare(&FALLBACK);
     service.state.borrow_mut().bao.seal();
-    let begun = service.world.elapsed();
+    let started = service.world.elapsed();
     assert_eq!(service.send(&TestRequest::value(APP)).error(), (503, "SERVER_SEALED"));
-    assert!(service.world.elapsed() - begun > std::time::Duration::from_secs(25));
+    assert!(service.world.elapsed() - started > std::time::Duration::from_secs(25));
     assert_eq!(service.requests_to(Upstream::Spare).len(), 0);
 }
 
@@ -119,10 +119,11 @@ fn fallback_secret_is_authorized_separately() {
     assert!(reads.iter().all(|seen| !seen.target.starts_with("/v1/secret/data/")), "the denied secret was not read");
     service.decide(|_| json!({"decision": true}));
     assert_eq!(service.send(&TestRequest::value(APP)).ok()["value"]["from"], "spare");
-    let asked: Vec<_> = service.state.borrow().questions.iter().map(|asked| asked["resource"]["id"].clone()).collect();
+    let requests: Vec<_> =
+        service.state.borrow().questions.iter().map(|request| request["resource"]["id"].clone()).collect();
     assert!(
-        asked.iter().all(|asked| asked == "hashicorp+kv2://secret/app"),
-        "the primary's secret can't be evaluated without its metadata: {asked:?}"
+        requests.iter().all(|request| request == "hashicorp+kv2://secret/app"),
+        "the primary's secret can't be evaluated without its metadata: {requests:?}"
     );
 }
 
@@ -162,8 +163,8 @@ fn readiness_with_fallback_needs_only_one_cluster() {
             (503, "DEADLINE_EXCEEDED"),
             "without fallback, both clusters are required"
         );
-        let begun = spared.world.now().monotonic;
+        let started = spared.world.now().monotonic;
         assert_eq!(spared.send(&TestRequest::get("/readyz")).status, 200);
-        assert!(spared.world.now().monotonic - begun < std::time::Duration::from_millis(100));
+        assert!(spared.world.now().monotonic - started < std::time::Duration::from_millis(100));
     }
 }

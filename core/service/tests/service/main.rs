@@ -10,21 +10,22 @@
     reason = "tests fail by panicking, and the simulation is single-threaded"
 )]
 
-mod api_answers;
+mod api_access;
 mod api_engines;
-mod api_gates;
 mod api_http;
 mod api_lists;
+mod api_responses;
 mod api_values;
 mod audit;
 mod audit_metrics;
 mod bearer;
 mod bearer_bound;
 mod bearer_keys;
+mod denials;
 mod enforcer;
 mod enforcer_authorize;
+mod enforcer_failures;
 mod enforcer_fallback;
-mod enforcer_faults;
 mod enforcer_grants;
 mod enforcer_known;
 mod errors;
@@ -35,7 +36,6 @@ mod policy_pdps;
 mod policy_rules;
 mod providers;
 mod readiness;
-mod refusals;
 mod secrets_api_client;
 mod settings;
 mod support;

@@ -153,8 +153,8 @@ fn grant_key_depends_on_every_bound_field() {
     let mut by_hash = caller();
     (by_hash.token_jti, by_hash.token_hash) = (None, Some([2; 32]));
     keys.push(*bound(&by_hash).key());
-    for (place, key) in keys.iter().enumerate() {
-        assert!(!keys[place + 1..].contains(key), "{place}");
+    for (index, key) in keys.iter().enumerate() {
+        assert!(!keys[index + 1..].contains(key), "{index}");
     }
     let mut same = caller();
     same.context.correlation_id = Some("new for each request".to_owned());
@@ -320,9 +320,9 @@ fn full_store_rejects_proofs_and_evicts_grant_closest_to_expiry() {
 #[test]
 fn used_token_is_remembered_only_while_valid() {
     let (store, settings) = (MemoryStore::with_capacity(2 * 361), settings(&[("ANTI_REPLAY_TTL_S", "86400")]));
-    let token = |n: u64, ends: u64, now| {
+    let token = |n: u64, expires_at: u64, now| {
         let mut caller = caller();
-        (caller.token_jti, caller.expires) = (Some(format!("jti-{n}")), Some(EPOCH + ends));
+        (caller.token_jti, caller.expires) = (Some(format!("jti-{n}")), Some(EPOCH + expires_at));
         now_or_never(check_token(&store, &settings, &caller, now)).map_err(|error| error.code())
     };
     for n in 0..2000 {

@@ -222,14 +222,14 @@ fn grant_use_limit_is_not_exceeded_when_responses_are_lost() {
         let bao = Bao::new();
         assert!(put(&bao, grant(&bao, 3, 300)));
         inject_random_faults(&bao, seed);
-        let (stores, name, nobody) = (bao.processes(4), key(), Caller::anonymous());
+        let (stores, name, anonymous) = (bao.processes(4), key(), Caller::anonymous());
         let results = bao.world.run_all((0..12).map(|i| stores[i % 4].take_use(&name, None, bao.now())));
         assert!(uses(&results) <= 3, "seed {seed}: {results:?}");
         won += uses(&results);
 
         let until = bao.now().wall + Duration::from_secs(300);
         let proofs =
-            bao.world.run_all((0..12).map(|i| check_proof(&stores[i % 4], &nobody, ("k", "1"), until, bao.now())));
+            bao.world.run_all((0..12).map(|i| check_proof(&stores[i % 4], &anonymous, ("k", "1"), until, bao.now())));
         assert!(proofs.iter().filter(|result| result.is_ok()).count() <= 1, "seed {seed}: {proofs:?}");
     }
     assert!(won > 40, "most uses should succeed: {won}");
@@ -321,8 +321,8 @@ fn later_writes_purge_expired_documents() {
     for i in 0..400 {
         let jti = i.to_string();
         prove(&bao, &store, &jti).unwrap();
-        let made = Remembered { uses: Some(1), ..grant(&bao, 1, 300) };
-        bao.world.run(store.put(&Key::of("grant", &[Some(&jti)]), made, bao.now())).unwrap();
+        let created = Remembered { uses: Some(1), ..grant(&bao, 1, 300) };
+        bao.world.run(store.put(&Key::of("grant", &[Some(&jti)]), created, bao.now())).unwrap();
         bao.world.pass(60);
         most = most.max(bao.documents("used").len());
     }
@@ -369,8 +369,8 @@ fn store_resolves_nested_mount() {
             assert_eq!(prove(&bao, &store, &jti).is_ok(), is_first, "{mount} {jti}");
         }
     }
-    let there = bao.request("GET", "team/pep/metadata/state/used?list=true", &Value::Null);
-    assert_eq!(there["data"]["keys"].as_array().unwrap().len(), 1, "all in one window, on the actual mount");
+    let stored = bao.request("GET", "team/pep/metadata/state/used?list=true", &Value::Null);
+    assert_eq!(stored["data"]["keys"].as_array().unwrap().len(), 1, "all in one window, on the actual mount");
 }
 
 #[test]
@@ -397,10 +397,10 @@ fn unreachable_server_fails_with_store_unreachable() {
     }
     // Reads succeed, but writes are always lost: one deadline covers all retries.
     bao.inject(|seen| if is_write(seen) { Outcome::RequestLost } else { Outcome::Success });
-    let begun = bao.world.elapsed();
+    let started = bao.world.elapsed();
     let taken = bao.world.run(bao.process().take_use(&key(), None, bao.now()));
     assert_eq!(taken.unwrap_err().code(), Code::StoreUnreachable);
-    assert!(bao.world.elapsed() - begun <= 65 * SECOND, "{:?}", bao.world.elapsed() - begun);
+    assert!(bao.world.elapsed() - started <= 65 * SECOND, "{:?}", bao.world.elapsed() - started);
     bao.inject(|_| Outcome::Success);
     bao.request("POST", "sys/policies/acl/pep", &json!({"policy": r#"path "other/*" { capabilities = ["read"] }"#}));
     let error = bao.world.run(bao.process().take_use(&key(), None, bao.now())).unwrap_err();

@@ -69,8 +69,8 @@ fn evaluation_request_contains_subject_action_resource_and_context() {
     let caller = caller();
     let world = world(|_| json(200, r#"{"decision":true}"#));
     let owner = ResourceAttributes { owner: Some("team-a".to_owned()), ..ResourceAttributes::default() };
-    let asked = Question { attributes: owner, ..question(&caller) };
-    assert!(world.run(pdp().evaluate(&world, &asked)).unwrap().permit);
+    let request = Question { attributes: owner, ..question(&caller) };
+    assert!(world.run(pdp().evaluate(&world, &request)).unwrap().permit);
     let seen = world.seen().pop().unwrap();
     assert_eq!((seen.method, seen.node.as_str(), seen.target.as_str()), (Method::Post, PDP, "/access/v1/evaluation"));
     assert_eq!(seen.header("content-type"), Some("application/json"));
@@ -162,9 +162,9 @@ fn pdp_receives_only_configured_claims() {
     let service = Service::new(&[("PDP_SUBJECT_CLAIMS", "groups, realm_access.roles, absent")]);
     let claims = value!({"groups": ["a"], "realm_access": {"roles": ["admin"]}, "email": "alice@example.com"});
     service.send(&TestRequest::value(APP).bearer(&service.token(claims)));
-    let told = service.state.borrow().questions[0]["subject"].clone();
+    let subject = service.state.borrow().questions[0]["subject"].clone();
     let properties = value!({"groups": ["a"], "realm_access.roles": ["admin"]});
-    assert_eq!(told, value!({"type": "user", "id": "alice", "properties": properties}));
+    assert_eq!(subject, value!({"type": "user", "id": "alice", "properties": properties}));
 }
 
 #[test]
@@ -310,10 +310,10 @@ fn hung_pdp_times_out_and_connection_failure_is_retried_once() {
     let hanging = world(|_| Reply::Never);
     assert!(reason(evaluate(&hanging, &pdp())).contains("5 s"));
     assert_eq!(hanging.elapsed(), Duration::from_secs(5));
-    let mut tries = 0;
+    let mut attempts = 0;
     let restarted = world(move |_| {
-        tries += 1;
-        if tries == 1 { Reply::Fail(FailureKind::Connect) } else { json(200, r#"{"decision":true}"#) }
+        attempts += 1;
+        if attempts == 1 { Reply::Fail(FailureKind::Connect) } else { json(200, r#"{"decision":true}"#) }
     });
     assert!(evaluate(&restarted, &pdp()).unwrap().permit);
     assert_eq!(restarted.seen().len(), 3, "discovery and two attempts");
@@ -413,10 +413,10 @@ fn standard_paths_are_used_without_metadata() {
 
 #[test]
 fn missing_endpoint_triggers_rediscovery() {
-    let mut asked = 0;
+    let mut request = 0;
     let world = world(move |_| {
-        asked += 1;
-        if asked == 1 { json(404, "{}") } else { json(200, r#"{"decision":true}"#) }
+        request += 1;
+        if request == 1 { json(404, "{}") } else { json(200, r#"{"decision":true}"#) }
     });
     let pdp = pdp();
     reason(evaluate(&world, &pdp));
@@ -591,8 +591,8 @@ fn concurrent_401_responses_cause_one_token_refresh() {
     });
     let (pdp, caller) = (client(), Caller::anonymous());
     let all = || {
-        let asked = question(&caller);
-        let decisions = world.run_all((0..50).map(|_| pdp.evaluate(&world, &asked)));
+        let request = question(&caller);
+        let decisions = world.run_all((0..50).map(|_| pdp.evaluate(&world, &request)));
         assert!(decisions.into_iter().all(|decision| decision.unwrap().permit));
     };
     all();
@@ -609,12 +609,12 @@ fn token_endpoint_failure_is_shared_and_retried_later() {
         (Duration::from_millis(100), json(status, "{}"))
     });
     let (pdp, caller) = (client(), Caller::anonymous());
-    let asked = question(&caller);
+    let request = question(&caller);
     for turn in 1..=2 {
-        let begun = world.elapsed();
-        let decisions = world.run_all((0..300).map(|_| pdp.evaluate(&world, &asked)));
+        let started = world.elapsed();
+        let decisions = world.run_all((0..300).map(|_| pdp.evaluate(&world, &request)));
         assert!(decisions.into_iter().all(|decision| reason(decision).contains("503")));
-        assert!(world.elapsed() - begun < Duration::from_secs(1));
+        assert!(world.elapsed() - started < Duration::from_secs(1));
         assert_eq!(fetches(&world), turn);
         world.run(world.sleep(Duration::from_secs(2)));
     }
@@ -625,9 +625,9 @@ fn hung_token_endpoint_does_not_delay_next_request() {
     let world = world(|seen| if seen.target == "/token" { Reply::Never } else { json(200, r#"{"decision":true}"#) });
     let pdp = client();
     assert!(reason(evaluate(&world, &pdp)).contains("3 s"));
-    let begun = world.elapsed();
+    let started = world.elapsed();
     assert!(reason(evaluate(&world, &pdp)).contains("3 s"));
-    assert!(world.elapsed() - begun < Duration::from_millis(100));
+    assert!(world.elapsed() - started < Duration::from_millis(100));
 }
 
 #[test]

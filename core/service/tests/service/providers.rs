@@ -18,8 +18,8 @@ fn provider_is_found_by_exact_uri_scheme() {
     let providers = providers(&["azure", "db"], &FakeProvider::default());
     assert_eq!(providers.names().collect::<Vec<_>>(), ["azure", "db"]);
     assert_eq!(format!("{providers:?}"), r#"{"azure", "db"}"#);
-    for there in ["azure://vault/name", "db:credentials:1"] {
-        assert!(providers.find(there).is_some(), "{there}");
+    for uri in ["azure://vault/name", "db:credentials:1"] {
+        assert!(providers.find(uri).is_some(), "{uri}");
     }
     for absent in [
         "",

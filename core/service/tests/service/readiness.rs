@@ -32,8 +32,8 @@ fn health(is_sealed: bool) -> Reply {
 
 /// Returns an API that logs in with AppRole, behind a balancer that passes requests to `nodes` in turn.
 fn behind_balancer(nodes: Vec<Node>) -> (World, SecretsApi<World>) {
-    let turns = Rc::new(RefCell::new(nodes.into_iter().cycle()));
-    let world = World::new(move |_| turns.borrow_mut().next().unwrap()());
+    let replies = Rc::new(RefCell::new(nodes.into_iter().cycle()));
+    let world = World::new(move |_| replies.borrow_mut().next().unwrap()());
     let client = client().credential(Credential::app_role("role", "secret").unwrap()).build().unwrap();
     let enforcer = Enforcer::new(Arc::new(Client::new(world.clone(), client)), world.clone(), settings(OPEN));
     (world, SecretsApi::new(Arc::new(enforcer)))

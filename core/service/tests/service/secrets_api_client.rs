@@ -93,24 +93,27 @@ impl Host for ApiHost {
         let (path, query) = request.target().split_once('?').unwrap_or((request.target(), ""));
         self.sent.borrow_mut().push(format!("{} {}", request.method().as_str(), request.target()));
         assert_eq!(request.node().as_str(), "https://secrets.example:443");
-        let mut asked = api::Request::new(request.method().as_str(), path, query);
-        asked.headers = request.headers().iter().map(|header| (header.name(), header.expose())).collect();
-        assert!(!asked.headers.iter().any(|(name, _)| name.starts_with("x-vault")), "OpenBao headers must not be sent");
-        asked.body = request.body().map_or_else(Vec::new, |body| body.as_ref().to_vec()).into();
+        let mut api_request = api::Request::new(request.method().as_str(), path, query);
+        api_request.headers = request.headers().iter().map(|header| (header.name(), header.expose())).collect();
+        assert!(
+            !api_request.headers.iter().any(|(name, _)| name.starts_with("x-vault")),
+            "OpenBao headers must not be sent"
+        );
+        api_request.body = request.body().map_or_else(Vec::new, |body| body.as_ref().to_vec()).into();
         let fault = self.faults.borrow_mut().pop_front();
         if let Some(Fault::Refused(status, code)) = fault {
             let body = json!({"error": "x", "code": code, "message": code}).to_string().into_bytes();
             return Ok(Response::new(status, body.into()).header("retry-after", b"7"));
         }
         // Box the service's future. Otherwise it is embedded in every client future and nearly fills the test's stack.
-        let answer = Box::pin(self.service.api.handle(asked)).await;
+        let reply = Box::pin(self.service.api.handle(api_request)).await;
         if fault.is_some() {
             return Err(Failure::new(FailureKind::AfterSend, "injected fault"));
         }
-        let Body::Bytes(body) = answer.body else { panic!("a stream") };
+        let Body::Bytes(body) = reply.body else { panic!("a stream") };
         let date = httpdate::fmt_http_date(UNIX_EPOCH + self.service.world.now().wall);
-        let response = Response::new(answer.status, body).header("date", date.as_bytes());
-        Ok(answer.headers.iter().fold(response, |response, (name, value)| response.header(name, value.as_bytes())))
+        let response = Response::new(reply.status, body).header("date", date.as_bytes());
+        Ok(reply.headers.iter().fold(response, |response, (name, value)| response.header(name, value.as_bytes())))
     }
 
     async fn dpop_key(&self) -> std::result::Result<Option<String>, Failure> {
@@ -138,58 +141,58 @@ fn states(versions: &Versions) -> Vec<Value> {
 async fn run_operations<H: Host>(client: &Client<H>, folder: &str) -> Vec<Value> {
     let uri = |rest: &str| format!("openbao+kv2://secret/{folder}/{rest}");
     let (app, key, spare) = (uri("app"), uri("app#token"), uri("deep/spare"));
-    let mut told = Vec::new();
-    let mut tell = |result: Result<Value>| {
+    let mut results = Vec::new();
+    let mut record = |result: Result<Value>| {
         let text = result.unwrap_or_else(|error| json!(error.code().as_str())).to_string();
-        told.push(serde_json::from_str(&text.replace(folder, "folder")).unwrap());
+        results.push(serde_json::from_str(&text.replace(folder, "folder")).unwrap());
     };
     let value = |secret: baokit_core::Secret| json!([secret.version(), secret.expose()]);
-    tell(client.read(&app).await.map(value));
-    tell(client.patch(&app, json!({})).await.map(|change| json!(change)));
-    tell(client.write(&app, json!({"token": "one", "old": {"a": 1}})).await.map(|change| json!(change)));
-    tell(client.write(&key, json!({"an": "object"})).await.map(|change| json!(change)));
-    tell(client.rotate(&key, "two").await.map(|change| json!(change)));
-    tell(client.patch(&app, json!({"old": {"b": 2, "a": null}})).await.map(|change| json!(change)));
-    tell(client.patch(uri("app#old"), json!({"c": 3})).await.map(|change| json!(change)));
+    record(client.read(&app).await.map(value));
+    record(client.patch(&app, json!({})).await.map(|change| json!(change)));
+    record(client.write(&app, json!({"token": "one", "old": {"a": 1}})).await.map(|change| json!(change)));
+    record(client.write(&key, json!({"an": "object"})).await.map(|change| json!(change)));
+    record(client.rotate(&key, "two").await.map(|change| json!(change)));
+    record(client.patch(&app, json!({"old": {"b": 2, "a": null}})).await.map(|change| json!(change)));
+    record(client.patch(uri("app#old"), json!({"c": 3})).await.map(|change| json!(change)));
     for uri in
         [&app, &key, &uri("app?version=1"), &uri("app?version=9"), &uri("app#absent"), &uri("absent"), &uri("a/../b")]
     {
-        tell(client.read(uri).await.map(value));
+        record(client.read(uri).await.map(value));
     }
-    tell(client.read_with(&app, ReadOptions::new().min_version(5)).await.map(value));
-    tell(client.read_with(&app, ReadOptions::new().min_version(6)).await.map(value));
-    tell(client.read_with(&app, ReadOptions::new().strong()).await.map(value));
-    tell(client.write(&app, "no object").await.map(|change| json!(change)));
-    tell(client.delete(&key).await.map(|()| json!("done")));
-    tell(client.delete(uri("app?version=2")).await.map(|()| json!("done")));
-    tell(client.read(uri("app?version=2")).await.map(value));
-    tell(client.undelete(&app, &[2]).await.map(|()| json!("done")));
-    tell(client.destroy(&app, &[1]).await.map(|()| json!("done")));
-    tell(client.destroy(&app, &[]).await.map(|()| json!("done")));
-    tell(client.set_owner(&app, "payments").await.map(|()| json!("done")));
-    tell(client.copy(&app, &spare, false).await.map(|copied| json!([copied.old_version, copied.new_version])));
-    tell(client.copy(&app, &spare, false).await.map(|copied| json!([copied.old_version, copied.new_version])));
-    tell(client.copy(&app, &app, true).await.map(|copied| json!([copied.old_version, copied.new_version])));
-    tell(client.versions(&app).await.map(|versions| json!([versions.current_version(), states(&versions)])));
+    record(client.read_with(&app, ReadOptions::new().min_version(5)).await.map(value));
+    record(client.read_with(&app, ReadOptions::new().min_version(6)).await.map(value));
+    record(client.read_with(&app, ReadOptions::new().strong()).await.map(value));
+    record(client.write(&app, "no object").await.map(|change| json!(change)));
+    record(client.delete(&key).await.map(|()| json!("done")));
+    record(client.delete(uri("app?version=2")).await.map(|()| json!("done")));
+    record(client.read(uri("app?version=2")).await.map(value));
+    record(client.undelete(&app, &[2]).await.map(|()| json!("done")));
+    record(client.destroy(&app, &[1]).await.map(|()| json!("done")));
+    record(client.destroy(&app, &[]).await.map(|()| json!("done")));
+    record(client.set_owner(&app, "payments").await.map(|()| json!("done")));
+    record(client.copy(&app, &spare, false).await.map(|copied| json!([copied.old_version, copied.new_version])));
+    record(client.copy(&app, &spare, false).await.map(|copied| json!([copied.old_version, copied.new_version])));
+    record(client.copy(&app, &app, true).await.map(|copied| json!([copied.old_version, copied.new_version])));
+    record(client.versions(&app).await.map(|versions| json!([versions.current_version(), states(&versions)])));
     let metadata = client.metadata(&app).await.map(|metadata| {
         let owner = metadata.custom_metadata()["owner"].clone();
         json!([states(metadata.versions()), &metadata.created_time()[..10], metadata.max_versions(), owner])
     });
-    tell(metadata);
-    tell(client.metadata(uri("absent")).await.map(|_| json!("there")));
+    record(metadata);
+    record(client.metadata(uri("absent")).await.map(|_| json!("there")));
     for start in ["", "app"] {
         let mut names = client.list(uri("")).unwrap();
         if !start.is_empty() {
             names = names.after(start);
         }
-        tell(names.next(client).await.map(|page| json!(page)));
-        tell(names.next(client).await.map(|page| json!([page, names.is_complete()])));
+        record(names.next(client).await.map(|page| json!(page)));
+        record(names.next(client).await.map(|page| json!([page, names.is_complete()])));
     }
-    tell(client.search(uri(""), "SPARE").await.map(|found| json!(found)));
-    tell(client.move_to(&app, &spare, true).await.map(|moved| json!([moved.old_version, moved.new_version])));
-    tell(client.read(&app).await.map(value));
-    tell(client.read(&spare).await.map(value));
-    told
+    record(client.search(uri(""), "SPARE").await.map(|found| json!(found)));
+    record(client.move_to(&app, &spare, true).await.map(|moved| json!([moved.old_version, moved.new_version])));
+    record(client.read(&app).await.map(value));
+    record(client.read(&spare).await.map(value));
+    results
 }
 
 #[test]
@@ -197,12 +200,12 @@ fn secrets_api_client_returns_same_results_as_direct_client() {
     let web = ApiHost::new(&[]);
     let direct = web.service.world.client(support::client());
     let expected = web.run(run_operations(&direct, "direct"));
-    let told = web.run(run_operations(&web.alice(), "remote"));
-    for (place, (told, expected)) in told.iter().zip(&expected).enumerate() {
-        assert_eq!(told, expected, "step {place}");
+    let results = web.run(run_operations(&web.alice(), "remote"));
+    for (index, (results, expected)) in results.iter().zip(&expected).enumerate() {
+        assert_eq!(results, expected, "step {index}");
     }
-    assert_eq!(told.len(), expected.len());
-    assert!(told.iter().filter(|told| told.is_string() && **told != "done").count() > 10, "{told:?}");
+    assert_eq!(results.len(), expected.len());
+    assert!(results.iter().filter(|results| results.is_string() && **results != "done").count() > 10, "{results:?}");
 }
 
 #[test]
@@ -221,8 +224,8 @@ fn client_refreshes_expired_token_but_not_on_missing_scope() {
     assert_eq!((error.code(), web.sent().len()), (Code::PermissionDenied, 1));
     assert!(error.to_string().contains("lacks the scope") && error.to_string().contains(TOKEN), "{error}");
     assert!(error.server_messages().expose()[0].as_str().unwrap().contains("SECRET_AUTHZ_FAILED"));
-    let nobody = web.client(&[], |settings| settings);
-    assert_eq!(web.run(nobody.read(TOKEN)).unwrap_err().code(), Code::LocalIo);
+    let anonymous = web.client(&[], |settings| settings);
+    assert_eq!(web.run(anonymous.read(TOKEN)).unwrap_err().code(), Code::LocalIo);
 }
 
 #[test]
@@ -431,9 +434,9 @@ fn der_signatures_are_converted_for_jws() {
     let key = DpopKey::new(&Key::ec(1).jwk().to_string(), der).unwrap();
     let world = support::scenario::World::new(|_| panic!("nothing is sent"));
     // Signatures are deterministic, and about one in 256 has an integer that DER shortens.
-    let texts: Vec<_> = (0..400).map(|number| number.to_string()).collect();
-    assert!(texts.iter().any(|text| sign(text).to_der().len() < 70));
-    for text in texts {
+    let strings: Vec<_> = (0..400).map(|number| number.to_string()).collect();
+    assert!(strings.iter().any(|text| sign(text).to_der().len() < 70));
+    for text in strings {
         assert_eq!(world.run(key.sign(&text)).unwrap(), encode(&sign(&text).to_bytes()));
     }
 }

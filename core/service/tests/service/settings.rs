@@ -17,13 +17,13 @@ fn ineffective_or_overly_broad_settings_cause_warnings() {
         warnings.iter().any(|warning| names.iter().all(|name| warning.contains(name)))
     };
     let (scopes, auth) = (("SECRETS_ENFORCE_SCOPES", "true"), ("SECRETS_API_REQUIRE_AUTH", "true"));
-    let (pdp, asked) = (("PDP_URL", "https://pdp.example"), ("ENABLE_AUTHORIZATION", "true"));
+    let (pdp, enabled) = (("PDP_URL", "https://pdp.example"), ("ENABLE_AUTHORIZATION", "true"));
     let (keys, issuer) = (("AUTH_JWKS_URL", "https://issuer.example/k"), ("OIDC_ISSUER", "https://issuer.example"));
-    assert!(warned(&[pdp], [pdp.0, asked.0]) && !warned(&[pdp, asked], [pdp.0, asked.0]));
+    assert!(warned(&[pdp], [pdp.0, enabled.0]) && !warned(&[pdp, enabled], [pdp.0, enabled.0]));
     assert!(warned(&[keys], [keys.0, issuer.0]) && !warned(&[keys, issuer], [keys.0, issuer.0]));
     assert!(warned(&[scopes], [scopes.0, auth.0]) && !warned(&[scopes, auth, issuer], [scopes.0, auth.0]));
     assert!(
-        settings(&[scopes, auth, issuer, pdp, asked, ("TENANT_SALT", "0123456789abcdef")])
+        settings(&[scopes, auth, issuer, pdp, enabled, ("TENANT_SALT", "0123456789abcdef")])
             .unwrap()
             .warnings()
             .is_empty()
@@ -93,8 +93,9 @@ fn plain_http_to_remote_hosts_is_opt_in() {
     ] {
         let read = settings(&[more, &http].concat());
         assert_eq!(read.is_ok(), fits, "{more:?}");
-        let is_told = |settings: Settings| settings.warnings().iter().any(|warning| warning.contains("without TLS"));
-        assert!(read.is_ok_and(is_told) || !fits);
+        let has_warning =
+            |settings: Settings| settings.warnings().iter().any(|warning| warning.contains("without TLS"));
+        assert!(read.is_ok_and(has_warning) || !fits);
         // The public URL is used by clients, so it always requires TLS.
         assert!(settings(&[more, &[("SECRETS_PUBLIC_URL", "http://secrets.example")]].concat()).is_err());
     }

@@ -4,9 +4,9 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 
 use super::Address;
-use crate::call::answer::Envelope;
 use crate::call::metadata::Metadata;
 use crate::call::object::Object;
+use crate::call::response::Envelope;
 use crate::call::{Call, Parser, Replay, RequestSpec, ServerResponse};
 use crate::error::Result;
 use crate::http::Method;

@@ -23,13 +23,15 @@ pub(crate) fn read_call(at: Address<'_>, version: Option<u64>) -> Call<ReadRespo
         target.push_str("?version=");
         target.push_str(&version.to_string());
     }
-    Call::new(Method::Get, target, Replay::Harmless, |spec, answer| parse(spec, answer, Part::Data))
+    Call::new(Method::Get, target, Replay::Harmless, |spec, server_response| parse(spec, server_response, Part::Data))
 }
 
 /// `GET mount/subkeys/path`: reads only the key names, `depth` levels deep (0 for all).
 pub(crate) fn subkeys_call(at: Address<'_>, version: Option<u64>, depth: u64) -> Call<ReadResponse> {
     let target = format!("{}?version={}&depth={depth}", at.target("subkeys"), version.unwrap_or_default());
-    Call::new(Method::Get, target, Replay::Harmless, |spec, answer| parse(spec, answer, Part::Subkeys))
+    Call::new(Method::Get, target, Replay::Harmless, |spec, server_response| {
+        parse(spec, server_response, Part::Subkeys)
+    })
 }
 
 /// The field of the response that holds the result.
@@ -39,14 +41,14 @@ enum Part {
     Subkeys,
 }
 
-fn parse(spec: &RequestSpec, answer: ServerResponse, part: Part) -> Result<ReadResponse> {
-    if answer.is_not_found() {
+fn parse(spec: &RequestSpec, server_response: ServerResponse, part: Part) -> Result<ReadResponse> {
+    if server_response.is_not_found() {
         return Ok(ReadResponse::Version(VersionState::Nothing));
     }
-    let is_found = answer.is_success();
-    if (is_found || answer.is_deleted_version())
+    let is_found = server_response.is_success();
+    if (is_found || server_response.is_deleted_version())
         && let Some(Body { lease_duration: 0, data: Data { data, subkeys, metadata, ttl: false, lease: false } }) =
-            answer.response.deserialize()
+            server_response.response.deserialize()
     {
         let value = match part {
             Part::Data => data,
@@ -55,7 +57,7 @@ fn parse(spec: &RequestSpec, answer: ServerResponse, part: Part) -> Result<ReadR
         return Ok(ReadResponse::Version(metadata.into_state(value, is_found)));
     }
     // Not a KVv2 version. Find the error: a rejection, another engine, or a malformed body.
-    parse_kv2(spec, answer, |data| (is_found && !data.has("metadata")).then_some(None))
+    parse_kv2(spec, server_response, |data| (is_found && !data.has("metadata")).then_some(None))
 }
 
 /// The body of a response. `lease_duration`, `ttl` and `lease` reveal KVv1; see [`parse_kv2`].
@@ -121,12 +123,12 @@ fn expires_at(deletion_time: &str) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::call::answer::json;
+    use crate::call::response::json;
     use crate::error::Code;
 
     fn read(body: &str) -> Result<VersionState> {
-        let answer = ServerResponse { response: json(200, body), error_response: None, in_doubt: false };
-        read_call(Address::for_test("secret", "app"), None).parse(answer).map(ReadResponse::version_state)
+        let server_response = ServerResponse { response: json(200, body), error_response: None, in_doubt: false };
+        read_call(Address::for_test("secret", "app"), None).parse(server_response).map(ReadResponse::version_state)
     }
 
     #[test]
@@ -140,8 +142,9 @@ mod tests {
     #[test]
     fn subkeys_never_returns_values() {
         let response = json(200, r#"{"data":{"data":{"a":"value"},"metadata":{"version":1}}}"#);
-        let answer = ServerResponse { response, error_response: None, in_doubt: false };
-        let state = subkeys_call(Address::for_test("secret", "app"), None, 0).parse(answer).unwrap().version_state();
+        let server_response = ServerResponse { response, error_response: None, in_doubt: false };
+        let state =
+            subkeys_call(Address::for_test("secret", "app"), None, 0).parse(server_response).unwrap().version_state();
         assert!(matches!(state, VersionState::Data(secret) if secret.expose().is_null()));
     }
 

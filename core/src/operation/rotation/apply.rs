@@ -112,7 +112,7 @@ pub(super) struct Stage {
 }
 
 impl Stage {
-    pub fn beside(at: Address<'_>) -> Result<Self> {
+    pub fn for_secret(at: Address<'_>) -> Result<Self> {
         let (mount, path) = at.parts();
         Ok(Self { mount: Mount::parse(mount)?, path: SecretPath::parse(&format!("{path}{SUFFIX}"))? })
     }

@@ -81,7 +81,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         apply: Option<&'a A>,
     ) -> Result<Self> {
         let at = Address::of(uri);
-        let outside = apply.map(|apply| Ok((Stage::beside(at)?, apply))).transpose()?;
+        let outside = apply.map(|apply| Ok((Stage::for_secret(at)?, apply))).transpose()?;
         let by = random_id(&operation.client.host)?;
         Ok(Self { operation, uri, at, rotation, outside, by })
     }
@@ -92,7 +92,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         // The metadata from before the first write that may have recorded this rotation.
         let mut before: Option<SeenMetadata> = None;
         let (mut is_first, mut in_doubt) = (true, false);
-        let with_doubt = |error: Error, in_doubt| if in_doubt { error.into_indeterminate() } else { error };
+        let mark_indeterminate = |error: Error, in_doubt| if in_doubt { error.into_indeterminate() } else { error };
         for _ in 0..ROUNDS {
             let found = match self.metadata().await {
                 // Fall back only in the first round. Once the intent may be recorded, another process can resume it and
@@ -103,7 +103,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
                 Ok(found) if is_first && found.supports_cas == Some(false) => {
                     return self.unrecorded(self.cas_unsupported()).await;
                 }
-                found => found.map_err(|error| with_doubt(error, in_doubt))?,
+                found => found.map_err(|error| mark_indeterminate(error, in_doubt))?,
             };
             let record = self.record_in(&found)?;
             let intent = match tried.take() {
@@ -154,7 +154,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
                 Err(error) if was_first && error.code() == Code::PermissionDenied => {
                     return self.unrecorded(error).await;
                 }
-                Err(error) => return Err(with_doubt(error, in_doubt)),
+                Err(error) => return Err(mark_indeterminate(error, in_doubt)),
             }
         }
         Err(self.error(Code::RotationInProgress, "other processes kept changing the metadata"))

@@ -59,9 +59,9 @@ impl<H: Host> Sys<'_, H> {
     /// Endpoint: `GET sys/leader`.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"{"ha_enabled":true,"is_self":false,"leader_address":"https://openbao-2.internal:8200"}"#);
+    /// # let client = client_returning(r#"{"ha_enabled":true,"is_self":false,"leader_address":"https://openbao-2.internal:8200"}"#);
     /// let leader = client.sys().leader().await?;
     /// assert_eq!(leader.leader_address, "https://openbao-2.internal:8200"); // empty while there is none
     /// # Ok(())
@@ -85,9 +85,9 @@ impl<H: Host> Sys<'_, H> {
     /// Endpoint: `GET sys/ha-status`.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"{"data":{"nodes":[{"hostname":"openbao-1","api_address":"https://openbao-1.internal:8200","cluster_address":"https://openbao-1.internal:8201","active_node":true,"last_echo":null,"version":"2.7.2"}]}}"#);
+    /// # let client = client_returning(r#"{"data":{"nodes":[{"hostname":"openbao-1","api_address":"https://openbao-1.internal:8200","cluster_address":"https://openbao-1.internal:8201","active_node":true,"last_echo":null,"version":"2.7.2"}]}}"#);
     /// let nodes = client.sys().ha_status().await?;
     /// let leader = nodes.iter().find(|node| node.active_node);
     /// assert_eq!(leader.map(|node| node.hostname.as_str()), Some("openbao-1"));
@@ -107,9 +107,9 @@ impl<H: Host> Sys<'_, H> {
     /// Endpoint: `LIST sys/version-history`.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"{"data":{"keys":["2.6.2","2.7.2"],"key_info":{"2.6.2":{"timestamp_installed":"2026-01-01T00:00:00Z","previous_version":null},"2.7.2":{"timestamp_installed":"2026-06-01T00:00:00Z","previous_version":"2.6.2"}}}}"#);
+    /// # let client = client_returning(r#"{"data":{"keys":["2.6.2","2.7.2"],"key_info":{"2.6.2":{"timestamp_installed":"2026-01-01T00:00:00Z","previous_version":null},"2.7.2":{"timestamp_installed":"2026-06-01T00:00:00Z","previous_version":"2.6.2"}}}}"#);
     /// let history = client.sys().version_history().await?;
     /// assert_eq!(history.last().map(|last| last.version.as_str()), Some("2.7.2"));
     /// # Ok(())
@@ -144,9 +144,9 @@ impl<H: Host> Sys<'_, H> {
     /// Endpoints: `GET sys/seal-status` for the seal type, and `POST sys/init`.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"{"keys_base64":["c2hhcmUtMQ==","c2hhcmUtMg==","c2hhcmUtMw=="],"root_token":"hvs.root"}"#);
+    /// # let client = client_returning(r#"{"keys_base64":["c2hhcmUtMQ==","c2hhcmUtMg==","c2hhcmUtMw=="],"root_token":"hvs.root"}"#);
     /// # fn distribute(_: &str) {}
     /// let keys = client.sys().init(3, 2).await?; // three shares, any two of which unseal a node
     /// for share in keys.shares.iter().chain(&keys.recovery_shares) {
@@ -183,9 +183,9 @@ impl<H: Host> Sys<'_, H> {
     /// Endpoint: `POST sys/unseal`.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"{"type":"shamir","initialized":true,"sealed":true,"t":3,"n":5,"progress":1,"version":"2.7.2","storage_type":"raft"}"#);
+    /// # let client = client_returning(r#"{"type":"shamir","initialized":true,"sealed":true,"t":3,"n":5,"progress":1,"version":"2.7.2","storage_type":"raft"}"#);
     /// let status = client.sys().unseal("c2hhcmUtMQ==").await?; // base64, as `init` returns it, or hexadecimal
     /// assert_eq!((status.progress, status.threshold, status.sealed), (1, 3, true));
     /// # Ok(())

@@ -17,9 +17,9 @@ impl<'a, H: Host> Sys<'a, H> {
     /// Endpoint: `GET sys/key-status`.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"{"data":{"term":2,"install_time":"2026-01-01T00:00:00Z","encryptions":1234}}"#);
+    /// # let client = client_returning(r#"{"data":{"term":2,"install_time":"2026-01-01T00:00:00Z","encryptions":1234}}"#);
     /// let key = client.sys().encryption_key().await?;
     /// println!("key {} since {}, used {} times", key.term, key.install_time, key.encryptions);
     /// # assert_eq!(key.term, 2);
@@ -40,9 +40,9 @@ impl<'a, H: Host> Sys<'a, H> {
     /// Endpoint: `POST sys/rotate`.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering("{}");
+    /// # let client = client_returning("{}");
     /// client.sys().rotate_encryption_key().await?;
     /// # Ok(())
     /// # });
@@ -68,9 +68,9 @@ impl<'a, H: Host> Sys<'a, H> {
     /// instead of `root`.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"{"ha_enabled":true,"is_self":true,"type":"shamir","initialized":true,"sealed":false,"t":1,"n":1,"progress":0,"version":"2.7.2","storage_type":"raft","data":{"started":true,"nonce":"2dbd10f1","t":3,"n":5,"progress":0,"required":1}}"#);
+    /// # let client = client_returning(r#"{"ha_enabled":true,"is_self":true,"type":"shamir","initialized":true,"sealed":false,"t":1,"n":1,"progress":0,"version":"2.7.2","storage_type":"raft","data":{"started":true,"nonce":"2dbd10f1","t":3,"n":5,"progress":0,"required":1}}"#);
     /// # let old_shares = ["c2hhcmUtMQ=="];
     /// let mut state = client.sys().start_rekey(5, 3).await?;
     /// for share in old_shares {
@@ -103,9 +103,9 @@ impl<'a, H: Host> Sys<'a, H> {
     /// `POST sys/rotate/root/update` or `POST sys/rotate/root/verify`; with auto-unseal `recovery` instead of `root`.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"{"ha_enabled":true,"is_self":true,"type":"shamir","initialized":true,"sealed":false,"t":1,"n":1,"progress":0,"version":"2.7.2","storage_type":"raft","data":{"started":true,"nonce":"2dbd10f1","t":3,"n":5,"progress":1,"required":3}}"#);
+    /// # let client = client_returning(r#"{"ha_enabled":true,"is_self":true,"type":"shamir","initialized":true,"sealed":false,"t":1,"n":1,"progress":0,"version":"2.7.2","storage_type":"raft","data":{"started":true,"nonce":"2dbd10f1","t":3,"n":5,"progress":1,"required":3}}"#);
     /// let state = client.sys().rekey_status().await?;
     /// let state = client.sys().rekey("c2hhcmUtMQ==", &state.nonce).await?;
     /// println!("{} of {} shares given", state.progress, state.required);
@@ -142,9 +142,9 @@ impl<'a, H: Host> Sys<'a, H> {
     /// with auto-unseal `recovery` instead of `root`.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"{"ha_enabled":true,"is_self":true,"type":"shamir","initialized":true,"sealed":false,"t":1,"n":1,"progress":0,"version":"2.7.2","storage_type":"raft","data":{"started":false,"t":0,"n":0,"required":3}}"#);
+    /// # let client = client_returning(r#"{"ha_enabled":true,"is_self":true,"type":"shamir","initialized":true,"sealed":false,"t":1,"n":1,"progress":0,"version":"2.7.2","storage_type":"raft","data":{"started":false,"t":0,"n":0,"required":3}}"#);
     /// assert!(!client.sys().rekey_status().await?.started);
     /// # Ok(())
     /// # });
@@ -162,9 +162,9 @@ impl<'a, H: Host> Sys<'a, H> {
     /// instead of `root`.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"{"ha_enabled":true,"is_self":true,"type":"shamir","initialized":true,"sealed":false,"t":1,"n":1,"progress":0,"version":"2.7.2","storage_type":"raft"}"#);
+    /// # let client = client_returning(r#"{"ha_enabled":true,"is_self":true,"type":"shamir","initialized":true,"sealed":false,"t":1,"n":1,"progress":0,"version":"2.7.2","storage_type":"raft"}"#);
     /// client.sys().cancel_rekey().await?;
     /// # Ok(())
     /// # });

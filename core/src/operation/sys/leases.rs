@@ -20,9 +20,9 @@ impl<H: Host> Sys<'_, H> {
     /// Endpoint: `POST sys/leases/renew`. It is safe to retry.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"{"lease_id":"database/creds/app/x","lease_duration":3600,"renewable":true}"#);
+    /// # let client = client_returning(r#"{"lease_id":"database/creds/app/x","lease_duration":3600,"renewable":true}"#);
     /// use std::time::Duration;
     ///
     /// let lease = client.sys().renew_lease("database/creds/app/x", Some(Duration::from_secs(3600))).await?;
@@ -49,9 +49,9 @@ impl<H: Host> Sys<'_, H> {
     /// Endpoint: `POST sys/leases/revoke`. It is safe to retry.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"null"#);
+    /// # let client = client_returning(r#"null"#);
     /// client.sys().revoke_lease("database/creds/app/x").await?;
     /// # Ok(())
     /// # });
@@ -70,9 +70,9 @@ impl<H: Host> Sys<'_, H> {
     /// Endpoint: `POST sys/leases/lookup`.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"{"data":{"id":"database/creds/app/x","issue_time":"2026-01-01T00:00:00Z","expire_time":"2026-01-01T01:00:00Z","last_renewal":null,"renewable":true,"ttl":3600}}"#);
+    /// # let client = client_returning(r#"{"data":{"id":"database/creds/app/x","issue_time":"2026-01-01T00:00:00Z","expire_time":"2026-01-01T01:00:00Z","last_renewal":null,"renewable":true,"ttl":3600}}"#);
     /// let lease = client.sys().lookup_lease("database/creds/app/x").await?;
     /// assert!(lease.renewable && lease.ttl > 0); // seconds
     /// # Ok(())

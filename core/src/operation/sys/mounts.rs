@@ -158,9 +158,9 @@ impl<H: Host> Sys<'_, H> {
     /// Endpoint: `GET sys/audit`.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"{"data":{"file/":{"path":"file/","type":"file","description":"","options":{"file_path":"/var/log/openbao/audit.log"},"local":false}}}"#);
+    /// # let client = client_returning(r#"{"data":{"file/":{"path":"file/","type":"file","description":"","options":{"file_path":"/var/log/openbao/audit.log"},"local":false}}}"#);
     /// let devices = client.sys().audit_devices().await?;
     /// assert_eq!(devices["file/"].options["file_path"], "/var/log/openbao/audit.log");
     /// # Ok(())

@@ -26,9 +26,9 @@ const CONNECTIONS: usize = 4;
 /// The Raft operations, returned by [`Sys::raft`].
 ///
 /// ```
-/// # use baokit_core_testing::{answering, run};
+/// # use baokit_core_testing::{client_returning, run};
 /// # run(async {
-/// # let client = answering(r#"{"data":{"healthy":true,"failure_tolerance":1,"leader":"n1","voters":["n1","n2","n3"],"servers":{}}}"#);
+/// # let client = client_returning(r#"{"data":{"healthy":true,"failure_tolerance":1,"leader":"n1","voters":["n1","n2","n3"],"servers":{}}}"#);
 /// let raft = client.sys().raft();
 /// assert_eq!(raft.autopilot_state().await?.voters.len(), 3);
 /// # Ok(())
@@ -45,9 +45,9 @@ impl<H: Host> Raft<'_, H> {
     ///
     /// ```
     /// # use baokit_core as baokit;
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"{"joined":true}"#);
+    /// # let client = client_returning(r#"{"joined":true}"#);
     /// use baokit::sys::Join;
     ///
     /// client.sys().raft().join("https://openbao-1.internal:8200").await?;
@@ -72,9 +72,9 @@ impl<H: Host> Raft<'_, H> {
     /// the members at the time of its removal.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"{"data":{"config":{"index":7,"servers":[{"node_id":"n1","address":"openbao-1.internal:8201","leader":true,"voter":true}]}}}"#);
+    /// # let client = client_returning(r#"{"data":{"config":{"index":7,"servers":[{"node_id":"n1","address":"openbao-1.internal:8201","leader":true,"voter":true}]}}}"#);
     /// let members = client.sys().raft().configuration().await?.servers;
     /// assert!(members.iter().any(|member| member.leader && member.voter));
     /// # Ok(())
@@ -94,9 +94,9 @@ impl<H: Host> Raft<'_, H> {
     /// Endpoint: `POST sys/storage/raft/remove-peer`.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"null"#);
+    /// # let client = client_returning(r#"null"#);
     /// client.sys().raft().remove_peer("n3").await?; // after stopping the node
     /// # Ok(())
     /// # });
@@ -115,9 +115,9 @@ impl<H: Host> Raft<'_, H> {
     /// Endpoint: `POST sys/storage/raft/promote`.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"null"#);
+    /// # let client = client_returning(r#"null"#);
     /// client.sys().raft().promote("n3").await?;
     /// # Ok(())
     /// # });
@@ -134,9 +134,9 @@ impl<H: Host> Raft<'_, H> {
     /// Endpoint: `POST sys/storage/raft/demote`.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"null"#);
+    /// # let client = client_returning(r#"null"#);
     /// client.sys().raft().demote("n3").await?;
     /// # Ok(())
     /// # });
@@ -154,9 +154,9 @@ impl<H: Host> Raft<'_, H> {
     /// Endpoint: `GET sys/storage/raft/autopilot/state`.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"{"data":{"healthy":true,"failure_tolerance":1,"leader":"n1","voters":["n1","n2","n3"],"servers":{}}}"#);
+    /// # let client = client_returning(r#"{"data":{"healthy":true,"failure_tolerance":1,"leader":"n1","voters":["n1","n2","n3"],"servers":{}}}"#);
     /// let state = client.sys().raft().autopilot_state().await?;
     /// assert!(state.healthy && state.failure_tolerance > 0); // voters that may fail
     /// # Ok(())
@@ -175,9 +175,9 @@ impl<H: Host> Raft<'_, H> {
     /// Endpoint: `GET sys/storage/raft/autopilot/configuration`.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"{"data":{"cleanup_dead_servers":false,"dead_server_last_contact_threshold":"24h0m0s","last_contact_threshold":"10s","max_trailing_logs":1000,"min_quorum":0,"server_stabilization_time":"10s"}}"#);
+    /// # let client = client_returning(r#"{"data":{"cleanup_dead_servers":false,"dead_server_last_contact_threshold":"24h0m0s","last_contact_threshold":"10s","max_trailing_logs":1000,"min_quorum":0,"server_stabilization_time":"10s"}}"#);
     /// let configuration = client.sys().raft().autopilot_configuration().await?;
     /// assert_eq!(configuration.last_contact_threshold, "10s");
     /// # Ok(())
@@ -196,9 +196,9 @@ impl<H: Host> Raft<'_, H> {
     /// Endpoint: `POST sys/storage/raft/autopilot/configuration`.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"{"data":{"cleanup_dead_servers":false,"dead_server_last_contact_threshold":"24h0m0s","last_contact_threshold":"10s","max_trailing_logs":1000,"min_quorum":0,"server_stabilization_time":"10s"}}"#);
+    /// # let client = client_returning(r#"{"data":{"cleanup_dead_servers":false,"dead_server_last_contact_threshold":"24h0m0s","last_contact_threshold":"10s","max_trailing_logs":1000,"min_quorum":0,"server_stabilization_time":"10s"}}"#);
     /// let mut configuration = client.sys().raft().autopilot_configuration().await?;
     /// configuration.cleanup_dead_servers = true;
     /// configuration.min_quorum = 3;
@@ -231,9 +231,9 @@ impl<H: Host> Raft<'_, H> {
     /// Endpoint: `GET sys/storage/raft/snapshot`.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"{"ha_enabled":true,"is_self":true,"leader_address":"http://127.0.0.1:8200"}"#);
+    /// # let client = client_returning(r#"{"ha_enabled":true,"is_self":true,"leader_address":"http://127.0.0.1:8200"}"#);
     /// let snapshot: Vec<u8> = client.sys().raft().snapshot(Vec::new()).await?; // or a std::fs::File
     /// assert!(!snapshot.is_empty());
     /// # Ok(())
@@ -272,9 +272,9 @@ impl<H: Host> Raft<'_, H> {
     /// Endpoints: `GET sys/leader`, `GET sys/health`, `POST sys/storage/raft/snapshot`.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"{"ha_enabled":true,"is_self":true,"initialized":true,"sealed":false,"standby":false,"version":"2.7.2","server_time_utc":1}"#);
+    /// # let client = client_returning(r#"{"ha_enabled":true,"is_self":true,"initialized":true,"sealed":false,"standby":false,"version":"2.7.2","server_time_utc":1}"#);
     /// # let file = std::io::Cursor::new(b"a snapshot".to_vec());
     /// client.sys().raft().restore(file).await?; // for example a std::fs::File
     /// # Ok(())
@@ -295,9 +295,9 @@ impl<H: Host> Raft<'_, H> {
     /// Endpoints: `GET sys/leader`, `GET sys/health`, `POST sys/storage/raft/snapshot-force`.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"{"ha_enabled":true,"is_self":true,"initialized":true,"sealed":false,"standby":false,"version":"2.7.2","server_time_utc":1}"#);
+    /// # let client = client_returning(r#"{"ha_enabled":true,"is_self":true,"initialized":true,"sealed":false,"standby":false,"version":"2.7.2","server_time_utc":1}"#);
     /// # let file = std::io::Cursor::new(b"a snapshot".to_vec());
     /// client.sys().raft().restore_force(file).await?;
     /// # Ok(())

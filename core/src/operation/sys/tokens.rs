@@ -14,9 +14,9 @@ impl<H: Host> Sys<'_, H> {
     /// Endpoint: `LIST auth/token/accessors`.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"{"data":{"keys":["7bYUnZ2aJnBCnFMG4G9cRbGv"]}}"#);
+    /// # let client = client_returning(r#"{"data":{"keys":["7bYUnZ2aJnBCnFMG4G9cRbGv"]}}"#);
     /// let accessors = client.sys().token_accessors().await?;
     /// assert_eq!(accessors.len(), 1);
     /// # Ok(())
@@ -34,9 +34,9 @@ impl<H: Host> Sys<'_, H> {
     /// Endpoint: `POST auth/token/lookup-accessor`.
     ///
     /// ```
-    /// # use baokit_core_testing::{answering, run};
+    /// # use baokit_core_testing::{client_returning, run};
     /// # run(async {
-    /// # let client = answering(r#"{"data":{"accessor":"7bYUnZ2aJnBCnFMG4G9cRbGv","display_name":"approle","path":"auth/approle/login","policies":["app"],"creation_time":1767225600,"expire_time":"2026-01-01T01:00:00Z","ttl":3600,"explicit_max_ttl":0,"num_uses":0,"orphan":true,"renewable":true,"type":"service"}}"#);
+    /// # let client = client_returning(r#"{"data":{"accessor":"7bYUnZ2aJnBCnFMG4G9cRbGv","display_name":"approle","path":"auth/approle/login","policies":["app"],"creation_time":1767225600,"expire_time":"2026-01-01T01:00:00Z","ttl":3600,"explicit_max_ttl":0,"num_uses":0,"orphan":true,"renewable":true,"type":"service"}}"#);
     /// let token = client.sys().token("7bYUnZ2aJnBCnFMG4G9cRbGv").await?;
     /// println!("{}, {:?}: expires {:?}", token.display_name, token.policies, token.expire_time);
     /// assert_eq!(token.ttl, 3600); // seconds

@@ -56,8 +56,8 @@ impl CachedSecret {
                 Value::Object(json_object(keys.iter().map(|(key, value)| (&**key, value.expose().clone()))))
             }
             (Data::Keys(keys), Some(key)) => {
-                let place = keys.binary_search_by(|(known, _)| (**known).cmp(key)).ok()?;
-                keys.get(place)?.1.expose().clone()
+                let index = keys.binary_search_by(|(known, _)| (**known).cmp(key)).ok()?;
+                keys.get(index)?.1.expose().clone()
             }
             (Data::Other(value), None) => value.expose().clone(),
             (Data::Other(_), Some(_)) => return None,
@@ -77,8 +77,8 @@ impl CachedSecret {
             Data::Keys(keys) => keys.iter().map(|(key, value)| 16 + key.len() + weight(value.expose())).sum(),
             Data::Other(value) => weight(value.expose()),
         };
-        let texts = self.custom_metadata.iter().map(|(key, value)| 48 + key.len() + value.len());
-        size_of::<Self>() + self.created_time.len() + texts.sum::<usize>() + data
+        let strings = self.custom_metadata.iter().map(|(key, value)| 48 + key.len() + value.len());
+        size_of::<Self>() + self.created_time.len() + strings.sum::<usize>() + data
     }
 }
 

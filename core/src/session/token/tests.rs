@@ -49,7 +49,7 @@ fn renewed_lease_starts_at_request_time() {
 fn unanswered_renewal_is_retried_after_quarter_of_remaining_lease() {
     for (at, next) in [(250, 255), (269, 270)] {
         let mut tokens = logged_in();
-        renew(&mut tokens, at, Renewed::NoAnswer);
+        renew(&mut tokens, at, Renewed::NoResponse);
         assert_eq!((purpose(&mut tokens, next - 1), purpose(&mut tokens, next).is_some()), (None, true));
     }
 }
@@ -67,6 +67,6 @@ fn late_renewal_does_not_restore_evicted_token() {
         panic!("expected to wait for the renewal")
     };
     tokens.renewed(&requester, generation, Renewed::Lease(grant("one", 3000), 240 * SECOND), 242 * SECOND);
-    assert!(waiter.answer(SECOND).is_none());
+    assert!(waiter.result(SECOND).is_none());
     assert_eq!(purpose(&mut tokens, 242), Some(Purpose::Login), "the renewed token was evicted");
 }

@@ -3,7 +3,7 @@
 //! `tests/run wasm-core` builds it for wasm32-unknown-unknown and checks the module's imports: the core must not need
 //! anything from its environment. It also runs it natively, to confirm that the linked code works.
 
-use baokit_core_testing::{answering, run, server};
+use baokit_core_testing::{client_returning, run, server};
 
 const URI: &str = "openbao+kv2://secret/app/api#token";
 
@@ -14,7 +14,7 @@ fn main() {
         let token = client.read(URI).await?;
         println!("{URI}: {} bytes", token.expose_str()?.len());
         // Pulls in the snapshot verification code.
-        answering("").sys().raft().snapshot(Vec::new()).await?;
+        client_returning("").sys().raft().snapshot(Vec::new()).await?;
         Ok(())
     });
 }

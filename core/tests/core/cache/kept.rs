@@ -48,8 +48,8 @@ pub fn read(world: &World, client: &Client<World>, uri: &str) -> Result<Secret> 
     world.run(client.read(uri))
 }
 
-pub fn read_for(world: &World, client: &Client<World>, who: &str) -> Result<Secret> {
-    let options = ReadOptions::new().partition(Partition::new("tenant", who, "purpose", None));
+pub fn read_for(world: &World, client: &Client<World>, partition: &str) -> Result<Secret> {
+    let options = ReadOptions::new().partition(Partition::new("tenant", partition, "purpose", None));
     world.run(client.read_with(URI, options))
 }
 

@@ -67,7 +67,7 @@ pub fn is_forwarded(seen: &Seen) -> bool {
 }
 
 fn status(reply: &Reply) -> Option<u16> {
-    if let Reply::Answer(response) = reply { Some(response.status()) } else { None }
+    if let Reply::Response(response) = reply { Some(response.status()) } else { None }
 }
 
 impl State {
@@ -107,7 +107,7 @@ impl State {
             (None, Leader::Frozen) => Reply::Never,
         };
         let is_deleted =
-            matches!(&reply, Reply::Answer(it) if it.value().is_ok_and(|it| it.expose()["data"].is_object()));
+            matches!(&reply, Reply::Response(it) if it.value().is_ok_and(|it| it.expose()["data"].is_object()));
         let has_index = self.server == Server::V2_7 && (matches!(status(&reply), Some(200 | 204)) || is_deleted);
         if has_index { at_index(reply, "c", index) } else { reply }
     }

@@ -17,7 +17,7 @@ use baokit_devserver::model::{Model, Request};
 use serde_json::{Value, json};
 
 pub use crate::scenario::Seen;
-use crate::scenario::{CANARY_TOKEN, MISMATCH, Reply, SECOND, World, errors, json as answered, modelled};
+use crate::scenario::{CANARY_TOKEN, MISMATCH, Reply, SECOND, World, errors, json as json_reply, modelled};
 
 pub const SECRET: &str = "openbao+kv2://secret/app";
 pub const PASSWORD: &str = "openbao+kv2://secret/app#password";
@@ -272,8 +272,8 @@ impl Inner {
         };
         let seen = Seen { body: without("metadata_cas", seen.body.as_bytes()), ..seen.clone() };
         match modelled(&mut model.borrow_mut(), &seen) {
-            Reply::Answer(response) => {
-                answered(response.status(), without("current_metadata_version", response.body()))
+            Reply::Response(response) => {
+                json_reply(response.status(), without("current_metadata_version", response.body()))
             }
             reply => reply,
         }

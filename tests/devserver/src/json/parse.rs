@@ -256,12 +256,12 @@ fn eof_error() -> String {
 }
 
 fn unexpected(byte: u8, context: &str) -> String {
-    let shown = match byte {
+    let quoted = match byte {
         b'\'' => "\\'".to_owned(),
         b'"' => "\"".to_owned(),
         other => char::from(other).escape_default().to_string(),
     };
-    format!("invalid character '{shown}' {context}")
+    format!("invalid character '{quoted}' {context}")
 }
 
 #[cfg(test)]

@@ -1,9 +1,9 @@
 //! AppRole roles and secret IDs, and the endpoints that manage them.
 
-use super::answer::{ApiError, Body, HandlerResult, Reply, found, listed};
 use super::dispatch::Endpoint;
 use super::fields::{Fields, Kind};
 use super::mounts::Backend;
+use super::response::{ApiError, Body, HandlerResult, Reply, found, listed};
 use super::text::rfc3339;
 use super::token::later;
 use super::{Call, Model, Op};

@@ -1,7 +1,7 @@
 //! AppRole login.
 
-use super::answer::{ApiError, Body, HandlerResult};
 use super::fields::Kind;
+use super::response::{ApiError, Body, HandlerResult};
 use super::token::{Token, max_ttl, new_ttl, policy_names};
 use super::{Call, Model, Op};
 use std::sync::Arc;

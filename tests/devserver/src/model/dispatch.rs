@@ -1,10 +1,10 @@
 //! The layer between HTTP and the backends: authentication, policy checks, routing to a mount, and
 //! response wrapping.
 
-use super::answer::{ApiError, Body, HandlerResult, Reply};
 use super::fields::Kind;
 use super::mounts::Backend;
 use super::policy::Acl;
+use super::response::{ApiError, Body, HandlerResult, Reply};
 use super::{Call, Model, Op, kv1};
 use crate::json::Json;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! KV version 1: one value per path. Cubbyholes use the same code with a different lease duration.
 
-use super::answer::{ApiError, Body, HandlerResult, Reply, found, listed};
 use super::fields::Kind;
+use super::response::{ApiError, Body, HandlerResult, Reply, found, listed};
 use super::text::parse_duration;
 use super::token::SYSTEM_TTL;
 use super::{Call, Op, kv2_list};

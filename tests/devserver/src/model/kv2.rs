@@ -1,8 +1,8 @@
 //! KV version 2: versioned values, soft deletion, destruction, check-and-set and mount configuration.
 
-use super::answer::{ApiError, Body, HandlerResult, Reply, found};
 use super::fields::{self, Fields, Kind};
 use super::kv1::check_entry_size;
+use super::response::{ApiError, Body, HandlerResult, Reply, found};
 use super::text::{go_duration, rfc3339};
 use super::token::later;
 use super::{Call, Op};
@@ -216,8 +216,8 @@ impl Store {
     /// Returns the requested version (by default the current one) with its key and number, or `None` if it is missing.
     fn requested_version(&self, call: &Call, path: &str) -> Result<Option<(&Key, u64, &Version)>, ApiError> {
         let Some((key, found)) = self.find(path) else { return Ok(None) };
-        let asked = call.fields.int("version").and_then(|n| u64::try_from(n).ok()).filter(|n| *n > 0);
-        let number = asked.unwrap_or(key.current);
+        let requested = call.fields.int("version").and_then(|n| u64::try_from(n).ok()).filter(|n| *n > 0);
+        let number = requested.unwrap_or(key.current);
         let Some(version) = key.versions.get(&number) else { return Ok(None) };
         if !found && !version.is_gone(call.now) {
             return Err(ApiError::wrapped(500, "could not find version data"));

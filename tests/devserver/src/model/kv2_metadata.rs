@@ -1,8 +1,8 @@
 //! The KVv2 metadata endpoints: read, write, patch, delete and list.
 
-use super::answer::{ApiError, HandlerResult, Reply, found};
 use super::fields::{self, Fields, Kind};
 use super::kv2::{Key, Store};
+use super::response::{ApiError, HandlerResult, Reply, found};
 use super::text::{go_duration, is_printable, rfc3339};
 use super::{Call, Op, kv2_list};
 use crate::json::Json;

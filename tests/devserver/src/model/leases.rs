@@ -1,9 +1,9 @@
 //! A database engine without a database: roles, leased users, and the `sys/leases` endpoints.
 
-use super::answer::{ApiError, Body, HandlerResult, Reply, found};
 use super::dispatch::Endpoint;
 use super::fields::Kind;
 use super::mounts::Backend;
+use super::response::{ApiError, Body, HandlerResult, Reply, found};
 use super::text::rfc3339;
 use super::token::{SYSTEM_TTL, capped, later, max_ttl};
 use super::{Call, Model, Op};

@@ -17,7 +17,6 @@
 //! assert_eq!(model.handle(at, &write).status, 400, "cas=0 succeeds only once");
 //! ```
 
-mod answer;
 mod approle;
 mod approle_login;
 mod dispatch;
@@ -33,15 +32,16 @@ mod mounts;
 mod policies;
 mod policy;
 mod renewal;
+mod response;
 mod sys;
 mod text;
 mod token;
 mod wire;
 mod wrapping;
 
-use answer::Body;
 use fields::Fields;
 use ids::Ids;
+use response::Body;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

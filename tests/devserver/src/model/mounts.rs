@@ -1,9 +1,9 @@
 //! Secrets engine and auth method (`auth/`) mounts, and the `sys/mounts` and `sys/auth` endpoints.
 
-use super::answer::{ApiError, Body, HandlerResult, Reply};
 use super::approle::AppRole;
 use super::fields::Kind;
 use super::ids::Ids;
+use super::response::{ApiError, Body, HandlerResult, Reply};
 use super::text::parse_duration;
 use super::token::SYSTEM_TTL;
 use super::{Call, Model, Op, VERSION, kv1, kv2, leases};
@@ -182,8 +182,8 @@ pub(crate) fn initial(ids: &mut Ids) -> BTreeMap<String, Mount> {
 impl Model {
     /// Returns the visible auth methods if `is_auth` is set, and otherwise the visible secrets engines.
     pub(crate) fn mount_table(&self, is_auth: bool, is_visible: impl Fn(&str) -> bool) -> Json {
-        let shown = self.mounts.iter().filter(|(name, mount)| mount.info.is_auth == is_auth && is_visible(name));
-        Json::map(shown.map(|(name, mount)| (name.trim_start_matches("auth/"), mount.info.describe())))
+        let visible = self.mounts.iter().filter(|(name, mount)| mount.info.is_auth == is_auth && is_visible(name));
+        Json::map(visible.map(|(name, mount)| (name.trim_start_matches("auth/"), mount.info.describe())))
     }
 
     /// Handles `sys/mounts` and `sys/auth`. `rest` is the path after that prefix.
@@ -192,8 +192,8 @@ impl Model {
             Some(path) => (path, true),
             None => (rest, false),
         };
-        let shown = format!("{}/", path.trim_matches('/'));
-        let name = if is_auth { format!("auth/{shown}") } else { shown.clone() };
+        let mount_path = format!("{}/", path.trim_matches('/'));
+        let name = if is_auth { format!("auth/{mount_path}") } else { mount_path.clone() };
         let held = self.mounts.get(&name).filter(|mount| mount.info.is_auth == is_auth);
         match (call.op, tune) {
             (Op::Read, _) if rest.is_empty() => Ok(Body::data(self.mount_table(is_auth, |_| true)).flat().into()),
@@ -203,8 +203,8 @@ impl Model {
             },
             (Op::Read, false) => match held {
                 Some(mount) => Ok(Body::data(mount.info.describe()).flat().into()),
-                None if is_auth => Err(ApiError::bad_request(format!("No auth engine at {shown}"))),
-                None => Err(ApiError::bad_request(format!("No secret engine mount at {shown}"))),
+                None if is_auth => Err(ApiError::bad_request(format!("No auth engine at {mount_path}"))),
+                None => Err(ApiError::bad_request(format!("No secret engine mount at {mount_path}"))),
             },
             (Op::Write, true) if !is_auth => self.tune(call, &name),
             (Op::Write, false) if !rest.is_empty() => self.mount(call, name, is_auth),

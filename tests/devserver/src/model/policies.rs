@@ -1,8 +1,8 @@
 //! The policy endpoints: `sys/policies/acl` and the legacy `sys/policy`.
 
-use super::answer::{ApiError, Body, HandlerResult, Reply, found};
 use super::fields::Kind;
 use super::policy::Rule;
+use super::response::{ApiError, Body, HandlerResult, Reply, found};
 use super::text::rfc3339;
 use super::{Call, Model, Op, hcl};
 use crate::json::Json;

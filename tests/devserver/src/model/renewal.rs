@@ -1,13 +1,13 @@
 //! Token renewal: computes the new TTL within the token's limits.
 
-use super::answer::{ApiError, Body, HandlerResult};
+use super::response::{ApiError, Body, HandlerResult};
 use super::token::{SYSTEM_TTL, capped, later, max_ttl};
 use super::{Call, Model};
 use std::sync::Arc;
 
 impl Model {
     pub(crate) fn renew(&mut self, call: &Call, id: &str) -> HandlerResult {
-        let asked = call.fields.seconds("increment").unwrap_or(0);
+        let requested = call.fields.seconds("increment").unwrap_or(0);
         // A token on its last use is treated as revoked.
         let token = self.tokens.get_mut(id).filter(|token| token.num_uses >= 0);
         let token = Arc::make_mut(token.ok_or_else(|| ApiError::bad_request("token not found"))?);
@@ -22,7 +22,7 @@ impl Model {
             // Only an explicit max TTL limits a periodic token.
             if token.explicit_max > 0 { ttl.min(token.explicit_max.saturating_sub(age)) } else { ttl }
         } else {
-            let wanted = if asked > 0 { asked } else { token.ttl };
+            let wanted = if requested > 0 { requested } else { token.ttl };
             let left = max.saturating_sub(age);
             if wanted > max {
                 warnings.push(capped("TTL of", wanted, max, "TTL value"));

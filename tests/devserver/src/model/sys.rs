@@ -1,8 +1,8 @@
 //! The remaining `sys` endpoints: health, seal status, init, unseal, capabilities and the UI's mount
 //! list.
 
-use super::answer::{ApiError, Body, HandlerResult, Reply, found};
 use super::fields::{Fields, Kind};
+use super::response::{ApiError, Body, HandlerResult, Reply, found};
 use super::{Call, Model, Op, VERSION};
 use crate::json::Json;
 use base64ct::{Base64, Encoding};

@@ -1,8 +1,8 @@
 //! Tokens and the `auth/token` endpoints, except for renewal.
 
-use super::answer::{ApiError, Body, HandlerResult, Reply, found, listed};
 use super::dispatch::Endpoint;
 use super::fields::Kind;
+use super::response::{ApiError, Body, HandlerResult, Reply, found, listed};
 use super::text::{parse_duration, rfc3339, short_duration};
 use super::{Call, Model, Op};
 use crate::json::Json;
@@ -293,7 +293,7 @@ impl Model {
             },
         };
         let (explicit_max, period) = (seconds("explicit_max_ttl")?, seconds("period")?);
-        let asked_ttl = match seconds("ttl")? {
+        let requested_ttl = match seconds("ttl")? {
             0 => seconds("lease")?,
             ttl => ttl,
         };
@@ -302,9 +302,9 @@ impl Model {
             warnings.push(CUSTOM_ID.to_owned());
         }
         let is_root_token = policies.iter().any(|name| name == "root");
-        let ttl = match (period, asked_ttl) {
+        let ttl = match (period, requested_ttl) {
             (0, 0) if is_root_token => 0,
-            _ => new_ttl(period, asked_ttl, max_ttl([explicit_max, 0]), &mut warnings),
+            _ => new_ttl(period, requested_ttl, max_ttl([explicit_max, 0]), &mut warnings),
         };
         warnings.extend(self.missing_policy_warnings(&policies));
         let id = id.unwrap_or_else(|| self.ids.token());

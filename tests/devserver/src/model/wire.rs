@@ -1,8 +1,8 @@
 //! The HTTP layer: parses the method, path, query and body before dispatching to a backend, and serves
 //! the endpoints that are available while sealed.
 
-use super::answer::{ApiError, Reply, errors, response};
 use super::fields::Fields;
+use super::response::{ApiError, Reply, errors, response};
 use super::text::{is_printable, parse_duration};
 use super::{Call, Model, Op, Request, Response};
 use crate::json::{Json, parse};
@@ -153,9 +153,9 @@ fn moved(request: &Request, location: &str, query: &str) -> Response {
         moved.headers.push(("Content-Type".into(), "text/html; charset=utf-8".into()));
     }
     if request.method == "GET" {
-        let shown = location.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
-        let shown = shown.replace('"', "&#34;").replace('\'', "&#39;");
-        moved.body = format!("<a href=\"{shown}\">Temporary Redirect</a>.\n\n").into_bytes();
+        let escaped = location.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+        let escaped = escaped.replace('"', "&#34;").replace('\'', "&#39;");
+        moved.body = format!("<a href=\"{escaped}\">Temporary Redirect</a>.\n\n").into_bytes();
     }
     moved.headers.push(("Location".into(), location));
     moved
@@ -197,10 +197,10 @@ fn operation(method: &str, query: &str) -> Result<Op, u16> {
         "GET" => {
             let query = pairs(query);
             let mut op = Op::Read;
-            for (name, asked) in [("list", Op::List), ("scan", Op::Scan)] {
+            for (name, requested) in [("list", Op::List), ("scan", Op::Scan)] {
                 match query.get(name).map(String::as_str) {
                     None | Some("" | "0" | "f" | "F" | "false" | "FALSE" | "False") => {}
-                    Some("1" | "t" | "T" | "true" | "TRUE" | "True") if op == Op::Read => op = asked,
+                    Some("1" | "t" | "T" | "true" | "TRUE" | "True") if op == Op::Read => op = requested,
                     Some(_) => return Err(400),
                 }
             }

@@ -1,8 +1,8 @@
 //! Response wrapping: stores a response behind a single-use token.
 
-use super::answer::{ApiError, Body, HandlerResult, found};
 use super::fields::Kind;
 use super::policy::Rule;
+use super::response::{ApiError, Body, HandlerResult, found};
 use super::text::rfc3339;
 use super::token::Token;
 use super::{Call, Model, Op, hcl};

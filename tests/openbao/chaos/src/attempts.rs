@@ -7,7 +7,7 @@ use ha_cluster::{Cluster, NodeId, Result};
 
 use crate::cluster::repair;
 use crate::plain_client::PlainClient;
-use crate::{Report, say};
+use crate::{Report, progress};
 
 const ATTEMPTS: usize = 8;
 
@@ -41,11 +41,11 @@ pub(crate) async fn until_conclusive(
             Some(reason) if violations.is_empty() => reason,
             _ => {
                 violations.iter().for_each(|text| report.violation(format_args!("{name}: {text}")));
-                say(format_args!("{name}: {summary}"));
+                progress(format_args!("{name}: {summary}"));
                 return Ok(format!("{name}: {summary}"));
             }
         };
-        say(format_args!("{name}: repeating, because {reason}: {summary}"));
+        progress(format_args!("{name}: repeating, because {reason}: {summary}"));
         reasons.push(reason);
     }
     report.violation(format_args!("{name}: no attempt was conclusive: {}", reasons.join(", ")));

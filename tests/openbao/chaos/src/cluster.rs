@@ -11,7 +11,7 @@ use baokit_openbao::Version;
 use ha_cluster::{Cluster, Error, NodeId, Options, Result};
 use serde_json::json;
 
-use crate::{log, say};
+use crate::{log, progress};
 
 /// The mount that all scenarios write to, created by `ha-cluster`.
 pub const MOUNT: &str = "secret";
@@ -36,7 +36,7 @@ where
     log::start(None);
     let folder = folder();
     let options = Options { nodes: Some(nodes), version: Some(version.as_str().to_owned()), ..Options::default() };
-    say(format_args!("starting an OpenBao {version} cluster in {}", folder.display()));
+    progress(format_args!("starting an OpenBao {version} cluster in {}", folder.display()));
     let _guard = Guard(folder.clone());
     let up = Cluster::up(&folder, &options, &|_| ());
     let run = async {
@@ -179,7 +179,7 @@ pub async fn repair(cluster: &Cluster) -> Result<NodeId> {
         if Instant::now() > deadline {
             let leader = cluster.leader().await?;
             for id in claims().await?.into_iter().filter(|id| *id != leader) {
-                say(format_args!("{id} still claims leadership; restarting it"));
+                progress(format_args!("{id} still claims leadership; restarting it"));
                 cluster.kill(id).await?;
                 cluster.start(id).await?;
             }

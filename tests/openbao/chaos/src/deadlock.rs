@@ -17,7 +17,7 @@ use crate::attempts::{Attempt, FELL_BACK, until_conclusive};
 use crate::cluster::{new_folder, repair, until};
 use crate::plain_client::PlainClient;
 use crate::process::{Call, Consistency, Op, Process, Variables, standbys_first};
-use crate::{Report, say};
+use crate::{Report, progress};
 
 const PROCESSES: usize = 4;
 
@@ -50,7 +50,7 @@ pub async fn deadlock(cluster: &Cluster, writes: u64) -> Result<Report> {
         report.violation("plain HTTP caused no deadlock, so this load proves nothing");
         "plain HTTP: no deadlock"
     };
-    say(plain);
+    progress(plain);
     let attempt = async |leader| with_replicas(cluster, leader, writes).await;
     let own = until_conclusive(cluster, "baokit", &mut report, attempt).await?;
     report.summary = format!("deadlock on {}: {plain}; {own}; {} violations", cluster.version(), report.count);

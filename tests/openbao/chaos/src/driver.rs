@@ -21,7 +21,7 @@ use crate::history::{Kind, Operation, Outcome, Recorder};
 use crate::kills::verify;
 use crate::load::{BALANCER, DEADLINE, NODES};
 use crate::plain_client::PlainClient;
-use crate::{Report, say};
+use crate::{Report, progress};
 
 /// Each client has one writer for each of these. `put` has no check-and-set, so a transport that resends it creates a
 /// second version.
@@ -61,7 +61,7 @@ pub async fn driver(cluster: &Cluster, command: &[String], kills: usize) -> Resu
             tokio::time::sleep(UPTIME).await;
             moments.push(recorder.now());
             cluster.kill(leader).await?;
-            say(format_args!("kill {number} of {kills} ({leader})"));
+            progress(format_args!("kill {number} of {kills} ({leader})"));
             until_writing(&recorder).await?;
         }
         Ok::<_, Error>((moments, repair(cluster).await?))

@@ -17,7 +17,7 @@ use crate::cluster::{MOUNT, new_folder, repair, until};
 use crate::plain_client::PlainClient;
 use crate::process::standbys_first;
 use crate::sequences::until_replicated;
-use crate::{Report, quantile, say};
+use crate::{Report, progress, quantile};
 
 const DEADLINE: Duration = Duration::from_secs(2);
 
@@ -101,7 +101,7 @@ async fn election(cluster: &Cluster, pauses: bool, report: &mut Report) -> Resul
         parts.push(format!("{name}: {}", check(&name, &reads, &control, fault, report)));
         until_fresh(&plain, client, &path, &name).await?;
     }
-    parts.iter().for_each(say);
+    parts.iter().for_each(progress);
     Ok(parts)
 }
 

@@ -10,7 +10,7 @@ use crate::cluster::{repair, until_healthy};
 use crate::history::{Operation, Recorder};
 use crate::load::{BALANCER, DEADLINE, Load, NODES};
 use crate::plain_client::PlainClient;
-use crate::{Report, quantile, say};
+use crate::{Report, progress, quantile};
 
 /// How long to wait for the cluster to accept writes again.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
@@ -53,7 +53,7 @@ impl Gaps {
     /// Waits until the plain client and both baokit clients can write again, and records how long each took.
     pub(crate) async fn watch(&mut self, plain: &PlainClient, recorder: &Recorder, what: &str) -> Result<()> {
         let (fault, start) = (recorder.now(), Instant::now());
-        say(what);
+        progress(what);
         let own = plain.first_write(start, ELECTION_TIMEOUT).await;
         let own = own.ok_or_else(|| Error::new("the cluster accepted no write for a minute", "see the node logs"))?;
         tracing::info!("the plain client's first write succeeded after {own:.1?}");
@@ -69,7 +69,7 @@ impl Gaps {
             }
         };
         let (nodes, balancer) = tokio::join!(first(NODES), first(BALANCER));
-        say(format_args!("write downtime: node list {nodes:.1?}, HAProxy {balancer:.1?}, plain client {own:.1?}"));
+        progress(format_args!("write downtime: node list {nodes:.1?}, HAProxy {balancer:.1?}, plain client {own:.1?}"));
         self.nodes.push(nodes);
         self.balancer.push(balancer);
         self.cluster.push(own);
@@ -119,7 +119,7 @@ pub(crate) async fn verify(
     report: &mut Report,
 ) -> Result<String> {
     let paths: BTreeSet<String> = history.iter().map(|operation| operation.path.clone()).collect();
-    say(format_args!("reading {} secrets from {leader}", paths.len()));
+    progress(format_args!("reading {} secrets from {leader}", paths.len()));
     let verdict = check(history, &plain.truth(leader, paths).await?, deadline);
     verdict.violations.iter().for_each(|violation| report.violation(violation));
     Ok(verdict.to_string())

@@ -50,7 +50,7 @@ pub use elections::elections;
 pub use kills::kills;
 pub use log::log_to;
 pub use mixed::mixed;
-pub use outage::{OutageWay, outage};
+pub use outage::{OutageKind, outage};
 pub use pauses::pauses;
 pub use proxies::proxies;
 pub use reads::reads;
@@ -76,7 +76,7 @@ impl Report {
     }
 
     pub(crate) fn violation(&mut self, text: impl fmt::Display) {
-        say(format_args!("violation: {text}"));
+        progress(format_args!("violation: {text}"));
         self.count += 1;
         if self.violations.len() < 100 {
             self.violations.push(text.to_string());
@@ -85,7 +85,7 @@ impl Report {
 }
 
 /// Prints a progress message to stderr and logs it.
-pub(crate) fn say(text: impl fmt::Display) {
+pub(crate) fn progress(text: impl fmt::Display) {
     eprintln!("chaos: {text}");
     tracing::info!("{text}");
 }

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use baokit_openbao::Version;
-use chaos::{LeaderFault, OutageWay, Report};
+use chaos::{LeaderFault, OutageKind, Report};
 use clap::{Parser, Subcommand};
 use ha_cluster::{Error, Result};
 
@@ -103,7 +103,7 @@ enum Command {
         rate: u64,
         /// How the nodes fail; runs one outage for each
         #[arg(long, value_enum, value_delimiter = ',', default_values = ["stopped", "killed"])]
-        ways: Vec<OutageWay>,
+        ways: Vec<OutageKind>,
     },
 }
 

@@ -11,7 +11,7 @@ use crate::forward::{Forwarder, Traffic};
 use crate::kills::{Gaps, finish};
 use crate::load::Load;
 use crate::plain_client::PlainClient;
-use crate::{Report, say};
+use crate::{Report, progress};
 
 /// A fault that affects one node (often the leader), or the network between the clients and one or all nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -75,7 +75,7 @@ async fn inject(cluster: &Cluster, forwarders: &[Forwarder], plain: &PlainClient
     let node = if fault == Seal || random(2) == 0 { leader } else { any };
     let time = Duration::from_millis(2000 + random(8000));
     let role = if node == leader { ", the leader," } else { "" };
-    say(format_args!("{fault:?} {node}{role} for {time:.1?}"));
+    progress(format_args!("{fault:?} {node}{role} for {time:.1?}"));
     let disturb = |traffic| {
         let affected = nodes.iter().zip(forwarders).filter(|(id, _)| fault == CutAll || **id == node);
         affected.for_each(|(_, forwarder)| forwarder.set(traffic));
@@ -87,7 +87,7 @@ async fn inject(cluster: &Cluster, forwarders: &[Forwarder], plain: &PlainClient
         Seal if plain.seal(node).await => {}
         // A busy node may hang instead, or have lost its leadership. Neither says anything about the clients.
         Seal => {
-            say(format_args!("{node} could not be sealed; killing it"));
+            progress(format_args!("{node} could not be sealed; killing it"));
             cluster.kill(node).await?;
         }
         Cut | CutAll => disturb(Traffic::Blackhole),

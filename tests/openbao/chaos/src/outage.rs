@@ -17,7 +17,7 @@ use crate::history::{Kind, Operation, Outcome, Recorder};
 use crate::kills;
 use crate::load::Actor;
 use crate::plain_client::PlainClient;
-use crate::{Report, say};
+use crate::{Report, progress};
 
 /// The deadlines of the two clients.
 const DEADLINES: [Duration; 2] = [Duration::from_secs(30), Duration::from_secs(90)];
@@ -45,7 +45,7 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// How the nodes fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum OutageWay {
+pub enum OutageKind {
     /// The nodes are paused: they accept connections but never respond.
     Stopped,
     /// The nodes are killed, which closes their connections.
@@ -65,17 +65,17 @@ struct ProxiedClient {
 ///
 /// # Errors
 /// Fails if the cluster doesn't start or recover.
-pub async fn outage(cluster: &Cluster, seconds: u64, rate: u64, ways: &[OutageWay]) -> Result<Report> {
+pub async fn outage(cluster: &Cluster, seconds: u64, rate: u64, ways: &[OutageKind]) -> Result<Report> {
     let mut report = Report::default();
     let mut parts = Vec::new();
-    for way in ways {
-        parts.push(one(cluster, *way, Duration::from_secs(seconds), rate, &mut report).await?);
+    for kind in ways {
+        parts.push(one(cluster, *kind, Duration::from_secs(seconds), rate, &mut report).await?);
     }
     report.summary = format!("outage on {}: {}; {} violations", cluster.version(), parts.join("; "), report.count);
     Ok(report)
 }
 
-async fn one(cluster: &Cluster, way: OutageWay, length: Duration, rate: u64, report: &mut Report) -> Result<String> {
+async fn one(cluster: &Cluster, kind: OutageKind, length: Duration, rate: u64, report: &mut Report) -> Result<String> {
     until_healthy(cluster).await?;
     let plain = PlainClient::new(cluster)?;
     let recorder = Arc::new(Recorder::default());
@@ -84,25 +84,25 @@ async fn one(cluster: &Cluster, way: OutageWay, length: Duration, rate: u64, rep
         clients.push(ProxiedClient::new(cluster, &recorder, number, deadline).await?);
     }
     for secret in 0..SECRETS {
-        let path = format!("outage/{way:?}/{secret}");
+        let path = format!("outage/{kind:?}/{secret}");
         for client in &clients {
             client.actor.read(&path, 0, false).await;
         }
         if let Some(client) = clients.first() {
-            client.actor.write(&path, Kind::Cas(0, format!("{way:?}-{secret}"))).await;
+            client.actor.write(&path, Kind::Cas(0, format!("{kind:?}-{secret}"))).await;
         }
     }
 
     let mut work = JoinSet::new();
     let end = tokio::sync::watch::Sender::new(false);
     for client in &clients {
-        work.spawn(run_operations(client.actor.clone(), way, rate.div_ceil(DEADLINES.len() as u64), end.subscribe()));
+        work.spawn(run_operations(client.actor.clone(), kind, rate.div_ceil(DEADLINES.len() as u64), end.subscribe()));
     }
     tokio::time::sleep(Duration::from_secs(2)).await;
 
     let fault = Instant::now();
-    say(format_args!("outage: {way:?}"));
-    disturb(cluster, way, &clients).await?;
+    progress(format_args!("outage: {kind:?}"));
+    disturb(cluster, kind, &clients).await?;
     tokio::time::sleep_until((fault + DETECTION_TIME.min(length)).into()).await;
     let before: Vec<_> = clients.iter().map(ProxiedClient::arrived).collect();
     tokio::time::sleep_until((fault + length).into()).await;
@@ -110,9 +110,9 @@ async fn one(cluster: &Cluster, way: OutageWay, length: Duration, rate: u64, rep
     let rates: Vec<_> =
         clients.iter().zip(&before).map(|(client, before)| (client.arrived() - before) as f64 / seconds).collect();
 
-    say("restoring the cluster");
+    progress("restoring the cluster");
     let back = Instant::now();
-    let (started, first) = tokio::join!(restore(cluster, way, &clients), plain.first_write(back, RECOVERY_TIMEOUT));
+    let (started, first) = tokio::join!(restore(cluster, kind, &clients), plain.first_write(back, RECOVERY_TIMEOUT));
     started?;
     let took =
         first.ok_or_else(|| Error::new("the cluster accepted no write after the outage", "see the node logs"))?;
@@ -128,30 +128,30 @@ async fn one(cluster: &Cluster, way: OutageWay, length: Duration, rate: u64, rep
     let history = recorder.operations();
     let failures = check_failures(&history, &clients, returned, report);
     kills::verify(&plain, leader, &history, longest, report).await?;
-    let mut texts = Vec::new();
+    let mut strings = Vec::new();
     for ((client, rate), failures) in clients.iter().zip(&rates).zip(failures) {
         let seconds = client.deadline.as_secs();
         if *rate > MAX_REQUEST_RATE {
-            report.violation(format_args!("{way:?}: the {seconds} s client sent {rate:.2} requests per second"));
+            report.violation(format_args!("{kind:?}: the {seconds} s client sent {rate:.2} requests per second"));
         }
-        texts.push(format!("deadline {seconds} s: {rate:.2} requests per second, {failures}"));
+        strings.push(format!("deadline {seconds} s: {rate:.2} requests per second, {failures}"));
     }
-    let text = format!("{way:?}, back after {:.1} s: {}", took.as_secs_f64(), texts.join(", "));
-    say(&text);
+    let text = format!("{kind:?}, back after {:.1} s: {}", took.as_secs_f64(), strings.join(", "));
+    progress(&text);
     Ok(text)
 }
 
-async fn disturb(cluster: &Cluster, way: OutageWay, clients: &[ProxiedClient]) -> Result<()> {
-    match way {
-        OutageWay::Cut => {
+async fn disturb(cluster: &Cluster, kind: OutageKind, clients: &[ProxiedClient]) -> Result<()> {
+    match kind {
+        OutageKind::Cut => {
             clients.iter().flat_map(|client| &client.forwarders).for_each(|forwarder| forwarder.set(Traffic::Blackhole))
         }
-        OutageWay::Stopped => {
+        OutageKind::Stopped => {
             for (id, _) in cluster.nodes() {
                 cluster.stop(id).await?;
             }
         }
-        OutageWay::Killed => {
+        OutageKind::Killed => {
             for (id, _) in cluster.nodes() {
                 cluster.kill(id).await?;
             }
@@ -160,22 +160,22 @@ async fn disturb(cluster: &Cluster, way: OutageWay, clients: &[ProxiedClient]) -
     Ok(())
 }
 
-async fn restore(cluster: &Cluster, way: OutageWay, clients: &[ProxiedClient]) -> Result<()> {
+async fn restore(cluster: &Cluster, kind: OutageKind, clients: &[ProxiedClient]) -> Result<()> {
     for (id, _) in cluster.nodes() {
-        match way {
-            OutageWay::Cut => {}
-            OutageWay::Stopped => cluster.continue_(id).await?,
-            OutageWay::Killed => cluster.start(id).await?,
+        match kind {
+            OutageKind::Cut => {}
+            OutageKind::Stopped => cluster.continue_(id).await?,
+            OutageKind::Killed => cluster.start(id).await?,
         }
     }
-    if way == OutageWay::Cut {
+    if kind == OutageKind::Cut {
         clients.iter().flat_map(|client| &client.forwarders).for_each(|forwarder| forwarder.set(Traffic::Pass));
     }
     Ok(())
 }
 
 /// Starts `rate` operations per second until `end` is set, then waits for all of them.
-async fn run_operations(actor: Actor, way: OutageWay, rate: u64, end: tokio::sync::watch::Receiver<bool>) {
+async fn run_operations(actor: Actor, kind: OutageKind, rate: u64, end: tokio::sync::watch::Receiver<bool>) {
     let mut ticks = tokio::time::interval(Duration::from_secs(1) / u32::try_from(rate.max(1)).unwrap_or(u32::MAX));
     let (mut number, mut work) = (0u64, JoinSet::new());
     while !*end.borrow() {
@@ -183,11 +183,11 @@ async fn run_operations(actor: Actor, way: OutageWay, rate: u64, end: tokio::syn
         let actor = actor.clone();
         work.spawn(async move {
             if number.is_multiple_of(OPERATIONS_PER_WRITE) {
-                let path = format!("outage/{way:?}/{}-{number}", actor.number);
-                let value = format!("{way:?}-{}-{number}", actor.number);
+                let path = format!("outage/{kind:?}/{}-{number}", actor.number);
+                let value = format!("{kind:?}-{}-{number}", actor.number);
                 actor.write(&path, Kind::Cas(0, value)).await;
             } else {
-                actor.read(&format!("outage/{way:?}/{}", number % SECRETS), 0, false).await;
+                actor.read(&format!("outage/{kind:?}/{}", number % SECRETS), 0, false).await;
             }
         });
         number += 1;
@@ -204,7 +204,7 @@ fn check_failures(
     returned: Duration,
     report: &mut Report,
 ) -> Vec<String> {
-    let mut texts = Vec::new();
+    let mut strings = Vec::new();
     for client in clients {
         let all = history.iter().filter(|operation| operation.client == client.actor.number);
         let (mut started, mut failed, mut wrong, mut short) = (0, BTreeMap::<&str, usize>::new(), 0, 0);
@@ -230,12 +230,12 @@ fn check_failures(
         }
         let failed: Vec<String> = failed.iter().map(|(code, count)| format!("{count} {code}")).collect();
         let failed = if failed.is_empty() { "none failed".to_owned() } else { failed.join(", ") };
-        texts.push(format!(
+        strings.push(format!(
             "{started} started, {failed}; {short} of them with less than {} s left at recovery, {wrong} with more",
             GRACE.as_secs()
         ));
     }
-    texts
+    strings
 }
 
 impl ProxiedClient {

@@ -11,7 +11,7 @@ use crate::history::{Kind, Outcome, Recorder};
 use crate::kills::{Gaps, finish};
 use crate::load::{Actor, DEADLINE, Load, OTHERS};
 use crate::plain_client::PlainClient;
-use crate::{Report, say};
+use crate::{Report, progress};
 
 /// How long an election may take.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
@@ -41,7 +41,7 @@ pub async fn pauses(cluster: &Cluster, pauses: usize) -> Result<Report> {
         let probes = Probes::new(cluster, &load.recorder, number, old)?;
         probes.write().await;
         cluster.continue_(old).await?;
-        say(format_args!("{old} resumed, {new} leads"));
+        progress(format_args!("{old} resumed, {new} leads"));
         let claimed = plain.claims_to_lead(old).await;
         probes.run().await;
         claims += usize::from(claimed && plain.claims_to_lead(old).await);

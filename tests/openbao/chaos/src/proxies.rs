@@ -19,7 +19,7 @@ use crate::cluster::{MOUNT, has_index, until, until_healthy};
 use crate::plain_client::PlainClient;
 use crate::reads::{WRITERS, write_and_read};
 use crate::shared::through;
-use crate::{Report, say};
+use crate::{Report, progress};
 
 const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../examples/deploy");
 
@@ -67,7 +67,7 @@ pub async fn proxies(cluster: &Cluster, writes: u64) -> Result<Report> {
     let mut round = async |state: &str| {
         for (name, tally) in read_through(&proxies, state, writes).await? {
             tally.violations.iter().for_each(|text| report.violation(text));
-            say(format_args!("{name}: {tally}"));
+            progress(format_args!("{name}: {tally}"));
             parts.push(format!("{name}: {tally}"));
         }
         // Check the routing directly, because the client's retries would hide a route to a failed node.

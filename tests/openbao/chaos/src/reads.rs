@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 
 use crate::cluster::{MOUNT, until_healthy};
 use crate::log::{LEADER_READS, REQUESTS};
-use crate::{Report, quantile, say};
+use crate::{Report, progress, quantile};
 
 /// The number of concurrent writers. Several are needed so that the shared connection pool reaches different nodes
 /// behind HAProxy: a single writer would always reach the same node.
@@ -102,7 +102,7 @@ pub async fn reads(cluster: &Cluster, writes: u64) -> Result<Report> {
         tally.violations.iter().for_each(|text| report.violation(text));
         let (requests, leader_reads) = (sent().0 - requests, sent().1 - leader_reads);
         let part = format!("{}: {tally}; {requests} requests, {leader_reads} leader reads", route.name());
-        say(&part);
+        progress(&part);
         parts.push(part);
     }
     report.summary = format!("reads on {}: {}; {} violations", cluster.version(), parts.join("; "), report.count);

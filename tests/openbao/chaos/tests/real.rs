@@ -8,7 +8,7 @@
 use std::time::{Duration, Instant};
 
 use baokit_openbao::Version;
-use chaos::{LeaderFault, OutageWay, Report};
+use chaos::{LeaderFault, OutageKind, Report};
 use ha_cluster::Result;
 use tokio::sync::Mutex;
 
@@ -48,7 +48,7 @@ async fn run_scenarios(version: Version) {
         let (kills, pauses) = (Box::pin(chaos::kills(cluster, 3)), Box::pin(chaos::pauses(cluster, 2)));
         collect(start, found, || chaos::shared_during(cluster, LeaderFault::Killed, kills)).await?;
         collect(start, found, || chaos::shared_during(cluster, LeaderFault::Deposed, pauses)).await?;
-        collect(start, found, || chaos::outage(cluster, 12, 100, &[OutageWay::Stopped])).await?;
+        collect(start, found, || chaos::outage(cluster, 12, 100, &[OutageKind::Stopped])).await?;
         collect(start, found, || chaos::mixed(cluster, Duration::from_secs(20))).await
     });
     if let Err(error) = run.await {

@@ -60,8 +60,8 @@ async fn deferred_request_is_reported_once_and_executed_after_its_approval() {
     assert_eq!(tokens().await - before, 5, "each call files one request");
 
     let approval = error.approval().unwrap();
-    let shown = format!("{error} {error:?} {approval:?}");
-    assert!(shown.contains(&approval.accessor) && !shown.contains(approval.token.expose_str().unwrap()), "{shown}");
+    let output = format!("{error} {error:?} {approval:?}");
+    assert!(output.contains(&approval.accessor) && !output.contains(approval.token.expose_str().unwrap()), "{output}");
     assert_eq!(root.read(APP).await.unwrap().version(), 1);
     post(&approver, "sys/control-group/authorize", json!({"accessor": approval.accessor})).await;
     requester.sys().unwrap(approval.token).await.unwrap();

@@ -241,7 +241,7 @@ async fn certificate(version: Version) {
     assert_can_read(&client).await;
     assert_can_read(&presenting(&pki.client).credential(Credential::certificate(None).unwrap()).build().unwrap()).await;
     let refused = [
-        presenting(&pki.stranger).certificate("web"),
+        presenting(&pki.untrusted).certificate("web"),
         presenting(&pki.client).certificate("none"),
         secured().certificate("web"),
     ];

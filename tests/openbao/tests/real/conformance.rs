@@ -112,11 +112,11 @@ fn conformance(version: Version) {
 }
 
 fn truncate(text: &str) -> String {
-    let mut shown: String = text.chars().take(1500).collect();
-    if shown.len() < text.len() {
-        shown.push('…');
+    let mut excerpt: String = text.chars().take(1500).collect();
+    if excerpt.len() < text.len() {
+        excerpt.push('…');
     }
-    shown
+    excerpt
 }
 
 #[test]

@@ -186,9 +186,9 @@ async fn overlapping_mounts(server: AnyServer) {
         }
         let list = guarded.list(format!("openbao+kv2://{mount}/metadata")).unwrap().next().await;
         assert_eq!(list.unwrap_err().code(), Code::MountNotFound);
-        let there = root.request("GET", &format!("{mount}/data/data/x"), None).await.unwrap();
-        assert_eq!(there.expose()["data"]["data"]["is"], "another's");
-        assert_eq!(there.expose()["data"]["metadata"]["version"], 1);
+        let stored = root.request("GET", &format!("{mount}/data/data/x"), None).await.unwrap();
+        assert_eq!(stored.expose()["data"]["data"]["is"], "another's");
+        assert_eq!(stored.expose()["data"]["metadata"]["version"], 1);
     }
 }
 

@@ -296,18 +296,18 @@ async fn access_control(version: Version) {
     // Deliver a secret ID through an intermediary that must not see it.
     let wrapped = app_role.wrapped_secret_id("app", MINUTE).await.unwrap();
     assert_eq!((wrapped.ttl, wrapped.creation_path.as_str()), (60, "auth/approle/role/app/secret-id"));
-    let stranger = without_token(&server);
-    let info = stranger.sys().wrapping_lookup(wrapped.token.clone()).await.unwrap();
+    let anonymous = without_token(&server);
+    let info = anonymous.sys().wrapping_lookup(wrapped.token.clone()).await.unwrap();
     assert_eq!((info.creation_path.as_str(), info.creation_ttl), ("auth/approle/role/app/secret-id", 60));
-    let response = stranger.sys().unwrap(wrapped.token.clone()).await.unwrap();
+    let response = anonymous.sys().unwrap(wrapped.token.clone()).await.unwrap();
     let unwrapped = SecretValue::from(&response.expose()["data"]["secret_id"]);
     log_in(&unwrapped).read("openbao+kv2://secret/app/api").await.unwrap();
     assert_eq!(
-        code(stranger.sys().unwrap(wrapped.token.clone()).await),
+        code(anonymous.sys().unwrap(wrapped.token.clone()).await),
         Code::WrappingTokenSpent,
         "a wrapping token is single-use"
     );
-    assert_eq!(code(stranger.sys().wrapping_lookup(wrapped.token.clone()).await), Code::WrappingTokenSpent);
+    assert_eq!(code(anonymous.sys().wrapping_lookup(wrapped.token.clone()).await), Code::WrappingTokenSpent);
 
     app_role.destroy_secret_id("app", &secret_id.accessor).await.unwrap();
     assert_eq!(code(log_in(&secret_id.secret_id).lookup_self().await), Code::AuthenticationFailed);

@@ -194,7 +194,7 @@ fn seen_of_source<'a>(it: &CheckedOp<'_, 'a>) -> Vec<(&'a str, usize, bool)> {
     let (Kind::Transfer(Transfer { from, .. }), Outcome::Copied { source, .. }) = (&it.op.kind, &it.op.outcome) else {
         return Vec::new();
     };
-    let shown = (0..it.op.end_length).find(|pos| it.case.is_version(*pos, from, *source));
+    let visible = (0..it.op.end_length).find(|pos| it.case.is_version(*pos, from, *source));
     let is_deletion = |entry: &crate::cluster::Entry| matches!(entry.effect, Effect::Deleted { .. });
     let deletion = it.entries().find(|(pos, _, entry)| *pos < it.op.end_length && is_deletion(entry));
     let request_line = format!("POST /v1/secret/delete/{from}");
@@ -202,7 +202,7 @@ fn seen_of_source<'a>(it: &CheckedOp<'_, 'a>) -> Vec<(&'a str, usize, bool)> {
     let is_observed =
         it.case.era == Era::Indexed && it.requests().filter(|sent| sent.request_line == request_line).count() == 1;
     let deleted = deletion.filter(|_| is_observed).map(|(pos, ..)| (from.as_str(), pos, true));
-    shown.map(|pos| (from.as_str(), pos, false)).into_iter().chain(deleted).collect()
+    visible.map(|pos| (from.as_str(), pos, false)).into_iter().chain(deleted).collect()
 }
 
 /// Returns the entry that an operation's result came from, and whether it is the operation's own deletion. If
@@ -220,8 +220,8 @@ fn seen(it: &CheckedOp<'_, '_>) -> Option<(usize, bool)> {
         // sent once. Otherwise the response may come from an attempt that was a no-op.
         Outcome::Done if it.case.era == Era::Indexed && it.requests().count() == 1 => {
             // An entry committed after the operation ended hasn't been observed.
-            let mut made = it.entries().filter(|(pos, ..)| *pos < it.op.end_length);
-            Some((made.find(|(.., entry)| of_versions(&entry.effect))?.0, true))
+            let mut committed = it.entries().filter(|(pos, ..)| *pos < it.op.end_length);
+            Some((committed.find(|(.., entry)| of_versions(&entry.effect))?.0, true))
         }
         _ => Some((source(it)?, false)),
     }

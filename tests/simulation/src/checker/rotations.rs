@@ -87,9 +87,9 @@ pub(super) fn check(case: &Case<'_>) {
             Outcome::Failed(code, _) => failed(&it, &written, recorded, code),
             _ => {}
         }
-        let ends = ["CAS_CONFLICT", "INDETERMINATE", "ROTATION_UNKNOWN", "AUTHENTICATION_FAILED"];
-        let is_over =
-            matches!(it.op.outcome, Outcome::Rotated { .. }) || it.op.code().is_some_and(|it| ends.contains(&it));
+        let final_codes = ["CAS_CONFLICT", "INDETERMINATE", "ROTATION_UNKNOWN", "AUTHENTICATION_FAILED"];
+        let is_over = matches!(it.op.outcome, Outcome::Rotated { .. })
+            || it.op.code().is_some_and(|it| final_codes.contains(&it));
         if it.op.fresh.is_some() && !is_over {
             it.violate(Invariant::NeverFinished, "the rotation failed after healing");
         }
@@ -119,8 +119,9 @@ fn version(case: &Case<'_>, written: &RotationVersions, pos: usize) {
     if !is_announced && !was_refused(&it) {
         it.violate(Invariant::IntentLast, format!("entry {pos} was written without a recorded intent"));
     }
-    let mut asked = case.history.rotations(key).map(|(recorded, _)| recorded).filter(|recorded| recorded.id() == id);
-    if asked.next().is_some_and(|asked| asked.given && !value.to_string().contains(&asked.mark())) {
+    let mut requested =
+        case.history.rotations(key).map(|(recorded, _)| recorded).filter(|recorded| recorded.id() == id);
+    if requested.next().is_some_and(|requested| requested.given && !value.to_string().contains(&requested.mark())) {
         let text = format!("entry {pos} was written for rotation {id}, which supplied a different value");
         it.violate(Invariant::OtherValue, text);
     }
@@ -172,14 +173,14 @@ fn failed(it: &CheckedOp<'_, '_>, written: &RotationVersions, recorded: &Recorde
             if records().all(|record| record.is_some_and(|record| record.id == id)) {
                 it.violate(Invariant::RotationForgotten, "its record existed throughout");
             }
-            let is_made = it.span().all(|pos| !own(pos).is_empty()) && !written.late.contains(id);
-            if is_made && !calls(case, id).any(|it| was_refused(&it)) && records().all(|record| record.is_none()) {
+            let is_completed = it.span().all(|pos| !own(pos).is_empty()) && !written.late.contains(id);
+            if is_completed && !calls(case, id).any(|it| was_refused(&it)) && records().all(|record| record.is_none()) {
                 it.violate(Invariant::RotationForgotten, "its version exists without a record");
             }
         }
         "ROTATION_IN_PROGRESS" => {
-            let is_begun = |record: Option<&Record>| record.is_some_and(|record| record.phase == Phase::Begun);
-            if !records().any(is_begun) && !is_restored {
+            let is_started = |record: Option<&Record>| record.is_some_and(|record| record.phase == Phase::Begun);
+            if !records().any(is_started) && !is_restored {
                 it.violate(Invariant::FalseBusy, "no rotation is recorded as begun");
             }
         }
@@ -196,8 +197,8 @@ fn failed(it: &CheckedOp<'_, '_>, written: &RotationVersions, recorded: &Recorde
 
 /// Returns `true` if another writer created a version, or the epoch changed, since the rotation started.
 fn has_rival(it: &CheckedOp<'_, '_>, written: &RotationVersions, id: &str) -> bool {
-    let begun = calls(it.case, id).map(|call| call.op.start_length).min().unwrap_or_default();
-    let mut since = it.case.log.iter().enumerate().take(it.op.end_length).skip(begun);
+    let started = calls(it.case, id).map(|call| call.op.start_length).min().unwrap_or_default();
+    let mut since = it.case.log.iter().enumerate().take(it.op.end_length).skip(started);
     since.any(|(pos, entry)| match &entry.effect {
         Effect::Wrote { key, .. } => *key == it.op.key && !written.is_for(pos, id),
         Effect::Gone { key } => *key == it.op.key,

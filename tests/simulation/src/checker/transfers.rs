@@ -66,10 +66,11 @@ impl<'a> TransferCheck<'_, 'a> {
         let (case, end) = (self.it.case, self.it.op.end_length);
         let is_in_doubt = self.it.requests().filter(|sent| sent.cas == Some(old)).count() > 1;
         let own: Vec<_> = self.versions().collect();
-        let is_made = |pos: &usize| case.is_version(*pos, &self.it.op.key, new) && (is_in_doubt || own.contains(pos));
-        let made: Vec<_> = (0..end).filter(is_made).filter_map(|pos| self.value(pos)).collect();
+        let is_written =
+            |pos: &usize| case.is_version(*pos, &self.it.op.key, new) && (is_in_doubt || own.contains(pos));
+        let copies: Vec<_> = (0..end).filter(is_written).filter_map(|pos| self.value(pos)).collect();
         let is_copied = |pos: &usize| {
-            case.wrote(*pos).is_some_and(|(_, version, value)| version == source && made.contains(&value))
+            case.wrote(*pos).is_some_and(|(_, version, value)| version == source && copies.contains(&value))
         };
         let copied: Vec<_> = self.sources(end).filter(is_copied).collect();
         let is_guarded = new == old + 1 && (self.transfer.overwrite || old == 0);
@@ -120,8 +121,8 @@ impl<'a> TransferCheck<'_, 'a> {
             let wrote = self.it.case.wrote(*at).filter(|(key, ..)| *key == self.it.op.key);
             wrote.is_some_and(|(.., value)| self.value(held) == Some(value)) && (is_in_doubt || own.contains(at))
         };
-        let made = (0..pos).rfind(is_copy);
-        made.is_some_and(|made| self.sources(made.max(self.it.op.start_length)).any(|source| source == held))
+        let copy = (0..pos).rfind(is_copy);
+        copy.is_some_and(|copy| self.sources(copy.max(self.it.op.start_length)).any(|source| source == held))
     }
 
     /// Returns `true` if the version was replaced between the move's final read and its delete. The client can't
@@ -140,8 +141,8 @@ impl<'a> TransferCheck<'_, 'a> {
         let (case, from, end) = (self.it.case, &self.transfer.from, self.it.op.end_length);
         let Some(new) = copied(text) else {
             let source_read = self.transfer.source_read();
-            let shown = |pos| case.timeline.shows(case.log, from, pos, &source_read, &self.it.op.outcome);
-            if reads::is_absent(code) && !self.it.span().any(shown) {
+            let visible_at = |pos| case.timeline.shows(case.log, from, pos, &source_read, &self.it.op.outcome);
+            if reads::is_absent(code) && !self.it.span().any(visible_at) {
                 self.it.violate(Invariant::StaleRead, "the source existed throughout");
             }
             return;

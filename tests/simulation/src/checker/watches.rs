@@ -16,7 +16,7 @@ const GRACE: Duration = Duration::from_secs(5);
 const MAX_POLL_REQUESTS: usize = 20;
 
 pub(super) fn check(it: &CheckedOp<'_, '_>) {
-    let Kind::Watch { every, lasts } = &it.op.kind else { return };
+    let Kind::Watch { every, duration } = &it.op.kind else { return };
     let notified: Vec<_> = it.case.history.notified.iter().filter(|notified| notified.op.0 == it.id).collect();
     in_order(it, &notified);
     for notified in &notified {
@@ -26,7 +26,7 @@ pub(super) fn check(it: &CheckedOp<'_, '_>) {
     if it.op.code().is_some_and(|code| code != "AUTHENTICATION_FAILED") {
         it.violate(Invariant::GaveUp, "the watch should have continued");
     }
-    if lasts.is_none() && it.op.outcome == Outcome::Done {
+    if duration.is_none() && it.op.outcome == Outcome::Done {
         in_time(it, *every, notified.last());
     }
 }
@@ -40,7 +40,7 @@ pub(super) fn shared_polls(case: &Case<'_>) {
             let of_key = watched.entry((op.client, &op.key));
             let (_, shortest, first_end) = of_key.or_insert((id, every, Duration::MAX));
             *shortest = every.min(*shortest);
-            if let Some(end) = op.end.filter(|_| lasts(op)) {
+            if let Some(end) = op.end.filter(|_| runs_to_end(op)) {
                 *first_end = end.min(*first_end);
             }
         }
@@ -74,14 +74,14 @@ pub(super) fn shared_polls(case: &Case<'_>) {
 }
 
 /// Returns `true` if `op` watches until the end of the run.
-fn lasts(op: &Operation) -> bool {
-    matches!(op.kind, Kind::Watch { lasts: None, .. })
+fn runs_to_end(op: &Operation) -> bool {
+    matches!(op.kind, Kind::Watch { duration: None, .. })
 }
 
 /// Returns when the last operation ended, not counting full-run watchers, or `None` if none ran after healing.
 fn rest(case: &Case<'_>) -> Option<Duration> {
     let has_healed = case.operations().any(|it| it.op.fresh.is_some());
-    let ends = case.operations().filter(|it| !lasts(it.op)).filter_map(|it| it.op.end);
+    let ends = case.operations().filter(|it| !runs_to_end(it.op)).filter_map(|it| it.op.end);
     ends.max().filter(|_| has_healed)
 }
 
@@ -122,12 +122,12 @@ fn in_order(it: &CheckedOp<'_, '_>, notified: &[&Notification]) {
 /// Checks that a notification isn't detectably older than what the client had seen when the watcher requested it.
 fn since_seen(it: &CheckedOp<'_, '_>, notified: &Notification) {
     let Some(entry) = source(it.case, &it.op.key, notified) else { return };
-    let Some(seen) = reads::last_seen(it, notified.asked, entry) else { return };
+    let Some(seen) = reads::last_seen(it, notified.requested_at, entry) else { return };
     let seen = match it.case.era {
         // The index also orders entries across epochs.
         Era::Indexed => Some(seen),
         Era::Unindexed if it.epoch(entry) == it.epoch(seen) => Some(seen),
-        Era::Unindexed => reads::known_to_be_over(it, notified.asked, entry, notified.version),
+        Era::Unindexed => reads::known_to_be_over(it, notified.requested_at, entry, notified.version),
     };
     let is_newest = |pos| it.case.timeline.newest(&it.op.key, pos) == Some(entry);
     if let Some(seen) = seen.filter(|seen| !(*seen..notified.length).any(is_newest)) {

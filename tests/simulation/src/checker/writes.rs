@@ -51,8 +51,8 @@ fn acknowledged(it: &CheckedOp<'_, '_>) {
     // Without `cas`, a write whose response was lost is recognised only by its value. Another client may have
     // moved that value away and back, creating a later version.
     let is_blind = matches!(it.op.kind, Kind::Put { cas: None });
-    let is_there = it.entries().any(|(pos, ..)| is_it(pos)) || (is_blind && (0..it.op.end_length).any(is_it));
-    if !is_there {
+    let is_stored = it.entries().any(|(pos, ..)| is_it(pos)) || (is_blind && (0..it.op.end_length).any(is_it));
+    if !is_stored {
         it.violate(Invariant::AcknowledgedWriteLost, "no such version was committed");
     }
 }

@@ -4,9 +4,9 @@
 //!
 //! This module handles leadership. [`serve`] handles requests.
 
-pub(crate) mod answers;
 pub(crate) mod effect;
 pub(crate) mod node;
+pub(crate) mod responses;
 pub(crate) mod serve;
 
 use std::collections::BTreeMap;
@@ -182,7 +182,7 @@ impl Cluster {
 
     /// Executes a request on the leader and commits its changes.
     pub(crate) fn execute(&mut self, now: Duration, request: &Request, by: Option<SendId>) -> Response {
-        let Some(latest) = self.states.last() else { return answers::no_leader() };
+        let Some(latest) = self.states.last() else { return responses::no_leader() };
         let mut next = latest.clone();
         let response = next.handle(EPOCH.saturating_add(now), request);
         if (200..300).contains(&response.status) {
@@ -210,12 +210,12 @@ impl Cluster {
 
     /// Serves a read from the node's applied state.
     pub(crate) fn read_local(&mut self, node_id: usize, now: Duration, request: &Request) -> Response {
-        let Some(applied) = self.node(node_id).map(|node| node.applied) else { return answers::no_leader() };
+        let Some(applied) = self.node(node_id).map(|node| node.applied) else { return responses::no_leader() };
         let state = applied.checked_sub(1).and_then(|pos| self.states.get_mut(pos));
         match state {
             // Mutating the snapshot only changes later request IDs, which no entry depends on.
             Some(state) => state.handle(EPOCH.saturating_add(now), request),
-            None => answers::no_leader(),
+            None => responses::no_leader(),
         }
     }
 
@@ -244,7 +244,7 @@ impl Cluster {
         let versions = parse(&known.body).pointer("/data/versions").and_then(|it| it.as_object().cloned());
         let Some(versions) = versions else { return known.status == 404 };
         match parse(&request.body).get("versions").and_then(|it| it.as_array()) {
-            Some(asked) => !asked.iter().any(|version| versions.contains_key(&version.to_string())),
+            Some(requested) => !requested.iter().any(|version| versions.contains_key(&version.to_string())),
             None => versions.is_empty(),
         }
     }

@@ -10,7 +10,7 @@ use baokit_devserver::model::{Request, Response};
 
 use super::effect::CREDENTIALS;
 use super::node::{LeaderView, ProcessState, address};
-use super::{Era, answers, parse_index};
+use super::{Era, parse_index, responses};
 use crate::history::SendId;
 use crate::tally::{Event, Fault};
 use crate::world::World;
@@ -85,7 +85,7 @@ pub(crate) fn serve(
                 return Reply::Closed;
             }
             decision = match decide(&world, node_id, &inbound) {
-                Decision::Stuck => Decision::Respond(answers::lost_leadership()),
+                Decision::Stuck => Decision::Respond(responses::lost_leadership()),
                 decision => decision,
             };
         }
@@ -111,19 +111,19 @@ fn decide(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
         world.history.borrow_mut().sent.get_mut(send.0).into_iter().for_each(|sent| sent.met_deposed = true);
     }
     match inbound.path() {
-        "sys/health" => return Decision::Respond(answers::health(node.sealed, !leads, &inbound.request.target)),
-        "sys/seal-status" => return Decision::Respond(answers::seal_status(node.sealed)),
-        _ if node.sealed => return Decision::Respond(answers::sealed()),
+        "sys/health" => return Decision::Respond(responses::health(node.sealed, !leads, &inbound.request.target)),
+        "sys/seal-status" => return Decision::Respond(responses::seal_status(node.sealed)),
+        _ if node.sealed => return Decision::Respond(responses::sealed()),
         "sys/leader" => {
             let known = if leads { Some(node_id) } else { cluster.leader };
-            return Decision::Respond(answers::leader(leads, &known.map(address).unwrap_or_default()));
+            return Decision::Respond(responses::leader(leads, &known.map(address).unwrap_or_default()));
         }
         _ => {}
     }
     if let Some(storm) = node.storm.filter(|storm| now < storm.until) {
         return Decision::Respond(match storm.quota {
-            true => answers::quota(inbound.path(), storm.retry_after),
-            false => answers::unavailable(storm.retry_after),
+            true => responses::quota(inbound.path(), storm.retry_after),
+            false => responses::unavailable(storm.retry_after),
         });
     }
     let view = node.view;
@@ -145,7 +145,7 @@ fn change_at_standby(world: &World, node_id: usize, inbound: &Inbound) -> Decisi
     let cluster = world.cluster.borrow();
     // As measured on real clusters, a standby can't store the wrapped value and doesn't forward.
     if inbound.path() == "sys/wrapping/wrap" {
-        return Decision::Respond(answers::internal_error());
+        return Decision::Respond(responses::internal_error());
     }
     let behind = cluster.node(node_id).is_some_and(|node| node.applied < cluster.log.len());
     if behind && inbound.path().starts_with("secret/") {
@@ -195,7 +195,7 @@ fn at_deposed(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
     }
     if inbound.wrapped {
         world.note(Event::WrappedReadRefused);
-        return Decision::Respond(answers::lost_leadership());
+        return Decision::Respond(responses::lost_leadership());
     }
     // A deposed leader validates the request against its stale state before trying to write.
     let refusal = cluster.dry_run(node_id, now, &inbound.request).filter(|response| response.status == 400);
@@ -206,22 +206,22 @@ fn at_deposed(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
     drop(cluster);
     if world.draw(|random| random.chance(0.8)) {
         world.note(Event::SelfRedirect);
-        Decision::Respond(answers::redirect(&address(node_id), &inbound.request.target))
+        Decision::Respond(responses::redirect(&address(node_id), &inbound.request.target))
     } else {
-        Decision::Respond(answers::lost_leadership())
+        Decision::Respond(responses::lost_leadership())
     }
 }
 
 /// Forwards or rejects the request if the standby is behind the requested index. Otherwise returns `None`.
 fn behind_index(world: &World, node_id: usize, inbound: &Inbound) -> Option<Decision> {
     let (era, here) = (world.cluster.borrow().era, world.cluster.borrow().index(node_id));
-    inbound.index.filter(|asked| era == Era::Indexed && *asked > here)?;
+    inbound.index.filter(|requested| era == Era::Indexed && *requested > here)?;
     if inbound.forward {
         world.note(Event::ForwardedForIndex);
         return Some(to_leader(world, node_id, inbound));
     }
     world.note(Event::RefusedForIndex);
-    Some(Decision::Respond(answers::behind()))
+    Some(Decision::Respond(responses::behind()))
 }
 
 fn at_standby(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
@@ -230,10 +230,10 @@ fn at_standby(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
     let Some(node) = cluster.node(node_id) else { return Decision::Hang };
     let secret = inbound.path().starts_with("secret/");
     if secret && now < node.no_mount {
-        return Decision::Respond(answers::no_route(inbound.path()));
+        return Decision::Respond(responses::no_route(inbound.path()));
     }
     if secret && now < node.no_policy {
-        return Decision::Respond(answers::denied());
+        return Decision::Respond(responses::denied());
     }
     let (alone, behind) = (node.view == LeaderView::NoLeader, node.applied < cluster.log.len());
     drop(cluster);
@@ -241,7 +241,7 @@ fn at_standby(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
         return decision;
     }
     if alone && world.draw(|random| random.chance(0.4)) {
-        return Decision::Respond(answers::no_leader());
+        return Decision::Respond(responses::no_leader());
     }
     let mut cluster = world.cluster.borrow_mut();
     let response = cluster.read_local(node_id, now, &inbound.request);
@@ -272,7 +272,7 @@ fn to_leader(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
         return if world.draw(|random| random.chance(0.2)) {
             Decision::Hang
         } else {
-            Decision::Respond(answers::no_leader())
+            Decision::Respond(responses::no_leader())
         };
     };
     let gone = cluster.node(leader).is_none_or(|node| node.process == ProcessState::Down);
@@ -282,17 +282,17 @@ fn to_leader(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
     }
     match world.draw(|random| random.below(5)) {
         0 => Decision::Hang,
-        1 => Decision::Respond(answers::no_leader()),
+        1 => Decision::Respond(responses::no_leader()),
         _ => {
             world.note(Event::FailedForward);
-            Decision::Respond(answers::redirect(&address(leader), &inbound.request.target))
+            Decision::Respond(responses::redirect(&address(leader), &inbound.request.target))
         }
     }
 }
 
 async fn forward_to_leader(world: &Rc<World>, leader: usize, inbound: Rc<Inbound>, hops: u8) -> Reply {
     if hops >= 2 {
-        return Reply::Response(answers::no_leader());
+        return Reply::Response(responses::no_leader());
     }
     world.note(Event::Forwarded);
     world.pause(0, 1).await;
@@ -311,7 +311,7 @@ async fn forward_to_leader(world: &Rc<World>, leader: usize, inbound: Rc<Inbound
         // already have executed the request.
         Reply::Closed => {
             world.note(Event::FailedForward);
-            Reply::Response(answers::redirect(&address(leader), &inbound.request.target))
+            Reply::Response(responses::redirect(&address(leader), &inbound.request.target))
         }
         response @ Reply::Response(_) => response,
     }
@@ -343,7 +343,7 @@ fn execute(world: &Rc<World>, node_id: usize, inbound: &Inbound) -> Reply {
     }
     if dies {
         world.fault(Fault::CrashAtCommit);
-        world.note(Event::ExecutedUnanswered);
+        world.note(Event::ExecutedWithoutResponse);
         crate::faults::crash(world, node_id);
         return Reply::Closed;
     }

@@ -118,14 +118,15 @@ impl Application {
         let pause = Duration::from_secs(if has_background { 1 } else { 3 });
         let mut visitors = Vec::new();
         loop {
-            let asked = self.world.now();
-            let mut user = self.check(asked, if has_background { kept.current() } else { kept.catch_up().await });
+            let requested_at = self.world.now();
+            let mut user =
+                self.check(requested_at, if has_background { kept.current() } else { kept.catch_up().await });
             // The database rejects a destroyed user. A faulty application also reports valid ones.
             if user == Some(User::Destroyed) || self.chance(0.01) {
-                user = self.check(asked, kept.refresh().await).or(user);
+                user = self.check(requested_at, kept.refresh().await).or(user);
             }
             let awaits_recovery = user.is_none() && logs_in && self.world.healed.get();
-            if asked >= if awaits_recovery { until.max(self.scenario.recovered_at()) } else { until } {
+            if requested_at >= if awaits_recovery { until.max(self.scenario.recovered_at()) } else { until } {
                 return visitors;
             }
             if self.chance(if user.is_some() { 0.03 } else { 0.2 }) {
@@ -153,17 +154,17 @@ impl Application {
         }
     }
 
-    /// Checks the result of a call that began at `asked`. Returns the state of its user, if it has one.
-    fn check(&self, asked: Duration, result: Result<Arc<KeptValue>>) -> Option<User> {
+    /// Checks the result of a call that began at `requested_at`. Returns the state of its user, if it has one.
+    fn check(&self, requested_at: Duration, result: Result<Arc<KeptValue>>) -> Option<User> {
         let world = &self.world;
         let value = match result {
             Ok(value) => value,
             Err(error) => {
                 world.note(Event::CredentialMissing);
                 world.trace(|| format!("no credential: {error}"));
-                let is_due = self.scenario.logs_in && asked >= self.scenario.recovered_at();
+                let is_due = self.scenario.logs_in && requested_at >= self.scenario.recovered_at();
                 if is_due && error.code() != Code::RateLimited {
-                    world.violate(Invariant::NoCredential, format!("at {asked:?}: {error}"));
+                    world.violate(Invariant::NoCredential, format!("at {requested_at:?}: {error}"));
                 }
                 return None;
             }
@@ -201,7 +202,7 @@ impl Application {
     /// time it was sent: the client has no control over a network that delays or duplicates it.
     pub(super) fn check_orphans(&self) {
         let cluster = self.world.cluster.borrow();
-        let mut orphans = self.process.unanswered();
+        let mut orphans = self.process.without_user();
         orphans.retain(|fetch| cluster.log.iter().any(|entry| entry.by == Some(fetch.send)));
         orphans.iter().for_each(|_| self.world.note(Event::Orphaned));
         for role in 0..self.scenario.roles.len() {

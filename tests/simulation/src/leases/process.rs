@@ -61,7 +61,7 @@ impl Process {
     }
 
     /// Returns the requests for a credential that the client received no user for.
-    pub(super) fn unanswered(&self) -> Vec<Fetch> {
+    pub(super) fn without_user(&self) -> Vec<Fetch> {
         self.0.fetches.borrow().iter().filter(|(_, user)| user.is_none()).map(|(fetch, _)| *fetch).collect()
     }
 

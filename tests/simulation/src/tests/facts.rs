@@ -276,8 +276,8 @@ fn timed_out_request_executes_when_node_resumes() {
 fn removed_node_acts_as_standby_and_serves_stale_reads() {
     let world = world(Era::Unindexed);
     send(&world, LEADER, write("a", 0));
-    let made = send(&world, LEADER, post("auth/token/create", r#"{"id":"mine","policies":["app"]}"#));
-    assert_eq!(made.status, 200);
+    let created = send(&world, LEADER, post("auth/token/create", r#"{"id":"mine","policies":["app"]}"#));
+    assert_eq!(created.status, 200);
     pass(&world, 200);
     send(&world, STANDBY, get("secret/data/a"));
     let mut cluster = world.cluster.borrow_mut();

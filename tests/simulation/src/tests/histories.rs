@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 
-use super::story::Story;
+use super::notation::TestHistory;
 use crate::checker::{self, deadlines, external};
 use crate::tally::{Fault, Tally};
 
-/// One history per line, followed by the invariants that it violates. See [`super::story`] for the syntax.
+/// One history per line, followed by the invariants that it violates. See [`super::notation`] for the syntax.
 const HISTORIES: &str = "
     // An acknowledged write was committed by that operation.
     a write, a commits 1, a -> 1
@@ -211,7 +211,7 @@ fn checker_finds_expected_violations_in_sample_histories() {
     for line in HISTORIES.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with("//")) {
         let (history, expected) = line.split_once(" | ").unwrap_or((line, ""));
         let expected: Vec<_> = expected.split_whitespace().collect();
-        let found = Story::parse(history).violations();
+        let found = TestHistory::parse(history).violations();
         if found != expected {
             wrong.push(format!("{line}\n    violates {found:?}"));
         }
@@ -233,7 +233,7 @@ fn operation_past_deadline_is_reported() {
         ("a read, 1200 ms, a -> DEADLINE_EXCEEDED", true, &["late-end"]),
     ] {
         assert_eq!(
-            Story::parse(history).violations_from(|case| deadlines(case, |_| is_alive)),
+            TestHistory::parse(history).violations_from(|case| deadlines(case, |_| is_alive)),
             found,
             "{history} {is_alive}"
         );
@@ -242,15 +242,15 @@ fn operation_past_deadline_is_reported() {
 
 #[test]
 fn external_value_mismatch_is_reported() {
-    let story = Story::parse("x commits 1, a rotate, a records begun=1, a commits 2, a records finished=1");
+    let history = TestHistory::parse("x commits 1, a rotate, a records begun=1, a commits 2, a records finished=1");
     let mut disrupted = Tally::default();
     disrupted.fault(Fault::ClockJump);
     for (value, tally, found) in [
-        (story.rotation[0].mark(), Tally::default(), &[][..]),
+        (history.rotation[0].mark(), Tally::default(), &[][..]),
         ("k0-1".to_owned(), Tally::default(), &["external-mismatch"]),
         ("k0-1".to_owned(), disrupted, &[]),
     ] {
         let held = BTreeMap::from([("k0".to_owned(), json!({ "w": value }))]);
-        assert_eq!(story.violations_from(|case| external(case, &held, &tally)), found);
+        assert_eq!(history.violations_from(|case| external(case, &held, &tally)), found);
     }
 }

@@ -6,6 +6,6 @@ mod facts;
 mod histories;
 mod host;
 mod leases;
+mod notation;
 mod rotation;
 mod seeds;
-mod story;

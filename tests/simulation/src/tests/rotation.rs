@@ -122,8 +122,8 @@ fn play(case: Case) -> CaseResult {
     let end = {
         let (history, log) = (world.history.borrow(), &world.cluster.borrow().log);
         let outcome = |id: usize| history.operations[id].outcome.clone();
-        let made = log.iter().filter(|entry| matches!(&entry.effect, Effect::Wrote { key, .. } if key == "key-0"));
-        let by: Vec<_> = made.filter_map(|entry| history.operation_of(entry.by?)).filter(|op| op.0 > 0).collect();
+        let written = log.iter().filter(|entry| matches!(&entry.effect, Effect::Wrote { key, .. } if key == "key-0"));
+        let by: Vec<_> = written.filter_map(|entry| history.operation_of(entry.by?)).filter(|op| op.0 > 0).collect();
         let of =
             |op: &&OpId| matches!(&history.get(**op).unwrap().kind, Kind::Recorded(it) if it.id() == rotation.id());
         CaseResult {
@@ -140,7 +140,7 @@ fn play(case: Case) -> CaseResult {
 }
 
 fn is_rotated(outcome: &Outcome, id: Option<&str>) -> bool {
-    matches!(outcome, Outcome::Rotated { id: said, is_recorded: true, .. } if id.is_none_or(|id| id == said))
+    matches!(outcome, Outcome::Rotated { id: reported, is_recorded: true, .. } if id.is_none_or(|id| id == reported))
 }
 
 /// Returns every kind of rotation, with no interruption set.
@@ -251,9 +251,9 @@ fn concurrent_rotators_create_no_extra_versions_on_message_loss() {
                         both.iter().all(|it| is_busy(it) || is_rotated(it, None)),
                         "{case:?} {delivery:?} {both:?}"
                     );
-                    let made = both.iter().filter(|outcome| is_rotated(outcome, None)).count();
-                    assert_eq!(end.versions, made, "{case:?} {request} {delivery:?} {after}");
-                    assert!(made > 0, "{case:?} {request} {delivery:?} {after}");
+                    let written = both.iter().filter(|outcome| is_rotated(outcome, None)).count();
+                    assert_eq!(end.versions, written, "{case:?} {request} {delivery:?} {after}");
+                    assert!(written > 0, "{case:?} {request} {delivery:?} {after}");
                     was_interrupted |= end.was_interrupted;
                 }
                 if !was_interrupted {

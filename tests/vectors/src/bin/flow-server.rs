@@ -21,7 +21,7 @@ or after 15 minutes without a request. The exit status is 0 if every case passed
 
 #[derive(Default)]
 struct Options {
-    face: Option<String>,
+    binding: Option<String>,
     report: Option<String>,
     watch_stdin: bool,
 }
@@ -38,7 +38,7 @@ fn main() -> ExitCode {
             }
             "--watch-stdin" => options.watch_stdin = true,
             "--face" => match value() {
-                Some(face) => options.face = Some(face),
+                Some(binding) => options.binding = Some(binding),
                 None => return fail("--face needs a value"),
             },
             "--report" => match value() {
@@ -63,7 +63,7 @@ fn fail(text: &str) -> ExitCode {
 fn run(options: Options) -> Result<bool, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("no runtime: {error}"))?;
-    let suite = Suite::load(options.face.unwrap_or_else(|| "face".to_owned()))?;
+    let suite = Suite::load(options.binding.unwrap_or_else(|| "face".to_owned()))?;
     let good = runtime.block_on(async {
         let control = Control::bind(suite).await.map_err(|error| format!("can't listen: {error}"))?;
         let address = control.address().map_err(|error| format!("can't listen: {error}"))?;

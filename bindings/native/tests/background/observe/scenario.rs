@@ -119,10 +119,10 @@ async fn spans_and_metrics_match_other_languages() {
     let (spans, stats) = (telemetry.spans(), client.stats());
     check_spans(&spans, SpanId::INVALID, &expected["traces"]);
     check_metrics(&stats, &expected["metrics"]);
-    let shown = format!("{spans:?} {stats:?}");
+    let output = format!("{spans:?} {stats:?}");
     let token = client.request("GET", "auth/token/lookup-self", None).await.unwrap();
     let private = expected["private"].as_array().unwrap().iter().chain([&token.expose()["data"]["id"]]);
     for text in private.map(|text| text.as_str().unwrap()).chain([secret_id.as_str()]) {
-        assert!(!shown.contains(text), "{text} is in {shown}");
+        assert!(!output.contains(text), "{text} is in {output}");
     }
 }

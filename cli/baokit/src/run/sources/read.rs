@@ -8,7 +8,7 @@ use futures_util::TryStreamExt;
 use indicatif::ProgressBar;
 use serde_json::{Map, Value};
 
-use super::{Values, Wanted};
+use super::{References, Values};
 use crate::connection::mounts;
 use crate::error::{self, Error, Result};
 use crate::kv1;
@@ -18,7 +18,7 @@ use crate::transfer::{Entry, Location};
 const MAX_ERRORS: usize = 20;
 
 /// Reads every KV reference. The error names those that failed.
-pub async fn all(client: &Client, wanted: &Wanted) -> Result<Values> {
+pub async fn all(client: &Client, wanted: &References) -> Result<Values> {
     let (folders, secrets): (Vec<_>, Vec<_>) =
         wanted.iter().filter(|(reference, _)| reference.issuer().is_none()).partition(|(it, _)| it.is_folder);
     let (mut values, mut errors) = (Values::new(), Vec::new());
@@ -51,7 +51,7 @@ pub async fn all(client: &Client, wanted: &Wanted) -> Result<Values> {
 }
 
 /// Fails if an optional secret seems to be missing only because its mount isn't KVv2.
-pub async fn confirm_missing(client: &Client, wanted: &Wanted, values: &Values) -> Result<()> {
+pub async fn confirm_missing(client: &Client, wanted: &References, values: &Values) -> Result<()> {
     let (tenant, mut confirmed) = (client.settings().tenant(), BTreeSet::new());
     let mount_of = |reference: &Reference| {
         let path = format!("{}/", crate::uri::names(&reference.uri));

@@ -100,19 +100,19 @@ async fn fetch<H: Host>(host: &H, settings: &PdpSettings) -> Result<(SecretStrin
     }
     let response = json(response, peer)?;
     let malformed = |_| pdp_error(format!("{peer} responded without a token"));
-    let answer: TokenResponse = serde_json::from_slice(response.body()).map_err(malformed)?;
-    let token = answer.access_token.expose_secret();
-    if !answer.token_type.eq_ignore_ascii_case("bearer") {
+    let issued: TokenResponse = serde_json::from_slice(response.body()).map_err(malformed)?;
+    let token = issued.access_token.expose_secret();
+    if !issued.token_type.eq_ignore_ascii_case("bearer") {
         return Err(pdp_error(format!("{peer} issued a token that is not a bearer token")));
     }
     if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Err(pdp_error(format!("{peer} issued a token that can't be sent in a header")));
     }
-    let lifetime = Duration::try_from_secs_f64(answer.expires_in.unwrap_or(DEFAULT_LIFETIME))
+    let lifetime = Duration::try_from_secs_f64(issued.expires_in.unwrap_or(DEFAULT_LIFETIME))
         .unwrap_or_default()
         .min(MAX_LIFETIME);
     let until = sent.saturating_add(lifetime.saturating_sub(REFRESH_MARGIN.min(lifetime / 4)));
-    Ok((answer.access_token, until))
+    Ok((issued.access_token, until))
 }
 
 /// Encodes as `application/x-www-form-urlencoded`.

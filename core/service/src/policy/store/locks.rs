@@ -32,7 +32,7 @@ impl Locks {
             let (waiter, left) = {
                 let mut held = self.held();
                 let request = held.entry(name.to_owned()).or_default();
-                match request.under_way(now) {
+                match request.in_flight(now) {
                     Some(request) => request,
                     None => {
                         return Some(Lock { locks: self, name, requester: request.begin(now, limit), has_waited });

@@ -76,24 +76,24 @@ struct Used {
 /// Entries indexed by key and by monotonic expiry time.
 struct Table<T> {
     entries: BTreeMap<Key, (Duration, T)>,
-    ends: BTreeSet<(Duration, Key)>,
+    expiries: BTreeSet<(Duration, Key)>,
 }
 
 impl<T> Default for Table<T> {
     fn default() -> Self {
-        Self { entries: BTreeMap::new(), ends: BTreeSet::new() }
+        Self { entries: BTreeMap::new(), expiries: BTreeSet::new() }
     }
 }
 
 impl<T> Table<T> {
     fn sweep(&mut self, now: Duration) {
-        while self.ends.first().is_some_and(|(end, _)| *end <= now) {
+        while self.expiries.first().is_some_and(|(end, _)| *end <= now) {
             self.forget_first();
         }
     }
 
     fn forget_first(&mut self) {
-        if let Some((_, key)) = self.ends.pop_first() {
+        if let Some((_, key)) = self.expiries.pop_first() {
             self.entries.remove(&key);
         }
     }
@@ -104,9 +104,9 @@ impl<T> Table<T> {
 
     fn put(&mut self, key: Key, end: Duration, entry: T) {
         if let Some((old, _)) = self.entries.insert(key, (end, entry)) {
-            self.ends.remove(&(old, key));
+            self.expiries.remove(&(old, key));
         }
-        self.ends.insert((end, key));
+        self.expiries.insert((end, key));
     }
 }
 
@@ -114,8 +114,8 @@ impl Uses {
     /// Evicts entries that have expired on both clocks. If the wall clock was set back, an entry stays until it has
     /// expired on that clock too.
     fn sweep(&mut self, now: Now) {
-        while let Some((end, key)) = self.table.ends.first().copied().filter(|(end, _)| *end <= now.monotonic) {
-            self.table.ends.remove(&(end, key));
+        while let Some((end, key)) = self.table.expiries.first().copied().filter(|(end, _)| *end <= now.monotonic) {
+            self.table.expiries.remove(&(end, key));
             let Some((_, used)) = self.table.entries.remove(&key) else { continue };
             if used.until > now.wall {
                 self.table.put(key, monotonic(used.until, now), used);
@@ -140,7 +140,8 @@ impl Uses {
         }
         let left = capacity.saturating_sub(self.table.entries.len());
         if self.by.get(by).copied().unwrap_or_default() >= left {
-            let first = self.table.ends.first().map_or(Duration::ZERO, |(end, _)| end.saturating_sub(now.monotonic));
+            let first =
+                self.table.expiries.first().map_or(Duration::ZERO, |(end, _)| end.saturating_sub(now.monotonic));
             // Round up to whole seconds for the `Retry-After` header.
             let wait = Duration::from_secs(first.as_secs().saturating_add(1));
             return Err(Error::new(Code::ReplayStoreFull).with_retry_after(wait));
@@ -226,9 +227,9 @@ impl Store for MemoryStore {
         decisions.sweep(now.monotonic);
         let (taken, rest) = decision::take(decisions.get(key), sender, now.wall);
         if let Some(rest) = rest
-            && let Some((_, there)) = decisions.entries.get_mut(key)
+            && let Some((_, stored)) = decisions.entries.get_mut(key)
         {
-            *there = rest;
+            *stored = rest;
         }
         Ok(taken)
     }

@@ -200,12 +200,12 @@ impl<H: Host> OpenBaoStore<H> {
         if self.locate("").0 != mount {
             return true;
         }
-        let place = format!("{mount}/{}/", self.prefix.wire());
-        let look = format!("sys/internal/ui/mounts/{}", place.trim_end_matches('/'));
+        let location = format!("{mount}/{}/", self.prefix.wire());
+        let look = format!("sys/internal/ui/mounts/{}", location.trim_end_matches('/'));
         let Ok(response) = self.client.request("GET", &look, None).await else { return false };
         let found = response.expose().pointer("/data/path").and_then(|path| Mount::parse(&escape(path.as_str()?)).ok());
-        let found =
-            found.filter(|found| found.wire().len() > mount.len() && place.starts_with(&format!("{}/", found.wire())));
+        let found = found
+            .filter(|found| found.wire().len() > mount.len() && location.starts_with(&format!("{}/", found.wire())));
         found.is_some_and(|found| self.found.set(found).is_ok() || self.locate("").0 != mount)
     }
 
@@ -236,8 +236,8 @@ impl<H: Host> OpenBaoStore<H> {
     ) -> Result<T> {
         let host = self.client.host();
         // Waiting for the lock counts towards the deadline, so a long wait leaves only one attempt.
-        let begun = host.now().monotonic;
-        let is_late = || host.now().monotonic.saturating_sub(begun) >= self.client.settings().deadline();
+        let started = host.now().monotonic;
+        let is_late = || host.now().monotonic.saturating_sub(started) >= self.client.settings().deadline();
         let Some(lock) = self.locks.lock(host, path, self.client.settings().deadline()).await else {
             return Err(store_error(CONTENDED));
         };

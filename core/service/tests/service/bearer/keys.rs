@@ -106,10 +106,10 @@ impl Key {
 
     /// Signs a JWT without validating its header or payload.
     pub fn sign(&self, header: &Value, payload: &Value) -> String {
-        self.sign_texts(&header.to_string(), &payload.to_string())
+        self.sign_raw(&header.to_string(), &payload.to_string())
     }
 
-    pub fn sign_texts(&self, header: &str, payload: &str) -> String {
+    pub fn sign_raw(&self, header: &str, payload: &str) -> String {
         let input = format!("{}.{}", encode(header.as_bytes()), encode(payload.as_bytes()));
         let signature = match self {
             Self::Rsa(key) if header.contains("PS256") => {

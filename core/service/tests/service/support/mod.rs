@@ -111,12 +111,12 @@ impl State {
             (Upstream::Pdp, "/access/v1/evaluation" | "/access/v1/evaluations") => {
                 assert_eq!(seen.header("authorization"), Some(format!("Bearer {PDP_TOKEN}").as_str()));
                 let body: Value = serde_json::from_str(&seen.body).unwrap();
-                let answer = match body["evaluations"].as_array() {
+                let result = match body["evaluations"].as_array() {
                     Some(batch) => json!({"evaluations": batch.iter().map(&mut self.decide).collect::<Vec<_>>()}),
                     None => (self.decide)(&body),
                 };
                 self.questions.push(body);
-                reply(200, answer.to_string())
+                reply(200, result.to_string())
             }
             _ => reply(404, "{}"),
         }
@@ -325,11 +325,11 @@ impl Service {
     /// Sends requests concurrently.
     pub fn send_all(&self, reqs: &[TestRequest]) -> Vec<TestResponse> {
         let responses = self.world.run_all(reqs.iter().map(|req| self.api.handle(req.request())));
-        responses.into_iter().zip(reqs).map(|(answer, req)| self.validate(req, answer)).collect()
+        responses.into_iter().zip(reqs).map(|(reply, req)| self.validate(req, reply)).collect()
     }
 
     fn validate(&self, req: &TestRequest, response: baokit_service::api::Response) -> TestResponse {
-        let shown = format!("{response:?}");
+        let output = format!("{response:?}");
         let mut headers = response.headers;
         headers.sort();
         let no_store = headers.iter().any(|header| *header == ("cache-control", "no-store".to_owned()));
@@ -339,7 +339,7 @@ impl Service {
             Body::Events(events) => (String::new(), Some(events)),
             _ => panic!("unexpected body type"),
         };
-        self.assert_no_secrets(&format!("{shown} {headers:?}"), false);
+        self.assert_no_secrets(&format!("{output} {headers:?}"), false);
         let shows_value = response.status == 200
             && req.method != "POST"
             && (req.path == "/api/secrets" || req.path == "/api/secrets/value");
@@ -348,9 +348,9 @@ impl Service {
             assert!(!text.contains(node) && !format!("{headers:?}").contains(node), "{node} is in {text}");
         }
         let body = serde_json::from_str(&text).unwrap_or(Value::String(text));
-        let answer = TestResponse { status: response.status, headers, body, events };
-        schema::check_response(&self.document, req, &answer);
-        answer
+        let reply = TestResponse { status: response.status, headers, body, events };
+        schema::check_response(&self.document, req, &reply);
+        reply
     }
 
     fn assert_no_secrets(&self, text: &str, is_value: bool) {
@@ -399,8 +399,8 @@ impl Drop for Service {
 pub fn as_root(model: &mut Model, now: Duration, method: &str, target: &str, body: &Value) -> (u16, Value) {
     let body = if body.is_null() { String::new() } else { body.to_string() };
     let request = model::Request::new(method, format!("/v1/{target}")).token(CANARY_TOKEN).body(body);
-    let answer = model.handle(now, &request);
-    (answer.status, serde_json::from_str(&answer.text()).unwrap_or_default())
+    let reply = model.handle(now, &request);
+    (reply.status, serde_json::from_str(&reply.text()).unwrap_or_default())
 }
 
 /// Builds an enforcer from the `client` settings and the default service settings, with `more` as overrides.
@@ -486,7 +486,7 @@ impl TestRequest {
     }
 
     pub fn header(mut self, name: &'static str, value: &str) -> Self {
-        self.headers.retain(|(there, _)| *there != name);
+        self.headers.retain(|(candidate, _)| *candidate != name);
         self.headers.push((name, value.to_owned()));
         self
     }
@@ -523,7 +523,7 @@ pub struct TestResponse {
 
 impl TestResponse {
     pub fn header(&self, name: &str) -> Option<&str> {
-        self.headers.iter().find(|(there, _)| *there == name).map(|(_, value)| value.as_str())
+        self.headers.iter().find(|(candidate, _)| *candidate == name).map(|(_, value)| value.as_str())
     }
 
     /// Returns the status and the error code.

@@ -46,8 +46,8 @@ pub fn check(document: &Value, schema: &Value, value: &Value) -> Result<(), Stri
                 true
             }
             "required" => {
-                let is_there = |name: &Value| value.get(name.as_str().unwrap()).is_some();
-                !value.is_object() || rule.as_array().unwrap().iter().all(is_there)
+                let is_present = |name: &Value| value.get(name.as_str().unwrap()).is_some();
+                !value.is_object() || rule.as_array().unwrap().iter().all(is_present)
             }
             "properties" => {
                 for (name, rule) in rule.as_object().unwrap() {

@@ -147,7 +147,7 @@ impl<H: Host> Transit<'_, H> {
                 let code = if message.contains("external key") { Code::ServerError } else { Code::RequestRejected };
                 let error = Error::new(code).about(self.uri.to_string());
                 let body = Zeroizing::new(json!({"errors": [message]}).to_string().into_bytes());
-                Err(error.because(format!("item {index} was rejected")).answered(Response::new(400, body)))
+                Err(error.because(format!("item {index} was rejected")).with_response(Response::new(400, body)))
             }
             None => parse(&self.uri, response, parser),
         }
@@ -172,11 +172,11 @@ fn next_chunk(items: &[SecretValue], limit: usize) -> &[SecretValue] {
 }
 
 /// Parses a batch response. If all items fail, the status is 400 or 500, but the body still has their results.
-fn batch_response(spec: &RequestSpec, answer: ServerResponse) -> Result<SecretValue> {
-    let rejection = (!answer.is_success()).then(|| from_json(answer.response.body()).ok()).flatten();
+fn batch_response(spec: &RequestSpec, response: ServerResponse) -> Result<SecretValue> {
+    let rejection = (!response.is_success()).then(|| from_json(response.response.body()).ok()).flatten();
     match rejection.filter(|document| document.expose().pointer("/data/batch_results").is_some()) {
         Some(document) => Ok(document),
-        None => ServerResponse::whole(spec, answer),
+        None => ServerResponse::whole(spec, response),
     }
 }
 

@@ -10,7 +10,7 @@ use tokio::process::Command;
 
 use super::workload::History;
 use crate::cluster::{new_folder, within};
-use crate::say;
+use crate::progress;
 
 const MODULE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/porcupine");
 
@@ -24,7 +24,7 @@ pub(super) async fn check(history: &History) -> Result<Vec<String>> {
     if violations.is_empty() {
         fs::remove_file(file).map_err(failed)?;
     } else {
-        say(format_args!("the history is in {}", file.display()));
+        progress(format_args!("the history is in {}", file.display()));
     }
     Ok(violations)
 }

@@ -70,7 +70,7 @@ pub struct Certificates {
     pub ca: String,
     pub server: Pair,
     pub client: Pair,
-    pub stranger: Pair,
+    pub untrusted: Pair,
 }
 
 impl Certificates {
@@ -80,7 +80,7 @@ impl Certificates {
             ca: ca.pem(),
             server: signed(&ca, ExtendedKeyUsagePurpose::ServerAuth),
             client: signed(&ca, ExtendedKeyUsagePurpose::ClientAuth),
-            stranger: signed(&self::ca(), ExtendedKeyUsagePurpose::ClientAuth),
+            untrusted: signed(&self::ca(), ExtendedKeyUsagePurpose::ClientAuth),
         }
     }
 }

@@ -94,9 +94,9 @@ fn latency_recovers_as_soon_as_cluster_stall_ends() {
         let (world, client) = (&world, &client);
         async move {
             world.sleep(OUTAGE * i / 2000).await;
-            let begun = world.elapsed();
+            let started = world.elapsed();
             client.read(URI).await.unwrap();
-            world.elapsed() - begun
+            world.elapsed() - started
         }
     }));
     assert!(*times.iter().max().unwrap() <= 5 * SECOND, "{:?}", times.iter().max());
@@ -116,10 +116,10 @@ fn read_fails_over_within_one_second_despite_old_node_failures() {
             client.read(URI).await.unwrap();
             world.sleep(110 * SECOND).await;
         }
-        let begun = world.elapsed();
+        let started = world.elapsed();
         assert_eq!(world.node_indexes().last(), Some(&1), "the client has failed over by now");
         client.read(URI).await.unwrap();
-        assert!(world.elapsed() - begun <= SECOND);
+        assert!(world.elapsed() - started <= SECOND);
     });
     let waits: Vec<_> = world.seen().windows(2).map(|pair| pair[1].at - pair[0].at).collect();
     assert!(waits.iter().all(|wait| *wait <= 111 * SECOND), "{waits:?}");

@@ -27,8 +27,8 @@ fn partitions_do_not_share_entries() {
     }
     assert_eq!((reads(&world), client.cache_metrics().entries), (3, 3));
     // Partitions don't share in-flight reads either.
-    world.run_all(["x", "y", "x", "y"].map(|who| {
-        let options = ReadOptions::new().partition(Partition::new("t", who, "why", None));
+    world.run_all(["x", "y", "x", "y"].map(|partition| {
+        let options = ReadOptions::new().partition(Partition::new("t", partition, "why", None));
         client.read_with("openbao+kv2://secret/cold", options)
     }));
     assert_eq!(reads(&world), 5);
@@ -164,8 +164,8 @@ fn missing_secret_invalidates_path_and_is_not_served_stale() {
 fn denied_max_age_read_evicts_entries_in_other_partitions() {
     let (world, response) = scripted(|| secret(1));
     let client = client(&world);
-    for who in ["a", "b"] {
-        read_for(&world, &client, who).unwrap();
+    for partition in ["a", "b"] {
+        read_for(&world, &client, partition).unwrap();
     }
     response.set(permission_denied);
     pass(&world, 2 * SECOND);
@@ -187,12 +187,12 @@ fn stale_entry_is_served_for_outages_but_not_other_errors() {
         (|| errors(500, "boom"), Some(Code::ServerError)),
         (html, Some(Code::MalformedAnswer)),
     ];
-    for (answer, expected) in cases {
+    for (reply, expected) in cases {
         let (world, response) = scripted(|| secret(1));
         let settings = cached(CacheConfig::new(TTL).stale_if_error(STALE)).deadline(5 * SECOND);
         let client = world.client(settings);
         read(&world, &client, URI).unwrap();
-        response.set(answer);
+        response.set(reply);
         pass(&world, TTL * 96 / 100);
         assert!(read(&world, &client, URI).is_ok(), "the entry hasn't expired yet: {expected:?}");
         pass(&world, TTL * 5 / 100);

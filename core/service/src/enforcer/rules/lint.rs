@@ -30,23 +30,23 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         rules.iter().zip(prefixes).flat_map(|(rule, prefix)| self.describe(rule, prefix)).collect()
     }
 
-    fn describe(&self, rule: &Rule, prefix_mistake: Option<&str>) -> Vec<String> {
-        let mut mistakes = Vec::new();
+    fn describe(&self, rule: &Rule, prefix_warning: Option<&str>) -> Vec<String> {
+        let mut warnings = Vec::new();
         for (field, name) in rule.identity() {
-            let mistake = name.and_then(|name| name_mistake(name).or_else(|| self.issuer_mistake(field, name)));
-            mistakes.extend(mistake.map(|mistake| format!("{field} {mistake}")));
+            let warning = name.and_then(|name| name_warning(name).or_else(|| self.issuer_warning(field, name)));
+            warnings.extend(warning.map(|warning| format!("{field} {warning}")));
         }
-        mistakes.extend(prefix_mistake.map(str::to_owned));
+        warnings.extend(prefix_warning.map(str::to_owned));
         if let Some(supported) = supported_purposes(&rule.prefix)
             && !rule.purposes.iter().any(|purpose| supported.contains(purpose))
         {
             let names: Vec<_> = supported.iter().map(|purpose| purpose.as_str()).collect();
-            mistakes.push(format!("purposes has no purpose that applies to this prefix: use {}", names.join(", ")));
+            warnings.push(format!("purposes has no purpose that applies to this prefix: use {}", names.join(", ")));
         }
-        mistakes.iter().map(|mistake| format!("{KEY}: rule {}: {mistake}", rule.number)).collect()
+        warnings.iter().map(|warning| format!("{KEY}: rule {}: {warning}", rule.number)).collect()
     }
 
-    fn issuer_mistake(&self, field: &str, name: &str) -> Option<&'static str> {
+    fn issuer_warning(&self, field: &str, name: &str) -> Option<&'static str> {
         let is_unknown = self.settings.issuer.is_some() && self.settings.issuers().all(|issuer| issuer != name);
         (field == "issuer" && is_unknown)
             .then_some("is not in OIDC_ISSUER, so no token has it: copy it exactly, including a final slash")
@@ -95,7 +95,7 @@ impl Rule {
 
 /// Returns a warning if a subject, client, role or issuer looks like a pattern, a list or a variable, or has
 /// surrounding whitespace. Names are compared exactly.
-fn name_mistake(name: &str) -> Option<&'static str> {
+fn name_warning(name: &str) -> Option<&'static str> {
     let is_distinguished_name = name.split(',').all(|part| part.contains('='));
     if name.contains('*') {
         Some("contains *, which is not a wildcard: write one rule for each caller, or name only the issuer")

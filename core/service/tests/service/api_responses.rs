@@ -92,8 +92,8 @@ fn patch_merges_into_existing_secret() {
     assert_eq!((&event["event"], &event["purpose"]), (&json!("SECRET_WRITTEN"), &json!("write")));
     patch(TOKEN, json!("two")).ok();
     patch("openbao+kv2://secret/app#database", json!({"database": {"user": null}})).ok();
-    let there = json!({"token": "two", "database": {"port": 2}});
-    assert_eq!(service.send(&TestRequest::value(APP)).ok()["value"], there);
+    let stored = json!({"token": "two", "database": {"port": 2}});
+    assert_eq!(service.send(&TestRequest::value(APP)).ok()["value"], stored);
     assert_eq!(patch(APP, json!("text")).error(), (400, "INVALID_VALUE"));
     assert_eq!(patch(&format!("{APP}?version=1"), json!({})).error(), (400, "VERSION_NOT_ALLOWED"));
     let bulk = json!({"operations": [{"op": "patch", "uri": APP, "value": {"database": null}}]});
@@ -195,9 +195,9 @@ fn version_or_mount_given_twice_is_rejected() {
 fn guide_uris_are_accepted_and_returned_in_canonical_form() {
     let service = Service::open();
     service.put("app/api", json!({"token": "canary-value", "user": "app"}));
-    let asked = TestRequest::get("/api/secrets/value").raw("uri=openbao+kv2://secret/app/api");
+    let request = TestRequest::get("/api/secrets/value").raw("uri=openbao+kv2://secret/app/api");
     let uri = "openbao+kv2://secret/app/api";
-    assert_eq!(service.send(&asked).ok()["uri"], uri, "a form decoder turns the + into a space");
+    assert_eq!(service.send(&request).ok()["uri"], uri, "a form decoder turns the + into a space");
     let legacy = TestRequest::get("/api/secrets/value").raw("uri=OpenBao%2BKV2://secret/app/api?version=1%23token");
     assert_eq!(service.send(&legacy).ok()["uri"], "openbao+kv2://secret/app/api#token?version=1");
     let spelled = TestRequest::get("/api/secrets/value").query("uri", "openbao+kv2://secret/%61pp/api#token");
@@ -239,7 +239,7 @@ fn delete_soft_deletes_latest_version_and_rejects_fragments() {
     }
     let kinds: Vec<_> = service.events().iter().map(|event| event["event"].clone()).collect();
     for kind in ["SECRET_VERSION_DELETED", "SECRET_VERSIONS_UNDELETED", "SECRET_VERSIONS_DESTROYED"] {
-        assert_eq!(kinds.iter().filter(|there| *there == kind).count(), 1, "{kind}");
+        assert_eq!(kinds.iter().filter(|stored| *stored == kind).count(), 1, "{kind}");
     }
     assert_eq!(service.send(&delete(APP).query("destroy", "true")).ok(), json!({"uri": APP, "changed": true}));
     assert_eq!(service.bao("GET", "secret/metadata/app", &Value::Null).0, 404);
@@ -275,9 +275,9 @@ fn creator_is_recorded_only_when_secret_is_created() {
     for (path, first) in firsts {
         let minute = baokit_service::audit::rfc3339(service.world.now().wall).split_at(17).0.to_owned();
         send("alice", first);
-        let made = custom(&service, path);
-        let at = made["created_at"].as_str().unwrap().to_owned();
-        assert_eq!((made, at.len(), at.starts_with(&minute)), (stamp("alice", &at), 24, true));
+        let created = custom(&service, path);
+        let at = created["created_at"].as_str().unwrap().to_owned();
+        assert_eq!((created, at.len(), at.starts_with(&minute)), (stamp("alice", &at), 24, true));
         service.pass(100);
         let uri = format!("openbao+kv2://secret/{path}");
         send("bob", TestRequest::write(&uri, json!({"x": 2})));
@@ -310,18 +310,18 @@ fn first_write_preserves_existing_metadata() {
     };
     service.put("app", json!({"x": 1}));
     for number in 0..3 {
-        let told = |path: &str, there: Value| {
-            let body = json!({"custom_metadata": there});
+        let metadata_after_write = |path: &str, stored: Value| {
+            let body = json!({"custom_metadata": stored});
             assert_eq!(service.bao("POST", &format!("secret/metadata/{path}"), &body).0, 204);
             let first = firsts(&format!("openbao+kv2://secret/{path}"))[number].clone();
             assert_eq!(service.alice(&first).ok()["old_version"], Value::Null);
             custom(&service, path)
         };
-        let owned = told(&format!("owned-{number}"), json!({"owner": "payments", "env": "prod"}));
+        let owned = metadata_after_write(&format!("owned-{number}"), json!({"owner": "payments", "env": "prod"}));
         assert_eq!((&owned["owner"], &owned["env"]), (&json!("payments"), &json!("prod")));
         assert_eq!(owned["created_by"], "alice");
-        let made = json!({"created_by": "carol"});
-        assert_eq!(told(&format!("made-{number}"), made.clone()), made);
+        let created = json!({"created_by": "carol"});
+        assert_eq!(metadata_after_write(&format!("made-{number}"), created.clone()), created);
     }
 }
 
@@ -331,12 +331,12 @@ fn concurrent_first_writes_set_one_owner() {
     let reqs: Vec<_> = (0..20)
         .map(|n| TestRequest::write(APP, json!({"x": n})).bearer(&service.token(json!({"sub": format!("user-{n}")}))))
         .collect();
-    let made: Vec<_> = service.send_all(&reqs).into_iter().filter(|response| response.status == 200).collect();
-    assert!(made.iter().any(|response| response.body["old_version"].is_null()));
+    let created: Vec<_> = service.send_all(&reqs).into_iter().filter(|response| response.status == 200).collect();
+    assert!(created.iter().any(|response| response.body["old_version"].is_null()));
     let stamp = custom(&service, "app");
     assert_eq!(stamp["created_by"], stamp["owner"]);
     assert!(stamp["created_by"].as_str().unwrap().starts_with("user-"));
-    assert_eq!(service.bao("GET", "secret/metadata/app", &Value::Null).1["data"]["current_version"], made.len());
+    assert_eq!(service.bao("GET", "secret/metadata/app", &Value::Null).1["data"]["current_version"], created.len());
 }
 
 #[test]
@@ -344,8 +344,8 @@ fn write_without_metadata_capability_succeeds_and_records_no_owner() {
     let service = Service::open();
     let policy = r#"path "secret/data/*" { capabilities = ["create", "read", "update"] }"#;
     service.bao("POST", "sys/policies/acl/data", &json!({"policy": policy}));
-    let made = service.bao("POST", "auth/token/create", &json!({"policies": ["data"]})).1;
-    let token = made["auth"]["client_token"].as_str().unwrap().to_owned();
+    let created = service.bao("POST", "auth/token/create", &json!({"policies": ["data"]})).1;
+    let token = created["auth"]["client_token"].as_str().unwrap().to_owned();
     let client = support::client().credential(baokit_core::config::Credential::token(token));
     let enforcer = support::enforcer(&service.world, client, support::OPEN);
     let caller = baokit_service::Caller::anonymous();
@@ -362,15 +362,15 @@ fn version_and_metadata_responses_omit_secret_values() {
     service.put("app", json!({"token": "canary-value", "deep": {"er": "canary-value"}}));
     service.put("app", json!({"token": "canary-value", "deep": {"er": "canary-value"}}));
     service.bao("POST", "secret/delete/app", &json!({"versions": [1]}));
-    let told = service.send(&versions(APP)).ok();
-    let created = told["versions"][1]["created_time"].clone();
-    let deleted = told["versions"][0]["deletion_time"].clone();
+    let listed = service.send(&versions(APP)).ok();
+    let created = listed["versions"][1]["created_time"].clone();
+    let deleted = listed["versions"][0]["deletion_time"].clone();
     assert!(created.as_str().unwrap().starts_with("2026-01-01T00:00:00") && deleted.is_string());
     let first = json!({"version": 1, "created_time": created, "deletion_time": deleted, "destroyed": false});
     let second = json!({"version": 2, "created_time": created, "deletion_time": null, "destroyed": false});
-    assert_eq!(told, json!({"uri": APP, "current_version": 2, "versions": [first, second]}));
+    assert_eq!(listed, json!({"uri": APP, "current_version": 2, "versions": [first, second]}));
     let metadata = service.send(&detail(APP)).ok();
-    assert_eq!((&metadata["current_version"], &metadata["versions"]), (&json!(2), &told["versions"]));
+    assert_eq!((&metadata["current_version"], &metadata["versions"]), (&json!(2), &listed["versions"]));
     assert_eq!(metadata["custom_metadata"], json!({}));
     let keys = service.send(&TestRequest::get("/api/secrets/keys").query("uri", APP)).ok();
     let uris = [format!("{APP}#deep"), format!("{APP}#token")];
@@ -380,8 +380,8 @@ fn version_and_metadata_responses_omit_secret_values() {
         assert_eq!(service.send(&req).error(), (404, "SECRET_NOT_FOUND"));
     }
     let (of_key, of_secret) = (service.send(&versions(TOKEN)).ok(), service.send(&detail(TOKEN)).ok());
-    assert_eq!((&of_key["uri"], &of_key["versions"]), (&json!(APP), &told["versions"]), "the fragment is ignored");
-    assert_eq!(of_secret["versions"], told["versions"]);
+    assert_eq!((&of_key["uri"], &of_key["versions"]), (&json!(APP), &listed["versions"]), "the fragment is ignored");
+    assert_eq!(of_secret["versions"], listed["versions"]);
 }
 
 #[test]
@@ -420,8 +420,9 @@ fn copy_and_move_write_latest_version_and_overwrite_only_on_request() {
 
 #[test]
 fn unsupported_provider_operations_return_501() {
-    let there = FakeProvider::default();
-    let service = Service::with(support::OPEN, |enforcer, _| enforcer.providers(providers(&["yaml", "azure"], &there)));
+    let stored = FakeProvider::default();
+    let service =
+        Service::with(support::OPEN, |enforcer, _| enforcer.providers(providers(&["yaml", "azure"], &stored)));
     let yaml = "yaml://secret/app#token";
     let read = service.send(&TestRequest::get("/api/secrets").query("uri", yaml)).ok();
     assert_eq!(
@@ -453,15 +454,15 @@ fn unsupported_provider_operations_return_501() {
     for req in operations {
         assert_eq!(service.send(&req).error(), (501, "OPERATION_NOT_SUPPORTED"), "{req:?}");
     }
-    assert_eq!(there.reads(), 1, "only the supported read reached the provider");
+    assert_eq!(stored.reads(), 1, "only the supported read reached the provider");
     assert_eq!(service.requests_to(Upstream::Bao).len(), 0);
 }
 
 #[test]
 fn custom_provider_uris_are_validated_and_canonicalized() {
-    let there = FakeProvider::default();
+    let stored = FakeProvider::default();
     let service = Service::with(support::OPEN, |enforcer, _| {
-        enforcer.providers(providers(&["azure", "db", "file", "yaml"], &there))
+        enforcer.providers(providers(&["azure", "db", "file", "yaml"], &stored))
     });
     let spellings = [
         "azure://secret/a/b#key?version=abc",
@@ -474,11 +475,11 @@ fn custom_provider_uris_are_validated_and_canonicalized() {
         assert_eq!(read["value"]["reference"], "azure://secret/a/b#key");
         assert_eq!(read["value"]["version"], "abc");
     }
-    let beside = service.send(&TestRequest::value("azure://secret/a/b#key").query("version", "abc")).ok();
-    assert_eq!(beside["uri"], spellings[0]);
+    let other = service.send(&TestRequest::value("azure://secret/a/b#key").query("version", "abc")).ok();
+    assert_eq!(other["uri"], spellings[0]);
     let row = "db:credentials:3f2504e0-4f89-11d3-9a0c-0305e82c3301";
     assert_eq!(service.send(&TestRequest::value(row)).ok()["value"]["reference"], row);
-    let reads = there.reads();
+    let reads = stored.reads();
     for (uri, code) in [
         ("azure://secret", "INVALID_URI"),
         ("azure://secret/a/../b", "ILLEGAL_SEGMENT"),
@@ -539,5 +540,5 @@ fn custom_provider_uris_are_validated_and_canonicalized() {
     let (enforcer, who) = (service.api.enforcer(), baokit_service::Who::known(baokit_service::Caller::anonymous()));
     let versions = enforcer.admit(&who, "azure://secret/a#x1", &baokit_service::Operation::Versions).unwrap();
     assert_eq!(versions.as_str(), "azure://secret/a");
-    assert_eq!(there.reads(), reads);
+    assert_eq!(stored.reads(), reads);
 }

@@ -38,8 +38,8 @@ impl Facts {
     pub async fn ask(&mut self, client: &Client) {
         let nodes = client.settings().nodes();
         self.nodes = join_all(nodes.iter().map(|node| probe(client, node))).await;
-        let shown = join_all(nodes.iter().map(|node| certificate::of_node(client, node))).await;
-        self.certificates = shown.into_iter().flatten().collect();
+        let presented = join_all(nodes.iter().map(|node| certificate::of_node(client, node))).await;
+        self.certificates = presented.into_iter().flatten().collect();
         self.certificates.extend(certificate::latest_ca(client.settings()));
         // Probe the leader again so that the client prefers it: only the leader serves every endpoint.
         let leads = |node: &&Node| node.health.as_ref().is_some_and(|health| !health.sealed && !health.standby);

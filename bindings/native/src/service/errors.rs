@@ -12,24 +12,24 @@ pub fn with_faults<T>(
     read: impl Fn(&dyn Fn(&str) -> Option<String>) -> Result<T>,
 ) -> (Option<T>, Vec<Error>) {
     const PLACEHOLDERS: [&str; 4] = ["https://localhost/stands-in", "1", "127.0.0.1", "stands-in-for-a-long-text"];
-    let (mut faults, mut tried) = (Vec::new(), BTreeMap::<String, usize>::new());
+    let (mut errors, mut tried) = (Vec::new(), BTreeMap::<String, usize>::new());
     loop {
         let error = match read(&|key: &str| match tried.get(key) {
             None => lookup(key),
-            Some(tries) => PLACEHOLDERS.get(tries - 1).map(|other| (*other).to_owned()),
+            Some(attempts) => PLACEHOLDERS.get(attempts - 1).map(|other| (*other).to_owned()),
         }) {
-            Ok(settings) => return (Some(settings), faults),
+            Ok(settings) => return (Some(settings), errors),
             Err(error) => error,
         };
         let key = error.subject().unwrap_or_default().to_owned();
         let is_setting = matches!(error.code(), Code::MissingSetting | Code::InvalidSetting);
-        let tries = tried.entry(key).or_default();
-        *tries += 1;
-        if *tries == 1 {
-            faults.push(error);
+        let attempts = tried.entry(key).or_default();
+        *attempts += 1;
+        if *attempts == 1 {
+            errors.push(error);
         }
-        if *tries > PLACEHOLDERS.len() || !is_setting {
-            return (None, faults);
+        if *attempts > PLACEHOLDERS.len() || !is_setting {
+            return (None, errors);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The login state machine: loads credentials and sends login requests, each with its own retries.
 //!
-//! [`crate::session::log_in_step`] decides the next step. The parent module decides when to log in, and shares the
+//! [`crate::session::login_step`] decides the next step. The parent module decides when to log in, and shares the
 //! result with other calls.
 
 use std::ops::ControlFlow;
@@ -14,7 +14,7 @@ use crate::call::{Bearer, Call};
 use crate::config::Source;
 use crate::error::{Code, Error, Result};
 use crate::session::Session;
-use crate::session::log_in_step::LoginStep;
+use crate::session::login_step::LoginStep;
 use crate::session::token::Purpose;
 use crate::shared_request::Requester;
 
@@ -82,7 +82,7 @@ impl Login {
             Ok(LoginStep::Send(call)) => {
                 let call = session.tokens.in_login_namespace(call);
                 if session.tokens.unwraps(&call.spec) {
-                    session.tokens.unanswered_unwraps += 1;
+                    session.tokens.lost_unwraps += 1;
                 }
                 let mut request = parent.sibling(call.spec.clone(), self.until);
                 if !call.spec.method.is_read() {
@@ -138,7 +138,7 @@ impl Login {
     /// Returns the number of attempts of the current request.
     pub fn attempts(&self) -> u32 {
         match &self.stage {
-            Stage::Requesting(_, request) => request.tries,
+            Stage::Requesting(_, request) => request.attempts,
             Stage::Loading => 0,
         }
     }
@@ -158,7 +158,7 @@ impl Login {
             && session.tokens.unwraps(&call.spec)
             && let Progress::Done(response) = request.step(session, now, input)
         {
-            session.tokens.unanswered_unwraps -= u32::from(!request.in_doubt);
+            session.tokens.lost_unwraps -= u32::from(!request.in_doubt);
             if let Ok(result) = response.and_then(|response| call.parse(response)) {
                 let _ = session.tokens.on_login_response(result);
             }
@@ -169,7 +169,7 @@ impl Login {
 /// Returns the step that follows the request to unwrap the secret ID.
 fn unwrapped(session: &mut Session, result: Result<LoginResponse>, in_doubt: bool) -> Result<LoginStep> {
     if !in_doubt {
-        session.tokens.unanswered_unwraps -= 1;
+        session.tokens.lost_unwraps -= 1;
     }
     match result {
         Ok(result) => session.tokens.on_login_response(result),
@@ -177,7 +177,7 @@ fn unwrapped(session: &mut Session, result: Result<LoginResponse>, in_doubt: boo
             let reason = "the unwrap response was lost, and probably the secret ID with it";
             Err(error.because(reason).into_indeterminate())
         }
-        Err(error) if error.code() == Code::WrappingTokenSpent && session.tokens.unanswered_unwraps > 0 => {
+        Err(error) if error.code() == Code::WrappingTokenSpent && session.tokens.lost_unwraps > 0 => {
             let reason = "this client may have unwrapped it itself: an earlier response was lost";
             Err(error.because(reason))
         }

@@ -63,8 +63,8 @@ impl Response {
 
     pub(crate) fn events(subscription: Subscription) -> Self {
         // Without this header, nginx would buffer the events.
-        let answer = Self::new(200, "text/event-stream", Zeroizing::default()).with("x-accel-buffering", "no");
-        Self { body: Body::Events(subscription), ..answer }
+        let response = Self::new(200, "text/event-stream", Zeroizing::default()).with("x-accel-buffering", "no");
+        Self { body: Body::Events(subscription), ..response }
     }
 
     pub(crate) fn with(mut self, name: &'static str, value: impl Into<String>) -> Self {
@@ -75,15 +75,15 @@ impl Response {
     /// Builds an error response. `dpop` adds a DPoP challenge to `WWW-Authenticate`.
     pub(crate) fn error(error: &Error, dpop: bool) -> Self {
         let code = error.code();
-        let mut answer = Self::json(code.status(), &problem(error));
+        let mut response = Self::json(code.status(), &problem(error));
         if code.status() == 401 || code == Code::ScopeMissing {
-            answer = answer.with("www-authenticate", challenge(code, dpop));
+            response = response.with("www-authenticate", challenge(code, dpop));
         }
         if let Some(time) = error.retry_after().or_else(|| error.is_retryable().then_some(Duration::from_secs(1))) {
             let seconds = time.as_secs() + u64::from(time.subsec_nanos() > 0);
-            answer = answer.with("retry-after", seconds.max(1).to_string());
+            response = response.with("retry-after", seconds.max(1).to_string());
         }
-        answer.failing(error)
+        response.failing(error)
     }
 
     pub(crate) fn failing(mut self, error: &Error) -> Self {
@@ -132,25 +132,25 @@ pub(crate) fn outcome(uri: &str, references: &References, outcome: &Outcome, win
         ),
         Outcome::Done => Response::json(200, &json!({"uri": uri, "changed": true})),
         Outcome::Unchanged => Response::json(200, &json!({"uri": uri, "changed": false})),
-        Outcome::Answer(answer) => {
+        Outcome::Answer(response) => {
             #[derive(Serialize)]
             struct Payload<'a> {
                 uri: &'a str,
                 #[serde(flatten)]
                 rest: &'a Value,
             }
-            Response::json(200, &Payload { uri, rest: answer.expose() })
+            Response::json(200, &Payload { uri, rest: response.expose() })
         }
-        Outcome::Versions(there) => {
-            let VersionList { current_version, versions, .. } = there;
+        Outcome::Versions(stored) => {
+            let VersionList { current_version, versions, .. } = stored;
             Response::json(200, &json!({"uri": uri, "current_version": current_version, "versions": versions}))
         }
         Outcome::Metadata(metadata) => {
-            let mut answer = json!({"uri": uri});
-            if let (Value::Object(answer), Value::Object(metadata)) = (&mut answer, metadata) {
-                answer.extend(metadata.clone());
+            let mut response = json!({"uri": uri});
+            if let (Value::Object(response), Value::Object(metadata)) = (&mut response, metadata) {
+                response.extend(metadata.clone());
             }
-            Response::json(200, &answer)
+            Response::json(200, &response)
         }
         Outcome::Items(Listed { items, total, complete }) => {
             let Window { offset, limit } = window.unwrap_or(Window { offset: 0, limit: *total });

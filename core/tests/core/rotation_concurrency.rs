@@ -45,11 +45,11 @@ fn other_writers_version_is_not_attributed_to_interrupted_rotation() {
                 assert!(step > 3);
                 return true;
             }
-            let has_begun = bao.phase().is_some();
+            let has_started = bao.phase().is_some();
             bao.write(&json!({"user": "ada", "password": "old", "more": 1}));
             let client = bao.client();
             let result = bao.run(rotate(&client, &client.resume_rotation(rotation.operation_id()), applied));
-            let expected = if has_begun { Code::CasConflict } else { Code::RotationUnknown };
+            let expected = if has_started { Code::CasConflict } else { Code::RotationUnknown };
             assert_eq!((step, code(result), bao.version()), (step, expected, 2));
             assert_eq!((step, database.password(), bao.has_stage()), (step, "old".to_owned(), false));
             false

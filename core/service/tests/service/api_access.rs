@@ -149,24 +149,24 @@ pub struct Fixture {
 
 impl Fixture {
     pub fn new(more: &[(&str, &str)]) -> Self {
-        let there = FakeProvider::default();
-        let service = Service::with(more, |enforcer, _| enforcer.providers(providers(&["yaml"], &there)));
+        let fake = FakeProvider::default();
+        let service = Service::with(more, |enforcer, _| enforcer.providers(providers(&["yaml"], &fake)));
         service.put("app", json!({"token": "canary-value"}));
         service.forget();
-        Self { service, provider: there }
+        Self { service, provider: fake }
     }
 
     /// Asserts that neither OpenBao nor the fake provider was called, except for up to `metadata_reads` metadata reads
     /// on behalf of the PDP.
     #[track_caller]
     pub fn assert_untouched(&self, metadata_reads: usize, endpoint: &Endpoint) {
-        let mut asked = self.service.requests_to(Upstream::Bao);
+        let mut requests = self.service.requests_to(Upstream::Bao);
         if metadata_reads > 0 {
             // Ignore the mount type check, which precedes the first metadata read.
-            asked.retain(|seen| seen.target != "/v1/sys/internal/ui/mounts/secret");
+            requests.retain(|seen| seen.target != "/v1/sys/internal/ui/mounts/secret");
         }
-        let is_look = asked.iter().all(|seen| is_metadata_read(seen, "app"));
-        assert!(asked.len() <= metadata_reads && is_look, "{} {}: {asked:?}", endpoint.method, endpoint.path);
+        let is_look = requests.iter().all(|seen| is_metadata_read(seen, "app"));
+        assert!(requests.len() <= metadata_reads && is_look, "{} {}: {requests:?}", endpoint.method, endpoint.path);
         assert_eq!(self.provider.reads(), 0, "{} {}", endpoint.method, endpoint.path);
     }
 }
@@ -419,13 +419,13 @@ fn first_failing_check_determines_error() {
         service.decide(|_| json!({"decision": false}));
         proof
     };
-    let faulty = json!({"exp": service.wall() - 60, "aud": "billing", "scope": "secrets.write"});
+    let invalid_claims = json!({"exp": service.wall() - 60, "aud": "billing", "scope": "secrets.write"});
     let expect = |uri: &str, token: &str, proof: &str, rejection: (u16, &str, &str)| {
         let response = service.send(&TestRequest::value(uri).dpop(token, proof));
         let text = |name: &str| response.body[name].as_str().unwrap();
         assert_eq!((response.status, text("code"), text("error")), rejection);
     };
-    let expired = token(faulty);
+    let expired = token(invalid_claims);
     let moved = service.proof(&other, &good, &expired, "p");
     expect("openbao+kv2://other/../app", &expired, &moved, (400, "ILLEGAL_SEGMENT", "caller"));
     expect("openbao+kv2://other/app", &expired, &moved, (400, "TENANT_MOUNT_MISMATCH", "policy"));
@@ -455,7 +455,7 @@ fn each_rejection_is_audited_once() {
     for endpoint in endpoints().iter().filter(|endpoint| endpoint.has_uri()) {
         let fixture = Fixture::new(&[]);
         let service = &fixture.service;
-        let told = |event: &Value| json!([event["event"], event["effect"], event["code"], event["subject"]]);
+        let summary = |event: &Value| json!([event["event"], event["effect"], event["code"], event["subject"]]);
         service.send(&endpoint.about("other/app"));
         service.send(&endpoint.request());
         service.send(&endpoint.request().bearer(&service.token(json!({"aud": "billing"}))));
@@ -463,7 +463,7 @@ fn each_rejection_is_audited_once() {
         service.alice(&endpoint.request());
         service.down(Upstream::Pdp);
         service.alice(&endpoint.request());
-        let events: Vec<_> = service.events().iter().map(told).collect();
+        let events: Vec<_> = service.events().iter().map(summary).collect();
         let deny = |code, subject| json!(["SECRET_DENY", "deny", code, subject]);
         assert_eq!(
             events,

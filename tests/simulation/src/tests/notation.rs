@@ -44,7 +44,7 @@ use crate::world::World;
 const PARTIAL_MOVE: &str = "it was copied to version 1 of it, but deleting version 1 of the source failed";
 
 /// A log and a history, built one event at a time.
-pub(super) struct Story {
+pub(super) struct TestHistory {
     era: Era,
     now: Duration,
     pub(super) log: Vec<Entry>,
@@ -93,17 +93,18 @@ fn rotation() -> [Recorded; 2] {
     let cluster = Cluster::new(Era::Indexed, 3, 3600, random.fork());
     let world = Rc::new(World::new(Profile::calm(Era::Indexed, 3), cluster, random, false));
     let client = &user(&world, 1).client;
-    let begun = Recorded::begin(client, true, true, false);
-    [begun.clone(), begun.resumed(client)]
+    let recorded = Recorded::begin(client, true, true, false);
+    [recorded.clone(), recorded.resumed(client)]
 }
 
-impl Story {
+impl TestHistory {
     pub(super) fn parse(events: &'static str) -> Self {
         let log = vec![Entry { at: Duration::ZERO, by: None, effect: Effect::Setup }];
         let (history, operations) = (History::default(), BTreeMap::new());
-        let mut story = Self { era: Era::Indexed, now: Duration::ZERO, log, history, operations, rotation: rotation() };
-        events.split(", ").for_each(|event| story.apply_event(event));
-        story
+        let mut parsed =
+            Self { era: Era::Indexed, now: Duration::ZERO, log, history, operations, rotation: rotation() };
+        events.split(", ").for_each(|event| parsed.apply_event(event));
+        parsed
     }
 
     /// Returns the sorted names of the violated invariants.
@@ -134,17 +135,17 @@ impl Story {
             return;
         }
         let (event, outcome) = event.split_once(" -> ").map_or((event, None), |(event, end)| (event, Some(end)));
-        let (who, event) = event.split_once(' ').unwrap_or((event, ""));
+        let (actor, event) = event.split_once(' ').unwrap_or((event, ""));
         let (verb, words) = event.split_once(' ').unwrap_or((event, ""));
         let (verb, times) = verb.split_once('*').map_or((verb, 1), |(verb, times)| (verb, times.parse().unwrap()));
         let words = EventArgs::of(words);
         match self.kind(verb, &words) {
-            Some(kind) => self.begin(who, kind, &words),
+            Some(kind) => self.begin(actor, kind, &words),
             None if verb.is_empty() => {}
-            None => (0..times).for_each(|_| self.act(self.operations.get(who).copied(), verb, &words)),
+            None => (0..times).for_each(|_| self.act(self.operations.get(actor).copied(), verb, &words)),
         }
         if let Some(outcome) = outcome {
-            let (op, now) = (self.operations[who], self.tick());
+            let (op, now) = (self.operations[actor], self.tick());
             let outcome = self.outcome(op, outcome);
             self.history.end(op, now, self.log.len(), outcome);
         }
@@ -171,15 +172,15 @@ impl Story {
             }
             "rotate" => Kind::Recorded(self.rotation[0].clone()),
             "resume" => Kind::Recorded(self.rotation[1].clone()),
-            "watch" => Kind::Watch { every: Duration::from_millis(10), lasts: number.map(Duration::from_millis) },
+            "watch" => Kind::Watch { every: Duration::from_millis(10), duration: number.map(Duration::from_millis) },
             _ => return None,
         })
     }
 
-    fn begin(&mut self, who: &'static str, kind: Kind, words: &EventArgs) {
+    fn begin(&mut self, actor: &'static str, kind: Kind, words: &EventArgs) {
         let (start, length) = (self.tick(), self.log.len());
         let op = self.history.begin(Operation {
-            client: ClientId(usize::from(who > "n")),
+            client: ClientId(usize::from(actor > "n")),
             kind,
             key: words.key.to_owned(),
             mark: format!("op-{}", self.history.operations.len()),
@@ -191,7 +192,7 @@ impl Story {
             fresh: words.option("fresh").map(|before| before as usize),
             outcome: Outcome::Running,
         });
-        self.operations.insert(who, op);
+        self.operations.insert(actor, op);
         if let Some(partition) = words.option("for") {
             self.history.partitions.insert(op.0, partition);
         }
@@ -298,8 +299,8 @@ impl Story {
                         panic!("the entry is not a write")
                     };
                     let created = self.log[entry].at + Duration::from_millis(u64::from(verb == "mishears"));
-                    let (op, asked, at, length) = (op.unwrap(), self.tick(), self.tick(), self.log.len());
-                    self.history.notified.push(Notification { op, version, created, asked, at, length });
+                    let (op, requested_at, at, length) = (op.unwrap(), self.tick(), self.tick(), self.log.len());
+                    self.history.notified.push(Notification { op, version, created, requested_at, at, length });
                 }
             }
             _ => panic!("unknown verb {verb} in history"),

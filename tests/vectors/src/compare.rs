@@ -143,10 +143,10 @@ fn check_step(step: &Step, result: &Value) -> Result<(), String> {
     // Match each expectation to a distinct result. Greedy matching works because expectations are mutually exclusive.
     let mut left: Vec<&Value> = results.iter().collect();
     for want in &step.wants {
-        let Some(place) = left.iter().position(|result| check(want, result).is_ok()) else {
+        let Some(index) = left.iter().position(|result| check(want, result).is_ok()) else {
             return Err(format!("{want:?} expected among {left:?}"));
         };
-        left.swap_remove(place);
+        left.swap_remove(index);
     }
     Ok(())
 }
@@ -188,8 +188,8 @@ pub(crate) fn check_settings(case: &Value, got: &Value) -> Result<(), String> {
     expect.entry("warnings").or_insert_with(|| Value::Array(Vec::new()));
     let mut got = got.clone();
     for field in ["timeout", "renewal_threshold"] {
-        let texts = [expect.get_mut(field), got.get_mut(field)];
-        texts.into_iter().flatten().for_each(into_number);
+        let strings = [expect.get_mut(field), got.get_mut(field)];
+        strings.into_iter().flatten().for_each(into_number);
     }
     check(&Expectation::Fields(expect), &got)
 }

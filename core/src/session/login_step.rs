@@ -6,7 +6,7 @@ use std::sync::Arc;
 use secrecy::{ExposeSecret, SecretString};
 
 use crate::call::Call;
-use crate::call::auth::{LeasedProof, Login, LoginResponse, Proof, log_in_at};
+use crate::call::auth::{LeasedProof, Login, LoginResponse, Proof, login_call_at};
 use crate::call::wrapping::{lookup_creation_path, unwrap_secret_id};
 use crate::config::{Credential, JwtSource, Method, Source, check_password, check_secret, check_token};
 use crate::error::{Code, Error, Result};
@@ -69,7 +69,7 @@ fn computed(mount: &ApiPath, method: &Method, name: &str, loaded: &SecretString)
         Method::Password { name: user, .. } => {
             check_password(name, loaded).and_then(|()| Login::user_pass(mount, user, loaded).call())
         }
-        Method::Aws(_) => log_in_at(&format!("auth/{}/login", mount.wire()), &json()?),
+        Method::Aws(_) => login_call_at(&format!("auth/{}/login", mount.wire()), &json()?),
         Method::Request(_) => {
             let mut request = json()?;
             let path = request.expose().get("path").and_then(|path| ApiPath::parse(path.as_str()?).ok());
@@ -77,7 +77,7 @@ fn computed(mount: &ApiPath, method: &Method, name: &str, loaded: &SecretString)
             let path = path.ok_or_else(|| invalid("it must return a path below auth/, such as auth/gcp/login"))?;
             let body = request.expose_mut().get_mut("body").filter(|body| body.is_object());
             let body = SecretValue::from(body.ok_or_else(|| invalid("it must return an object as the body"))?.take());
-            log_in_at(path.wire(), &body)
+            login_call_at(path.wire(), &body)
         }
     }
 }

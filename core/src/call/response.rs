@@ -96,7 +96,7 @@ impl ErrorResponse {
 
     /// Reclassifies the response as a rejected inline login, whichever message the auth method returned.
     pub fn for_inline_login(self) -> Self {
-        if self.refuses_log_in() { self } else { Self::Phrase { phrase: &INLINE, is_exact: false } }
+        if self.rejects_login() { self } else { Self::Phrase { phrase: &INLINE, is_exact: false } }
     }
 
     /// Returns `true` if the response proves that the request wasn't executed, so that it is safe to retry.
@@ -117,7 +117,7 @@ impl ErrorResponse {
     }
 
     /// Returns `true` if the response reports an authentication failure.
-    pub fn refuses_log_in(self) -> bool {
+    pub fn rejects_login(self) -> bool {
         matches!(self, Self::Phrase { phrase, .. } if phrase.code == Code::AuthenticationFailed)
     }
 
@@ -193,8 +193,8 @@ impl Error {
     /// ```
     #[must_use]
     pub fn server_messages(&self) -> SecretValue {
-        let answer = self.response_body().and_then(|body| from_json(body).ok());
-        let Some(mut document) = answer.and_then(Object::of) else {
+        let response = self.response_body().and_then(|body| from_json(body).ok());
+        let Some(mut document) = response.and_then(Object::of) else {
             return serde_json::Value::Array(Vec::new()).into();
         };
         let errors = document.take("errors");
@@ -231,13 +231,14 @@ impl ServerResponse {
     /// Returns `true` if transit rejected the request, or an item of a batch, because the node doesn't know the key or
     /// its version.
     pub fn lacks_transit_key(&self) -> bool {
-        ["version is too new", "key not found"].iter().any(|phrase| self.response.says(phrase))
+        ["version is too new", "key not found"].iter().any(|phrase| self.response.body_contains(phrase))
     }
 
     /// Returns `true` if a proxy, or a policy, refused the endpoint.
     pub fn is_blocked(&self) -> bool {
         // An unwrapped deleted version isn't labelled as JSON, so it is foreign too.
-        let is_foreign = self.error_response == Some(ErrorResponse::Foreign) && !self.response.says(r#""data""#);
+        let is_foreign =
+            self.error_response == Some(ErrorResponse::Foreign) && !self.response.body_contains(r#""data""#);
         is_foreign || self.response.status() == 403
     }
 
@@ -257,39 +258,39 @@ impl ServerResponse {
     /// Converts an unsuccessful response into an error.
     pub fn into_error(self, spec: &RequestSpec) -> Error {
         let error = self.error_response.unwrap_or(ErrorResponse::Foreign).into_error(spec, self.response.status());
-        error.answered(self.response)
+        error.with_response(self.response)
     }
 
     /// Returns the raw response, or fails if it is an error or isn't from OpenBao. A deleted version or a node status
     /// isn't an error.
-    pub fn checked(spec: &RequestSpec, answer: Self) -> Result<Response> {
-        let (status, response) = (answer.response.status(), &answer.response);
+    pub fn checked(spec: &RequestSpec, reply: Self) -> Result<Response> {
+        let (status, response) = (reply.response.status(), &reply.response);
         let is_document =
-            answer.error_response == Some(ErrorResponse::Document) && (status == 404 || spec.is_node_status);
-        if !answer.is_success() && !is_document {
-            return Err(answer.into_error(spec));
+            reply.error_response == Some(ErrorResponse::Document) && (status == 404 || spec.is_node_status);
+        if !reply.is_success() && !is_document {
+            return Err(reply.into_error(spec));
         }
         let is_empty = status == 200 && response.body().is_empty() && spec.method != Method::Head;
         if is_empty || response.is_of_type("text/html") {
             let error = malformed(spec, format!("the response ({status}) is empty or a web page"));
-            return Err(error.answered(answer.response));
+            return Err(error.with_response(reply.response));
         }
-        Ok(answer.response)
+        Ok(reply.response)
     }
 
     /// Like [`Self::checked`], but returns the body as a value.
-    pub fn value(spec: &RequestSpec, answer: Self) -> Result<SecretValue> {
-        Self::checked(spec, answer)?.value().map_err(|error| error.about(spec.path().to_owned()))
+    pub fn value(spec: &RequestSpec, response: Self) -> Result<SecretValue> {
+        Self::checked(spec, response)?.value().map_err(|error| error.about(spec.path().to_owned()))
     }
 
     /// Deserializes the `data` of a successful response.
-    pub fn data<T: DeserializeOwned>(spec: &RequestSpec, answer: Self) -> Result<T> {
-        Self::document::<Envelope<T>>(spec, answer).map(|envelope| envelope.data)
+    pub fn data<T: DeserializeOwned>(spec: &RequestSpec, response: Self) -> Result<T> {
+        Self::document::<Envelope<T>>(spec, response).map(|envelope| envelope.data)
     }
 
     /// Deserializes the whole body of a successful response.
-    pub fn document<T: DeserializeOwned>(spec: &RequestSpec, answer: Self) -> Result<T> {
-        if answer.is_success() { parse(spec, &answer.response) } else { Err(answer.into_error(spec)) }
+    pub fn document<T: DeserializeOwned>(spec: &RequestSpec, response: Self) -> Result<T> {
+        if response.is_success() { parse(spec, &response.response) } else { Err(response.into_error(spec)) }
     }
 
     /// Deserializes one field of a successful response's `data`.
@@ -304,8 +305,8 @@ impl ServerResponse {
     }
 
     /// Returns the keys of a list response. OpenBao returns 404 for an empty list.
-    pub fn names(spec: &RequestSpec, answer: Self) -> Result<Vec<String>> {
-        if answer.is_not_found() { Ok(Vec::new()) } else { answer.field(spec, "keys") }
+    pub fn names(spec: &RequestSpec, response: Self) -> Result<Vec<String>> {
+        if response.is_not_found() { Ok(Vec::new()) } else { response.field(spec, "keys") }
     }
 
     /// Applies `parser` to the `data` of a successful response.
@@ -329,17 +330,17 @@ impl ServerResponse {
     }
 
     /// Returns the whole body of a successful response, or null if it has no content.
-    pub fn whole(spec: &RequestSpec, answer: Self) -> Result<SecretValue> {
+    pub fn whole(spec: &RequestSpec, response: Self) -> Result<SecretValue> {
         // Only a 204 may lack a JSON body. A 200 without one is probably a proxy's page.
-        if answer.response.status() == 204 && answer.response.body().is_empty() {
+        if response.response.status() == 204 && response.response.body().is_empty() {
             return Ok(SecretValue::default());
         }
-        if answer.is_success() { parse(spec, &answer.response) } else { Err(answer.into_error(spec)) }
+        if response.is_success() { parse(spec, &response.response) } else { Err(response.into_error(spec)) }
     }
 
     /// Checks for success and discards the body.
-    pub fn nothing(spec: &RequestSpec, answer: Self) -> Result<()> {
-        approval::dropped(spec, Self::whole(spec, answer)?.expose()).map_or(Ok(()), Err)
+    pub fn nothing(spec: &RequestSpec, response: Self) -> Result<()> {
+        approval::dropped(spec, Self::whole(spec, response)?.expose()).map_or(Ok(()), Err)
     }
 }
 
@@ -348,7 +349,7 @@ pub(crate) fn parse<T: DeserializeOwned>(spec: &RequestSpec, response: &Response
     if !response.is_json() {
         return Err(malformed(spec, format!("the response ({}) isn't JSON", response.status())));
     }
-    read_json(response.body()).map_err(|fault| invalid_json(spec, response, fault))
+    read_json(response.body()).map_err(|error| invalid_json(spec, response, error))
 }
 
 /// Parses the body as an object. Returns `None` for other JSON values, and an error for invalid JSON.

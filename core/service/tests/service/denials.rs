@@ -1,7 +1,7 @@
 //! Policy denials across the endpoints: unsupported obligations, each purpose of an operation, a secret's keys and
 //! versions, and callers that match no rule.
 
-use crate::api_gates::{Endpoint, Fixture, endpoints};
+use crate::api_access::{Endpoint, Fixture, endpoints};
 use crate::support::provider::{FakeProvider, providers};
 use crate::support::{self, APP, Service, TestRequest};
 
@@ -11,9 +11,10 @@ use serde_json::{Value, json};
 /// `write`, the purpose of the sample bulk operation.
 fn purposes(endpoint: &Endpoint) -> Vec<String> {
     let service = Service::open();
-    let told = service.document()["paths"][&endpoint.path][endpoint.method.to_lowercase()]["x-purposes"][0].clone();
-    let told: Vec<String> = serde_json::from_value(told).unwrap();
-    if told.is_empty() { vec!["write".to_owned()] } else { told }
+    let documented =
+        service.document()["paths"][&endpoint.path][endpoint.method.to_lowercase()]["x-purposes"][0].clone();
+    let documented: Vec<String> = serde_json::from_value(documented).unwrap();
+    if documented.is_empty() { vec!["write".to_owned()] } else { documented }
 }
 
 #[test]
@@ -27,8 +28,8 @@ fn permit_with_unsupported_obligation_returns_403_and_is_audited() {
         endpoint.expect(&fixture.service.alice(&endpoint.request()), 403, "OBLIGATION_NOT_SUPPORTED", "access_denied");
         fixture.assert_untouched(usize::from(endpoint.has_secret()), &endpoint);
         let event = fixture.service.event();
-        let told = [&event["event"], &event["code"], &event["decision_id"]];
-        assert_eq!(told, [&json!("SECRET_DENY"), &json!("OBLIGATION_NOT_SUPPORTED"), &json!("d-1")]);
+        let documented = [&event["event"], &event["code"], &event["decision_id"]];
+        assert_eq!(documented, [&json!("SECRET_DENY"), &json!("OBLIGATION_NOT_SUPPORTED"), &json!("d-1")]);
     }
 }
 
@@ -205,8 +206,11 @@ fn database_transit_and_pki_requests_require_authorization() {
         assert_eq!(refused(&ruled, rule("read"), uri), "SECRET_AUTHZ_FAILED", "{path}");
         let elsewhere = uri.replace("://", "://secret/");
         assert_eq!(refused(&[], None, &elsewhere), "TENANT_MOUNT_MISMATCH", "{path}");
-        let asked = service.requests_to(crate::support::Upstream::Bao);
-        assert!(asked.iter().all(|seen| seen.target.starts_with("/v1/sys/internal/ui/mounts/")), "{path}: {asked:?}");
+        let requests = service.requests_to(crate::support::Upstream::Bao);
+        assert!(
+            requests.iter().all(|seen| seen.target.starts_with("/v1/sys/internal/ui/mounts/")),
+            "{path}: {requests:?}"
+        );
         assert_ne!(refused(&ruled, rule(purpose), uri), "SECRET_AUTHZ_FAILED", "{path}: the rule permits it");
     }
 }

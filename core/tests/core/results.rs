@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
-use baokit_core_testing::{answering, run, server};
+use baokit_core_testing::{client_returning, run, server};
 use serde::Serialize;
 use serde_json::{Value, json, to_value};
 
@@ -39,13 +39,16 @@ fn null_in_optional_response_fields_is_accepted() {
     run(async {
         let token =
             r#"{"data":{"accessor":"a","policies":[],"ttl":9,"num_uses":null,"period":null,"creation_ttl":null}}"#;
-        assert_eq!(fields(&answering(token).lookup_self().await?).get("num_uses"), Some(&json!(0)));
+        assert_eq!(fields(&client_returning(token).lookup_self().await?).get("num_uses"), Some(&json!(0)));
         let secret = r#"{"data":{"data":{},"metadata":{"version":3,"destroyed":null}}}"#;
-        assert_eq!(answering(secret).read("openbao+kv2://secret/app").await?.version(), 3);
+        assert_eq!(client_returning(secret).read("openbao+kv2://secret/app").await?.version(), 3);
         // The same response also serves the mount lookup before the write.
         let written = r#"{"data":{"version":2,"deletion_time":null,"destroyed":null,
             "path":"secret/","type":"kv","options":{"version":"2"}}}"#;
-        assert_eq!(answering(written).kv2_write("secret", "app", &json!({}).into(), Some(1)).await?.version(), 2);
+        assert_eq!(
+            client_returning(written).kv2_write("secret", "app", &json!({}).into(), Some(1)).await?.version(),
+            2
+        );
         Ok(())
     });
 }

@@ -36,7 +36,7 @@ impl<T: Clone> SharedResult<T> {
                 if let Some(last) = state.last.as_ref().filter(|(_, until)| now < *until) {
                     return Some(last.clone());
                 }
-                match state.request.under_way(now) {
+                match state.request.in_flight(now) {
                     Some(request) => request,
                     None => break state.request.begin(now, LEASE),
                 }
