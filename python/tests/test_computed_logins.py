@@ -175,8 +175,8 @@ def test_exception_from_function_shows_only_its_type(env: dict[str, str], name: 
 def test_malformed_login_is_rejected_without_showing_it(env: dict[str, str], result: object, message: str) -> None:
     with Client.from_env(env, login=lambda: result) as client, pytest.raises(BaokitError) as caught:
         client.read(URI)
-    shown = f"{caught.value} {caught.value.__cause__}"
-    assert message in shown and MARKER not in shown
+    output = f"{caught.value} {caught.value.__cause__}"
+    assert message in output and MARKER not in output
 
 
 @pytest.mark.parametrize(

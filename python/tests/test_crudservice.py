@@ -278,13 +278,13 @@ def test_traceback_locals_contain_no_secrets(name: str) -> None:
     def locals_of(call: Callable[[], object]) -> str:
         with pytest.raises(Exception) as caught:
             call()
-        shown, error = "", caught.value
+        output, error = "", caught.value
         while error is not None:
             for frame, _ in traceback.walk_tb(error.__traceback__):
                 # Skip the test's own frames, which hold the secrets just as an application's would.
-                shown += "" if frame.f_code.co_filename == __file__ else repr(frame.f_locals)
+                output += "" if frame.f_code.co_filename == __file__ else repr(frame.f_locals)
             error = error.__cause__ or error.__context__
-        return shown
+        return output
 
     rotation, vault, uri = RotationController(), OpenBaoVaultStrategy(), "openbao+kv2://other/app"
     for call in (

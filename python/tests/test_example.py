@@ -70,8 +70,8 @@ def test_readme_environment_is_valid(baokit_server: DevServer) -> None:
     from fastapi.testclient import TestClient
 
     page = (ROOT / "examples" / "crudservice" / "README.md").read_text()
-    shown = dict(re.findall(r'^  (\w+): "?([^"\n]+)"?$', page, re.MULTILINE))
-    env = {**shown, **baokit_server.env, "TENANT_SALT": "0123456789abcdef"}
+    documented = dict(re.findall(r'^  (\w+): "?([^"\n]+)"?$', page, re.MULTILINE))
+    env = {**documented, **baokit_server.env, "TENANT_SALT": "0123456789abcdef"}
     assert {"OIDC_ISSUER", "VAULT_POOL_SIZE", "SECRETS_AUDIENCE"} < env.keys()
     with TestClient(SecretsApi.from_env(env)) as client:
         assert client.get("/readyz").status_code == 200

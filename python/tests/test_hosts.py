@@ -42,11 +42,11 @@ def application(environ, start_response):
             with Client(url=os.environ["SILENT_URL"], token="t", timeout=6) as other:
                 other.lookup_self()
         except BaokitError as error:
-            answer = error.code
+            result = error.code
     else:
-        answer = client.read(f"{URI}/{{name}}").expose()["a"] + " " + kv2.read(f"hosts/{{name}}").expose()["a"]
+        result = client.read(f"{URI}/{{name}}").expose()["a"] + " " + kv2.read(f"hosts/{{name}}").expose()["a"]
     start_response("200 OK", [("Content-Type", "text/plain")])
-    return [f"{{answer}} {{os.getpid()}}".encode()]
+    return [f"{{result}} {{os.getpid()}}".encode()]
 """
 
 
@@ -92,8 +92,8 @@ def running(command: list[str], folder: Path, env: dict[str, str], ready: str) -
 def get(url: str, name: str) -> list[str]:
     """Returns the response body, split into words."""
     try:
-        with urllib.request.urlopen(f"{url}/{name}", timeout=LIMIT) as answer:
-            return answer.read().decode().split()
+        with urllib.request.urlopen(f"{url}/{name}", timeout=LIMIT) as response:
+            return response.read().decode().split()
     except urllib.error.HTTPError as error:
         pytest.fail(f"{name}: {error.code} {error.read().decode()}")
 
@@ -189,17 +189,17 @@ def read(name):
     for folder in ("queue", "control", "results"):
         (tmp_path / folder).mkdir()
     worker = [sys.executable, "-m", "celery", "--app=tasks", "worker", "--pool=prefork", "--concurrency=2", "--loglevel=INFO"]
-    ask = f"""
+    script = f"""
 from tasks import read
 tasks = [(name, read.delay(name)) for name in range({COUNT})]
-answers = [(name, *task.get(timeout={LIMIT})) for name, task in tasks]
-assert all(value == f"value-{{name}}" for name, value, _ in answers), answers
-print(len({{worker for _, _, worker in answers}}))
+results = [(name, *task.get(timeout={LIMIT})) for name, task in tasks]
+assert all(value == f"value-{{name}}" for name, value, _ in results), results
+print(len({{worker for _, _, worker in results}}))
 """
     env = environment(role)
     with running(worker, tmp_path, env, r"celery@.* ready"):
-        asked = [sys.executable, "-c", ask]
-        done = subprocess.run(asked, cwd=tmp_path, env=env, capture_output=True, text=True, timeout=2 * LIMIT)
+        command = [sys.executable, "-c", script]
+        done = subprocess.run(command, cwd=tmp_path, env=env, capture_output=True, text=True, timeout=2 * LIMIT)
     assert (done.returncode, done.stderr) == (0, "") and int(done.stdout) in (1, 2)
 
 
@@ -243,15 +243,15 @@ def test_package_can_be_reloaded() -> None:
 def test_trio_calls_complete_and_can_be_cancelled(baokit_server: DevServer, role: dict[str, Any], silent: Silent) -> None:
     trio = pytest.importorskip("trio")
 
-    async def read(client: AsyncClient, name: int, answers: dict[int, str]) -> None:
-        answers[name] = (await client.read(f"{URI}/{name}")).expose()["a"]
+    async def read(client: AsyncClient, name: int, results: dict[int, str]) -> None:
+        results[name] = (await client.read(f"{URI}/{name}")).expose()["a"]
 
     async def main() -> None:
-        answers: dict[int, str] = {}
+        results: dict[int, str] = {}
         async with AsyncClient(**role) as client, trio.open_nursery() as nursery:
             for name in range(COUNT):
-                nursery.start_soon(read, client, name, answers)
-        assert answers == {name: f"value-{name}" for name in range(COUNT)}
+                nursery.start_soon(read, client, name, results)
+        assert results == {name: f"value-{name}" for name in range(COUNT)}
         async with AsyncClient(url=silent.url, token="t") as client:
             with trio.move_on_after(0.5) as scope:
                 await client.lookup_self()

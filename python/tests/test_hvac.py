@@ -32,15 +32,15 @@ def client(any_server: str) -> hvac.Client:
 def test_kv2_secret_is_written_patched_listed_and_deleted(client: hvac.Client) -> None:
     kv = client.secrets.kv.v2
     assert kv.create_or_update_secret("hvac/a b", {"token": "one"})["data"]["version"] >= 1
-    made = kv.create_or_update_secret("hvac/a b", {"token": "two"})["data"]["version"]
+    version = kv.create_or_update_secret("hvac/a b", {"token": "two"})["data"]["version"]
     assert kv.read_secret_version("hvac/a b", raise_on_deleted_version=True)["data"]["data"] == {"token": "two"}
-    older = kv.read_secret_version("hvac/a b", version=made - 1, raise_on_deleted_version=True)
+    older = kv.read_secret_version("hvac/a b", version=version - 1, raise_on_deleted_version=True)
     assert older["data"]["data"] == {"token": "one"}
     kv.patch("hvac/a b", {"user": "app"})
     assert kv.read_secret_version("hvac/a b", raise_on_deleted_version=True)["data"]["data"] == {"token": "two", "user": "app"}
     assert "a b" in kv.list_secrets("hvac")["data"]["keys"]
     with pytest.raises(InvalidRequest, match="check-and-set"):
-        kv.create_or_update_secret("hvac/a b", {"token": "three"}, cas=made - 1)
+        kv.create_or_update_secret("hvac/a b", {"token": "three"}, cas=version - 1)
     kv.delete_latest_version_of_secret("hvac/a b")
     with pytest.raises(InvalidPath):
         kv.read_secret_version("hvac/a b", raise_on_deleted_version=True)

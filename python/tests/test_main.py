@@ -43,10 +43,10 @@ def test_resolve_sends_no_request(
         monkeypatch.setenv(f"OPENBAO_{name}", value)
     monkeypatch.setenv("TENANT_ALLOWED_MOUNTS", "secret,team/kv")
     assert main(["resolve", URI]) == 0
-    shown = capsys.readouterr().out
-    words = shown.split()
+    output = capsys.readouterr().out
+    words = output.split()
     assert {"openbao+kv2://team/kv/app/api#token?version=3", "team/kv", "app/api", "team/kv/data/app/api"} <= set(words)
-    assert "canary" not in shown
+    assert "canary" not in output
     assert main(["resolve", "openbao+kv2://other/app"]) == 1
     assert "TENANT_MOUNT_MISMATCH" in capsys.readouterr().err
     assert main(["resolve", "openbao+kv2://secret"]) == 1
@@ -61,9 +61,9 @@ def test_doctor_reports_findings_for_server_and_env_file(
     assert main(["doctor"]) == 2
     assert "OPENBAO_URL" in capsys.readouterr().err
     assert main(["doctor", "--env-file", str(settings)]) == 1
-    shown = capsys.readouterr().out
-    assert "TLS_NOT_VERIFIED" in shown
-    assert "canary" not in shown
+    output = capsys.readouterr().out
+    assert "TLS_NOT_VERIFIED" in output
+    assert "canary" not in output
     monkeypatch.setenv("OPENBAO_TOKEN", baokit_server.root_token)
     assert main(["doctor", "--json", "--url", baokit_server.url, "--snapshots", str(tmp_path)]) in (1, 2)
     report = json.loads(capsys.readouterr().out)

@@ -174,12 +174,13 @@ def test_app_role_round_trips_and_issues_usable_secret_ids(any_server: str, oper
     assert operate(any_server, lambda sys: sys.app_role("apps").roles()) == ["app"]
 
     role_id = operate(any_server, lambda sys: sys.app_role("apps").role_id("app"))
-    made = operate(any_server, lambda sys: sys.app_role("apps").secret_id("app"))
-    with Client(url=any_server, role_id=role_id.expose_str(), secret_id=made.secret_id.expose_str(), auth_mount="apps") as client:
+    issued = operate(any_server, lambda sys: sys.app_role("apps").secret_id("app"))
+    credential = {"role_id": role_id.expose_str(), "secret_id": issued.secret_id.expose_str()}
+    with Client(url=any_server, auth_mount="apps", **credential) as client:
         assert "default" in client.lookup_self().policies
-    assert made.accessor in operate(any_server, lambda sys: sys.app_role("apps").secret_id_accessors("app"))
-    assert operate(any_server, lambda sys: sys.app_role("apps").secret_id_info("app", made.accessor)).expiration_time is None
-    operate(any_server, lambda sys: sys.app_role("apps").destroy_secret_id("app", made.accessor))
+    assert issued.accessor in operate(any_server, lambda sys: sys.app_role("apps").secret_id_accessors("app"))
+    assert operate(any_server, lambda sys: sys.app_role("apps").secret_id_info("app", issued.accessor)).expiration_time is None
+    operate(any_server, lambda sys: sys.app_role("apps").destroy_secret_id("app", issued.accessor))
     wrapped = operate(any_server, lambda sys: sys.app_role("apps").wrapped_secret_id("app", 300))
     assert wrapped.ttl == 300 and "secret_id" in operate(any_server, lambda sys: sys.unwrap(wrapped.token)).expose()["data"]
     operate(any_server, lambda sys: sys.app_role("apps").delete_role("app"))
@@ -210,9 +211,9 @@ def test_rekey_sends_parameters_and_returns_redacted_shares(canned: Server, oper
     started = operate(canned.url, lambda sys: sys.start_rekey(3, 2))
     assert (started.nonce, started.required, started.new_shares) == ("n-1", 1, [])
     assert json.loads(canned.requests[-1][2]) == {"secret_shares": 3, "secret_threshold": 2, "require_verification": True}
-    made = operate(canned.url, lambda sys: sys.rekey("canary-old", started.nonce))
-    assert (made.started, made.nonce, made.shares, made.required) == (True, "n-2", 3, 2)
-    assert made.new_shares[2].expose_str() == "canary-3" and "canary" not in repr(made)
+    created = operate(canned.url, lambda sys: sys.rekey("canary-old", started.nonce))
+    assert (created.started, created.nonce, created.shares, created.required) == (True, "n-2", 3, 2)
+    assert created.new_shares[2].expose_str() == "canary-3" and "canary" not in repr(created)
     assert json.loads(canned.requests[-1][2]) == {"key": "canary-old", "nonce": "n-1"}
     assert operate(canned.url, lambda sys: sys.rekey_status()).threshold == 2
     operate(canned.url, lambda sys: sys.cancel_rekey())
@@ -274,14 +275,14 @@ def test_slow_snapshot_file_read_does_not_block_other_requests(canned: Server) -
 
         def read(self, size: int | None = -1) -> bytes:
             reading.set()
-            return super().read(size) if answered.wait(LIMIT) else b""
+            return super().read(size) if responded.wait(LIMIT) else b""
 
-    reading, answered = threading.Event(), threading.Event()
+    reading, responded = threading.Event(), threading.Event()
     with Client(url=canned.url, token="root") as client, ThreadPoolExecutor() as pool:
         restored = pool.submit(client.sys.raft.restore, Slow(b"a snapshot"))
         assert reading.wait(LIMIT)
         client.sys.health()
-        answered.set()
+        responded.set()
         restored.result()
     assert canned.requests[-1] == ("POST", "/v1/sys/storage/raft/snapshot", b"a snapshot")
 

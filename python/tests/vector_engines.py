@@ -17,12 +17,12 @@ OPS |= {"kept_current", "kept_refresh", "kept_change", "kept_close"}
 
 
 class Engines:
-    """Runs the steps of one case. `failure` and `shown` are the runner's conversions of errors and results."""
+    """Runs the steps of one case. `failure` and `describe` are the runner's conversions of errors and results."""
 
     def __init__(
-        self, client: Client | AsyncClient, failure: Callable[[Exception], Json], shown: Callable[[Json, object], Json]
+        self, client: Client | AsyncClient, failure: Callable[[Exception], Json], describe: Callable[[Json, object], Json]
     ) -> None:
-        self.client, self.failure, self.shown = client, failure, shown
+        self.client, self.failure, self.describe = client, failure, describe
         self.handles: list[Any] = []
 
     def run(self, step: Json) -> Json:
@@ -80,7 +80,7 @@ class Engines:
             return {"items": [self.result(step, item) for item in result]}
         match step["op"]:
             case "read_many":
-                return self.shown({"op": "read"}, result)
+                return self.describe({"op": "read"}, result)
             case "transit" | "transit_batch":
                 return {"value": list(result.expose()) if isinstance(result, Plaintext) else result}
             case "keep":

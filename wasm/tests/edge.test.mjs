@@ -79,8 +79,8 @@ test("the Worker enforces authentication, scopes and PDP decisions", async (t) =
     await assertCallsSucceed(url, identity.token());
     assert.deepEqual((await threeCalls(url, refused)).map((response) => response.error), [error, error, error]);
   }
-  const asked = policies.questions.slice(0, 3).map(({ action, subject }) => `${subject.id} ${action.name}`);
-  assert.deepEqual(asked, ["svc-billing rotate", "svc-billing execute", "svc-billing read_metadata"]);
+  const evaluated = policies.questions.slice(0, 3).map(({ action, subject }) => `${subject.id} ${action.name}`);
+  assert.deepEqual(evaluated, ["svc-billing rotate", "svc-billing execute", "svc-billing read_metadata"]);
 });
 
 test("Workers share DPoP replay state, and concurrent requests succeed", async (t) => {

@@ -166,8 +166,8 @@ test("a request that a control group defers completes after its approval", async
   const error = await requester.read(SECRET).catch((error) => error);
   const { approval } = error;
   assert.deepEqual([error.code, approval.ttl, approval.creationPath], ["APPROVAL_REQUIRED", 3600, "secret/data/db"]);
-  const shown = inspect([error, approval], { showHidden: true, getters: true, depth: null }) + JSON.stringify([error, approval]);
-  assert(!shown.includes(approval.token.exposeString()));
+  const output = inspect([error, approval], { showHidden: true, getters: true, depth: null }) + JSON.stringify([error, approval]);
+  assert(!output.includes(approval.token.exposeString()));
   await approver.request("POST", "sys/control-group/authorize", { accessor: approval.accessor });
   assert.deepEqual((await requester.sys().unwrap(approval.token)).expose().data.data, { key: "a" });
   assert.equal((await root.read(`${SECRET}-missing`).catch((error) => error)).approval, undefined);

@@ -11,7 +11,7 @@ const uri = "openbao+kv2://secret/latency";
 const client = Client.fromEnv();
 await client.write(uri, { user: "app", token: "x".repeat(32) });
 
-const ways = {
+const readers = {
   "plain fetch": async () => {
     const response = await fetch(`${url}/v1/secret/data/latency`, { headers: { "X-Vault-Token": token } });
     return JSON.parse(await response.text()).data.data;
@@ -29,18 +29,18 @@ async function memory() {
   return (heapUsed + external) / 2 ** 20;
 }
 
-const times = Object.keys(ways).map(() => new Float64Array(reads));
+const times = Object.keys(readers).map(() => new Float64Array(reads));
 let before;
 for (let at = 0; at < reads; at += 1) {
   if (at === Math.floor(reads / 10)) before = await memory();
-  for (const [way, read] of Object.values(ways).entries()) {
+  for (const [index, read] of Object.values(readers).entries()) {
     const began = performance.now();
     await read();
-    times[way][at] = performance.now() - began;
+    times[index][at] = performance.now() - began;
   }
 }
 const medians = times.map((all) => 1000 * all.sort()[Math.floor(reads / 2)]);
-for (const [way, name] of Object.keys(ways).entries()) console.log(`${name}: ${medians[way].toFixed()} µs`);
+for (const [index, name] of Object.keys(readers).entries()) console.log(`${name}: ${medians[index].toFixed()} µs`);
 console.log(`more: ${(medians[1] - medians[0]).toFixed()} µs; memory: ${((await memory()) - before).toFixed(2)} MiB more`);
 client.close();
 process.exit();

@@ -101,9 +101,9 @@ test("a malformed login is rejected without showing it", async () => {
     [{ path, body: { ...body, ttl: undefined } }, /JSON can't hold/],
     [{ path, body, namespace: "a" }, /only path and body/],
   ]) {
-    const shown = inspect(await failure(new Client({ ...BASE, login: () => result })));
-    assert.match(shown, expected);
-    assert(!shown.includes(MARKER));
+    const output = inspect(await failure(new Client({ ...BASE, login: () => result })));
+    assert.match(output, expected);
+    assert(!output.includes(MARKER));
   }
 });
 

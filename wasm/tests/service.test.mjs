@@ -154,8 +154,8 @@ test("DPoP proofs with weak keys are rejected", async (t) => {
   };
   for (const [reason, key] of Object.entries(keys)) {
     const bound = token({ cnf: { jkt: thumbprint(key) } });
-    const shown = proof(key, "GET", "https://api.example/api/secrets/audit", bound, Buffer.concat([one, Buffer.alloc(32)]));
-    const { code, message } = await call("/audit", { headers: { authorization: `DPoP ${bound}`, dpop: shown } });
+    const dpopProof = proof(key, "GET", "https://api.example/api/secrets/audit", bound, Buffer.concat([one, Buffer.alloc(32)]));
+    const { code, message } = await call("/audit", { headers: { authorization: `DPoP ${bound}`, dpop: dpopProof } });
     assert.deepEqual([code, message.includes(reason)], ["DPOP_PROOF_INVALID", true], message);
   }
 });

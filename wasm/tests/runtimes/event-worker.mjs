@@ -1,3 +1,3 @@
-import { answer } from "./answer.mjs";
+import { runScenario } from "./result.mjs";
 
-addEventListener("fetch", (event) => event.respondWith(answer().then((text) => new Response(text))));
+addEventListener("fetch", (event) => event.respondWith(runScenario().then((text) => new Response(text))));

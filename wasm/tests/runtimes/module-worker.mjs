@@ -1,3 +1,3 @@
-import { answer } from "./answer.mjs";
+import { runScenario } from "./result.mjs";
 
-export default { fetch: async () => new Response(await answer()) };
+export default { fetch: async () => new Response(await runScenario()) };

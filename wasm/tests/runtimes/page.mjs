@@ -1,4 +1,4 @@
-import { answer } from "./answer.mjs";
+import { runScenario } from "./result.mjs";
 import { report } from "./settings.mjs";
 
-answer().then((text) => fetch(report, { method: "POST", mode: "no-cors", body: text }));
+runScenario().then((text) => fetch(report, { method: "POST", mode: "no-cors", body: text }));

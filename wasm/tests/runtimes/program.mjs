@@ -1,3 +1,3 @@
-import { answer } from "./answer.mjs";
+import { runScenario } from "./result.mjs";
 
-answer().then(console.log);
+runScenario().then(console.log);

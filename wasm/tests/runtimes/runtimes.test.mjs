@@ -82,7 +82,7 @@ await root.request("POST", "sys/config/cors", { allowed_origins: "*" });
 const failing = await serve((incoming, response) => {
   const { method, headers } = incoming;
   if (method === "GET" && incoming.url.endsWith("/failover")) return incoming.socket.destroy();
-  const passOn = (answer) => answer.pipe(response.writeHead(answer.statusCode, answer.rawHeaders));
+  const passOn = (upstream) => upstream.pipe(response.writeHead(upstream.statusCode, upstream.rawHeaders));
   incoming.pipe(request(url + incoming.url, { method, headers }, passOn));
 });
 

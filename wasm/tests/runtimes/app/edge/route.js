@@ -1,4 +1,4 @@
-import { answer } from "../../answer.mjs";
+import { runScenario } from "../../result.mjs";
 
 export const runtime = "edge";
-export const GET = async () => new Response(await answer());
+export const GET = async () => new Response(await runScenario());

@@ -41,11 +41,11 @@ class SysTest {
             val appRole = sys.appRole()
             appRole.putRole("app", Role(listOf("app"), tokenTtl = 1200U))
             assertEquals(listOf("app") to 1200UL, appRole.roles() to appRole.role("app").tokenTtl)
-            val made = appRole.secretId("app")
-            val credential = listOf(appRole.roleId("app"), made.secretId).map { it.exposeString() }
-            assertFalse(credential.any { it in "$made" })
+            val issued = appRole.secretId("app")
+            val credential = listOf(appRole.roleId("app"), issued.secretId).map { it.exposeString() }
+            assertFalse(credential.any { it in "$issued" })
             assertTrue("app" in policies(Client(url = url, roleId = credential[0], secretId = credential[1])))
-            appRole.destroySecretId("app", made.accessor)
+            appRole.destroySecretId("app", issued.accessor)
             val wrapped = appRole.wrappedSecretId("app", 1.minutes).token.exposeString()
             assertEquals("auth/approle/role/app/secret-id", sys.wrappingLookup(wrapped).creationPath)
             assertTrue("app" in policies(Client(url = url, roleId = credential[0], wrappedSecretId = wrapped)))
@@ -74,20 +74,20 @@ class SysTest {
         withNodes { first, second ->
             val sealed = Client(urls = listOf(first, second), token = "none").sys()
             assertEquals("INVALID_NODE", codeOf { sealed.init(3U, 2U) })
-            val made = sealed.at(first).init(3U, 2U)
-            val root = made.rootToken.exposeString()
-            assertEquals(3 to 0, made.shares.size to made.recoveryShares.size)
-            assertFalse((made.shares + made.rootToken).any { it.exposeString() in "$made" })
-            assertEquals(1.toUByte(), sealed.at(first).unseal(made.shares[0].exposeString()).progress)
+            val keys = sealed.at(first).init(3U, 2U)
+            val root = keys.rootToken.exposeString()
+            assertEquals(3 to 0, keys.shares.size to keys.recoveryShares.size)
+            assertFalse((keys.shares + keys.rootToken).any { it.exposeString() in "$keys" })
+            assertEquals(1.toUByte(), sealed.at(first).unseal(keys.shares[0].exposeString()).progress)
             assertEquals(0.toUByte(), sealed.at(first).resetUnseal().progress)
-            for (share in made.shares.take(2)) sealed.at(first).unseal(share.exposeString())
+            for (share in keys.shares.take(2)) sealed.at(first).unseal(share.exposeString())
             until { sealed.at(first).leader().isSelf }
 
             sealed.at(second).raft().join(first, nonVoter = true)
             // Retry, because a node rejects valid shares while it is joining.
             until {
                 sealed.at(second).resetUnseal()
-                for (share in made.shares.drop(1)) sealed.at(second).unseal(share.exposeString())
+                for (share in keys.shares.drop(1)) sealed.at(second).unseal(share.exposeString())
                 !sealed.at(second).sealStatus().sealed
             }
             until { sealed.at(second).leader().leaderAddress == first }

@@ -27,8 +27,8 @@ class Store:
     def token(self) -> str:
         self.calls += 1
         with Client(url=self.url, token="root") as root:
-            made = root.request("POST", "auth/token/create", {"policies": ["root"], "ttl": "1h"}).expose()
-            return made["auth"]["client_token"]
+            created = root.request("POST", "auth/token/create", {"policies": ["root"], "ttl": "1h"}).expose()
+            return created["auth"]["client_token"]
 
     async def token_async(self) -> str:
         self.loop = asyncio.get_running_loop()
