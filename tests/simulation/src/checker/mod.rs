@@ -95,6 +95,8 @@ pub(crate) fn table() -> impl Iterator<Item = (&'static str, bool, &'static str)
 /// The input to the checks, and the violations found so far.
 pub(crate) struct Case<'a> {
     era: Era,
+    /// The number of nodes in the cluster.
+    nodes: usize,
     log: &'a [Entry],
     pub(crate) history: &'a History,
     timeline: Timeline,
@@ -103,9 +105,9 @@ pub(crate) struct Case<'a> {
 }
 
 impl<'a> Case<'a> {
-    pub(crate) fn new(era: Era, log: &'a [Entry], history: &'a History) -> Self {
+    pub(crate) fn new(era: Era, nodes: usize, log: &'a [Entry], history: &'a History) -> Self {
         let (timeline, found) = (Timeline::new(log), RefCell::default());
-        let mut case = Self { era, log, history, timeline, observations: Vec::new(), found };
+        let mut case = Self { era, nodes, log, history, timeline, observations: Vec::new(), found };
         case.observations = reads::observations(&case);
         case
     }
@@ -189,7 +191,7 @@ impl<'c, 'a> CheckedOp<'c, 'a> {
 /// Checks a finished run and returns its violations. If `all` is set, includes those of disabled invariants.
 pub(crate) fn check(world: &World, all: bool) -> Vec<Violation> {
     let (cluster, history) = (world.cluster.borrow(), world.history.borrow());
-    let case = Case::new(cluster.era, &cluster.log, &history);
+    let case = Case::new(cluster.era, world.profile.nodes, &cluster.log, &history);
     check_history(&case);
     deadlines(&case, |op| world.client_states.borrow().get(op.client.0).is_some_and(|state| !state.dead));
     external(&case, &world.external.borrow(), &world.tally.borrow());

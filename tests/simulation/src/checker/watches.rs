@@ -11,9 +11,9 @@ use crate::history::{ClientId, Invariant, Kind, Notification, Operation, Outcome
 /// Time allowed beyond two intervals for the latest version to arrive after healing.
 const GRACE: Duration = Duration::from_secs(5);
 
-/// The maximum poll requests per second for one client and key. Polls are a second apart. A poll with a possibly stale
-/// result makes ten attempts, 100 ms apart, each at two nodes: the suspect node and the leader.
-const MAX_POLL_REQUESTS: usize = 20;
+/// The maximum reads per second that polls start for one client and key. Polls are a second apart, but one whose result
+/// may be stale repeats a plain read and a leader read every 100 ms.
+const MAX_POLL_READS: usize = 2 * 10;
 
 pub(super) fn check(it: &CheckedOp<'_, '_>) {
     let Kind::Watch { every, duration } = &it.op.kind else { return };
@@ -46,6 +46,8 @@ pub(super) fn shared_polls(case: &Case<'_>) {
         }
     }
     let rest = rest(case);
+    // The history has requests rather than reads, and a read can fail over to every node without backoff.
+    let max_requests = MAX_POLL_READS * case.nodes;
     for ((client, key), (id, every, first_end)) in watched {
         let is_poll = |op: &Operation| op.client == client && op.key == key && matches!(op.kind, Kind::Watch { .. });
         let polls = case.history.sent.iter().filter(|sent| {
@@ -62,8 +64,8 @@ pub(super) fn shared_polls(case: &Case<'_>) {
         // Ignore polls after the first watcher ends: if it stops during a poll, another takes over and may poll early.
         let to = polls.partition_point(|at| *at < first_end);
         let at_rest = polls.get(from..to).unwrap_or_default();
-        let text = if come_within(&polls, MAX_POLL_REQUESTS + 1, Duration::from_secs(1)) {
-            format!("more than {MAX_POLL_REQUESTS} requests within a second")
+        let text = if come_within(&polls, max_requests + 1, Duration::from_secs(1)) {
+            format!("more than {max_requests} requests within a second")
         } else if come_within(at_rest, 2, every.saturating_mul(3) / 4) {
             "two polls in one interval in a quiet cluster".to_owned()
         } else {

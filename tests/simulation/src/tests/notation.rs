@@ -40,6 +40,9 @@ use crate::random::Random;
 use crate::rotations::Recorded;
 use crate::world::World;
 
+/// The size of the cluster in every history.
+const NODES: usize = 3;
+
 /// The error message of a move that created its copy but didn't delete its source.
 const PARTIAL_MOVE: &str = "it was copied to version 1 of it, but deleting version 1 of the source failed";
 
@@ -114,7 +117,7 @@ impl TestHistory {
 
     /// Like `violations`, but runs only `check`.
     pub(super) fn violations_from(&self, check: impl FnOnce(&Case<'_>)) -> Vec<&'static str> {
-        let case = Case::new(self.era, &self.log, &self.history);
+        let case = Case::new(self.era, NODES, &self.log, &self.history);
         check(&case);
         let mut names: Vec<_> = case.found.take().iter().map(|violation| violation.invariant.as_str()).collect();
         names.sort_unstable();
