@@ -45,10 +45,10 @@ module-name = "baokit._baokit"
 def extension(folder: str, options: list[str]) -> str:
     """Runs maturin and returns the post-processed stubs."""
     Path(folder, "pyproject.toml").write_text(PROJECT.format(manifest=CRATE / "Cargo.toml"))
-    command = [os.environ.get("MATURIN", "maturin"), "generate-stubs", "--out", "made", *options]
+    command = [os.environ.get("MATURIN", "maturin"), "generate-stubs", "--out", "generated", *options]
     subprocess.run(command, check=True, cwd=folder)
-    (made,) = Path(folder, "made").rglob("*.pyi")
-    return postprocess(made.read_text())
+    (stub,) = Path(folder, "generated").rglob("*.pyi")
+    return postprocess(stub.read_text())
 
 
 def postprocess(text: str) -> str:

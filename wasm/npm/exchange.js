@@ -44,8 +44,8 @@ const NodeAbortController = isNode && /** @type {any} */ (globalThis).process.ge
  */
 export function sendWithFetch(fetch, request, settle) {
   const controller = new ((!fetch && NodeAbortController) || AbortController)();
-  const odd = () => settle({ failure: "after-send", reason: "fetch gave no reason" });
-  exchange(fetch ?? globalThis.fetch, request, controller.signal).then(settle, odd);
+  const failWithoutReason = () => settle({ failure: "after-send", reason: "fetch gave no reason" });
+  exchange(fetch ?? globalThis.fetch, request, controller.signal).then(settle, failWithoutReason);
   return () => controller.abort();
 }
 

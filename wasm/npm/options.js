@@ -83,13 +83,13 @@ export function checkOptions(call, options) {
   const accepted = CALLS[call]?.options ?? COMMON;
   for (const name of Object.keys(options)) {
     if (accepted.includes(name) || (Reflect.get(options, name) ?? undefined) === undefined) continue;
-    const shown = name.slice(0, MAX_NAME_LENGTH);
+    const shortName = name.slice(0, MAX_NAME_LENGTH);
     const advice = correction(call, name, accepted) ?? (STRICT.test(call) && `it takes ${accepted.join(", ")}`);
-    if (advice) throw mistake(`${call}() has no option ${shown}: ${advice}`);
-    if (reported.has(shown)) continue;
+    if (advice) throw mistake(`${call}() has no option ${shortName}: ${advice}`);
+    if (reported.has(shortName)) continue;
     if (reported.size >= MAX_REPORTED) reported.clear();
-    reported.add(shown);
-    warn(`UNKNOWN_OPTION: ${call}() ignores the option ${shown}; it takes ${accepted.join(", ")}`);
+    reported.add(shortName);
+    warn(`UNKNOWN_OPTION: ${call}() ignores the option ${shortName}; it takes ${accepted.join(", ")}`);
   }
 }
 
@@ -110,8 +110,8 @@ function correction(call, name, accepted) {
   if (option === "timeout" && call.startsWith("kept.")) return "pass { signal: AbortSignal.timeout(milliseconds) }";
   if (COMMON.includes(option)) return "it sends no request, so remove the option";
   const owners = related.filter(([, { options }]) => options.includes(option));
-  const namesakes = owners.filter(([other]) => other.split(".")[1] === call.split(".")[1]);
-  const forms = (namesakes.length > 0 ? namesakes : owners).map(([, { form }]) => `${form}{ ${option} })`);
+  const sameMethod = owners.filter(([other]) => other.split(".")[1] === call.split(".")[1]);
+  const forms = (sameMethod.length > 0 ? sameMethod : owners).map(([, { form }]) => `${form}{ ${option} })`);
   const inUri = VERSIONED.includes(call) && ["version", "versions"].includes(option) ? "append ?version=N to the URI, or " : "";
   return `${inUri}use ${forms.join(" or ")}`;
 }

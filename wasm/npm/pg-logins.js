@@ -4,7 +4,7 @@
 
 /**
  * One generation of the credential. Until `pendingUntil`, a rejection may only mean that the user hasn't been replicated.
- * @typedef {{ current: ReturnType<Kept["current"]>, pendingUntil: number, triedAt: number }} Login
+ * @typedef {{ current: ReturnType<Kept["current"]>, pendingUntil: number, attemptedAt: number }} Login
  */
 
 /** How long a new user may take to reach a replica, in milliseconds. */
@@ -32,7 +32,7 @@ export class Logins {
     try {
       const current = this.#kept.current();
       if (this.#latest && this.#latest.current.generation === current.generation) this.#latest.current = current;
-      else this.#latest = { current, pendingUntil: performance.now() + REPLICATION_LIMIT, triedAt: -Infinity };
+      else this.#latest = { current, pendingUntil: performance.now() + REPLICATION_LIMIT, attemptedAt: -Infinity };
     } catch (error) {
       if (/** @type {any} */ (error)?.code !== "CREDENTIAL_EXPIRED" || !this.#latest) throw error;
     }
@@ -46,8 +46,8 @@ export class Logins {
 
   /** Returns the new credential if the previous one is still in use, and another attempt is due. */
   probe() {
-    if (!this.#latest || !this.#previous() || performance.now() < this.#latest.triedAt + PROBE_INTERVAL) return undefined;
-    this.#latest.triedAt = performance.now();
+    if (!this.#latest || !this.#previous() || performance.now() < this.#latest.attemptedAt + PROBE_INTERVAL) return undefined;
+    this.#latest.attemptedAt = performance.now();
     return this.#latest;
   }
 
@@ -60,7 +60,7 @@ export class Logins {
   /** Records a rejected login, and returns what to do before the next. @param {Login} login */
   reject(login) {
     this.update();
-    login.triedAt = performance.now();
+    login.attemptedAt = performance.now();
     if (this.#latest && login === this.#accepted) {
       // The user was revoked, and probably its successor too.
       this.#accepted = undefined;

@@ -30,15 +30,15 @@ export async function resolve(api, settings, options) {
   const isEnvironment = settings === /** @type {any} */ (globalThis).process?.env;
   /** @type {Map<Slot, Result>} */
   const results = new Map(slots.map((slot) => [slot, rejection(slot)]));
-  const wanted = slots.filter((slot) => !results.get(slot));
-  if (wanted.length > 0) {
+  const pending = slots.filter((slot) => !results.get(slot));
+  if (pending.length > 0) {
     let temporary;
     try {
       temporary = client ? undefined : api.Client.fromEnv();
-      for (const [slot, result] of await read(api, client ?? temporary, wanted, isEnvironment)) results.set(slot, result);
+      for (const [slot, result] of await read(api, client ?? temporary, pending, isEnvironment)) results.set(slot, result);
     } catch (error) {
       if (!(error instanceof BaokitError)) throw error;
-      for (const slot of wanted) results.set(slot, error);
+      for (const slot of pending) results.set(slot, error);
     } finally {
       await temporary?.close();
     }
@@ -83,10 +83,10 @@ async function read(api, client, slots, isEnvironment) {
   const reads = await client.readMany(slots.map((slot) => slot.uri));
   for (const [index, slot] of slots.entries()) {
     const result = reads[index].reason ?? validate(reads[index].value, isEnvironment);
-    const isForgiven = slot.isOptional && result instanceof BaokitError && MISSING.test(result.code);
-    results.set(slot, isForgiven ? undefined : result);
+    const isIgnored = slot.isOptional && result instanceof BaokitError && MISSING.test(result.code);
+    results.set(slot, isIgnored ? undefined : result);
     // A KVv2 read on a KVv1 mount looks like a missing secret. The client itself confirms the mounts of KVv1 URIs.
-    if (isForgiven && result.code === "SECRET_NOT_FOUND" && !KV1.test(slot.uri ?? "")) {
+    if (isIgnored && result.code === "SECRET_NOT_FOUND" && !KV1.test(slot.uri ?? "")) {
       const allowed = client.settings.allowed_mounts.filter((/** @type {string} */ it) => !it.includes(":"));
       const { mount } = api.SecretUri.parse(slot.uri, { acceptLegacy: true, mounts: allowed });
       if (!mounts.has(mount)) mounts.set(mount, await mountError(api, client, mount));

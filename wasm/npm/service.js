@@ -85,9 +85,10 @@ export class SecretsApi {
       const { sender, supplier, record } = this.#options;
       const settings = new Map();
       /** @param {string} key */
-      const note = (key) => settings.set(key, text(key)).get(key);
-      const noted = { text: note };
-      this.#newest = new Service(noted, variableNames(env), sender, supplier ?? fromAwsVariables(noted), { record, answer, stream, verifier });
+      const track = (key) => settings.set(key, text(key)).get(key);
+      const tracked = { text: track };
+      const platform = { record, answer: toResponse, stream, verifier };
+      this.#newest = new Service(tracked, variableNames(env), sender, supplier ?? fromAwsVariables(tracked), platform);
       this.#settings = settings;
     }
     this.#services.set(env, this.#newest);
@@ -158,7 +159,7 @@ function verifier(jwk, algorithm, message, signature) {
 }
 
 /** @param {number} status @param {[string, string][]} headers @param {Uint8Array<ArrayBuffer>} body */
-function answer(status, headers, body) {
+function toResponse(status, headers, body) {
   // Copy `body`, which is a view into the module's memory. Pass null if it is empty: some statuses forbid any body.
   return new Response(body.length > 0 ? body.slice() : null, { status, headers });
 }

@@ -37,8 +37,8 @@ export function checked(options) {
   const result = {};
   for (const [name, value] of Object.entries(options)) {
     if (!Object.hasOwn(SETTING_TYPES, name)) {
-      const meant = closest(name, NAMES);
-      throw mistake(`unknown option ${name}${meant ? `: did you mean ${meant}?` : ""}`, SETTING);
+      const suggestion = closest(name, NAMES);
+      throw mistake(`unknown option ${name}${suggestion ? `: did you mean ${suggestion}?` : ""}`, SETTING);
     }
     result[name] = optional(CHECKS[SETTING_TYPES[name]])(value, name, SETTING);
   }

@@ -37,7 +37,7 @@ export function connected(ca, certificate, key, servername, rejectUnauthorized) 
     const count = (/** @type {string} */ mark) => String(text).split(new RegExp(`-----${mark} [A-Z0-9 ]*CERTIFICATE-----`)).length - 1;
     if (!count("BEGIN") || count("BEGIN") !== count("END")) throw Object.assign(new Error(), { code: "NO_WHOLE_CERTIFICATE" });
   };
-  /** Reads the files and returns `{ context }`, or `{ refusal }` with the part that can't be used and why. */
+  /** Reads the files and returns `{ context }`, or `{ problem }` with the part that can't be used and why. */
   const read = () => {
     /** @type {Record<string, unknown>} */
     const parts = {};
@@ -50,7 +50,7 @@ export function connected(ca, certificate, key, servername, rejectUnauthorized) 
         // Add one part at a time, to find out which one is invalid.
         context = tls.createSecureContext(parts);
       } catch (error) {
-        return { refusal: { part, reason: name(error) } };
+        return { problem: { part, reason: name(error) } };
       }
     }
     return { context };
@@ -75,15 +75,15 @@ export function connected(ca, certificate, key, servername, rejectUnauthorized) 
   const [all, own] = [[ca, certificate, key], [certificate, key]];
   let [seen, clientStamp] = [combinedStamp(all), combinedStamp(own)];
   const first = read();
-  if (first.refusal) return first.refusal;
+  if (first.problem) return first.problem;
   let { context } = first;
   /** Returns the TLS context for a new connection. If changed files are unusable, warns once and keeps the old one. */
   const current = () => {
     const found = combinedStamp(all);
     if (found === seen) return context;
     seen = found;
-    const { context: next, refusal } = read();
-    if (refusal) warn(`TLS files have changed and can't be used (${refusal.part} ${refusal.reason}); the previous certificates stay in use`);
+    const { context: next, problem } = read();
+    if (problem) warn(`TLS files have changed and can't be used (${problem.part} ${problem.reason}); the previous certificates stay in use`);
     else context = next;
     return context;
   };

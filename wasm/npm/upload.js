@@ -11,7 +11,7 @@ export class Upload {
   #limits;
   #buffer = new Uint8Array();
   #length = 0;
-  #began = Date.now();
+  #startedAt = Date.now();
 
   /** @param {Limits} limits */
   constructor(limits) {
@@ -76,7 +76,7 @@ export class Upload {
       let used = capacity;
       for (const other of large) {
         // Workers may drop a request without running its `finally` blocks, so a share also expires.
-        if (Date.now() - other.#began > 4 * timeout) other.release();
+        if (Date.now() - other.#startedAt > 4 * timeout) other.release();
         else if (other !== this) used += other.#buffer.length;
       }
       if (used > memory) return false;

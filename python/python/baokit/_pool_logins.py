@@ -28,7 +28,7 @@ class Login:
     value: KeptValue
     # Until then, a rejection may only mean that the user hasn't been replicated.
     pending_until: float
-    tried_at: float = -math.inf
+    attempted_at: float = -math.inf
 
     def parameters(self) -> dict[str, str]:
         fields = self.value.value.expose()
@@ -67,9 +67,9 @@ class Logins:
     def probe(self) -> Login | None:
         """Returns the new credential if the previous one is still in use, and another attempt is due."""
         with self._lock:
-            if not (self._latest and self._previous()) or time.monotonic() < self._latest.tried_at + _PROBE_INTERVAL:
+            if not (self._latest and self._previous()) or time.monotonic() < self._latest.attempted_at + _PROBE_INTERVAL:
                 return None
-            self._latest.tried_at = time.monotonic()
+            self._latest.attempted_at = time.monotonic()
             return self._latest
 
     def accept(self, login: Login) -> None:
@@ -82,7 +82,7 @@ class Logins:
         """Records a rejected login, and returns what to do before the next."""
         self.update()
         with self._lock:
-            login.tried_at = time.monotonic()
+            login.attempted_at = time.monotonic()
             if self._latest and login is self._accepted:
                 # The user was revoked, and probably its successor too.
                 self._accepted, self._latest.pending_until = None, -math.inf

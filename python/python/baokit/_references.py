@@ -43,12 +43,12 @@ def resolve_references(settings: _Settings, *, client: Client | None = None, lit
     slots = Search(settings, names).slots
     is_environment = id(settings) == id(os.environ)
     results: dict[Slot, _Result] = {slot: _rejection(slot) for slot in slots if isinstance(slot.value, str)}
-    if wanted := [slot for slot, rejection in results.items() if rejection is None]:
+    if pending := [slot for slot, rejection in results.items() if rejection is None]:
         try:
             with Client.from_env() if client is None else nullcontext(client) as reader:
-                results |= _read(reader, wanted, is_environment)
+                results |= _read(reader, pending, is_environment)
         except BaokitError as error:
-            results |= dict.fromkeys(wanted, error)
+            results |= dict.fromkeys(pending, error)
     if failures := {slot: result for slot, result in results.items() if isinstance(result, BaokitError)}:
         raise _combine(failures) from next(iter(failures.values()))
     # Backwards, so that removing an item moves no other slot, and a tuple's items are complete before it is rebuilt.

@@ -40,9 +40,9 @@ Send = Callable[[Message], Awaitable[None]]
 class SecretsApi:
     """The Secrets API. Create it with from_env."""
 
-    def __init__(self, make: Callable[[], _SecretsApi]) -> None:
-        self._make = make
-        self._cached = (os.getpid(), make())
+    def __init__(self, factory: Callable[[], _SecretsApi]) -> None:
+        self._factory = factory
+        self._cached = (os.getpid(), factory())
 
     @classmethod
     def from_env(cls, env: Mapping[str, str] | None = None, **settings: Unpack[Settings]) -> SecretsApi:
@@ -78,7 +78,7 @@ class SecretsApi:
     def _api(self) -> _SecretsApi:
         # Recreate the API after a fork, because connections can't be shared between processes.
         if self._cached[0] != os.getpid():
-            self._cached = (os.getpid(), self._make())
+            self._cached = (os.getpid(), self._factory())
         return self._cached[1]
 
     async def _handle(self, scope: Message, receive: Receive, send: Send) -> None:

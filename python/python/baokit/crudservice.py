@@ -132,11 +132,11 @@ def _shared_client(_process: int) -> AsyncClient:
 class _OnClient:
     def __init__(self, client: AsyncClient | None = None) -> None:
         """Uses `client`, or by default a shared client configured from the environment."""
-        self._given = client
+        self._own_client = client
 
     @property
     def _client(self) -> AsyncClient:
-        return self._given or _shared_client(os.getpid())
+        return self._own_client or _shared_client(os.getpid())
 
     def _parse(self, ref: str) -> SecretUri:
         """Parses `ref` with the client's settings."""
@@ -160,6 +160,7 @@ class OpenBaoVaultStrategy(_OnClient):
         return _versions(await self._client.write(_uri(name), dict(data)))
 
     create_or_update_secret = create_credentials
+    """An alias of `create_credentials`."""
 
     @_operation
     async def update_credentials(self, name: str, data: Mapping[str, Any]) -> dict[str, Any]:
@@ -315,7 +316,7 @@ class RotationController(_OnClient):
 
         Returns old_version (None for a new secret), new_version and resource_ref, which identifies the URI in audit events.
         """
-        return await _enforcer(self._given).rotate(uri, value, _caller(execution_context))
+        return await _enforcer(self._own_client).rotate(uri, value, _caller(execution_context))
 
 
 class SecretPolicyService:

@@ -44,11 +44,11 @@ public final class Client: Sendable {
         loginFrom: LoginFunction? = nil, transport: any Transport = URLSessionTransport.shared,
         tokenFrom: TokenProvider? = nil
     ) throws {
-        let texts: [String: String?] = [
+        let strings: [String: String?] = [
             "url": url, "token": token, "role_id": roleId, "secret_id": secretId, "namespace": namespace,
             "tenant_id": tenantId, "provider": provider,
         ]
-        var options = texts.compactMapValues { $0.map(Value.text) }
+        var options = strings.compactMapValues { $0.map(Value.text) }
         options["urls"] = urls.map { Value.array(items: $0.map(Value.text)) }
         options["allowed_mounts"] = allowedMounts.map { Value.array(items: $0.map(Value.text)) }
         options["timeout"] = timeout.map(Value.number)

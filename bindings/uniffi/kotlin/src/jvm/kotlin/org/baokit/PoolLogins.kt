@@ -21,7 +21,7 @@ internal class PoolLogin(val generation: ULong, val username: String, val passwo
 
     /** Until then, a rejection may only mean that the user hasn't been replicated. */
     var pendingUntil = monotonicMillis() + REPLICATION_LIMIT
-    var triedAt = Long.MIN_VALUE
+    var attemptedAt = Long.MIN_VALUE
 }
 
 /** What to do after a rejected login. */
@@ -57,8 +57,8 @@ internal class PoolLogins(private val kept: Kept) {
     /** Returns the new credential if the previous one is still in use, and another attempt is due. */
     @Synchronized
     fun probe(): PoolLogin? = latest
-        ?.takeIf { previous() != null && monotonicMillis() >= it.triedAt + PROBE_INTERVAL }
-        ?.apply { triedAt = monotonicMillis() }
+        ?.takeIf { previous() != null && monotonicMillis() >= it.attemptedAt + PROBE_INTERVAL }
+        ?.apply { attemptedAt = monotonicMillis() }
 
     @Synchronized
     fun accept(login: PoolLogin) {
@@ -68,7 +68,7 @@ internal class PoolLogins(private val kept: Kept) {
 
     @Synchronized
     fun reject(login: PoolLogin): AfterRejection {
-        login.triedAt = monotonicMillis()
+        login.attemptedAt = monotonicMillis()
         if (login === accepted) {
             // The user was revoked, and probably its successor too.
             accepted = null

@@ -68,9 +68,9 @@ internal suspend fun <T, F : Any, E : Exception> uniffiRustCallAsync(
     } catch (error: CancellationException) {
         throw error
     } catch (error: Exception) {
-        val ours = if (error is BaokitException) error.translate() else error
-        caller?.let { ours.stackTrace = it.stackTrace }
-        throw ours
+        val thrown = if (error is BaokitException) error.translate() else error
+        caller?.let { thrown.stackTrace = it.stackTrace }
+        throw thrown
     } finally {
         freeFunc(rustFuture)
     }
