@@ -213,7 +213,7 @@
         <version>3.1.4</version>
       </plugin>
       <plugin>
-        <!-- Runs only in `bindings/uniffi/build javadoc`, because it is slow. -->
+        <!-- Runs only in `bindings/uniffi/build javadoc` and `tests/run site`, because it is slow. -->
         <groupId>org.jetbrains.dokka</groupId>
         <artifactId>dokka-maven-plugin</artifactId>
         <version>2.2.0</version>
@@ -227,6 +227,25 @@
             </packageOptions>
           </perPackageOptions>
         </configuration>
+        <executions>
+          <execution>
+            <!-- The site's reference. It includes org.baokit.ffi, which declares the result types and the operator API. -->
+            <id>site</id>
+            <configuration>
+              <outputDir>${baokit.reference}</outputDir>
+              <reportUndocumented>true</reportUndocumented>
+              <suppressInheritedMembers>true</suppressInheritedMembers>
+              <includes><include>${project.basedir}/packages.txt</include></includes>
+              <perPackageOptions>
+                <packageOptions>
+                  <matchingRegex>org\.baokit\.ffi</matchingRegex>
+                  <suppress>false</suppress>
+                  <reportUndocumented>false</reportUndocumented>
+                </packageOptions>
+              </perPackageOptions>
+            </configuration>
+          </execution>
+        </executions>
       </plugin>
     </plugins>
   </build>

@@ -1,0 +1,117 @@
+"""The suite site: builds the Markdown files and the API references into target/site, and checks the result."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import sys
+from pathlib import Path
+from urllib.parse import quote, unquote
+
+import site_links
+import site_references
+import tools
+from children import ROOT, CannotRun, run
+from report import Part
+from site_references import CONFIG, WORK
+
+SITE = ROOT / "target" / "site"
+PAGES = WORK / "pages"
+# Code is matched first, so that what looks like a link in it is left alone.
+CODE_OR_LINK = re.compile(
+    r"^```.*?^```$|`[^`\n]*`|(?P<start>\]\(|^\[[^\]\n]+\]: )(?P<path>[^()\s:#]+)(?=[#)]|$)", re.MULTILINE | re.DOTALL
+)
+TABLE_ROW = re.compile(r"^\|.*\|$", re.MULTILINE)
+IMAGES = (".svg", ".png")
+# Scripts that the theme would otherwise load from a CDN, and their npm packages.
+SCRIPTS = {"mermaid.js": "@mermaid-js/tiny/dist/mermaid.tiny.js", "iframe-worker.js": "iframe-worker/shim/index.js"}
+
+
+def site(part: Part) -> None:
+    """builds the manual and the API references into target/site; checks links and descriptions"""
+    if sys.version_info < (3, 11):
+        raise CannotRun("Zensical, which builds the site, needs Python 3.11 or later: run the suite with a newer python3")
+    for folder in (SITE, WORK):
+        shutil.rmtree(folder, ignore_errors=True)
+    if not manual(part):
+        return
+    site_references.rust(part, SITE / "api" / "rust")
+    site_references.typescript(part, SITE / "api" / "typescript")
+    site_references.kotlin(part, SITE / "api" / "kotlin")
+    part.verdict("links resolve, and nothing loads from another host", "\n".join(site_links.problems(SITE)))
+    print(f"the site is at {(SITE / 'index.html').as_uri()}")
+
+
+def manual(part: Part) -> bool:
+    """Builds the Markdown files and the Python reference. Returns whether that succeeded."""
+    packages = tools.python_packages(CONFIG / "requirements.txt")
+    # mkdocstrings looks for ruff on the PATH.
+    environment = {"PYTHONPATH": str(packages), "PATH": f"{packages / 'bin'}{os.pathsep}{os.environ['PATH']}"}
+    environment["PYTHONDONTWRITEBYTECODE"] = "1"
+    _copy_pages(part)
+    site_references.python(part, PAGES / "api" / "python", environment)
+
+    config = (CONFIG / "zensical.toml").read_text()
+    pages = {str(file.relative_to(PAGES)) for file in PAGES.rglob("*.md")}
+    listed = set(re.findall(r'"([^"\n]+\.md)"', config))
+    errors = [f"add {name} to `nav` in tests/site/zensical.toml" for name in sorted(pages - listed)]
+    errors += [f"{name} doesn't exist: remove it from tests/site/zensical.toml" for name in sorted(listed - pages)]
+    part.verdict("the navigation lists every page", "\n".join(errors))
+
+    shutil.copy(CONFIG / "zensical.toml", WORK)
+    shutil.copytree(CONFIG / "theme", WORK / "theme")
+    for name, source in SCRIPTS.items():
+        shutil.copy(tools.npm_packages("site", CONFIG) / source, WORK / "theme" / "assets" / name)
+    command = [sys.executable, "-m", "zensical", "build", "--strict"]
+    if not part.check("zensical", command, cwd=WORK, env=environment, expect=site_references.warnings):
+        return False
+    (WORK / "html").rename(SITE)
+    # These need the site's URL, which isn't known here.
+    for name in ("404.html", "sitemap.xml"):
+        (SITE / name).unlink()
+    return True
+
+
+def _copy_pages(part: Part) -> None:
+    """Copies the Markdown files and their images, and points links to any other file at the repository."""
+    _, text = run(["git", "ls-files", "--cached", "--others", "--exclude-standard", "*.md", ":!.github"], timeout=60, quiet=True)
+    missing: list[str] = []
+    for page in (ROOT / name for name in text.splitlines() if (ROOT / name).is_file()):
+        _copy_of(page).write_text(TABLE_ROW.sub(_unescape_pipes, _relink(page, missing)))
+    part.verdict("links to source files resolve", "\n".join(missing))
+
+
+def _relink(page: Path, missing: list[str]) -> str:
+    def replace(match: re.Match[str]) -> str:
+        if not match["path"] or match["path"].endswith(".md"):
+            return match[0]
+        target = (page.parent / unquote(match["path"])).resolve()
+        if not target.is_relative_to(ROOT) or not target.exists():
+            missing.append(f"{page.relative_to(ROOT)}: {match['path']} doesn't exist")
+        elif target.suffix in IMAGES:
+            shutil.copy(target, _copy_of(target))
+        else:
+            return match["start"] + _source_url(target)
+        return match[0]
+
+    return CODE_OR_LINK.sub(replace, page.read_text())
+
+
+def _unescape_pipes(row: re.Match[str]) -> str:
+    """GitHub needs a backslash before a pipe in a table's code, but Python-Markdown would show it."""
+    return re.sub(r"`[^`]*`", lambda code: code[0].replace("\\|", "|"), row[0])
+
+
+def _copy_of(file: Path) -> Path:
+    copy = PAGES / file.relative_to(ROOT)
+    copy.parent.mkdir(parents=True, exist_ok=True)
+    return copy
+
+
+def _source_url(file: Path) -> str:
+    """Returns the URL of a file or folder at the commit that a workflow builds, or else in this checkout."""
+    server, repository, commit = (os.environ.get(f"GITHUB_{name}") for name in ("SERVER_URL", "REPOSITORY", "SHA"))
+    if not (server and repository and commit):
+        return file.as_uri()
+    return f"{server}/{repository}/{'tree' if file.is_dir() else 'blob'}/{commit}/{quote(str(file.relative_to(ROOT)))}"

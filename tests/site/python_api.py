@@ -1,0 +1,71 @@
+"""The site's Python reference, which griffe reads from the sources and stubs without importing them.
+
+mkdocstrings loads this file as an extension. As a script, `python_api.py FOLDER` writes a page for each public module, and prints
+the public items that have no description, one per line, after their file.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import griffe  # type: ignore[import-not-found]
+
+ROOT = Path(__file__).resolve().parents[2]
+# The search ranks the manual above these pages.
+PAGE = """---
+title: {module}
+search:
+  boost: 0.3
+---
+
+::: {module}
+    options:
+      members: {members}
+"""
+
+
+class PublicApi(griffe.Extension):  # type: ignore[misc]
+    """Supplies what the package only computes when it is imported."""
+
+    def on_package(self, *, pkg: griffe.Module, **_: object) -> None:
+        # The exception classes are created from core's table, and declared only in the stubs.
+        for name in pkg["_errors"].exports:
+            pkg.set_member(name, griffe.Alias(name, pkg["_errors"][name]))
+        for name, setting in pkg["_settings.SecretsApiSettings"].members.items():
+            setting.docstring = pkg["_settings.Settings"][name].docstring
+        # The package builds `__all__` from its imports.
+        pkg.exports = [name for name, member in pkg.members.items() if member.is_alias and not name.startswith("_")]
+
+
+def public_names(module: griffe.Module) -> list[str]:
+    """Returns the names in `__all__`, or else those that the module defines."""
+    names = module.exports or [name for name, member in module.members.items() if not member.is_alias]
+    return sorted(name for name in names if not name.startswith("_"))
+
+
+def undescribed(item: griffe.Object) -> Iterator[str]:
+    """Yields the file and name of `item` and of its public members, if they have no docstring."""
+    item = item.final_target if item.is_alias else item
+    if not item.docstring:
+        yield f"{item.filepath.relative_to(ROOT)} {item.path}"
+    if item.is_module or item.is_class:
+        for name in public_names(item) if item.is_module else item.all_members:
+            if not name.startswith("_"):
+                yield from undescribed(item[name])
+
+
+def main(folder: Path) -> None:
+    extensions = griffe.load_extensions(PublicApi())
+    package = griffe.load("baokit", search_paths=[ROOT / "python" / "python"], allow_inspection=False, extensions=extensions)
+    folder.mkdir(parents=True)
+    submodules = [module for name, module in package.members.items() if not name.startswith("_") and module.is_module]
+    for module in [package, *submodules]:
+        (folder / f"{module.path}.md").write_text(PAGE.format(module=module.path, members=public_names(module)))
+        for line in undescribed(module):
+            print(line)
+
+
+if __name__ == "__main__":
+    main(Path(sys.argv[1]))
