@@ -1,4 +1,4 @@
-"""The suite `guide`: runs the examples in docs/guide as they are printed."""
+"""The suite `guide`: runs the README's demo, and the examples in docs/guide as they are printed."""
 
 from __future__ import annotations
 
@@ -33,7 +33,8 @@ SERVICE_ACCOUNT = "system:serviceaccount:default:my-app"
 
 
 def guide(part: Part) -> None:
-    """the examples in docs/guide, on the dev server and on a real cluster"""
+    """the README's demo; the examples in docs/guide, on the dev server and on a real cluster"""
+    _demo(part)
     tools.python_pip()
     tools.haproxy()
     tools.system_package("jq", "jq")
@@ -53,6 +54,16 @@ def guide(part: Part) -> None:
                     status, output = run(command, timeout=60, env=env, cwd=folder)
                     part.verdict(f"{page.name}, block {number}", _mismatch(status, output, _printed(code)))
         _connect(part, folder, binaries / "ha-cluster", env)
+
+
+def _demo(part: Part) -> None:
+    """Runs the README's first command, and compares its output with the block below it."""
+    shell, printed, *_ = (code for _, _, _, code in pages.BLOCK.findall((ROOT / "README.md").read_text()))
+    (name,) = re.findall(r"^cargo run -p quickstart --example (\w+)", shell)
+    build = ["cargo", "build", *built.WORKSPACE, *built.ANY_TEST, "--example", name]
+    if part.check("the README's demo builds", build, env=built.LINTED):
+        status, output = run([tools.target_folder() / "debug" / "examples" / name], timeout=120)
+        part.verdict("the README's demo", _mismatch(status, output, printed.splitlines()))
 
 
 def _save(folder: Path, language: str, code: str) -> list[str]:
