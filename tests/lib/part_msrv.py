@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import built
 import tools
-from children import ROOT, CannotRun, run
+from children import ROOT, CannotRun
 
 if TYPE_CHECKING:
     from report import Part
@@ -20,8 +20,8 @@ def msrv(part: Part) -> None:
     toolchain = f"{minimum}.0"
     if not shutil.which("rustup"):
         raise CannotRun(f"rustup is missing: install it, because this suite needs Rust {toolchain}")
-    cargo = ["rustup", "run", toolchain, "cargo"]
-    if run([*cargo, "--version"], timeout=60, quiet=True)[0] != 0:
-        tools._install(["rustup", "toolchain", "install", toolchain, "--profile=minimal", "--no-self-update"])
-    check = [*cargo, "check", *built.WORKSPACE, "--all-targets", "--keep-going", "--target-dir", tools.target_folder() / "msrv"]
+    # This also completes an interrupted installation.
+    tools._install(["rustup", "toolchain", "install", toolchain, "--profile=minimal", "--no-self-update"])
+    check = ["rustup", "run", toolchain, "cargo", "check", *built.WORKSPACE, "--all-targets", "--keep-going"]
+    check += ["--target-dir", str(tools.target_folder() / "msrv")]
     part.check(f"cargo check with Rust {toolchain}", check, timeout=2 * built.LIMIT)
