@@ -141,7 +141,7 @@ export interface Variables {
   OPENBAO_KEEP_TOKEN_ALIVE?: Variable;
   /** The namespace: ASCII names separated by slashes. */
   OPENBAO_NAMESPACE?: Variable;
-  /** `leader`: a read sees the completed changes of all clients. `session`: standbys serve reads, which see at least what this client has changed or seen. See [consistency](consistency.md#reads). A web page of another origin uses `session`. */
+  /** `leader`: a read sees the completed changes of all clients. `session`: standbys serve reads, which see at least what this client has changed or seen. See consistency (docs/consistency.md#reads). A web page of another origin uses `session`. */
   OPENBAO_CONSISTENCY?: Variable;
   /** The name to expect in the nodes' certificates. */
   OPENBAO_TLS_SERVER_NAME?: Variable;
@@ -161,30 +161,44 @@ export interface Variables {
   OPENBAO_POOL_SIZE?: Variable;
   /** How long before expiry a login's token is renewed, capped at a third of its lease. A token that you supply is renewed halfway through its lease, or never if this is 0. */
   OPENBAO_TOKEN_RENEWAL_THRESHOLD?: Variable;
-  /** The maximum number of concurrent operations. Others queue until their deadline. Processes that read the same secret can have [64 in total](consistency.md#many-requests-for-one-secret). */
+  /** The maximum number of concurrent operations. Others queue until their deadline. Processes that read the same secret can have 64 in total (docs/consistency.md#many-requests-for-one-secret). */
   OPENBAO_MAX_CONCURRENT_OPERATIONS?: Variable;
   /** The tenant ID shown in errors, 1 to 128 bytes. */
   TENANT_ID?: Variable;
   /** The mounts that URIs may use, including nested ones such as `team/kv`. `*`, `sys`, `auth`, `identity` and `cubbyhole` are rejected. The variable is comma-separated. For custom providers of the Secrets API: `azure:vault`, `db:credentials`. */
   TENANT_ALLOWED_MOUNTS?: Variable;
-  /** Accepts URIs with double slashes or surrounding whitespace. See [URIs](uris.md#old-uris). */
+  /** Accepts URIs with double slashes or surrounding whitespace. See URIs (docs/uris.md#old-uris). */
   SECRET_URI_ACCEPT_LEGACY?: Variable;
 }
 
 /** The options whose effective values a client reports. */
 export interface ReportedOptions {
+  /** The effective value of the option `provider`. */
   readonly provider: string;
+  /** The effective value of the option `keepTokenAlive`. */
   readonly keep_token_alive: boolean;
+  /** The effective value of the option `namespace`. */
   readonly namespace: string | null;
+  /** The effective value of the option `consistency`. */
   readonly consistency: string;
+  /** The effective value of the option `tlsServerName`. */
   readonly tls_server_name: string | null;
+  /** The effective value of the option `proxy`. */
   readonly proxy: string | null;
+  /** The effective value of the option `verifyTls`. */
   readonly verify_tls: boolean;
+  /** The effective value of the option `timeout`. */
   readonly timeout: number;
+  /** The effective value of the option `poolSize`. */
   readonly pool_size: number;
+  /** The effective value of the option `renewalThreshold`. */
   readonly renewal_threshold: number;
+  /** The effective value of the option `maxConcurrent`. */
   readonly max_concurrent: number;
+  /** The effective value of the option `tenantId`. */
   readonly tenant_id: string;
+  /** The effective value of the option `allowedMounts`. */
   readonly allowed_mounts: string[];
+  /** The effective value of the option `acceptLegacy`. */
   readonly accept_legacy: boolean;
 }

@@ -6,7 +6,19 @@ import type { KeptValue } from "./results.js";
 import type { Transit as TransitOperations } from "./wasm/baokit.js";
 
 /** The result for one item of a batch, in the form that `Promise.allSettled` uses. */
-export type Settled<T> = { status: "fulfilled"; value: T } | { status: "rejected"; reason: BaokitError };
+export type Settled<T> =
+  | {
+      /** The item succeeded. */
+      status: "fulfilled";
+      /** The item's result. */
+      value: T;
+    }
+  | {
+      /** The item failed. */
+      status: "rejected";
+      /** The item's error. */
+      reason: BaokitError;
+    };
 
 /** The further names and the lifetime of a certificate. */
 export interface CertificateOptions extends CallOptions {
@@ -21,7 +33,12 @@ export interface CertificateOptions extends CallOptions {
 }
 
 /** The options of `client.keep`. A PKI URI needs `commonName`. */
-export type KeepOptions = CallOptions | (CertificateOptions & { commonName: string });
+export type KeepOptions =
+  | CallOptions
+  | (CertificateOptions & {
+      /** The certificate's common name. */
+      commonName: string;
+    });
 
 /** A credential that the client keeps valid, returned by `client.keep`. */
 export class Kept {
@@ -46,6 +63,7 @@ export class Kept {
    * `timeout`, by default 3 seconds.
    */
   close(options?: CallOptions): Promise<void>;
+  /** Calls `close`, for `await using`. */
   [Symbol.asyncDispose](): Promise<void>;
 }
 
@@ -66,7 +84,9 @@ export interface Transit extends Omit<TransitOperations, "free" | typeof Symbol.
 
 /** A new random key. Store its `ciphertext`; `decrypt` returns the key again. */
 export interface DataKey {
+  /** The key, for encrypting data locally. */
   plaintext: Plaintext;
+  /** The key, encrypted with the transit key. */
   ciphertext: string;
 }
 
@@ -77,7 +97,9 @@ export class Plaintext {
   expose(): Uint8Array;
   /** Zeroes this object's bytes, which can't be exposed afterwards. */
   [Symbol.dispose](): void;
+  /** Returns a placeholder without the bytes. */
   toJSON(): string;
+  /** Returns a placeholder without the bytes. */
   toString(): string;
 }
 

@@ -5,11 +5,13 @@ export type Attributes = Readonly<Record<string, string | number>>;
 
 /** An operation, or an attempt to send one of its requests. `onStart` and `onEnd` get the same object. */
 export interface Span {
+  /** Identifies the span. */
   readonly id: number;
   /** The ID of the enclosing operation. If it is null, the parent is the application's current span, unless `isBackground` is set. */
   readonly parent: number | null;
   /** `baokit.` and the operation's name, or an attempt's HTTP method. */
   readonly name: string;
+  /** What the span covers. */
   readonly kind: "operation" | "attempt";
   /** Whether a background task started the operation. It then begins a new trace. */
   readonly isBackground: boolean;

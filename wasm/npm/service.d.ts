@@ -5,12 +5,19 @@ export { BaokitError, SecretValue } from "./index.js";
 
 /** An audit event. docs/secrets-api.md lists all events and their fields; fields without a value are absent. */
 export interface AuditEvent {
+  /** The event type. */
   event: string;
+  /** The time, in RFC 3339 format (UTC) with milliseconds. */
   ts: string;
+  /** The value of `TENANT_ID`. */
   tenant_id: string;
+  /** The access token's subject, or `anonymous`. */
   subject: string;
+  /** The purpose of the operation. */
   purpose: string;
+  /** The decision, or `error` if there was none. */
   effect: "permit" | "deny" | "error";
+  /** How many operations the event represents. */
   sampled: number;
   [field: string]: unknown;
 }

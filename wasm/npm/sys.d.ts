@@ -16,14 +16,22 @@ export interface Sys extends Omit<SysOperations, Hidden> {
   /** Returns the AppRole operations for a mount under `auth/`. OpenBao's default mount is `approle`. */
   appRole(mount: string): AppRole;
 }
+
+/** The Raft operations, returned by `sys.raft()`. */
 export interface Raft extends Omit<RaftOperations, Hidden> {}
+
+/** The AppRole operations for one mount, returned by `sys.appRole(mount)`. */
 export interface AppRole extends Omit<AppRoleOperations, Hidden> {}
 
+/** The options for a new mount. */
 export interface MountOptions extends CallOptions {
+  /** A description that the list of mounts shows. */
   description?: string | null;
+  /** The engine's own options, such as `{ version: 2 }` for KVv2. */
   options?: Record<string, string | number> | null;
 }
 
+/** The options for joining a Raft cluster. */
 export interface JoinOptions extends CallOptions {
   /** The CA that signed the leader's certificate, as PEM. */
   caPem?: string | null;

@@ -135,6 +135,7 @@ from typing import Literal
 
 __all__ = [\"Code\"]
 
-Code = Literal[\n{rows}]\n"
+Code = Literal[\n{rows}]
+\"\"\"The stable code of an error. `ERROR_CODES` has the client's codes with their advice.\"\"\"\n"
     ))
 }

@@ -68,10 +68,13 @@ fn java_view(Record { name, docs, fields, .. }: &Record) -> String {
     });
     format!(
         "\n{}    public class {name} internal constructor(private val record: org.baokit.ffi.{name}) {{
-{getters}        override fun equals(other: Any?): Boolean = other is {name} && other.record == record
+{getters}        /** Compares all fields. */
+        override fun equals(other: Any?): Boolean = other is {name} && other.record == record
 
+        /** Returns a hash of all fields. */
         override fun hashCode(): Int = record.hashCode()
 
+        /** Returns a description in which secrets are redacted. */
         override fun toString(): String = record.toString()
     }}\n",
         block_comment(docs, "    ")

@@ -94,3 +94,4 @@ Code = Literal[
     "WRAPPING_TOKEN_SPENT",
     "WRONG_TYPE",
 ]
+"""The stable code of an error. `ERROR_CODES` has the client's codes with their advice."""

@@ -19,7 +19,9 @@ class Names:
     """
 
     names: list[str]
+    """The names of the secrets and subfolders."""
     is_complete: bool
+    """False if names may be missing."""
 
     def __iter__(self) -> Iterator[str]:
         return iter(self.names)
@@ -33,7 +35,9 @@ class Entries:
     """The entries of a folder, with each secret's metadata, as an iterable. See `Names` for `is_complete`."""
 
     entries: list[Entry]
+    """The secrets and subfolders."""
     is_complete: bool
+    """False if entries may be missing."""
 
     def __iter__(self) -> Iterator[Entry]:
         return iter(self.entries)
@@ -50,7 +54,9 @@ class Search:
     """
 
     uris: list[SecretUri]
+    """The URIs of the matching secrets."""
     is_complete: bool
+    """False if matching secrets may be missing."""
 
     def __iter__(self) -> Iterator[SecretUri]:
         return iter(self.uris)

@@ -29,8 +29,10 @@ class FromUri:
     """
 
     uri: str
+    """The URI of the secret or key."""
     _: KW_ONLY
     optional: bool = False
+    """Whether the secret or key may be missing or deleted."""
 
 
 class SecretsSource(PydanticBaseSettingsSource):

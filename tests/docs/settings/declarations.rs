@@ -34,6 +34,7 @@ fn python_keywords_are_up_to_date() {
             Kind::Seconds => "float | timedelta",
         };
         writeln!(fields, "    {}: {hint} | None", setting.name).unwrap();
+        fields += &python_docstring(setting);
     }
     check_file(path, &format!("{before}{GENERATED}\n{fields}{end}{after}"));
 }
@@ -58,11 +59,13 @@ fn typescript_interfaces_are_up_to_date() {
         let (name, doc) = (setting.camel_case_name(), typescript_doc(setting));
         writeln!(options, "  /** {doc} */\n  {name}?: {} | null;", option_type(setting)).unwrap();
         if let Some(variable) = setting.variables.first() {
-            let doc = super::meaning(setting);
+            // Links to other pages would be broken here, so `[text](page.md)` becomes `text (docs/page.md)`.
+            let doc = super::meaning(setting).replace(" [", " ").replace("](", " (docs/");
             writeln!(variables, "  /** {doc}. */\n  {}?: Variable;", variable.replace('*', "OPENBAO")).unwrap();
         }
         if let Some(default) = defaults.get(setting.name) {
             let null = if default.is_null() { " | null" } else { "" };
+            writeln!(described, "  /** The effective value of the option `{name}`. */").unwrap();
             writeln!(described, "  readonly {}: {}{null};", setting.name, base_type(setting.kind)).unwrap();
         }
     }
@@ -106,8 +109,8 @@ fn option_type(setting: &Setting) -> String {
     }
 }
 
-/// Returns an option's doc comment, including its default and any JavaScript-specific notes.
-fn typescript_doc(setting: &Setting) -> String {
+/// Returns an option's description, including its unit and default.
+fn option_doc(setting: &Setting) -> String {
     let mut doc = format!("{}.", setting.doc);
     if setting.kind == Kind::Seconds {
         doc += " The unit is seconds.";
@@ -116,6 +119,26 @@ fn typescript_doc(setting: &Setting) -> String {
         DefaultValue::Words("none" | "required") => {}
         DefaultValue::Words(default) | DefaultValue::Literal(default) => write!(doc, " Default: {default}.").unwrap(),
     }
+    doc
+}
+
+/// Returns an option's docstring, indented and wrapped.
+fn python_docstring(setting: &Setting) -> String {
+    const WIDTH: usize = 130;
+    let (mut text, mut line) = (String::new(), String::from("   "));
+    for word in format!("\"\"\"{}\"\"\"", option_doc(setting)).split(' ') {
+        if line.len() + 1 + word.len() > WIDTH {
+            writeln!(text, "{line}").unwrap();
+            line = String::from("   ");
+        }
+        write!(line, " {word}").unwrap();
+    }
+    format!("{text}{line}\n")
+}
+
+/// Returns an option's doc comment, with any JavaScript-specific notes.
+fn typescript_doc(setting: &Setting) -> String {
+    let mut doc = option_doc(setting);
     doc += match setting.name {
         "token" => {
             "\n   * A function replaces every other login. It is called when a token is first needed, and again when a \

@@ -26,10 +26,13 @@ final class ResultClasses {
         }
         return """
                 %2$spublic class %1$s internal constructor(@get:JvmSynthetic internal val record: org.baokit.ffi.%1$s) {
-                %3$s    override fun equals(other: Any?): Boolean = other is %1$s && other.record == record
+                %3$s    /** Compares all fields. */
+                    override fun equals(other: Any?): Boolean = other is %1$s && other.record == record
 
+                    /** Returns a hash of all fields. */
                     override fun hashCode(): Int = record.hashCode()
 
+                    /** Returns a description in which secrets are redacted. */
                     override fun toString(): String = record.toString()
                 }
                 """.formatted(name, types.ffi.recordDocs(name), members.toString().indent(4));

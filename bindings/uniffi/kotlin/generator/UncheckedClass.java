@@ -21,6 +21,7 @@ final class UncheckedClass {
                 %3$s    /** Returns the object that this is a view of. */
                     public fun checked(): Blocking%1$s = blocking
 
+                    /** Returns a description of the object that this is a view of. */
                     override fun toString(): String = "Unchecked($blocking)"
                 }
                 """.formatted(name, supertype, methods);

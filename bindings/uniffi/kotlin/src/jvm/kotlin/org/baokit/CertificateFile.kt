@@ -55,6 +55,7 @@ public class CertificateFile internal constructor(private val kept: Kept, privat
     /** Stops the updates, and waits for a write that is in progress. */
     override fun close(): Unit = runBlocking { updates.cancelAndJoin() }
 
+    /** Returns a description with the file's path. */
     override fun toString(): String = "CertificateFile($path)"
 
     private suspend fun follow() {

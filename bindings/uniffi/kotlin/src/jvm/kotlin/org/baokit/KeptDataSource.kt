@@ -76,6 +76,7 @@ public class KeptDataSource(config: HikariConfig, private val kept: Kept) : Hika
         super.validate()
     }
 
+    /** Borrows a connection from the pool. Fails immediately if the kept credential is closed. */
     @Throws(SQLException::class)
     override fun getConnection(): Connection {
         // HikariCP would report a closed handle only after its connection timeout.
@@ -96,6 +97,7 @@ public class KeptDataSource(config: HikariConfig, private val kept: Kept) : Hika
         }
     }
 
+    /** Closes the pool and its connections, but not the kept credential. */
     override fun close() {
         maintenance.cancel()
         super.close()

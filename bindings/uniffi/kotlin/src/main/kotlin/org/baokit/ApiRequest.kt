@@ -29,6 +29,7 @@ public class ApiRequest private constructor(private val arguments: Arguments) {
     /** Returns a response with an error status instead of throwing. */
     public fun withErrorResponses(): ApiRequest = ApiRequest(arguments.copy(checked = false))
 
+    /** Returns a placeholder without the request's content. */
     override fun toString(): String = "ApiRequest([redacted])"
 
     @JvmSynthetic

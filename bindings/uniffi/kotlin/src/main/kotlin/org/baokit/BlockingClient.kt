@@ -250,8 +250,10 @@ public class BlockingClient private constructor(@get:JvmSynthetic internal val c
     /** Wipes the token and credential. Later calls fail with `CLIENT_CLOSED`. */
     override fun close(): Unit = client.close()
 
+    /** Returns a description with the addresses of the nodes. */
     override fun toString(): String = "Blocking$client"
 
+    /** Creates clients. */
     public companion object {
         /** Creates a client from environment variables such as `OPENBAO_URL`. See [Client.fromEnv]. */
         @JvmStatic

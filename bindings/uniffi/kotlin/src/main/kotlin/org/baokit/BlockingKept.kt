@@ -33,5 +33,6 @@ public class BlockingKept internal constructor(internal val kept: Kept) : AutoCl
     @Throws(BaokitException::class, InterruptedException::class)
     public fun close(timeout: Long, unit: TimeUnit): Unit = kept.close(timeout.toDuration(unit.toDurationUnit()))
 
+    /** Returns a description with the URI, but not the value. */
     override fun toString(): String = "Blocking$kept"
 }

@@ -92,6 +92,7 @@ public class ClientBuilder internal constructor() {
     @Throws(BaokitException::class)
     public fun buildBlocking(): BlockingClient = BlockingClient(build())
 
+    /** Describes the settings that a builder accepts. */
     public companion object {
         /** Returns the names that [set] takes. */
         @JvmStatic

@@ -45,6 +45,7 @@ public class ObservedSpan internal constructor(native: NativeSpan) {
     /** The attributes that are known at the start, named by OpenTelemetry's conventions. Each is a `String` or a `Long`. */
     public val attributes: Map<String, Any> = plainAttributes(native.attributes)
 
+    /** Returns a description without the attributes. */
     override fun toString(): String = "ObservedSpan(id=$id, parent=$parent, name=$name)"
 }
 
@@ -59,6 +60,7 @@ public class SpanOutcome internal constructor(native: NativeOutcome) {
     /** The attributes that are known at the end. Each is a `String` or a `Long`. */
     public val attributes: Map<String, Any> = plainAttributes(native.attributes)
 
+    /** Returns a description without the attributes. */
     override fun toString(): String = "SpanOutcome(duration=$duration, error=$error)"
 }
 

@@ -19,6 +19,7 @@ public class ItemResult<T> internal constructor(private val result: Result<T>) {
     /** Returns the value, or throws [error] as an [UncheckedBaokitException]. */
     public fun getUnchecked(): T = rethrowUnchecked { get() }
 
+    /** Returns a description of the value or the exception. */
     override fun toString(): String = result.toString()
 }
 

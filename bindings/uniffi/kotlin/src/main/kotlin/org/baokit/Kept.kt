@@ -66,5 +66,6 @@ public class Kept internal constructor(
         runBlocking { closing.await() }
     }
 
+    /** Returns a description with the URI, but not the value. */
     override fun toString(): String = "Kept($uri)"
 }

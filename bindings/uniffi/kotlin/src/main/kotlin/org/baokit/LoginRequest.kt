@@ -13,5 +13,6 @@ import org.baokit.ffi.LoginRequest as NativeLoginRequest
 public class LoginRequest(public val path: String, private val body: Map<String, *>) {
     internal fun toNative(): NativeLoginRequest = NativeLoginRequest(settingText(path), toValue(body))
 
+    /** Returns a description with the path, but not the body. */
     override fun toString(): String = "LoginRequest($path, [redacted])"
 }

@@ -9,7 +9,9 @@ public class Rotation internal constructor(internal val native: NativeRotation) 
     /** The ID by which any process can resume the rotation. Save it before the rotation starts. */
     public val operationId: String = native.operationId()
 
+    /** Releases the native copy of the new value. */
     override fun close(): Unit = native.close()
 
+    /** Returns a description with the [operationId], but not the new value. */
     override fun toString(): String = "Rotation(operationId=$operationId, [redacted])"
 }

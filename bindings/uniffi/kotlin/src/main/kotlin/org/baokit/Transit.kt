@@ -12,12 +12,16 @@ public class Plaintext internal constructor(private val native: NativePlaintext)
     /** Returns a copy of the bytes. */
     public fun expose(): ByteArray = native.expose()
 
+    /** Wipes the bytes, which can't be exposed afterwards. */
     override fun close(): Unit = native.close()
 
+    /** Compares by identity. To compare the bytes, call [expose]. */
     override fun equals(other: Any?): Boolean = isSameSecret(this, other)
 
+    /** Returns a hash that doesn't depend on the bytes. */
     override fun hashCode(): Int = System.identityHashCode(this)
 
+    /** Returns a placeholder without the bytes. */
     override fun toString(): String = "Plaintext([redacted])"
 }
 
@@ -28,8 +32,10 @@ public class Plaintext internal constructor(private val native: NativePlaintext)
  * @property ciphertext the key, encrypted with the transit key. Store it; [Transit.decrypt] returns the key again
  */
 public class DataKey internal constructor(public val plaintext: Plaintext, public val ciphertext: String) : AutoCloseable {
+    /** Closes [plaintext]. */
     override fun close(): Unit = plaintext.close()
 
+    /** Returns a description in which [plaintext] is redacted. */
     override fun toString(): String = "DataKey(plaintext=$plaintext, ciphertext=$ciphertext)"
 }
 

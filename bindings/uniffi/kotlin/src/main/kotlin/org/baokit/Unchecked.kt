@@ -2,13 +2,21 @@
 
 package org.baokit
 
-/** A [BaokitException] as an unchecked exception. [cause] has the details. */
+/**
+ * A [BaokitException] as an unchecked exception.
+ *
+ * @property cause The checked exception, which has the details.
+ */
 public class UncheckedBaokitException(override val cause: BaokitException) : RuntimeException(cause.message, cause) {
     /** The stable code, such as `SECRET_NOT_FOUND`. */
     public val code: String get() = cause.code
 }
 
-/** An [InterruptedException] as an unchecked exception. The thread's interrupt status is set again before it is thrown. */
+/**
+ * An [InterruptedException] as an unchecked exception. The thread's interrupt status is set again before it is thrown.
+ *
+ * @property cause The checked exception.
+ */
 public class UncheckedInterruptedException internal constructor(override val cause: InterruptedException) :
     RuntimeException("the thread was interrupted, so the call was aborted; a write that was already sent may still apply", cause)
 
