@@ -1,9 +1,10 @@
-"""The suites for the AAR. `android` needs no Android tools: it uses the AAR on the JVM, with Linux libraries in it."""
+"""The suites for the AAR. `android` and `robolectric` need no Android tools: they put Linux libraries in the AAR."""
 
 from __future__ import annotations
 
 import json
 import os
+import platform
 import re
 import shutil
 import tempfile
@@ -19,6 +20,7 @@ import gradle
 import part_mobile
 import part_release
 import part_uniffi
+import swift
 import tools
 from children import CannotRun, run, server
 from report import says
@@ -36,6 +38,8 @@ ABIS = {"arm64-v8a": "AArch64", "armeabi-v7a": "ARM", "x86_64": "X86-64"}
 LIBRARY = "libbaokit_uniffi.so"
 PAGE_SIZE = 16384
 MIN_SDK = 24
+# The newest API level that the pinned Robolectric has. It needs Java 21 or later.
+NEWEST_SDK = 37
 PASSED = "smoke test: ok"
 START_LIMIT = 30
 
@@ -45,20 +49,43 @@ def android(part: Part) -> None:
     programs = built.programs("baokit-bindgen", "baokit-devserver", "flow-server", "secrets-api")
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
-        if not part_mobile.linux_library(part, folder / LIBRARY):
-            return
-        for abi in ABIS:
-            (folder / "jni" / abi).mkdir(parents=True)
-            shutil.copy(folder / LIBRARY, folder / "jni" / abi)
-        if not _build(part, {"BAOKIT_BUILT": str(programs), "BAOKIT_JNI": str(folder / "jni")}):
+        if not (part_mobile.linux_library(part, folder / LIBRARY) and _build_with(part, programs, folder / LIBRARY)):
             return
         project = _new_project("jvm", folder)
         _unpack(part, project / "aar")
         command = gradle.command(project, baokitRepository=part_uniffi.BUILD / "m2", baokitVersion=part_release.version())
         part.check(f"the classes use only API level {MIN_SDK}", [*command, "checkAndroidApi"])
-        _vectors(part, programs, project, command)
+        _add_vector_runner(project)
+        with _flow_server(part, programs) as flows:
+            part.check("the shared vectors", [*command, "test"], env={"BAOKIT_FLOWS": flows})
         if part.check("R8", [*command, "minify"]):
             _run_minified(part, programs, project)
+
+
+def robolectric(part: Part) -> None:
+    """the AAR's classes under Robolectric, at the oldest and the newest API level; needs micromamba"""
+    if (platform.system(), platform.machine()) != ("Linux", "x86_64"):
+        raise CannotRun("this suite loads native libraries for Linux on x86-64: run it on such a machine")
+    programs = built.programs("baokit-bindgen", "baokit-devserver", "flow-server", "secrets-api")
+    if not _build_with(part, programs, swift.mobile_library() / LIBRARY):
+        return
+    with tempfile.TemporaryDirectory() as name:
+        project = Path(shutil.copytree(TESTS / "robolectric", Path(name) / "robolectric"))
+        shutil.copy(TESTS / "Smoke.kt", project / "src" / "test" / "kotlin")
+        _add_vector_runner(project)
+        shutil.unpack_archive(BUILD / f"{_name()}.aar", project / "aar", "zip")
+        properties = [f"-Dbaokit.version={part_release.version()}", f"-Dbaokit.aar={project / 'aar'}"]
+        maven = [*part_uniffi._maven(), "--file", project, *properties]
+        if not part.check("the tests compile", [*maven, "test-compile"]):
+            return
+        for library in (project / "target" / "dependency").glob("*.aar"):
+            shutil.unpack_archive(library, library.with_suffix(""), "zip")
+        # One JVM for each level, because only one class loader can load a native library.
+        for level in (MIN_SDK, NEWEST_SDK):
+            command = [*maven, f"-Djvm={part_uniffi._jdk('25') / 'java'}", f"-Dapi.level={level}", "surefire:test"]
+            with _servers(programs) as (openbao, secrets_api), _flow_server(part, programs) as flows:
+                urls = {"BAOKIT_OPENBAO_URL": openbao, "BAOKIT_SECRETS_API_URL": secrets_api, "BAOKIT_FLOWS": flows}
+                part.surefire(f"API level {level}", command, env=urls)
 
 
 def aar(part: Part) -> None:
@@ -116,6 +143,15 @@ def _build(part: Part, env: dict[str, str]) -> bool:
     return bool(part.check("bindings/uniffi/build android", command, env=env, timeout=part_release.LIMIT))
 
 
+def _build_with(part: Part, programs: Path, library: Path) -> bool:
+    """Builds the AAR with `library` in place of each ABI's."""
+    with tempfile.TemporaryDirectory() as jni:
+        for abi in ABIS:
+            (Path(jni) / abi).mkdir()
+            shutil.copy(library, Path(jni) / abi)
+        return _build(part, {"BAOKIT_BUILT": str(programs), "BAOKIT_JNI": jni})
+
+
 def _unpack(part: Part, folder: Path) -> None:
     """Unpacks the AAR into `folder`, and checks it and its pom."""
     shutil.unpack_archive(BUILD / f"{_name()}.aar", folder, "zip")
@@ -155,17 +191,23 @@ def _new_project(name: str, folder: Path) -> Path:
     return project
 
 
-def _vectors(part: Part, programs: Path, project: Path, command: list[str | Path]) -> None:
+def _add_vector_runner(project: Path) -> None:
     sources = project / "src" / "test" / "kotlin"
-    sources.mkdir(parents=True)
+    sources.mkdir(parents=True, exist_ok=True)
     for name in VECTOR_RUNNER:
         shutil.copy(part_uniffi.FACE / "kotlin-tests" / "src" / "test" / "kotlin" / name, sources)
-    report = project / "vectors.json"
-    with _listening([programs / "flow-server", "--face", "kotlin", "--report", report]) as url:
-        if part.check("the shared vectors", [*command, "test"], env={"BAOKIT_FLOWS": url}):
-            kinds = json.loads(report.read_text())["kinds"].values()
-            passed, cases = (sum(kind[count] for kind in kinds) for count in ("passed", "cases"))
-            part.verdict(f"{passed} of {cases} vectors pass", passed != cases and "all must pass")
+
+
+@contextmanager
+def _flow_server(part: Part, programs: Path) -> Iterator[str]:
+    """Yields the URL of a flow server, and afterwards checks that all vectors have passed."""
+    with tempfile.TemporaryDirectory() as folder:
+        report = Path(folder) / "vectors.json"
+        with _listening([programs / "flow-server", "--face", "kotlin", "--report", report]) as url:
+            yield url
+        kinds = json.loads(report.read_text())["kinds"].values() if report.exists() else []
+    passed, cases = (sum(kind[count] for kind in kinds) for count in ("passed", "cases"))
+    part.verdict(f"{passed} of {cases} vectors pass", (not cases or passed != cases) and "all must run and pass")
 
 
 def _run_minified(part: Part, programs: Path, project: Path) -> None:
