@@ -54,8 +54,8 @@ fn unwrap_as<T>(token: Arc<SecretString>, parser: Parser<T>) -> Result<Call<T>> 
 
 /// `POST sys/wrapping/lookup`: returns the path that created the wrapped response.
 pub(crate) fn lookup_creation_path(token: &SecretString) -> Result<Call<LoginResponse>> {
-    let body = Fields(&[("token", token.expose_secret())]);
-    let call = post("lookup", Replay::Harmless, &body, |spec, response| {
+    let fields = [("token", token.expose_secret())];
+    let call = post("lookup", Replay::Harmless, &Fields(&fields), |spec, response| {
         response.data_as(spec, |data| data.get("creation_path").map(LoginResponse::CreationPath))
     })?;
     Ok(call.unauthenticated())
