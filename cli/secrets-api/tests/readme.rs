@@ -1,4 +1,4 @@
-//! Runs the commands in this crate's README and in docs/secrets-api.md verbatim, except for addresses.
+//! Runs the commands in this crate's README and in docs/guide/secrets-api.md verbatim, except for addresses.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -13,7 +13,7 @@ use support::pdp::Pdp;
 use support::{Service, shell};
 
 const README: &str = include_str!("../README.md");
-const MANUAL: &str = include_str!("../../../docs/secrets-api.md");
+const MANUAL: &str = include_str!("../../../docs/guide/secrets-api.md");
 
 /// Runs a block of curl commands and returns their responses.
 fn responses(block: &str, service: &Service, token: &str) -> Vec<Value> {
