@@ -73,7 +73,7 @@ checks! {
     AUDIT_RAW: Error, "Tokens and secrets are written to the audit log in plain text.";
     LEASES_PILE_UP: Warning, "Many leases slow down failovers and use up memory. The usual cause is an application that logs in for each request.";
     LEASES_STUCK: Warning, "OpenBao has given up revoking them, so their credentials, such as database users, may still work.";
-    KV_VERSION_1: Note, "Its secrets aren't versioned, and baokit doesn't read them.";
+    KV_VERSION_1: Note, "Its secrets aren't versioned. baokit reads them, but can't write or rotate them.";
     // Snapshots.
     SNAPSHOT_NONE: Warning, "Without a snapshot, a lost cluster can't be recovered.";
     SNAPSHOT_OLD: Warning, "If the cluster is lost, so is everything written since the last snapshot.";

@@ -22,7 +22,7 @@ pub async fn mounts(client: &Client, format: Format) -> Result<()> {
         !is_built_in && (tenant.mounts().is_empty() || is_allowed)
     });
     if mounts.is_empty() {
-        log::warn!("the token can't use any mount here; for those of a namespace, set BAO_NAMESPACE");
+        log::warn!("the token can't use any mount here; for those of a namespace, set OPENBAO_NAMESPACE");
     }
     let rows = mounts.into_iter().map(|(path, kind)| [format!("{path}/"), kind]);
     if format.json {
