@@ -37,8 +37,8 @@ class _Output(io.TextIOBase):
         return self.real.isatty()
 
 
-def beside(stages: list[tuple[list[str], list[str]]], background: list[str], run_part: Callable[[str], None]) -> None:
-    """Runs one stage after the other, and the `background` suites in the processor time that they leave.
+def beside(stages: list[tuple[list[str], list[str]]], background: dict[int, list[str]], run_part: Callable[[str], None]) -> None:
+    """Runs one stage after the other, and beside them a lane of `background` suites for each niceness.
 
     A stage has mostly idle suites, which run in one thread, and CPU-bound ones, which run in another at a lower priority.
     When the first thread runs out of suites, it takes more from the end of the second list.
@@ -68,12 +68,13 @@ def beside(stages: list[tuple[list[str], list[str]]], background: list[str], run
 
     sys.stdout = output
     try:
-        lowest = start(background, 19)
+        others = [start(names, niceness) for niceness, names in background.items()]
         for waiting, working in stages:
             left = deque(working)
             for done in as_completed([start(chain(waiting, rest(left.pop)), 0), start(rest(left.popleft), 10)]):
                 done.result()
-        lowest.result()
+        for other in others:
+            other.result()
     except BaseException:
         stopped.set()
         end_all()
