@@ -54,6 +54,7 @@ pub(super) fn shared_polls(case: &Case<'_>) {
             let op = sent.op.and_then(|op| case.history.get(op));
             op.is_some_and(is_poll) && sent.request_line.starts_with("GET /v1/secret/metadata/")
         });
+        let served: Vec<_> = polls.clone().filter(|sent| !sent.is_troubled).map(|sent| sent.at).collect();
         let polls: Vec<_> = polls.map(|sent| sent.at).collect();
         let come_within = |polls: &[Duration], count: usize, time: Duration| {
             let span =
@@ -66,6 +67,8 @@ pub(super) fn shared_polls(case: &Case<'_>) {
         let at_rest = polls.get(from..to).unwrap_or_default();
         let text = if come_within(&polls, max_requests + 1, Duration::from_secs(1)) {
             format!("more than {max_requests} requests within a second")
+        } else if come_within(&served, MAX_POLL_READS + 1, Duration::from_secs(1)) {
+            format!("more than {MAX_POLL_READS} served requests within a second")
         } else if come_within(at_rest, 2, every.saturating_mul(3) / 4) {
             "two polls in one interval in a quiet cluster".to_owned()
         } else {

@@ -187,8 +187,10 @@ const HISTORIES: &str = "
     before 2.7, x commits 1 2, x wipes, x commits 1 anew, b read -> 1 anew, c read -> 2, d read -> 2
     before 2.7, x commits 1 2, a read -> 2, x wipes, x commits 1 anew, b put, b commits 2, b -> 2, c read -> 2
     // A poll starts at most 20 reads per second, and each may fail over to all three nodes.
-    x commits 1 2 3, a watch, a hears 3, a looks*60
-    x commits 1 2 3, a watch, a hears 3, a looks*61 | too-many-polls
+    x commits 1 2 3, a watch, a hears 3, a looks*20
+    x commits 1 2 3, a watch, a hears 3, a looks*21 | too-many-polls
+    x commits 1 2 3, a watch, a hears 3, a looks*40 lost, a looks*20
+    x commits 1 2 3, a watch, a hears 3, a looks*41 lost, a looks*20 | too-many-polls
     x commits 1 2 3, a watch, a hears 3, a looks*10000, a -> done | too-many-polls
     // In a quiet cluster, watchers of a key share one poll, and a watcher that stops during a poll hands it to another.
     a watch, b watch, o lookup fresh=0 -> AUTHENTICATION_FAILED, a looks, 10 ms, a looks, 10 ms, a looks
