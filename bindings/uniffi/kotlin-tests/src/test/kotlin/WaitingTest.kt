@@ -120,7 +120,8 @@ class WaitingTest {
                 socket.soTimeout = 30_000
                 val request = socket.getInputStream().bufferedReader()
                 request.lineSequence().first { it.isEmpty() }
-                socket.getOutputStream().write("HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}".toByteArray())
+                val response = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}"
+                socket.getOutputStream().write(response.toByteArray())
                 call.get()
                 client.close()
                 assertEquals(-1, request.read())
