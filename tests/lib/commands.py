@@ -34,7 +34,7 @@ EXTRACTED = {
     "docs/production.md": Extractor("tests/lib/part_production.py"),
     "examples/deploy/README.md": Extractor("tests/lib/part_deploy.py"),
 }
-# Whole command lines that a suite has its own copy of. It may use the test build of a binary, and other folders and ports.
+# Whole command lines, by the suite that tests the same application. It may use another build profile, launcher, folder or port.
 REPEATED = {
     "apps": [
         "mvn -q -f examples/desktop compile exec:java",
@@ -61,8 +61,8 @@ REPEATED = {
     "uniffi": ["bindings/uniffi/build kotlin", "cargo run -p baokit-devserver -- mvn -q -f examples/kotlin compile exec:java"],
     "wasm": ["cargo run -p baokit-devserver -- node examples/quickstart.mjs"],
 }
-# Shell setup that runs no other command, and the runners of the benchmarks and the fuzzer.
-EXEMPT = re.compile(r"(cd|export|git clone|tests/bench/run|tests/fuzz/run)( [^&|;(`]+)?")
+# Shell setup that runs no other command.
+EXEMPT = re.compile(r"(cd|export|git clone)( [^&|;(`]+)?")
 
 
 def is_covered(page: str, line: str, suites: Collection[str]) -> bool:

@@ -22,7 +22,7 @@ ELSEWHERE = r"\b(design|contract|guide)\.md\b|\.\./shared/"
 PACKAGE_READMES = ("python/README.md", "wasm/README.md", "bindings/uniffi/README.md", "bindings/uniffi/swift/README.md")
 
 
-def failures(suites: Collection[str]) -> dict[str, str]:
+def faults(suites: Collection[str]) -> dict[str, str]:
     """Returns each check's failures, or an empty string if it passed. `suites` includes the names of groups."""
     pages = {name: (ROOT / name).read_text() for name in _files("*.md")}
     uncovered = [failure for name, text in pages.items() for failure in _commands(name, text, suites)]
