@@ -29,8 +29,8 @@ def parse(uri: str) -> dict[str, Any]:
 
 def read_data(parts: dict[str, Any]) -> dict[str, Any]:
     read = client.secrets.kv.v2.read_secret_version
-    answer = read(parts["path"], parts["version"], mount_point=parts["mount"], raise_on_deleted_version=True)
-    return dict(answer["data"])
+    response = read(parts["path"], parts["version"], mount_point=parts["mount"], raise_on_deleted_version=True)
+    return dict(response["data"])
 
 
 def read_now(uri: str) -> Any:  # noqa: ANN401

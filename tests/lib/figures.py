@@ -37,7 +37,7 @@ STEPS = {
     "cached_text of_100": "read from a cache of 100 secrets, and parse the URI",
     "current kept": "`current()` of a kept credential",
     "enforce known": "enforce a policy: known caller, granted before",
-    "enforce_token shown": "enforce a policy: access token, granted before",
+    "enforce_token granted": "enforce a policy: access token, granted before",
     "token cached": "verify an access token again",
     "new_token es256": "verify a new access token, ES256",
     "new_token es256_portable": "verify a new access token, ES256, in pure Rust",

@@ -87,7 +87,7 @@ export class SecretsApi {
       /** @param {string} key */
       const track = (key) => settings.set(key, text(key)).get(key);
       const tracked = { text: track };
-      const platform = { record, answer: toResponse, stream, verifier };
+      const platform = { record, respond: toResponse, stream, verifier };
       this.#newest = new Service(tracked, variableNames(env), sender, supplier ?? fromAwsVariables(tracked), platform);
       this.#settings = settings;
     }

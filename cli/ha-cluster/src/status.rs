@@ -20,7 +20,7 @@ const VOTERS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The problem reported for a removed node that is still running. HAProxy can't detect this state.
 pub(crate) const REMOVED: &str = "is no member of the cluster any more and still runs, and HAProxy sends it requests, \
-                                  which it answers with what it knew when it was removed";
+                                  which it serves from the data it had when it was removed";
 
 /// The status of a cluster.
 #[derive(Clone, Debug, Serialize)]
@@ -216,7 +216,7 @@ fn problems(nodes: &[NodeStatus], balancer: &BalancerStatus, leader: &Result<Lea
     }
     match balancer.process {
         ProcessState::Running if balancer.serves => {}
-        ProcessState::Running => problems.push("no node answers through haproxy".to_owned()),
+        ProcessState::Running => problems.push("no node responds through haproxy".to_owned()),
         state => problems.push(format!("haproxy is {}", state.as_str())),
     }
     problems
@@ -226,7 +226,7 @@ impl NodeStatus {
     fn problem(&self) -> Option<String> {
         let what = match (self.process, self.sealed, self.voter) {
             (ProcessState::Down | ProcessState::Stopped, ..) => format!("is {}", self.process.as_str()),
-            (_, None, _) => "does not answer".to_owned(),
+            (_, None, _) => "does not respond".to_owned(),
             (_, Some(true), _) => "is sealed".to_owned(),
             _ if self.member == Some(false) => {
                 format!("{REMOVED}: end it with `kill {}`", self.id)

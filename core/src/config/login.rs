@@ -136,14 +136,16 @@ impl Login {
         }
         let method = self.method.as_ref().map(|method| method.value.to_ascii_lowercase());
         let credential = match (method.as_deref(), given) {
-            (method, None) if only_in_code.is_some() => self.log_in(method.unwrap_or_default(), missing)?,
+            (method, None) if only_in_code.is_some() => self.method_credential(method.unwrap_or_default(), missing)?,
             (None, given) => {
                 if let (Some(role_id), None) = (&self.role_id, &self.secret_id) {
                     return Err(missing_secret_id(role_id));
                 }
                 match given {
                     Some(given) => given,
-                    None if self.token_file.is_some() || self.id_token.is_some() => self.log_in("", missing)?,
+                    None if self.token_file.is_some() || self.id_token.is_some() => {
+                        self.method_credential("", missing)?
+                    }
                     None if is_agent => Credential::AutoAuth,
                     None if self.role.is_some() => return Err(missing("AUTH_METHOD")),
                     None if self.inline => return Err(invalid("inline", "set a credential first")),
@@ -157,8 +159,8 @@ impl Login {
             }
             (Some("token"), Some(given @ Credential::Token(_))) => given,
             (Some("token"), _) if self.token_file.is_none() => return Err(missing("TOKEN")),
-            (Some("token"), _) => self.log_in("", missing)?,
-            (Some(method), _) => self.log_in(method, missing)?,
+            (Some("token"), _) => self.method_credential("", missing)?,
+            (Some(method), _) => self.method_credential(method, missing)?,
         };
         Ok(Some(credential))
     }
@@ -192,7 +194,7 @@ impl Login {
 
     /// Builds any credential other than a plain token or AppRole. If `method` is empty, it is inferred from the other
     /// settings.
-    fn log_in(&self, method: &str, missing: &dyn Fn(&str) -> Error) -> Result<Credential> {
+    fn method_credential(&self, method: &str, missing: &dyn Fn(&str) -> Error) -> Result<Credential> {
         let role = self.role.as_ref().map(|role| role.value.to_string());
         let file = self.token_file.as_ref().map(|file| file.value.as_str());
         let of_pair = |half: &'static str, other| invalid(half, format!("{other} is set without it"));

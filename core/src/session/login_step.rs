@@ -42,13 +42,13 @@ pub(super) fn first(credential: Option<&Credential>, loaded: Option<&SecretStrin
         (Credential::WrappedAppRole { wrapping_token, .. }, ..) => {
             return unwrap_secret_id(wrapping_token.clone()).map(LoginStep::Send);
         }
-        (Credential::Inline(inner, _), ..) => match log_in(inner, loaded)? {
-            Some(log_in) => return Ok(LoginStep::Done(LeasedProof::lasting(log_in.headers()?))),
+        (Credential::Inline(inner, _), ..) => match build_login(inner, loaded)? {
+            Some(login) => return Ok(LoginStep::Done(LeasedProof::lasting(login.headers()?))),
             None => "this credential can't be sent with every request",
         },
         (Credential::None, ..) => "the client has no credential",
-        _ => match log_in(credential, loaded)? {
-            Some(log_in) => return log_in.call().map(LoginStep::Send),
+        _ => match build_login(credential, loaded)? {
+            Some(login) => return login.call().map(LoginStep::Send),
             None => "the token is no longer valid, and the client has no credential to log in again",
         },
     };
@@ -87,7 +87,7 @@ fn auth_error(reason: &'static str) -> Error {
 }
 
 /// Builds the login request. Returns `None` if the credential can't log in or its file hasn't been read yet.
-fn log_in<'a>(credential: &'a Credential, loaded: Option<&'a SecretString>) -> Result<Option<Login<'a>>> {
+fn build_login<'a>(credential: &'a Credential, loaded: Option<&'a SecretString>) -> Result<Option<Login<'a>>> {
     Ok(Some(match credential {
         Credential::AppRole { mount, role_id, secret_id } => Login::app_role(mount, role_id, secret_id),
         Credential::AppRoleId { mount, role_id } => Login::app_role_id(mount, role_id),

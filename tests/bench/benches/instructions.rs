@@ -98,7 +98,7 @@ fn enforce(service: Permitted) -> (Permitted, (ServiceResult<Permit>, String)) {
 }
 
 #[library_benchmark]
-#[bench::shown(setup = permitted)]
+#[bench::granted(setup = permitted)]
 fn enforce_token(service: Permitted) -> (Permitted, (ServiceResult<Permit>, String)) {
     let permit = black_box(service.presented(black_box(TYPICAL)));
     (service, permit)

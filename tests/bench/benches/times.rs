@@ -44,7 +44,7 @@ fn enforce_known(bencher: Bencher) {
 
 /// Like `enforce_known`, for a caller that presents a previously verified token.
 #[divan::bench(sample_size = 1000)]
-fn enforce_shown(bencher: Bencher) {
+fn enforce_granted(bencher: Bencher) {
     let service = Permitted::new(TYPICAL);
     bencher.bench_local(|| service.presented(black_box(TYPICAL)));
 }

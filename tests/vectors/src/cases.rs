@@ -20,7 +20,7 @@ const FLOWS: [(&str, &str); 10] = [
     ("engines", include_str!("../flows/engines.json")),
     ("keep", include_str!("../flows/keep.json")),
     ("kv2", include_str!("../flows/kv2.json")),
-    ("log_in", include_str!("../flows/log_in.json")),
+    ("login", include_str!("../flows/login.json")),
     ("many", include_str!("../flows/many.json")),
     ("names", include_str!("../flows/names.json")),
     ("rotation", include_str!("../flows/rotation.json")),

@@ -32,7 +32,7 @@ extern "C" {
 
     /// Creates a `Response`.
     #[wasm_bindgen(method)]
-    fn answer(this: &Platform, status: u16, headers: Vec<Header>, body: &[u8]) -> JsValue;
+    fn respond(this: &Platform, status: u16, headers: Vec<Header>, body: &[u8]) -> JsValue;
     /// Creates a `Response` with a streaming body.
     #[wasm_bindgen(method)]
     fn stream(this: &Platform, status: u16, headers: Vec<Header>, events: Events) -> JsValue;
@@ -182,9 +182,9 @@ fn to_js_response(platform: &Platform, response: api::Response, host: FetchHost)
     }
     let headers = response.headers.iter().map(|(name, value)| Header::new(name, value)).collect();
     match response.body {
-        Body::Bytes(body) => platform.answer(response.status, headers, &body),
+        Body::Bytes(body) => platform.respond(response.status, headers, &body),
         Body::Events(subscription) => platform.stream(response.status, headers, Events::new(host, subscription)),
-        _ => platform.answer(response.status, headers, &[]),
+        _ => platform.respond(response.status, headers, &[]),
     }
 }
 

@@ -46,7 +46,7 @@ fn renewed_lease_starts_at_request_time() {
 }
 
 #[test]
-fn unanswered_renewal_is_retried_after_quarter_of_remaining_lease() {
+fn timed_out_renewal_is_retried_after_quarter_of_remaining_lease() {
     for (at, next) in [(250, 255), (269, 270)] {
         let mut tokens = logged_in();
         renew(&mut tokens, at, Renewed::NoResponse);
