@@ -52,7 +52,7 @@ checks! {
     TWO_LEADERS: Error, "One of them is a former leader that hasn't noticed. It serves stale data, even to revoked tokens.";
     NO_LEADER: Error, "Without a majority of its voters, a cluster can't accept writes.";
     PLAIN_HTTP: Error, "Anyone on the network path can read tokens and secrets.";
-    CERTIFICATE_EXPIRY: Warning, "Once it expires, no client can connect.";
+    CERTIFICATE_ENDS: Warning, "Once it expires, no client can connect.";
     CLOCK_SKEW: Warning, "Tokens, leases and certificates expire too early or too late.";
     VERSION_OLD: Warning, "Only the newest OpenBao release gets bug and security fixes.";
     STALE_READS: Note, "On OpenBao 2.5 and 2.6, a client with one address can't direct a read to the leader cheaply, so it may miss another client's change for about 0.1 s.";

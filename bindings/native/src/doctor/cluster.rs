@@ -169,7 +169,7 @@ fn certificates(facts: &Facts) -> impl Iterator<Item = Finding> {
         let (left, life) = (certificate.end - facts.now, certificate.end - certificate.begin);
         let what = format!("the certificate of {} expires in {} days", certificate.of, left.max(0) / DAY);
         let fix = "renew it, then reload OpenBao: systemctl reload openbao (SIGHUP)";
-        (left < (30 * DAY).min(life / 4)).then(|| CERTIFICATE_EXPIRY.found(what, fix))
+        (left < (30 * DAY).min(life / 4)).then(|| CERTIFICATE_ENDS.found(what, fix))
     })
 }
 
