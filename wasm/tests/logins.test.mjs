@@ -151,7 +151,7 @@ test("GitHub's identity token is requested directly, and again after token_max_t
   assert(github.requests.length > before);
   const [{ url: target, headers }] = github.requests;
   assert.deepEqual([target, headers.authorization], ["/token?v=2&audience=bao", `Bearer ${MARKER}`]);
-  assert.deepEqual(Object.keys(headers).sort(), ["authorization", "connection", "host", "user-agent"]);
+  assert.deepEqual(Object.keys(headers).sort(), ["accept-encoding", "authorization", "connection", "host", "user-agent"]);
   assert(own.mock.calls.every(({ arguments: [address] }) => address.startsWith(`${url}/`)));
   assert(!inspect(client.settings).includes(MARKER));
 });
