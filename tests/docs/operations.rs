@@ -350,6 +350,8 @@ impl Language {
     fn require_rows(&self, operations: &[Operation]) {
         for (class, methods) in &self.classes {
             let is_known = |method: &str| {
+                // Kotlin's `read_detailed` is `read` with fewer native calls.
+                let method = method.trim_end_matches("_detailed");
                 method.starts_with("__")
                     || LOCAL_METHODS.contains(&method)
                     || operations.iter().any(|it| it.name() == method && class_of(it.table) == *class)
