@@ -9,8 +9,8 @@ use crate::kv2::Kv2;
 use crate::secret::{Secret, SecretDetails};
 use crate::timeout::Seconds;
 
-/// The arguments of [`Client::read`].
-#[allow(missing_docs, reason = "the method describes them")]
+/// The arguments of a read by URI.
+#[allow(missing_docs, reason = "`read` describes them")]
 #[derive(uniffi::Record)]
 pub struct UriRead {
     pub uri: String,
@@ -19,8 +19,8 @@ pub struct UriRead {
     pub strong: bool,
 }
 
-/// The arguments of [`Kv2::read`].
-#[allow(missing_docs, reason = "the method describes them")]
+/// The arguments of a read by path.
+#[allow(missing_docs, reason = "`read` describes them")]
 #[derive(uniffi::Record)]
 pub struct PathRead {
     pub path: String,
