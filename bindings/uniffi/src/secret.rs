@@ -54,11 +54,11 @@ impl Secret {
 /// The fields of a [`Secret`] other than its value.
 #[derive(uniffi::Record)]
 pub struct SecretDetails {
-    /// See [`Secret::version`].
+    /// The version number, starting at 1.
     pub version: u64,
-    /// See [`Secret::created_time`].
+    /// When the version was written: RFC 3339 in UTC, by the server's clock.
     pub created_time: String,
-    /// See [`Secret::custom_metadata`].
+    /// The secret's `custom_metadata`, which all its versions share.
     pub custom_metadata: HashMap<String, String>,
 }
 
