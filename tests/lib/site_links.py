@@ -11,16 +11,19 @@ from urllib.parse import unquote, urlsplit
 CSS_URL = re.compile(r"""(?:url\(|@import +(?=["']))\s*["']?([^"')\s]+)""")
 # rustdoc's source view resolves ranges of lines with a script.
 LINE_RANGE = re.compile(r"\d+-\d+")
+# An unresolved link of rustdoc, such as `crate::Span`, also looks like a URL with a scheme.
+SCHEMES = {"http", "https", "file", "mailto", "data", "javascript"}
 
 
 class Page(HTMLParser):
-    """The anchors of an HTML file, its links, and the resources that it loads."""
+    """The anchors of an HTML file, its links, the resources that it loads, and where it redirects to."""
 
     def __init__(self, file: Path) -> None:
         super().__init__()
         self.anchors: set[str] = {"", "top"}
         self.links: set[str] = set()
         self.resources: set[str] = set()
+        self.redirect: str | None = None
         self.feed(file.read_text())
 
     def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
@@ -33,6 +36,8 @@ class Page(HTMLParser):
                 self.links.add(value)
             elif name in ("href", "src"):
                 self.resources.add(value)
+            elif (tag, name) == ("meta", "content") and value.startswith("0;URL="):
+                self.redirect = value.removeprefix("0;URL=")
 
 
 def problems(site: Path) -> list[str]:
@@ -52,8 +57,11 @@ def problems(site: Path) -> list[str]:
 def _exists(site: Path, file: Path, url: str, pages: dict[Path, Page]) -> bool:
     parts = urlsplit(url)
     if parts.scheme or parts.netloc:
-        return True
+        return parts.scheme in SCHEMES
     target = Path(os.path.normpath(file.parent / unquote(parts.path))) if parts.path else file
+    # rustdoc redirects from an item's private module to its public page, and keeps the anchor.
+    if target in pages and (redirect := pages[target].redirect):
+        target = Path(os.path.normpath(target.parent / redirect))
     if target not in pages:
         return target.is_relative_to(site) and target.is_file()
     return not pages[target].anchors.isdisjoint({parts.fragment, unquote(parts.fragment)}) or (

@@ -46,13 +46,20 @@ def warnings(text: str) -> str:
 
 def rust(part: Part, folder: Path) -> None:
     """Runs rustdoc. The workspace denies `missing_docs`."""
-    output = tools.target_folder() / "doc"
-    shutil.rmtree(output, ignore_errors=True)
+    target = tools.target_folder() / "site-rust"
+    # `-Zrustdoc-map` links other crates' items to docs.rs. Enabling it recompiles dependencies, hence the separate folder.
+    env = {"RUSTC_BOOTSTRAP": "1", "CARGO_TARGET_DIR": str(target), "RUSTDOCFLAGS": "-D warnings"}
     packages = [word for name in CRATES for word in ("-p", name)]
-    features = "baokit/aws,baokit/axum,baokit/doctor,baokit/opentelemetry"
-    command = ["cargo", "doc", "--locked", "--no-deps", "--lib", *packages, "--features", features]
-    if part.check("rustdoc", command, env={"RUSTDOCFLAGS": "-D warnings"}, expect=warnings):
-        shutil.copytree(output, folder)
+    scope = ["--locked", "--lib", *packages, "--features", "baokit/aws,baokit/axum,baokit/doctor,baokit/opentelemetry"]
+    # rustdoc links to another of our crates only if its folder exists, and Cargo removes that while it documents the crate.
+    # So create the folders, and document one crate at a time.
+    shutil.rmtree(target / "doc", ignore_errors=True)
+    for name in CRATES:
+        (target / "doc" / name.replace("-", "_")).mkdir(parents=True)
+    document = ["cargo", "doc", "-Zrustdoc-map", "--no-deps", "--jobs=1", *scope]
+    checked = part.check("cargo check", ["cargo", "check", *scope], env=env)
+    if checked and part.check("rustdoc", document, env=env, expect=warnings):
+        shutil.copytree(target / "doc", folder)
 
 
 def python(part: Part, folder: Path, environment: dict[str, str]) -> None:
