@@ -34,6 +34,7 @@ ENTRY_POINTS = {
 # An alias of `baokit`, and two plain files.
 OTHER_EXPORTS = {"baokit/api", "baokit/baokit.wasm", "baokit/package.json"}
 
+IMPLEMENTORS = re.compile(r'<script src="[./]*(trait\.impl/[^"]+)"')
 TYPEDOC_UNDESCRIBED = re.compile(r"\[warning\] (\S+) \(\w+\), defined in baokit/(\S+), does not have any documentation\n")
 DOKKA_UNDESCRIBED = re.compile(r"\[WARNING\] Undocumented: ([\w.]+/(\w*)/?(\w*).*)\n")
 KOTLIN_DECLARATION = re.compile(r"^public (?:\w+ )*(?:class|interface|object|typealias|fun|val) (\w+)", re.MULTILINE)
@@ -48,7 +49,8 @@ def rust(part: Part, folder: Path) -> None:
     """Runs rustdoc. The workspace denies `missing_docs`."""
     target = tools.target_folder() / "site-rust"
     # `-Zrustdoc-map` links other crates' items to docs.rs. Enabling it recompiles dependencies, hence the separate folder.
-    env = {"RUSTC_BOOTSTRAP": "1", "CARGO_TARGET_DIR": str(target), "RUSTDOCFLAGS": "-D warnings"}
+    env = {"RUSTC_BOOTSTRAP": "1", "CARGO_TARGET_DIR": str(target)}
+    env["RUSTDOCFLAGS"] = "-D warnings -Zunstable-options --enable-index-page"
     packages = [word for name in CRATES for word in ("-p", name)]
     scope = ["--locked", "--lib", *packages, "--features", "baokit/aws,baokit/axum,baokit/doctor,baokit/opentelemetry"]
     # rustdoc links to another of our crates only if its folder exists, and Cargo removes that while it documents the crate.
@@ -60,6 +62,15 @@ def rust(part: Part, folder: Path) -> None:
     checked = part.check("cargo check", ["cargo", "check", *scope], env=env)
     if checked and part.check("rustdoc", document, env=env, expect=warnings):
         shutil.copytree(target / "doc", folder)
+        _add_missing_scripts(folder)
+
+
+def _add_missing_scripts(folder: Path) -> None:
+    """Creates the script that a trait's page loads. rustdoc omits it if it has no implementations to list."""
+    for page in folder.rglob("trait.*.html"):
+        for name in IMPLEMENTORS.findall(page.read_text()):
+            (folder / name).parent.mkdir(parents=True, exist_ok=True)
+            (folder / name).touch()
 
 
 def python(part: Part, folder: Path, environment: dict[str, str]) -> None:
