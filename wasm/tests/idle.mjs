@@ -1,5 +1,6 @@
 // Waits for work that only background timers trigger, and then leaves everything open. It must print "ok" and exit.
 
+import assert from "node:assert/strict";
 import { Client } from "baokit";
 import { DevServer } from "baokit/testing";
 
@@ -12,7 +13,9 @@ async function main() {
     if (generation > 1) break;
   }
   await client.write("openbao+kv2://secret/tls", { private_key: "key", certificate: "certificate" });
-  await (await client.keep("openbao+kv2://secret/tls")).writePem("idle.pem");
+  const writing = (await client.keep("openbao+kv2://secret/tls")).writePem("idle.pem");
+  if (globalThis.Deno || globalThis.Bun) await assert.rejects(writing, { code: "NOT_SUPPORTED" });
+  else await writing;
   // The secret was just read, so the background task waits for a second before it reads it again.
   await client.write("openbao+kv2://secret/app#password", "old");
   const kept = await client.keep("openbao+kv2://secret/app#password");
