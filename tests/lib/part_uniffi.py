@@ -31,7 +31,7 @@ BUILD = ROOT / "target" / "uniffi"
 REPORTS = ROOT / "target" / "vectors"
 OKHTTP_5 = "-Dokhttp.version=5.3.2"
 # The tests that run on the mobile library in CI. The nightly suite `kotlin-1.9` runs more.
-ON_MOBILE = "VectorsTest,OkHttpTest,OkHttpConnectionTest,IdleConnectionTest,CallbacksTest,LoadTest,IdentityTest"
+ON_MOBILE = "VectorsTest,OkHttpTest,OkHttpConnectionTest,IdleConnectionTest,CallbacksTest,LoadTest,IdentityTest,WaitingTest"
 MAVEN_LIMIT = 900
 JAVA = 17
 START_LIMIT = 30

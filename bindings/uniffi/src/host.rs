@@ -1,8 +1,6 @@
 //! The host of this binding: the application's transport, or the Rust one if this build has it.
 
-use std::sync::Arc;
-#[cfg(feature = "rust-transport")]
-use std::sync::{PoisonError, RwLock};
+use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 #[cfg(feature = "rust-transport")]
@@ -31,26 +29,30 @@ pub(crate) struct FfiHost {
 
 #[derive(Clone)]
 enum Io {
-    App(Arc<dyn Transport>),
+    App(Closable<Arc<dyn Transport>>),
     /// Its futures need tokio, which `Compat` runs on a background thread.
     #[cfg(feature = "rust-transport")]
-    Rust(RustTransport),
+    Rust(Closable<baokit::NativeHost>),
 }
 
-/// The Rust client's host, until the client is closed.
-#[cfg(feature = "rust-transport")]
+/// A transport, until the client is closed. Each request in flight holds its own reference.
 #[derive(Clone)]
-struct RustTransport(Arc<RwLock<Option<baokit::NativeHost>>>);
+struct Closable<T>(Arc<RwLock<Option<T>>>);
 
-#[cfg(feature = "rust-transport")]
-impl RustTransport {
-    fn new(settings: &Settings) -> Result<Self> {
-        Ok(Self(Arc::new(RwLock::new(Some(baokit::NativeHost::new(settings)?)))))
+impl<T: Clone> Closable<T> {
+    fn new(transport: T) -> Self {
+        Self(Arc::new(RwLock::new(Some(transport))))
     }
 
-    fn host(&self) -> Result<baokit::NativeHost, Failure> {
-        let host = self.0.read().unwrap_or_else(PoisonError::into_inner).clone();
-        host.ok_or_else(|| Failure::new(FailureKind::BeforeSend, "the client is closed"))
+    fn get(&self) -> Result<T, Failure> {
+        let transport = self.0.read().unwrap_or_else(PoisonError::into_inner).clone();
+        transport.ok_or_else(|| Failure::new(FailureKind::BeforeSend, "the client is closed"))
+    }
+
+    fn close(&self) {
+        // Release the lock first: dropping the transport can run the application's code.
+        let transport = self.0.write().unwrap_or_else(PoisonError::into_inner).take();
+        drop(transport);
     }
 }
 
@@ -61,7 +63,7 @@ impl FfiHost {
                 if settings.has_pool_size() {
                     log::warn!("poolSize has no effect: configure the OkHttpClient or URLSession instead");
                 }
-                Io::App(transport)
+                Io::App(Closable::new(transport))
             }
             (Some(_), Some(setting)) => {
                 let reason = "the platform's HTTP stack sends the requests: remove the setting, and configure the \
@@ -69,7 +71,7 @@ impl FfiHost {
                 return Err(Error::new(Code::InvalidSetting).about(setting.to_owned()).because(reason));
             }
             #[cfg(feature = "rust-transport")]
-            (None, _) => Io::Rust(RustTransport::new(settings)?),
+            (None, _) => Io::Rust(Closable::new(baokit::NativeHost::new(settings)?)),
             #[cfg(not(feature = "rust-transport"))]
             (None, _) => {
                 let reason = "the mobile library has no HTTP stack of its own";
@@ -79,13 +81,13 @@ impl FfiHost {
         Ok(Self { io, dpop_key: settings.dpop_key().cloned() })
     }
 
-    /// Closes the Rust transport's connections once their requests finish. They would otherwise stay open until the JVM
-    /// collects the client.
+    /// Drops the transport once its requests finish. Its connections would otherwise stay open until the JVM collects the
+    /// client.
     pub fn disconnect(&self) {
         match &self.io {
-            Io::App(_) => {}
+            Io::App(transport) => transport.close(),
             #[cfg(feature = "rust-transport")]
-            Io::Rust(transport) => *transport.0.write().unwrap_or_else(PoisonError::into_inner) = None,
+            Io::Rust(transport) => transport.close(),
         }
     }
 }
@@ -108,10 +110,10 @@ impl Host for FfiHost {
 
     async fn send(&self, request: Request) -> Result<Response, Failure> {
         match &self.io {
-            Io::App(app) => transport::send(app.as_ref(), &request).await,
+            Io::App(app) => transport::send(app.get()?.as_ref(), &request).await,
             #[cfg(feature = "rust-transport")]
             Io::Rust(transport) => {
-                let host = transport.host()?;
+                let host = transport.get()?;
                 crate::runtime::spawn(async move { host.send(request).await }).await
             }
         }
@@ -121,7 +123,7 @@ impl Host for FfiHost {
         match &self.io {
             Io::App(_) => baokit_os::read_credential(path),
             #[cfg(feature = "rust-transport")]
-            Io::Rust(transport) => Compat::new(transport.host()?.load(path)).await,
+            Io::Rust(transport) => Compat::new(transport.get()?.load(path)).await,
         }
     }
 

@@ -22,6 +22,9 @@ pub trait RequestSender: Send + Sync {
 
     /// Aborts a request that the client has abandoned. It may have just ended.
     fn cancel(&self, id: u64);
+
+    /// Reports that the client is closed or collected, and that its last request has ended.
+    fn release(&self);
 }
 
 /// Receives the outcome of one request.
@@ -80,6 +83,12 @@ impl Transport for Bridge {
         let outcome = poll_fn(|context| reply.poll(context)).await;
         std::mem::forget(cancel);
         outcome
+    }
+}
+
+impl Drop for Bridge {
+    fn drop(&mut self) {
+        self.sender.release();
     }
 }
 

@@ -61,6 +61,10 @@ public class OkHttpTransport(private val client: OkHttpClient = OkHttpClient()) 
         }.also { timer.cancel() }
     }
 
+    /** Empties the pool in the background, because Android forbids closing a TLS socket on the main thread. */
+    @JvmSynthetic
+    internal fun closeIdleConnections() = threads.asExecutor().execute(client.connectionPool::evictAll)
+
     /** Returns the application's timeout, limited to 4 s: core abandons an attempt after 5 s, and assumes that it was sent. */
     private fun connectTimeout(request: HttpRequest): Duration {
         val limit = request.connectTimeout * 2

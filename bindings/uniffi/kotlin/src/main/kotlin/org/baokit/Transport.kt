@@ -51,12 +51,14 @@ public class TransportFailure(public val kind: FailureKind, message: String, cau
 
 /** Adapts [given] for the native library. Returns null to select the Rust transport. */
 internal fun nativeTransport(given: Transport?): NativeTransport? {
-    val transport = given ?: if (org.baokit.ffi.hasRustTransport()) return null else OkHttpTransport()
-    return senderTransport(TransportSender(transport))
+    if (given != null) return senderTransport(TransportSender(given))
+    if (org.baokit.ffi.hasRustTransport()) return null
+    val own = OkHttpTransport()
+    return senderTransport(TransportSender(own) { own.closeIdleConnections() })
 }
 
 /** Runs each request of [transport] in a coroutine. */
-private class TransportSender(private val transport: Transport) : RequestSender {
+private class TransportSender(private val transport: Transport, private val onRelease: () -> Unit = {}) : RequestSender {
     private val running = ConcurrentHashMap<ULong, Job>()
 
     @OptIn(DelicateCoroutinesApi::class)
@@ -83,6 +85,8 @@ private class TransportSender(private val transport: Transport) : RequestSender 
     override fun cancel(id: ULong) {
         running[id]?.cancel()
     }
+
+    override fun release() = onRelease()
 }
 
 /** Checks the headers in advance, because the generated code leaks a handle if it can't convert an argument. */
