@@ -19,7 +19,9 @@ LINK = re.compile(r"\]\(([^()\s]+(?:\([^()\s]*\)[^()\s]*)*)\)|^\[[^\]]+\]: (\S+)
 HEADING = re.compile(r"^#{1,6} +(.+?) *#*$", re.MULTILINE)
 # Design notes that are not part of the repository.
 ELSEWHERE = r"\b(design|contract|guide)\.md\b|\.\./shared/"
-PACKAGE_READMES = ("python/README.md", "wasm/README.md", "bindings/uniffi/README.md", "bindings/uniffi/swift/README.md")
+PACKAGE_READMES = [
+    f"{folder}/README.md" for folder in ("bindings/native", "python", "wasm", "bindings/uniffi", "bindings/uniffi/swift")
+]
 
 
 def faults(suites: Collection[str]) -> dict[str, str]:

@@ -12,6 +12,7 @@ import re
 import shutil
 import tarfile
 import tempfile
+import zipfile
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -30,7 +31,8 @@ if TYPE_CHECKING:
 OUT = ROOT / "target" / "packages"
 # Listed in the order in which they must be published.
 CRATES = ("baokit-devserver", "baokit-core", "baokit-os", "baokit-service", "baokit")
-CRATE_FILE = re.compile(r"(src|tests|benches)/.+\.(rs|json|hcl)$|Cargo\.|\.cargo_vcs_info\.json$")
+CRATE_FILE = re.compile(r"(src|tests|benches)/.+\.(rs|json|hcl)$|Cargo\.|\.cargo_vcs_info\.json$|LICENSE-|README\.md$")
+LICENCES = ("LICENSE-APACHE", "LICENSE-MIT")
 POMS = (
     "bindings/uniffi/android/pom.xml", "bindings/uniffi/kotlin/pom.xml", "bindings/uniffi/kotlin-tests/pom.xml",
     "examples/desktop/pom.xml", "examples/kotlin/pom.xml", "tests/failover/kotlin/pom.xml", "tests/parity/kotlin/pom.xml",
@@ -71,7 +73,8 @@ def packages(part: Part) -> None:
         _, text = run(command, timeout=60, quiet=True)
         files = text.splitlines()
         stray = [name for name in files if not CRATE_FILE.match(name)]
-        part.verdict(f"the files of {crate}", ", ".join(stray) or ("src/lib.rs" not in files and "there is no src/lib.rs"))
+        missing = [f"there is no {name}" for name in ("src/lib.rs", *LICENCES) if name not in files]
+        part.verdict(f"the files of {crate}", ", ".join(stray + missing))
     workflows.check(part)
 
 
@@ -109,6 +112,7 @@ def wheels(part: Part) -> None:
             check(f"auditwheel, {name}", ["auditwheel", "show", *_wheel(name)], expect=partial(lacks, f'"{name}"'))
     installable = _wheel("manylinux_2_28_x86_64")
     if part.verdict("one wheel for this machine", len(installable) != 1 and f"found {len(installable)}"):
+        _check_licences(part, installable[0])
         quickstarts.python(part, installable[0], version())
 
 
@@ -128,7 +132,7 @@ def _pack_binary(part: Part, binary: Path, target: str) -> None:
     part.check(f"it is static, {target}", headers, expect=lambda text: "INTERP" in text and "it needs a dynamic loader")
     archive = output() / f"baokit-{version()}-{target}.tar.gz"
     with tarfile.open(archive, "w:gz") as tar:
-        for file in (binary, *sorted(ROOT.glob("LICENSE-*"))):
+        for file in (binary, *(ROOT / name for name in LICENCES)):
             tar.add(file, file.name, filter=_owned_by_root)
     if target.startswith(platform.machine()):
         with tempfile.TemporaryDirectory() as folder:
@@ -193,6 +197,7 @@ def _pack_jar(part: Part) -> bool:
         return False
     for ending in (".jar", "-sources.jar", ".pom"):
         shutil.copy(_artifact("baokit", ending), output())
+    _check_licences(part, _artifact("baokit"))
     if javadoc := part_uniffi.javadoc(part):
         shutil.copy(javadoc, output())
     return True
@@ -203,6 +208,14 @@ def _pack_starter(part: Part) -> None:
     if part.check("the Spring Boot starter", command):
         for ending in (".jar", "-sources.jar", "-javadoc.jar", ".pom"):
             shutil.copy(_artifact("baokit-spring-boot-starter", ending), output())
+        _check_licences(part, _artifact("baokit-spring-boot-starter"))
+
+
+def _check_licences(part: Part, package: Path) -> None:
+    with zipfile.ZipFile(package) as archive:
+        found = {Path(name).name: archive.read(name) for name in archive.namelist() if name.endswith(LICENCES)}
+    wrong = [f"{name} is missing or differs" for name in LICENCES if found.get(name) != (ROOT / name).read_bytes()]
+    part.verdict(f"the licences in {package.name}", ", ".join(wrong))
 
 
 def _artifact(name: str, ending: str = ".jar") -> Path:

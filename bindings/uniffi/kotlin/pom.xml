@@ -142,6 +142,12 @@
       <resource><directory>src/main/resources</directory></resource>
       <!-- One directory per platform, with JNA's names, such as linux-x86-64. -->
       <resource><directory>${baokit.build}/native</directory></resource>
+      <!-- In a folder of their own, because an Android build fails if two libraries have the same file. -->
+      <resource>
+        <directory>../../..</directory>
+        <includes><include>LICENSE-*</include></includes>
+        <targetPath>META-INF/${project.artifactId}</targetPath>
+      </resource>
     </resources>
     <plugins>
       <plugin>

@@ -1,4 +1,4 @@
-//! The README's example: writes, rotates and reads a secret on an in-memory server.
+//! Writes, rotates and reads a secret on an in-memory server.
 
 use baokit::Client;
 use baokit_devserver::DevServer;
