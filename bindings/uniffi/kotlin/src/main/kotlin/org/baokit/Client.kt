@@ -98,7 +98,7 @@ public class Client private constructor(private val native: NativeClient, privat
         keepTokenAlive: Boolean? = null,
         consistency: String? = null,
     ) : this(
-        translated {
+        withTransport(transport) { nativeTransport ->
             NativeClient(
                 url?.let(::settingText), urls?.map(::settingText), token?.let(::settingText), roleId?.let(::settingText),
                 secretId?.let(::settingText), namespace?.let(::settingText), caPem?.let(::settingText),
@@ -113,7 +113,7 @@ public class Client private constructor(private val native: NativeClient, privat
                     "cache_ttl" to cacheTtl?.toString(), "cache_stale_if_error" to cacheStaleIfError?.toString(),
                     "keep_token_alive" to keepTokenAlive?.toString(), "consistency" to consistency,
                 ),
-                tokenFrom?.let(::tokenSource), nativeTransport(transport),
+                tokenFrom?.let(::tokenSource), nativeTransport,
             )
         },
         revokeOnClose,
@@ -630,7 +630,7 @@ public class Client private constructor(private val native: NativeClient, privat
             transport: Transport?,
         ): Client {
             val source = tokenFrom?.let(::tokenSource)
-            val native = translated { NativeClient.fromEnv(settings(env), settingText(provider), source, nativeTransport(transport)) }
+            val native = withTransport(transport) { NativeClient.fromEnv(settings(env), settingText(provider), source, it) }
             return Client(native, revokeOnClose, transport)
         }
 
@@ -656,10 +656,10 @@ public class Client private constructor(private val native: NativeClient, privat
             accessToken: suspend () -> String,
         ): Client {
             if (timeout != null && "timeout" in options) throw BadValueException("INVALID_SETTING", "timeout is also set in options")
-            val native = translated {
+            val native = withTransport(transport) { nativeTransport ->
                 NativeClient.viaSecretsApi(
                     settingText(url), tokenSource(accessToken), dpopSigner?.let(::dpopKey), allowedMounts?.map(::settingText),
-                    settings(options) + more("timeout" to timeout?.toString()), nativeTransport(transport),
+                    settings(options) + more("timeout" to timeout?.toString()), nativeTransport,
                 )
             }
             return Client(native, revokes = false, transport)

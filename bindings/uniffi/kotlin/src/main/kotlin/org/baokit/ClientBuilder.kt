@@ -77,14 +77,16 @@ public class ClientBuilder internal constructor() {
         if (revokes && "secrets_api" in options) {
             throw BadValueException("INVALID_SETTING", "$REVOKE_ON_CLOSE doesn't apply to a Secrets API client: remove it")
         }
-        val native = buildClient(
-            options - REVOKE_ON_CLOSE,
-            env,
-            tokenFunction?.let(::tokenSource),
-            loginFunction?.let(::loginSource),
-            jwtFunction?.let(::tokenSource),
-            nativeTransport(transport),
-        )
+        val native = withTransport(transport) { nativeTransport ->
+            buildClient(
+                options - REVOKE_ON_CLOSE,
+                env,
+                tokenFunction?.let(::tokenSource),
+                loginFunction?.let(::loginSource),
+                jwtFunction?.let(::tokenSource),
+                nativeTransport,
+            )
+        }
         Client.wrap(native, revokes, transport)
     }
 

@@ -15,6 +15,7 @@ import org.baokit.ffi.senderTransport
 import org.baokit.ffi.threads
 import java.io.IOException
 import java.util.concurrent.ConcurrentHashMap
+import org.baokit.ffi.Client as NativeClient
 import org.baokit.ffi.Transport as NativeTransport
 
 /** A request for a [Transport]. Printing it shows neither the headers nor the body. */
@@ -49,8 +50,14 @@ public interface Transport {
 public class TransportFailure(public val kind: FailureKind, message: String, cause: Throwable? = null) :
     IOException(message, cause)
 
+/** Calls [create] with the native form of [given]. The new client holds the only reference, so closing it releases the transport. */
+internal fun withTransport(given: Transport?, create: (NativeTransport?) -> NativeClient): NativeClient = translated {
+    val native = nativeTransport(given)
+    (native as? AutoCloseable).use { create(native) }
+}
+
 /** Adapts [given] for the native library. Returns null to select the Rust transport. */
-internal fun nativeTransport(given: Transport?): NativeTransport? {
+private fun nativeTransport(given: Transport?): NativeTransport? {
     if (given != null) return senderTransport(TransportSender(given))
     if (org.baokit.ffi.hasRustTransport()) return null
     val own = OkHttpTransport()
