@@ -227,6 +227,13 @@ pub enum Notice<'a> {
     /// A change started from data that a standby may have served, because the client has no way to the leader. It is
     /// reported once.
     WrappingUnavailable,
+    /// A rotation ended, but couldn't delete the secret in which it stages the new value.
+    StageNotDeleted {
+        /// The stage's mount and path, percent-encoded; see [`Client::hide_names`](crate::Client::hide_names).
+        stage: &'a str,
+        /// The error code of the deletion.
+        code: Code,
+    },
 }
 
 impl fmt::Display for Notice<'_> {
@@ -266,6 +273,11 @@ impl fmt::Display for Notice<'_> {
                 "WRAPPING_UNAVAILABLE: changes may start from a standby's outdated copy of a secret, because a policy \
                  or proxy blocks the way to the leader; allow response wrapping and sys/wrapping/, or list \
                  the cluster's nodes",
+            ),
+            Self::StageNotDeleted { stage, code } => write!(
+                f,
+                "STAGE_NOT_DELETED: {stage} may still hold the rotation's value, because its deletion failed with \
+                 {code}; delete its metadata, and check that the policy allows that"
             ),
         }
     }

@@ -69,6 +69,19 @@ fn denied_write_undoes_external_change_and_abandons_rotation() {
 }
 
 #[test]
+fn denied_deletion_of_stage_warns_and_rotation_succeeds() {
+    let (bao, database, allowed) = Bao::with_database();
+    let denied = bao.client_with(r#"path "secret/*" { capabilities = ["create", "update", "read"] }"#);
+    bao.run(allowed.rotate_applied(PASSWORD, &allowed.rotation(), &database)).unwrap();
+    assert_eq!((bao.has_stage(), bao.world.notices()), (false, vec![]));
+    bao.run(denied.rotate_applied(PASSWORD, &denied.rotation(), &database)).unwrap();
+    assert_eq!((bao.version(), bao.has_stage()), (3, true));
+    let [notice] = &bao.world.notices()[..] else { panic!("{:?}", bao.world.notices()) };
+    assert!(notice.starts_with("STAGE_NOT_DELETED: secret/app.baokit-stage "), "{notice}");
+    assert!(notice.contains("PERMISSION_DENIED") && !notice.contains(&bao.password()), "{notice}");
+}
+
+#[test]
 fn denied_staging_abandons_rotation_before_external_change() {
     let (bao, database, _) = Bao::with_database();
     let policy = r#"path "secret/data/app" { capabilities = ["create", "update", "read"] }

@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 use crate::call::kv2::{Address, VersionState};
 use crate::call::metadata;
 use crate::error::{Code, Error, Result};
-use crate::host::Host;
+use crate::host::{Host, Notice};
 use crate::operation::Operation;
 use crate::secret::{Secret, SecretValue};
 use crate::uri::path::{Mount, SecretPath};
@@ -152,11 +152,15 @@ impl Stage {
         }
     }
 
-    /// Deletes the stage with all its versions. Failures are ignored, since the next rotation replaces the stage.
+    /// Deletes the stage with all its versions. A failure is only a warning: the rotation has already ended.
     pub async fn remove<H: Host>(&self, operation: &Operation<'_, H>) {
         let _changes = operation.changes(self.at());
-        operation.session(|session| session.seen.expect_deletion(&self.at().key(), true));
-        let _ = operation.run(metadata::delete(self.at())).await;
+        let key = self.at().key();
+        operation.session(|session| session.seen.expect_deletion(&key, true));
+        if let Err(error) = operation.run(metadata::delete(self.at())).await {
+            let client = operation.client;
+            client.host.notice(&Notice::StageNotDeleted { stage: client.shared.name(&key), code: error.code() });
+        }
     }
 }
 
