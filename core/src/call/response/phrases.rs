@@ -173,7 +173,11 @@ pub(super) static PHRASES: &[Phrase] = &[
 ];
 
 /// Represents the warning that an engine returns for a path that it doesn't serve.
-pub(super) static NO_SUCH_PATH: Phrase = phrase("the engine has no such path", Code::NotSupported);
+pub(super) static NO_SUCH_PATH: Phrase = explained(
+    "the engine has no such path",
+    Code::NotSupported,
+    "the engine has no such path; in a raw KVv2 request, data/ or metadata/ must follow the mount",
+);
 
 /// Represents a transit batch whose items have errors. Its status is 500 if they are among the input errors above.
 pub(super) static BATCH_ITEMS: Phrase = phrase("items of the batch were rejected", Code::RequestRejected);
