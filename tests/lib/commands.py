@@ -58,7 +58,11 @@ REPEATED = {
     "quickstart": ["cargo run -p quickstart", "cargo run -p quickstart --example hello"],
     "rust": ["cargo test -p baokit --test vectors"],
     "swift": ["bindings/uniffi/build swift-package"],
-    "uniffi": ["bindings/uniffi/build kotlin", "cargo run -p baokit-devserver -- mvn -q -f examples/kotlin compile exec:java"],
+    "uniffi": [
+        "bindings/uniffi/build kotlin",
+        "cargo run -p baokit-devserver -- mvn -q -f examples/java compile exec:java",
+        "cargo run -p baokit-devserver -- mvn -q -f examples/kotlin compile exec:java",
+    ],
     "wasm": ["cargo run -p baokit-devserver -- node examples/quickstart.mjs"],
 }
 # Shell setup that runs no other command.

@@ -35,7 +35,8 @@ CRATE_FILE = re.compile(r"(src|tests|benches)/.+\.(rs|json|hcl)$|Cargo\.|\.cargo
 LICENCES = ("LICENSE-APACHE", "LICENSE-MIT")
 POMS = (
     "bindings/uniffi/android/pom.xml", "bindings/uniffi/kotlin/pom.xml", "bindings/uniffi/kotlin-tests/pom.xml",
-    "examples/desktop/pom.xml", "examples/kotlin/pom.xml", "tests/failover/kotlin/pom.xml", "tests/parity/kotlin/pom.xml",
+    "examples/desktop/pom.xml", "examples/java/pom.xml", "examples/kotlin/pom.xml",
+    "tests/failover/kotlin/pom.xml", "tests/parity/kotlin/pom.xml",
 )
 WHEELS = {
     "x86_64-unknown-linux-gnu": "manylinux_2_28",

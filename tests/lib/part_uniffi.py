@@ -143,10 +143,10 @@ def run_tests(part, programs, face, command, is_mobile=False):
 
 
 def _example(part, programs):
-    """examples/kotlin on the dev server."""
-    command = [*_maven(), "--quiet", "--file", ROOT / "examples" / "kotlin", "compile", "exec:java"]
-    devserver = programs / "baokit-devserver"
-    part.check("examples/kotlin", [devserver, *command], timeout=MAVEN_LIMIT, expect=says("rotated: version 1 -> 2"))
+    """examples/kotlin and examples/java on the dev server."""
+    for example, printed in (("examples/kotlin", "rotated: version 1 -> 2"), ("examples/java", "rotated to version 2")):
+        command = [programs / "baokit-devserver", *_maven(), "--quiet", "--file", ROOT / example, "compile", "exec:java"]
+        part.check(example, command, timeout=MAVEN_LIMIT, expect=says(printed))
 
 
 @contextmanager
