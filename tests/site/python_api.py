@@ -24,15 +24,33 @@ search:
     options:
       members: {members}
 """
+ERROR_CAUSES = {
+    "CallerError": "the application's arguments, settings or use of the client",
+    "PolicyError": "a missing permission, or a rejected login",
+    "ServerError": "OpenBao or its proxy",
+    "TransportError": "the network",
+    "InternalError": "a bug in baokit",
+}
 
 
 class PublicApi(griffe.Extension):  # type: ignore[misc]
     """Supplies what the package only computes when it is imported."""
 
+    def on_class(self, *, cls: griffe.Class, **_: object) -> None:
+        # Native classes have only `__new__`, but the reference takes a constructor's signature from `__init__`.
+        new = cls.members.get("__new__")
+        if new and "__init__" not in cls.members:
+            cls.set_member("__init__", griffe.Function("__init__", parameters=new.parameters, docstring=new.docstring))
+
     def on_package(self, *, pkg: griffe.Module, **_: object) -> None:
         # The exception classes are created from core's table, and declared only in the stubs.
         for name in pkg["_errors"].exports:
             pkg.set_member(name, griffe.Alias(name, pkg["_errors"][name]))
+        for name, cause in ERROR_CAUSES.items():
+            pkg["_errors"][name].docstring = griffe.Docstring(f"An error caused by {cause}. `ERROR_CODES` has each code's family.")
+        # The class's attributes are only placeholders: each error has its own values.
+        for attribute in pkg["_errors.BaokitError"].attributes.values():
+            attribute.value = None
         for name, setting in pkg["_settings.SecretsApiSettings"].members.items():
             setting.docstring = pkg["_settings.Settings"][name].docstring
         # The package builds `__all__` from its imports.
