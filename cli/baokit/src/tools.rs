@@ -31,7 +31,8 @@ Exit status: 0 if there are at most notes, 1 for errors or warnings, 2 if a chec
         #[arg(value_parser = crate::uri::argument)]
         uri: String,
     },
-    /// Writes, reads and rotates secret/baokit/quickstart on the server at OPENBAO_URL, or on an in-memory server
+    /// Writes, reads and rotates secret/baokit/quickstart on the server at OPENBAO_URL, BAO_ADDR or VAULT_ADDR, or else
+    /// on an in-memory server
     Quickstart,
     /// Serves an in-memory OpenBao-compatible server for tests. Never store real secrets in it
     DevServer(dev_server::Arguments),

@@ -11,7 +11,7 @@ import { DevServer } from "baokit/testing";
 
 const SECRET = "openbao+kv2://secret/baokit/quickstart";
 const HELP = `usage: baokit quickstart              writes, reads and rotates ${SECRET}
-                                       on the server at OPENBAO_URL, or on an in-memory server if that is unset
+                                       on the server at OPENBAO_URL, BAO_ADDR or VAULT_ADDR, or else on an in-memory server
        baokit dev-server [COMMAND...]  runs an in-memory OpenBao-compatible server on 127.0.0.1:8200 until you stop it.
                                        With COMMAND, uses a free port and stops when the command exits. The command gets
                                        OPENBAO_URL, OPENBAO_TOKEN and TENANT_ALLOWED_MOUNTS`;
