@@ -60,7 +60,8 @@ class Runner:
 
         (requests, connections), cpu = self.stub.process.request(), measured.cpu_time()
         seconds, total = self.driver.request(client, operation, workload.size, workload.lanes, repeats)
-        cpu, after = measured.cpu_time() - cpu, self.stub.process.request()
+        # A running thread's CPU clock advances only at a scheduler tick, so a shorter turn can read zero.
+        cpu, after = (measured.cpu_time() - cpu) or seconds, self.stub.process.request()
         requests, connections = after[0] - requests, after[1] - connections
 
         # Pages and retries add requests, and only the cache saves any. A first read takes two: one brings the server's index.
