@@ -47,7 +47,7 @@ class PublicApi(griffe.Extension):  # type: ignore[misc]
         for name in pkg["_errors"].exports:
             pkg.set_member(name, griffe.Alias(name, pkg["_errors"][name]))
         for name, cause in ERROR_CAUSES.items():
-            pkg["_errors"][name].docstring = griffe.Docstring(f"An error caused by {cause}. `ERROR_CODES` has each code's family.")
+            pkg["_errors"][name].docstring = griffe.Docstring(f"An error caused by {cause}. `ERROR_CODES` lists the codes.")
         # The class's attributes are only placeholders: each error has its own values.
         for attribute in pkg["_errors.BaokitError"].attributes.values():
             attribute.value = None
