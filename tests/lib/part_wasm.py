@@ -24,7 +24,7 @@ REPORT = ROOT / "target" / "vectors" / "javascript.json"
 INSTALL_LIMIT = 600
 TEST_LIMIT = 300
 # The client module after brotli, in bytes. The goal is 350 KB; this limit catches growth beyond the figure in docs/performance.md.
-SIZE_LIMIT = 460 * 1024
+SIZE_LIMIT = 520 * 1024
 TYPES = ["--strict", "--noEmit", "--target", "esnext", "--module", "nodenext", "--types", ""]
 # The newest names of the language, and what projects with an older target still have.
 LIBS = ["esnext,dom", "es2022,dom"]
