@@ -12,7 +12,7 @@ mod trace_parent;
 
 pub(crate) use recorder::{ActiveAttempt, ActiveOperation, Caller, Recorder};
 pub use scope::Traced;
-pub(crate) use scope::{count_as_failed, count_cache_hit};
+pub(crate) use scope::{count_as_failed, count_cache_hit, count_fallback_read};
 pub use span::{Attempt, AttributeValue, Kind, Operation, Outcome, Span};
 pub use stats::{OperationStats, Stats};
 pub use trace_parent::TraceParent;

@@ -12,7 +12,8 @@ use crate::model::{Record, Type, items};
 use crate::{Core, MODULES, Module, NOTICE, Result, each, root};
 
 /// The types that are not plain tuples of core's fields, and the modules of their hand-written classes.
-const HAND_WRITTEN: [(&str, &str); 3] = [("Change", "_answers"), ("KeptValue", "_answers"), ("Search", "_lists")];
+const HAND_WRITTEN: [(&str, &str); 4] =
+    [("Change", "_answers"), ("KeptValue", "_answers"), ("Search", "_lists"), ("Stats", "_answers")];
 
 /// `(type, field)` pairs: the tuple's constructor may omit this field and all later ones.
 const DEFAULTS: [(&str, &str); 1] = [("Role", "token_ttl")];

@@ -10,12 +10,13 @@ const ARGUMENTS: [&str; 3] = ["AutopilotConfiguration", "Kv2Config", "Role"];
 
 /// `(type, field)` pairs: the record's constructor may omit this field and all later ones. A field that is added to a
 /// released record needs a default.
-const DEFAULTS: [(&str, &str); 5] = [
+const DEFAULTS: [(&str, &str); 6] = [
     ("Change", "created"),
     ("KeptValue", "expires_at"),
     ("Kv2Config", "max_versions"),
     ("Role", "token_ttl"),
     ("SealStatus", "recovery_seal_type"),
+    ("Stats", "fallback_reads"),
 ];
 
 /// The types that `BlockingClient` returns. Java can't call the getters of a record's unsigned fields.

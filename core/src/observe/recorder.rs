@@ -29,6 +29,8 @@ struct Counters {
     attempts: u64,
     failovers: u64,
     cache_hits: u64,
+    stale_cache_hits: u64,
+    fallback_reads: u64,
 }
 
 struct OperationCounter {
@@ -41,14 +43,16 @@ struct OperationCounter {
 impl Recorder {
     /// Returns the counters, without the TTLs.
     pub fn stats(&self) -> Stats {
-        let Counters { ref operations, attempts, failovers, cache_hits } = *self.counters();
+        let Counters { ref operations, attempts, failovers, cache_hits, stale_cache_hits, fallback_reads } =
+            *self.counters();
         let operations = operations.iter().map(|counter| OperationStats {
             operation: counter.key.0.to_owned(),
             code: counter.key.1.map(str::to_owned),
             calls: counter.calls,
             microseconds: counter.duration.as_micros().try_into().unwrap_or(u64::MAX),
         });
-        Stats { operations: operations.collect(), attempts, failovers, cache_hits, ..Stats::default() }
+        let operations = operations.collect();
+        Stats { operations, attempts, failovers, cache_hits, stale_cache_hits, fallback_reads, ..Stats::default() }
     }
 
     fn counters(&self) -> MutexGuard<'_, Counters> {
@@ -88,6 +92,8 @@ impl Counters {
             return;
         };
         self.cache_hits += u64::from(outcome.cache_hits);
+        self.stale_cache_hits += u64::from(outcome.stale_cache_hits);
+        self.fallback_reads += u64::from(outcome.fallback_reads);
         let (key, duration) = ((operation.name, outcome.operation_error()), outcome.duration);
         match self.operations.iter_mut().find(|counter| counter.key == key) {
             Some(counter) => {
@@ -137,8 +143,9 @@ impl<'a, H: Host> ActiveOperation<'a, H> {
     fn report(&mut self, code: Option<Code>, is_cancelled: bool) {
         if let Some(started) = self.started.take() {
             let duration = self.host.now().monotonic.saturating_sub(started);
-            let cache_hits = self.scope.cache_hits;
-            self.recorder.end(&self.span, &Outcome { duration, is_cancelled, code, cache_hits, ..Outcome::default() });
+            let Scope { cache_hits, stale_cache_hits, fallback_reads, .. } = self.scope;
+            let counts = Outcome { cache_hits, stale_cache_hits, fallback_reads, ..Outcome::default() };
+            self.recorder.end(&self.span, &Outcome { duration, is_cancelled, code, ..counts });
         }
     }
 }

@@ -20,6 +20,8 @@ pub(super) struct Scope {
     /// The operation's span, if an observer knows it.
     pub span: Option<u64>,
     pub cache_hits: u32,
+    pub stale_cache_hits: u32,
+    pub fallback_reads: u32,
     /// A failure that the operation returns inside a successful result.
     pub code: Option<Code>,
     /// Whether a node has failed an attempt, and none has served one since.
@@ -27,7 +29,8 @@ pub(super) struct Scope {
 }
 
 impl Scope {
-    pub const NONE: Self = Self { span: None, cache_hits: 0, code: None, needs_failover: false };
+    pub const NONE: Self =
+        Self { span: None, cache_hits: 0, stale_cache_hits: 0, fallback_reads: 0, code: None, needs_failover: false };
 }
 
 thread_local! {
@@ -35,10 +38,17 @@ thread_local! {
     pub(super) static TRACE_PARENT: Cell<Option<TraceParent>> = const { Cell::new(None) };
 }
 
-/// Records that the cache served a read of the current operation.
-pub(crate) fn count_cache_hit() {
+/// Records that the cache served a read of the current operation. `is_stale` means that the entry had expired.
+pub(crate) fn count_cache_hit(is_stale: bool) {
     let scope = SCOPE.get();
-    SCOPE.set(Scope { cache_hits: scope.cache_hits.saturating_add(1), ..scope });
+    let stale_cache_hits = scope.stale_cache_hits.saturating_add(is_stale.into());
+    SCOPE.set(Scope { cache_hits: scope.cache_hits.saturating_add(1), stale_cache_hits, ..scope });
+}
+
+/// Records that a read of the current operation went to any node, because the leader was unavailable.
+pub(crate) fn count_fallback_read() {
+    let scope = SCOPE.get();
+    SCOPE.set(Scope { fallback_reads: scope.fallback_reads.saturating_add(1), ..scope });
 }
 
 /// Records that the current operation has failed with `code`, although it returns `Ok`.

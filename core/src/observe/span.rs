@@ -66,6 +66,10 @@ pub struct Outcome<'a> {
     pub code: Option<Code>,
     /// How many of an operation's reads the cache served.
     pub cache_hits: u32,
+    /// How many of those cache hits returned an expired entry.
+    pub stale_cache_hits: u32,
+    /// How many of an operation's reads went to any node because the leader was unavailable.
+    pub fallback_reads: u32,
     /// Why an attempt got no response.
     pub failure: Option<FailureKind>,
     /// Whether a node served this attempt after another attempt of the operation got no response, a redirect or a
@@ -180,6 +184,8 @@ impl Outcome<'_> {
         let mut add = |name, value: Option<_>| attributes.extend(value.map(|value| (name, value)));
         add("error.type", self.error_type().map(AttributeValue::Text));
         add("baokit.cache.hits", (self.cache_hits > 0).then_some(Number(self.cache_hits)));
+        add("baokit.cache.stale_hits", (self.stale_cache_hits > 0).then_some(Number(self.stale_cache_hits)));
+        add("baokit.fallback.reads", (self.fallback_reads > 0).then_some(Number(self.fallback_reads)));
         add("baokit.failovers", self.is_failover.then_some(Number(1)));
         add("http.response.status_code", self.status().map(|status| Number(status.into())));
         add("openbao.request_id", self.request_id().map(text));

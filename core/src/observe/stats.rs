@@ -21,6 +21,11 @@ pub struct Stats {
     /// The seconds for which kept credentials remain usable: the minimum for each engine, such as `database` or `pki`.
     /// Static roles and KV secrets don't count.
     pub credential_ttls: BTreeMap<String, u64>,
+    /// The number of reads that went to any node because the leader was unavailable, so that their results may be
+    /// stale. Always 0 with the consistency `session`.
+    pub fallback_reads: u64,
+    /// The number of cache hits that returned an expired entry, which `stale_if_error` allows during an outage.
+    pub stale_cache_hits: u64,
 }
 
 /// The operations with one name and one result.

@@ -108,9 +108,9 @@ impl<H: Host> Client<H> {
                     self.enable_cache()?;
                     None
                 }
-                Some(Lookup::Hit(secret)) => {
-                    count_cache_hit();
-                    Some(Ok(secret))
+                Some(Lookup::Hit(hit)) => {
+                    count_cache_hit(hit.is_stale);
+                    Some(Ok(hit.secret))
                 }
                 Some(Lookup::Wait(waiter, limit, shares_error)) => {
                     let left = deadline.saturating_sub(now);
@@ -199,7 +199,9 @@ impl<H: Host> Client<H> {
                 let until =
                     if error.is_retryable() { deadline.saturating_add(grace(self.timeout)) } else { Duration::MAX };
                 let served = self.shared.with(|session| session.cache.fail(&guard.read, query, &error, until, now));
-                served.inspect(|_| count_cache_hit()).ok_or(error)
+                let hit = served.ok_or(error)?;
+                count_cache_hit(hit.is_stale);
+                Ok(hit.secret)
             }
         }
     }

@@ -18,6 +18,7 @@ use crate::call::status::{self, NodeStatus};
 use crate::call::{Call, RequestSpec};
 use crate::error::{Code, Reason, Result};
 use crate::host::{Host, Notice};
+use crate::observe::count_fallback_read;
 use crate::request_loop::{Route, Routing, ServedBy};
 use crate::rules::Rule;
 use crate::session::Session;
@@ -71,7 +72,12 @@ impl<H: Host> Operation<'_, H> {
         let should_try_leader =
             self.session(|session| session.rules.is_active(Rule::ReadsGoToLeader) && session.leader.admits_read(now));
         let route = if should_try_leader { Route::PreferLeader(self.leader_wait()) } else { Route::Any };
-        self.send_fresh(spec, route, partition, true).await
+        let is_diverted = !should_try_leader && self.session(|session| session.leader.is_unavailable());
+        self.send_fresh(spec, route, partition, true).await.inspect(|(_, run)| match run.served_by {
+            ServedBy::Fallback(_) => count_fallback_read(),
+            ServedBy::Unknown if is_diverted => count_fallback_read(),
+            ServedBy::Unknown | ServedBy::Leader => {}
+        })
     }
 
     /// Sends a read along `route`. If `confirms_missing` is `false`, any node's "not found" is accepted.

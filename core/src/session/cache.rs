@@ -57,12 +57,20 @@ impl Query<'_> {
 #[derive(Debug)]
 pub(crate) enum Lookup {
     /// Use the cached secret.
-    Hit(Arc<CachedSecret>),
+    Hit(Hit),
     /// Wait for an in-flight read, at most for the given duration. The flag is `true` if that read has the same
     /// `min_version`, so that its error applies to this reader too.
     Wait(Waiter<Arc<CachedSecret>>, Duration, bool),
     /// Fetch the secret on behalf of all readers of this key.
     Read(SharedRead),
+}
+
+/// A secret that the cache serves.
+#[derive(Debug)]
+pub(crate) struct Hit {
+    pub secret: Arc<CachedSecret>,
+    /// Whether the entry's TTL has passed.
+    pub is_stale: bool,
 }
 
 /// A read on behalf of all readers of a key. Its result is stored in `record`.
@@ -121,7 +129,7 @@ impl Cache {
             if now < entry.refresh_from && has_fallback || is_refresh && record.read.is_in_flight(now) {
                 record.is_used = true;
                 self.metrics.hit(age, ttl);
-                return Some(Lookup::Hit(entry.secret.clone()));
+                return Some(Lookup::Hit(Hit { secret: entry.secret.clone(), is_stale: age >= ttl }));
             }
         }
         // Cap the lease at the TTL: a waiter gets the result of an earlier request, which mustn't be older than that.
@@ -198,7 +206,7 @@ impl Cache {
         error: &Error,
         until: Duration,
         at: Now,
-    ) -> Option<Arc<CachedSecret>> {
+    ) -> Option<Hit> {
         let now = at.monotonic;
         let config = self.config?;
         let record = self.store.get_mut(read.record).filter(|record| record.read.is_owned_by(&read.requester))?;
@@ -211,7 +219,7 @@ impl Cache {
             let age = now.saturating_sub(entry.fetched);
             if query.accepts(entry, at) && age < longest {
                 self.metrics.hit(age, config.ttl);
-                served = Some(entry.secret.clone());
+                served = Some(Hit { secret: entry.secret.clone(), is_stale: age >= config.ttl });
             }
         }
         record.read.finish(&read.requester, served.is_none().then(|| Err((error.clone(), until))));

@@ -180,6 +180,29 @@ fn ttls_fall_to_zero_during_an_outage_and_vanish_on_close() {
 }
 
 #[test]
+fn only_hits_on_an_expired_entry_are_stale() {
+    let world = World::new(|seen| match seen.at < SECOND {
+        true => scenario::secret(1),
+        false => Reply::Fail(FailureKind::Connect),
+    });
+    let client = world.client(World::settings(1).cache(CacheConfig::new(60 * SECOND).stale_if_error(600 * SECOND)));
+    let spans = Spans::of(&client);
+    let read = || {
+        world.run(client.read(URI)).unwrap();
+        (client.stats().cache_hits, client.stats().stale_cache_hits)
+    };
+    assert_eq!([read(), read()], [(0, 0), (1, 0)]);
+    // The refresh fails before the entry expires.
+    world.pass(57);
+    assert_eq!(read(), (2, 0));
+    // The first read fails to replace the entry, and the second sends no request.
+    world.pass(60);
+    assert_eq!([read(), read()], [(3, 1), (4, 2)]);
+    let last = spans.all().pop().unwrap().attributes.join(" ");
+    assert_eq!(last, "baokit.operation=read baokit.cache.hits=1 baokit.cache.stale_hits=1");
+}
+
+#[test]
 fn token_renewal_has_its_own_span() {
     let (world, client, _) = scenario();
     world.run(client.lookup_self()).unwrap();

@@ -2,7 +2,7 @@
 
 from collections import namedtuple
 
-__all__ = ["Change", "DataKey", "KeptValue"]
+__all__ = ["Change", "DataKey", "KeptValue", "Stats"]
 
 
 class Change(namedtuple("Change", "old_version new_version")):
@@ -54,6 +54,32 @@ class KeptValue(namedtuple("KeptValue", "value generation reason")):
 
     def __repr__(self):
         return f"{super().__repr__()[:-1]}, expires_at={self.expires_at})"
+
+
+class Stats(namedtuple("Stats", "operations attempts failovers cache_hits token_ttl credential_ttls")):
+    """What a client has done since it was created, and how long its credentials remain valid.
+
+    Two attributes count reads that may be stale. `fallback_reads` went to any node because the leader was unavailable, and
+    `stale_cache_hits` returned an expired cache entry.
+    """
+
+    __module__ = "baokit"
+    fallback_reads = 0
+    stale_cache_hits = 0
+
+    def __new__(cls, *fields, fallback_reads=0, stale_cache_hits=0, **named_fields):
+        stats = super().__new__(cls, *fields, **named_fields)
+        stats.fallback_reads = fallback_reads
+        stats.stale_cache_hits = stale_cache_hits
+        return stats
+
+    def _replace(self, /, **changes):
+        return type(self)(**{**self._asdict(), **vars(self), **changes})
+
+    __replace__ = _replace
+
+    def __repr__(self):
+        return f"{super().__repr__()[:-1]}, fallback_reads={self.fallback_reads}, stale_cache_hits={self.stale_cache_hits})"
 
 
 class Request(namedtuple("Request", "method target headers status")):

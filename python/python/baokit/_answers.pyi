@@ -3,8 +3,9 @@
 from typing import Literal, NamedTuple
 
 from ._baokit import Plaintext, SecretValue
+from ._results import OperationStats
 
-__all__ = ["Change", "DataKey", "KeptValue"]
+__all__ = ["Change", "DataKey", "KeptValue", "Stats"]
 
 class Change(NamedTuple):
     old_version: int
@@ -27,6 +28,32 @@ class KeptValue(NamedTuple):
     @property
     def expires_at(self) -> int | None:
         """When the value expires unless it is renewed, in seconds since the Unix epoch; None for a KVv2 secret."""
+
+class Stats(NamedTuple):
+    """What a client has done since it was created, and how long its credentials remain valid."""
+
+    operations: list[OperationStats]
+    """The finished operations, with one entry for each combination of name and error code."""
+    attempts: int
+    """The number of HTTP requests, including retries and logins."""
+    failovers: int
+    """How often a node served a request after another attempt of its operation got no response, a redirect or a
+    server error."""
+    cache_hits: int
+    """The number of reads that the cache served."""
+    token_ttl: int | None
+    """The seconds for which the client's token remains usable. Absent if it doesn't expire, or if its TTL isn't known
+    yet."""
+    credential_ttls: dict[str, int]
+    """The seconds for which kept credentials remain usable: the minimum for each engine, such as database or pki.
+    Static roles and KV secrets don't count."""
+    @property
+    def fallback_reads(self) -> int:
+        """The number of reads that went to any node because the leader was unavailable, so that their results may be
+        stale. Always 0 with the consistency session."""
+    @property
+    def stale_cache_hits(self) -> int:
+        """The number of cache hits that returned an expired entry, which stale_if_error allows during an outage."""
 
 class Request(NamedTuple):
     method: str

@@ -11,10 +11,10 @@ from baokit._keywords import Settings
 from baokit._observer import Observer
 from baokit._settings import DpopSigner, MetadataChange, SecretsApiSettings, TokenFunction
 from _typeshed import Incomplete, SupportsGetItem
-from baokit._answers import Change, DataKey, KeptValue, Request
+from baokit._answers import Change, DataKey, KeptValue, Request, Stats
 from baokit._errors import BaokitError
 from baokit._lists import Entries, Names, Search
-from baokit._results import Certificate, Copied, Kv2Config, Leased, Metadata, Renewal, Rotated, Stats, TokenInfo, Versions, Watched, Written
+from baokit._results import Certificate, Copied, Kv2Config, Leased, Metadata, Renewal, Rotated, TokenInfo, Versions, Watched, Written
 from baokit._settings import Value
 from baokit._steps import RotationSteps
 from baokit.sys import AuditDevice, AutopilotConfiguration, AutopilotState, EncryptionKey, HaNode, Health, Initialization, InstalledVersion, Leader, Lease, LeaseInfo, Mount, RaftConfiguration, Rekey, Role, SealStatus, SecretId, SecretIdInfo, Token, Wrapped, WrappingInfo

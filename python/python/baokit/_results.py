@@ -14,7 +14,6 @@ __all__ = [
     "OperationStats",
     "Renewal",
     "Rotated",
-    "Stats",
     "TokenInfo",
     "Version",
     "Versions",
@@ -260,31 +259,6 @@ class OperationStats(NamedTuple):
     """Their total duration, in microseconds."""
 
 
-class Stats(NamedTuple):
-    """What a client has done since it was created, and how long its credentials remain valid."""
-
-    operations: list[OperationStats]
-    """The finished operations, with one entry for each combination of name and error code."""
-
-    attempts: int
-    """The number of HTTP requests, including retries and logins."""
-
-    failovers: int
-    """How often a node served a request after another attempt of its operation got no response, a redirect or a
-    server error."""
-
-    cache_hits: int
-    """The number of reads that the cache served."""
-
-    token_ttl: int | None
-    """The seconds for which the client's token remains usable. Absent if it doesn't expire, or if its TTL isn't known
-    yet."""
-
-    credential_ttls: dict[str, int]
-    """The seconds for which kept credentials remain usable: the minimum for each engine, such as database or pki.
-    Static roles and KV secrets don't count."""
-
-
 Certificate.__module__ = "baokit"
 Copied.__module__ = "baokit"
 Entry.__module__ = "baokit"
@@ -294,7 +268,6 @@ Metadata.__module__ = "baokit"
 OperationStats.__module__ = "baokit"
 Renewal.__module__ = "baokit"
 Rotated.__module__ = "baokit"
-Stats.__module__ = "baokit"
 TokenInfo.__module__ = "baokit"
 Version.__module__ = "baokit"
 Versions.__module__ = "baokit"
