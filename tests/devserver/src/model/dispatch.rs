@@ -32,7 +32,7 @@ impl Call {
         })
     }
 
-    fn parameter_warnings(&self) -> Vec<String> {
+    pub(crate) fn parameter_warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
         let Some(known) = &self.known else { return warnings };
         let given = || self.fields.0.keys().map(String::as_str);

@@ -74,7 +74,7 @@ impl Store {
         };
         if names.is_empty() {
             return match call.op {
-                Op::List => Ok(Reply::NotFound),
+                Op::List if call.parameter_warnings().is_empty() => Ok(Reply::NotFound),
                 _ => found(Json::Object(Vec::new())),
             };
         }
