@@ -302,7 +302,7 @@ impl<T> Call<T> {
         let (in_doubt, is_success) = (response.in_doubt, response.is_success());
         (self.parser)(&self.spec, response).map_err(|error| {
             let is_unknown = in_doubt || (is_success && error.code() == Code::MalformedAnswer);
-            if is_unknown && self.spec.replay != Replay::Harmless { error.into_indeterminate() } else { error }
+            error.indeterminate_if(is_unknown && self.spec.replay != Replay::Harmless)
         })
     }
 }

@@ -1,6 +1,7 @@
 //! Runs the request loop on a host. All protocol logic is in [`crate::request_loop`].
 
 mod dpop;
+mod turn;
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -9,14 +10,12 @@ use std::time::Duration;
 use crate::call::ServerResponse;
 use crate::error::Result;
 use crate::host::{Host, Notice, Signal, within};
-use crate::http::{Failure, FailureKind, Response};
+use crate::http::{Failure, FailureKind};
 use crate::observe::{ActiveAttempt, ActiveOperation, Caller, Recorder};
 use crate::request_loop::{CallRun, Input, Step};
-use crate::rules::Rule;
 use crate::session::Session;
-use crate::session::flights::{Joined, Sender};
-use crate::session::semaphore::Slot;
 use dpop::ClockSkew;
+use turn::Turn;
 
 /// The session, protected by a mutex.
 #[derive(Debug)]
@@ -91,49 +90,20 @@ impl SharedSession {
 /// Drives a call to completion, executing each step on the host and feeding back the result.
 pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut CallRun) -> Result<ServerResponse> {
     let mut input = Input::Start;
-    // This request's slot in the per-secret queue.
-    let mut slot = None;
-    let mut earlier_flights = None;
+    let mut turn = Turn::new(shared);
     // The span of a login or token renewal in progress.
     let mut login = None;
     loop {
         let now = host.now();
-        let (mut joined, mut sender) = (None, None);
-        let step = shared.with(|session| {
-            let is_exact = session.rules.is_active(Rule::SharedReadIsNew);
-            let earlier = *earlier_flights.get_or_insert(if is_exact { session.flights.count() } else { 0 });
+        let (step, must_wait) = shared.with(|session| {
             let step = run.step(session, now, input);
             // Don't queue or share on Workers, where a task may be cut off and never release its slot.
-            if let (Step::Send(request, limit), true) = (&step, host.wakes_across_tasks()) {
-                let key = run.flight_key();
-                joined = key.as_ref().and_then(|key| session.flights.join(key, earlier, now.monotonic, *limit));
-                // The client's only read in flight can't contribute to a deadlock, so it skips the queue.
-                let is_alone = key.is_some() && session.flights.is_empty();
-                if joined.is_none() && slot.is_none() && !is_alone {
-                    slot = session.queues.queue(request);
-                }
-                if joined.is_none() && slot.as_ref().is_none_or(Slot::is_taken) {
-                    sender = key.map(|key| session.flights.start(key, now.monotonic));
-                }
-            }
-            step
+            let must_wait = host.wakes_across_tasks() && turn.claim(session, run, &step, now.monotonic);
+            (step, must_wait)
         });
-        let mut flight = Flight { shared, sender };
         follow_login(host, shared, run, &mut login);
-        if joined.is_some() || !matches!(step, Step::Send(..)) {
-            slot = None;
-        }
-        if let Some(Joined { waiter, limit, is_usable }) = joined {
-            waiter.wait(host, limit).await;
-            input = match waiter.result(Duration::MAX) {
-                Some(Ok(response)) if is_usable => Input::Response(response),
-                _ if is_usable && host.now().monotonic >= now.monotonic.saturating_add(limit) => timed_out(limit),
-                _ => {
-                    run.request.take_back();
-                    Input::Elapsed
-                }
-            };
-            continue;
+        if !matches!(step, Step::Send(..)) {
+            turn.leave_queue();
         }
         input = match step {
             Step::Done(result) => return result,
@@ -159,25 +129,16 @@ pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut C
                 let late = || Err(Failure::new(FailureKind::Timeout, "timed out"));
                 Input::Loaded(loaded.unwrap_or_else(late))
             }
-            Step::Send(..) if slot.as_ref().is_some_and(|slot| !slot.is_taken()) => {
-                if let Some(slot) = &slot {
-                    slot.take(host, run.request.deadline).await;
-                }
-                // Re-plan the request: the state may have changed while it was queued.
-                run.request.take_back();
-                Input::Elapsed
-            }
+            Step::Send(..) if must_wait => turn.wait(host, run, now.monotonic).await,
             Step::Send(mut request, limit) => {
                 let (recorder, resends) = (&shared.recorder, run.resend_count());
                 let mut attempt =
                     ActiveAttempt::start(host, recorder, login.as_deref(), &mut request, resends, now.monotonic);
                 let result = dpop::send(host, &shared.clock_skew, request, limit, run.request.deadline).await;
                 attempt.end(result.as_ref());
+                turn.end_flight(result.as_ref().and_then(|result| result.as_ref().ok()));
                 match result {
-                    Some(Ok(response)) => {
-                        flight.end(Some(&response));
-                        Input::Response(response)
-                    }
+                    Some(Ok(response)) => Input::Response(response),
                     Some(Err(failure)) => Input::Failed(failure),
                     None => timed_out(limit),
                 }
@@ -205,24 +166,4 @@ fn follow_login<'a, H: Host>(
 
 fn timed_out(limit: Duration) -> Input {
     Input::Failed(Failure::new(FailureKind::Timeout, format!("no response within {} ms", limit.as_millis())))
-}
-
-/// Ends the flight of a read that others may share, also if the read fails or is cancelled.
-struct Flight<'a> {
-    shared: &'a SharedSession,
-    sender: Option<Sender>,
-}
-
-impl Flight<'_> {
-    fn end(&mut self, response: Option<&Response>) {
-        if let Some(sender) = self.sender.take() {
-            drop(self.shared.with(|session| session.flights.end(&sender, response)));
-        }
-    }
-}
-
-impl Drop for Flight<'_> {
-    fn drop(&mut self) {
-        self.end(None);
-    }
 }

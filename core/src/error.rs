@@ -441,6 +441,11 @@ impl Error {
         self.because(reason)
     }
 
+    /// Like [`Self::into_indeterminate`] if `in_doubt`, unless the error already is.
+    pub(crate) fn indeterminate_if(self, in_doubt: bool) -> Self {
+        if in_doubt && self.code() != Code::Indeterminate { self.into_indeterminate() } else { self }
+    }
+
     /// The stable code.
     #[must_use]
     pub fn code(&self) -> Code {

@@ -224,8 +224,8 @@ pub enum Notice<'a> {
     LeaderUnavailable,
     /// The leader serves reads again, after [`Notice::LeaderUnavailable`].
     LeaderAvailable,
-    /// A change started from data that a standby may have served, because the client has no way to the leader. It is
-    /// reported once.
+    /// A change started from data that a standby or a deposed leader may have served, because strong reads are
+    /// blocked. It is reported once.
     WrappingUnavailable,
     /// A rotation ended, but couldn't delete the secret in which it stages the new value.
     StageNotDeleted {
@@ -234,6 +234,8 @@ pub enum Notice<'a> {
         /// The error code of the deletion.
         code: Code,
     },
+    /// Reads may be stale although the leader is available, because they don't reach it. It is reported once.
+    LeaderBypassed,
 }
 
 impl fmt::Display for Notice<'_> {
@@ -270,9 +272,14 @@ impl fmt::Display for Notice<'_> {
             ),
             Self::LeaderAvailable => f.write_str("LEADER_AVAILABLE: the leader serves reads again"),
             Self::WrappingUnavailable => f.write_str(
-                "WRAPPING_UNAVAILABLE: changes may start from a standby's outdated copy of a secret, because a policy \
-                 or proxy blocks the way to the leader; allow response wrapping and sys/wrapping/, or list \
-                 the cluster's nodes",
+                "WRAPPING_UNAVAILABLE: changes may start from an outdated copy of a secret, and bring back a destroyed \
+                 value, because a policy, a proxy or an old standby blocks strong reads; allow response wrapping and \
+                 sys/wrapping/",
+            ),
+            Self::LeaderBypassed => f.write_str(
+                "LEADER_BYPASSED: standbys may serve reads through this address, and miss recent changes by other \
+                 clients; let proxies pass X-Vault-Index, and on OpenBao 2.5 and 2.6 list the nodes, unless the \
+                 servers set disable_standby_reads",
             ),
             Self::StageNotDeleted { stage, code } => write!(
                 f,

@@ -16,6 +16,7 @@
 //! | [`http`] | requests, responses and failures as plain data |
 //! | `call` | API calls as data: a request and its response parser |
 //! | `request_loop` | the state machine for one call: token, node selection, retries, deadline |
+//! | `route` | which node serves a request: the way to the leader, and the fallback to standbys |
 //! | `host` | the trait that a host implements |
 //! | `drive` | runs the request loop on a host |
 //! | `operation` | the public operations: read, write, patch, rotate, delete, metadata, lists, administration |
@@ -41,6 +42,7 @@ mod hash;
 mod host;
 mod operation;
 mod request_loop;
+mod route;
 mod rules;
 mod secret;
 mod session;

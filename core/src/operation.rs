@@ -12,15 +12,14 @@
 //! | [`Request`](crate::http::Request) | one attempt, as the host sends it |
 
 mod backend;
+mod base;
 mod cached;
 mod change;
 mod confirm;
 mod engines;
-mod fresh;
 mod keep;
 mod kv1;
 mod kv2;
-mod leader;
 mod list;
 mod manage;
 mod metadata;
@@ -31,10 +30,12 @@ mod read;
 mod read_many;
 mod rotation;
 mod rounds;
+mod route;
 mod search;
 mod secrets;
 mod secrets_api;
 mod send;
+mod strong;
 pub(crate) mod sys;
 mod transfer;
 mod watch;
@@ -49,7 +50,8 @@ use crate::config::{DAY, Settings};
 use crate::drive::{SharedSession, drive};
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
-use crate::request_loop::{CallRun, CallSummary, Route, Routing};
+use crate::request_loop::{CallRun, CallSummary};
+use crate::route::{Route, Routing};
 use crate::session::Session;
 use crate::session::cache::ReadId;
 use crate::session::nodes::NodeId;
@@ -453,18 +455,18 @@ impl<H: Host> Operation<'_, H> {
             .then(|| CacheInvalidation { shared: &self.client.shared, key: None });
         let may_divert = self.node.is_none() && !spec.is_about_node() && !spec.is_for_secrets_api();
         let result = if may_divert && spec.is_read() {
-            self.send_read(spec, None).await
+            self.send_read(spec, Route::Read, None).await
         } else {
-            // See `send_change`. Other requests may be for an engine that standbys serve, such as transit.
+            // See `send`. Other requests may be for an engine that standbys serve, such as transit.
             let is_secret_change = may_divert && !spec.method.is_read() && call::secret_of(&spec.target).is_some();
             let route = if is_secret_change { Route::Leader } else { Route::Any };
-            self.send_routed(spec.clone(), Routing::new(route, None)).await
+            self.send_request(spec.clone(), Routing::new(route)).await
         };
         let result = match result {
             // All the nodes tried are behind, so read from the leader.
             Err(error) if error.code() == Code::StaleRead && self.node.is_none() && spec.is_read() => {
                 // Boxed so that this rare path doesn't enlarge the future of every call.
-                Box::pin(self.read_at_leader(spec)).await
+                Box::pin(self.read_strong(spec)).await
             }
             result => result,
         };
@@ -475,41 +477,33 @@ impl<H: Host> Operation<'_, H> {
         result
     }
 
-    /// Sends a call to any node that is new enough, and parses its response.
-    async fn send<T>(&self, call: &Call<T>) -> Result<(T, CallSummary)> {
-        let (response, run) =
-            self.send_to(call.spec.clone(), self.node, self.deadline, false, Routing::default()).await?;
+    /// Sends a call along `route`, and parses its response. A change of a secret needs [`Route::Leader`]: a standby
+    /// would check it against its own data first, and could reject or ignore it.
+    async fn send<T>(&self, call: &Call<T>, route: Route) -> Result<(T, CallSummary)> {
+        let (response, run) = self.send_request(call.spec.clone(), Routing::new(route)).await?;
         self.name_node_on_error(call.parse(response), run)
     }
 
-    /// Sends a change of a secret, and parses its response. A standby would check the change against its own data first,
-    /// and could reject or ignore it, so it is told to forward the change.
-    async fn send_change<T>(&self, call: &Call<T>) -> Result<(T, CallSummary)> {
-        self.send_guarded(call, &mut false).await
-    }
-
-    /// Sends a request and returns the unparsed response.
-    async fn send_routed(&self, spec: Arc<RequestSpec>, routing: Routing) -> Result<CallResponse> {
-        self.send_to(spec, self.node, self.deadline, false, routing).await
-    }
-
-    /// Sends a request to `node`, or to any node, retrying until `deadline`. Set `in_doubt` if an earlier attempt got
-    /// no response and may have been applied.
-    async fn send_to(
-        &self,
-        spec: Arc<RequestSpec>,
-        node: Option<NodeId>,
-        deadline: Duration,
-        in_doubt: bool,
-        routing: Routing,
-    ) -> Result<CallResponse> {
+    /// Runs the request loop for one request, and returns the unparsed response.
+    async fn send_request(&self, spec: Arc<RequestSpec>, routing: Routing) -> Result<CallResponse> {
         self.enter().await?;
         let Client { host, shared, .. } = self.client;
         self.client.check_backend(&spec)?;
-        let mut run = CallRun::new(spec, node, deadline, shared.next_seed(host));
-        (run.request.in_doubt, run.request.routing) = (in_doubt, routing);
+        let mut run = CallRun::new(spec, self.node, self.deadline, shared.next_seed(host));
+        run.request.routing = routing;
         let response = drive(host, shared, &mut run).await?;
         Ok((response, run.summary()))
+    }
+
+    /// Returns a part of this operation, which takes at most `limit` and is pinned to `node`, if that is given. It runs
+    /// in this operation's slot.
+    fn limited(&self, node: Option<NodeId>, limit: Duration) -> Self {
+        let deadline = self.deadline.min(self.now().saturating_add(limit));
+        Self { client: self.client, node, shared_read: ReadId::default(), deadline, slot: None }
+    }
+
+    fn now(&self) -> Duration {
+        self.client.host.now().monotonic
     }
 
     /// Waits before the next attempt. Returns `false` if no time is left for one.
@@ -519,7 +513,7 @@ impl<H: Host> Operation<'_, H> {
 
     async fn pause_for(&self, duration: Duration) -> bool {
         loop {
-            let now = self.client.host.now().monotonic;
+            let now = self.now();
             // Retries made by an operation also count against the retry budget.
             let taken = self.session(|session| session.retry_budget.take(now));
             let wait = taken.err().unwrap_or(duration);

@@ -17,7 +17,6 @@ mod login_attempts;
 mod redirect;
 mod refusal;
 mod retry;
-mod route;
 mod verdict;
 
 use std::ops::ControlFlow;
@@ -32,6 +31,7 @@ use crate::config::Source;
 use crate::error::{Code, Error, Result};
 use crate::host::Now;
 use crate::http::{Failure, Request, Response};
+use crate::route::ServedBy;
 use crate::rules::Rule;
 use crate::session::Session;
 use crate::session::flights::Key;
@@ -41,7 +41,6 @@ use crate::shared_request::{Requester, Waiter};
 use login::{Login, LoginProgress};
 use login_attempts::LoginAttempts;
 use retry::{Progress, RetriedRequest};
-pub(crate) use route::{Route, Routing, ServedBy};
 
 /// Returns the grace period after a shared request that timed out after `time`. Waiters whose deadline falls within it
 /// share the failure: otherwise each would start an attempt that can't finish.
@@ -165,7 +164,12 @@ impl CallRun {
 
     /// Identifies the request of the last [`Step::Send`], if other reads may share it.
     pub fn flight_key(&self) -> Option<Key> {
-        self.request.flight_key(self.generation).filter(|_| matches!(self.phase, Phase::Calling))
+        let RetriedRequest { spec, routing, node, attempts, is_probe, refused, .. } = &self.request;
+        let is_first = matches!(self.phase, Phase::Calling) && *attempts == 1 && !is_probe && refused.is_none();
+        // With inline authentication, each sharer would count the response as a login attempt.
+        let partition = routing.partition.filter(|_| is_first && !self.request.carries_credential())?;
+        let (target, token) = (spec.target.clone(), self.generation);
+        Some(Key { target, partition, token, node: *node, is_forwarded: routing.is_forwarded })
     }
 
     /// Returns the operation name of the login or token renewal in progress.
@@ -218,7 +222,7 @@ impl CallRun {
     fn done(&self, session: &Session, result: Result<ServerResponse>) -> Step {
         let is_change = self.request.spec.replay != Replay::Harmless && session.rules.is_active(Rule::DoubtIsTold);
         let in_doubt = self.request.in_doubt && is_change;
-        Step::Done(result.map_err(|error| if in_doubt { error.into_indeterminate() } else { error }))
+        Step::Done(result.map_err(|error| error.indeterminate_if(in_doubt)))
     }
 
     /// Completes the call after the client was closed. Uses a response that has arrived, but sends nothing more.

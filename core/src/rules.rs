@@ -41,6 +41,10 @@ rules! {
     ReadsGoToLeader = "reads-go-to-leader",
     /// A change that carries over stored data reads it from the leader.
     ChangesStartAtLeader = "changes-start-at-leader",
+    /// A change that carries over other keys reads them with a strong read.
+    CarriedKeysAreConfirmed = "carried-keys-are-confirmed",
+    /// Behind one address, a read makes several attempts before it gives up on the leader.
+    SilentNodeIsRetried = "silent-node-is-retried",
     /// A read shares only a request that was sent after it began.
     SharedReadIsNew = "shared-read-is-new",
     /// A check-and-set mismatch is reported as a conflict only after a leader read confirms it.

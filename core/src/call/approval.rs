@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::RequestSpec;
 use super::object::Object;
-use crate::error::{Code, Error};
+use crate::error::{Code, Error, Result};
 use crate::http::Response;
 use crate::secret::read_json;
 use crate::sys::Wrapped;
@@ -17,6 +17,11 @@ const WRAPPED_PREFIX: &[u8] = br#"{"request_id":"","#;
 
 /// The endpoints that return a wrapping token without being asked to.
 const WRAPPING_ENDPOINTS: [&str; 2] = ["sys/wrapping/", "sys/replication/"];
+
+/// Returns `true` if the response is a wrapping token.
+pub(crate) fn is_wrapped(response: &Response) -> bool {
+    response.body().starts_with(WRAPPED_PREFIX) && wrap_info(response.body()).is_some()
+}
 
 /// Returns [`Code::ApprovalRequired`] if a successful response is a control group's wrapping token.
 pub(crate) fn deferral(spec: &RequestSpec, response: &Response) -> Option<Error> {
@@ -34,17 +39,20 @@ pub(crate) fn deferral(spec: &RequestSpec, response: &Response) -> Option<Error>
     Some(Error::new(Code::ApprovalRequired).about(spec.path().to_owned()).because(reason))
 }
 
-/// Returns [`Code::ApprovalRequired`] if `document` is the response to a change that a control group without a TTL has
-/// dropped. It has every field of OpenBao's envelope, but no content; an executed change responds with 204 instead.
-pub(super) fn dropped(spec: &RequestSpec, document: &Value) -> Option<Error> {
+/// Fails if `document` is the response to a request that a control group without a TTL has dropped. It has every field
+/// of OpenBao's envelope, but no content; an executed change responds with 204 instead.
+pub(super) fn check_dropped(spec: &RequestSpec, document: &Value) -> Result<()> {
     let is_empty =
         ["data", "wrap_info", "warnings", "auth"].iter().all(|name| document.get(name) == Some(&Value::Null));
     // Only Vault reports the mount's type.
-    (is_empty && document.get("mount_type").is_none()).then(|| {
-        let error = Error::new(Code::ApprovalRequired).about(spec.path().to_owned());
-        let error = error.because("a control group without a ttl dropped the request");
-        error.with_advice("give the control group a ttl, so that requests can be approved")
-    })
+    if is_empty && document.get("mount_type").is_none() { Err(dropped(spec)) } else { Ok(()) }
+}
+
+/// Returns the error for a request that a control group without a TTL has dropped.
+pub(crate) fn dropped(spec: &RequestSpec) -> Error {
+    let error = Error::new(Code::ApprovalRequired).about(spec.path().to_owned());
+    let error = error.because("a control group without a ttl dropped the request");
+    error.with_advice("give the control group a ttl, so that requests can be approved")
 }
 
 fn wrap_info(body: &[u8]) -> Option<Wrapped> {

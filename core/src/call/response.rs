@@ -340,7 +340,7 @@ impl ServerResponse {
 
     /// Checks for success and discards the body.
     pub fn nothing(spec: &RequestSpec, response: Self) -> Result<()> {
-        approval::dropped(spec, Self::whole(spec, response)?.expose()).map_or(Ok(()), Err)
+        approval::check_dropped(spec, Self::whole(spec, response)?.expose())
     }
 }
 
@@ -354,7 +354,8 @@ pub(crate) fn parse<T: DeserializeOwned>(spec: &RequestSpec, response: &Response
 
 /// Parses the body as an object. Returns `None` for other JSON values, and an error for invalid JSON.
 fn parse_object(spec: &RequestSpec, response: &Response) -> Result<Option<Object>> {
-    parse(spec, response).map(Object::of)
+    let document: SecretValue = parse(spec, response)?;
+    approval::check_dropped(spec, document.expose()).map(|()| Object::of(document))
 }
 
 fn unexpected_shape(spec: &RequestSpec, response: &Response) -> Error {

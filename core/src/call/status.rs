@@ -12,6 +12,10 @@ pub(crate) struct NodeStatus {
     standby: bool,
     #[serde(default)]
     replication_performance_mode: String,
+    #[serde(default)]
+    version: String,
+    /// Only Vault has this field.
+    enterprise: Option<bool>,
 }
 
 impl NodeStatus {
@@ -27,6 +31,20 @@ impl NodeStatus {
     /// if their storage supports high availability.
     pub fn standbys_serve(&self) -> bool {
         self.replication_performance_mode != "disabled"
+    }
+
+    /// Returns `true` for Vault and for OpenBao before 2.5, whose mode says nothing about their storage.
+    pub fn may_have_standbys(&self) -> bool {
+        self.enterprise.is_some() || self.version().is_some_and(|version| version < (2, 5))
+    }
+
+    pub fn has_control_groups(&self) -> bool {
+        self.enterprise.is_none() && self.version() >= Some((2, 7))
+    }
+
+    fn version(&self) -> Option<(u32, u32)> {
+        let mut numbers = self.version.split('.').map(str::parse);
+        Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
     }
 }
 

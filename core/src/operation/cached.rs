@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::read::{Base, no_such_key};
+use super::read::no_such_key;
 use super::{Client, ReadOptions};
 use crate::drive::SharedSession;
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, fill_random};
 use crate::observe::count_cache_hit;
 use crate::request_loop::grace;
+use crate::route::Route;
 use crate::rules::Rule;
 use crate::secret::Secret;
 use crate::session::cache::{CacheMetrics, CachedSecret, Lookup, Partition, Query, SharedRead};
@@ -89,7 +90,7 @@ impl<H: Host> Client<H> {
             partition: options.cached.partition.unwrap_or_default(),
             // `min_version` doesn't apply to a pinned version.
             min_version: if pin == 0 { options.min_version } else { 0 },
-            strong: options.strong || options.base != Base::No,
+            strong: options.strong || options.route != Route::Read,
             max_age: options.cached.max_age,
         };
         let mut at = self.host.now();

@@ -17,7 +17,8 @@ use crate::call::size::require_readable;
 use crate::call::{Call, Observation};
 use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
-use crate::request_loop::{CallSummary, Routing, ServedBy};
+use crate::request_loop::CallSummary;
+use crate::route::{Route, ServedBy};
 use crate::rules::Rule;
 use crate::secret::SecretValue;
 use crate::uri::SecretUri;
@@ -57,10 +58,10 @@ impl<H: Host> Operation<'_, H> {
             // Nothing is carried over, and a stale version only costs another round.
             Purpose::Write if uri.fragment().is_none() => ReadOptions::new(),
             Purpose::Write | Purpose::Rotate => ReadOptions::OR_MISSING,
-            Purpose::RotateExisting => ReadOptions::new().for_change(),
+            Purpose::RotateExisting => ReadOptions::EXACT,
         };
         loop {
-            let (mut held, run) = self.read_version(at, None, options).await.map_err(explain_denied_read)?;
+            let (mut held, run) = self.read_base(uri, options).await.map_err(explain_denied_read)?;
             if purpose == Purpose::RotateExisting {
                 held = require_existing(uri, held).map_err(|error| self.with_node(&run, error))?;
             }
@@ -74,10 +75,10 @@ impl<H: Host> Operation<'_, H> {
                 Err(error)
                     if error.code() == Code::CasConflict
                         && base.version == 0
-                        && run.served_by != ServedBy::Leader
-                        && options != ReadOptions::new().for_change() =>
+                        && run.served_by < ServedBy::Leader
+                        && options != ReadOptions::EXACT =>
                 {
-                    options = ReadOptions::new().for_change();
+                    options = ReadOptions::EXACT;
                 }
                 Err(error) => return Err(error),
             }
@@ -119,10 +120,11 @@ impl<H: Host> Operation<'_, H> {
         let mut in_doubt = false;
         loop {
             let seen_revision = self.session(|session| session.seen.revision());
-            let (wrote, run) = match self.send_guarded(call, &mut in_doubt).await {
-                Err(error) => return Err(self.remove_from_kv1(at, error).await),
+            let (wrote, run) = match self.send(call, Route::Leader).await {
+                Err(error) => return Err(self.remove_from_kv1(at, error.indeterminate_if(in_doubt)).await),
                 Ok(result) => result,
             };
+            in_doubt |= run.in_doubt;
             let written = match wrote {
                 WriteResponse::Version(written) => Some(written),
                 WriteResponse::Mismatch(error) => {
@@ -153,7 +155,7 @@ impl<H: Host> Operation<'_, H> {
         data: &SecretValue,
     ) -> Result<Written> {
         let (before, seen_revision) = self.session(|session| session.last_seen(key));
-        let written = match self.send_change(call).await {
+        let written = match self.send(call, Route::Leader).await {
             Ok((WriteResponse::Version(written), _)) => written,
             Ok((WriteResponse::Mismatch(error), run)) => return Err(self.with_node(&run, error)),
             Err(error) if error.code() == Code::Indeterminate => match self.version_at_leader(at, None).await {
@@ -173,15 +175,6 @@ impl<H: Host> Operation<'_, H> {
         Ok(written)
     }
 
-    /// Sends a check-and-set change. `in_doubt` tracks, across calls, whether an attempt may have been applied without
-    /// a response.
-    pub(super) async fn send_guarded<T>(&self, call: &Call<T>, in_doubt: &mut bool) -> Result<(T, CallSummary)> {
-        let (response, run) =
-            self.send_to(call.spec.clone(), self.node, self.deadline, *in_doubt, Routing::to_leader()).await?;
-        *in_doubt = run.in_doubt;
-        self.name_node_on_error(call.parse(response), run)
-    }
-
     /// Marks a node that rejected a correct version as suspect, and waits briefly for it to catch up. Fails if there is
     /// no time left to retry.
     pub(super) async fn avoid_lagging_node(&self, run: &CallSummary, path: &str, in_doubt: bool) -> Result<()> {
@@ -191,7 +184,7 @@ impl<H: Host> Operation<'_, H> {
         }
         let reason = "a lagging node rejected the change although the version is current";
         let error = self.with_node(run, Error::new(Code::StaleRead).about(path.to_owned()).because(reason));
-        Err(if in_doubt { error.into_indeterminate() } else { error })
+        Err(error.indeterminate_if(in_doubt))
     }
 
     /// Returns the error for a change whose outcome is unknown.
@@ -322,7 +315,7 @@ impl<H: Host> Operation<'_, H> {
             [] => kv2::delete_latest(at),
             _ => kv2::change_versions(at, change, versions)?,
         };
-        let ((), mut run) = self.send_change(&call).await?;
+        let ((), mut run) = self.send(&call, Route::Leader).await?;
         self.session(|session| session.seen.changed(key, versions, change != VersionChange::Undelete));
         if run.is_current {
             return Ok(());
@@ -363,7 +356,7 @@ impl<H: Host> Operation<'_, H> {
             // Retry by version number, so that a newer version is never deleted.
             let newest = [version];
             let call = kv2::change_versions(at, change, if versions.is_empty() { &newest } else { versions })?;
-            run = self.send_change(&call).await.map_err(Error::into_indeterminate)?.1;
+            run = self.send(&call, Route::Leader).await.map_err(Error::into_indeterminate)?.1;
         }
     }
 

@@ -12,7 +12,7 @@ use crate::call::object::Object;
 use crate::call::{Call, Replay, ServerResponse};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
-use crate::request_loop::{Route, Routing, ServedBy};
+use crate::route::{Route, Routing, ServedBy};
 use crate::secret::SecretValue;
 use crate::uri::{Engine, EngineUri, Provider};
 
@@ -62,13 +62,13 @@ impl<H: Host> Operation<'_, H> {
         }
         // A standby would rewrap with its own newest key version, which the caller may be about to retire.
         let mut response = if call.spec.path().rsplit('/').nth(1) == Some(EngineAction::Rewrap.name()) {
-            Box::pin(self.send_fresh(&call.spec, Route::Leader, None, false)).await?
+            Box::pin(self.send_read(&call.spec, Route::LeaderIfFound, None)).await?
         } else {
-            self.send_routed(call.spec.clone(), Routing::default()).await?
+            self.send_request(call.spec.clone(), Routing::default()).await?
         };
         // Standbys serve transit, and may not know a new key or version yet.
         if call.spec.replay == Replay::Harmless
-            && response.1.served_by != ServedBy::Leader
+            && response.1.served_by < ServedBy::Leader
             && response.0.lacks_transit_key()
         {
             response = Box::pin(self.confirm_rejection(&call.spec, response)).await?;

@@ -223,7 +223,7 @@ impl<H: Host> Client<H> {
     ) -> Result<Secret> {
         check_versions(version.as_slice())?;
         let operation = self.begin();
-        let (read, run) = operation.read_consistent(at, version, call, options).await?;
+        let (read, run) = operation.read_consistent(at, version, call, options, None).await?;
         require_data(read.version_state(), at, &at.key(), version).map_err(|error| operation.with_node(&run, error))
     }
 

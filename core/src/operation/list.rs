@@ -10,10 +10,11 @@ use serde::Serialize;
 use super::backend::Backend;
 use super::secrets_api::ViaSecretsApi;
 use super::{Client, Operation};
-use crate::call::Call;
 use crate::call::kv2::list::{self, Entry, Folder, Item, Items, PageSize, Part};
+use crate::call::{Call, approval};
 use crate::error::{Code, Result};
 use crate::host::Host;
+use crate::route::{Route, Way};
 use crate::uri::{escape, unescape};
 
 /// The default and maximum number of names per page.
@@ -204,6 +205,9 @@ impl<T> Pages<T> {
                 }
                 found => found?,
             };
+            if found.is_none() && self.after.is_none() && !matches!(size, PageSize::Limit(_)) {
+                Box::pin(operation.check_dropped(&self.folder, self.part)).await?;
+            }
             let is_end = found.is_some();
             let mut items = found.unwrap_or_default();
             let count = items.len();
@@ -288,6 +292,20 @@ impl<H: Host> Operation<'_, H> {
                 _ => Err(error),
             },
             Err(error) => Err(error.about(at.key())),
+        }
+    }
+
+    /// Fails if a control group without a TTL drops lists of `folder`, which then look empty. An executed request for
+    /// the page after the last possible name returns 200; see [`PageSize::Allowed`].
+    async fn check_dropped(&self, folder: &Folder, part: Part) -> Result<()> {
+        if folder.is_kv1 || (self.survey().await != Way::Forwarded && !self.session(|it| it.leader.has_control_groups))
+        {
+            return Ok(());
+        }
+        let call = list::list(folder, part, Some("\u{10FFFF}"), PageSize::Allowed);
+        match self.send(&call, Route::Any).await {
+            Ok((None, run)) => Err(self.with_node(&run, approval::dropped(&call.spec))),
+            _ => Ok(()),
         }
     }
 

@@ -13,6 +13,7 @@ use crate::call::metadata::{self, CustomMetadata, Metadata, MetadataChange, Meta
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::request_loop::CallSummary;
+use crate::route::Route;
 use crate::uri::path::{Mount, SecretPath};
 
 const AT_LEADER: ReadOptions = ReadOptions::new().strong();
@@ -28,8 +29,7 @@ impl<H: Host> Operation<'_, H> {
         cas: Option<u64>,
     ) -> Result<()> {
         change.check(how, at.metadata_path())?;
-        let mut options =
-            if how == CustomMetadata::Merge { ReadOptions::new().for_change() } else { ReadOptions::OR_MISSING };
+        let mut options = if how == CustomMetadata::Merge { ReadOptions::EXACT } else { ReadOptions::OR_MISSING };
         let mut rounds = Rounds::default();
         loop {
             let (held, run) = match self.metadata(at, options).await {
@@ -92,13 +92,15 @@ impl<H: Host> Operation<'_, H> {
         let _changes = self.changes(at);
         let mut in_doubt = false;
         loop {
-            let (changed, run) = self.send_guarded(&call, &mut in_doubt).await?;
+            let (changed, run) =
+                self.send(&call, Route::Leader).await.map_err(|error| error.indeterminate_if(in_doubt))?;
+            in_doubt |= run.in_doubt;
             if matches!(changed, MetadataResponse::Done) {
                 return Ok(());
             }
             // Without `cas`, a rejection can only mean that a patch found no secret.
             let Some(cas) = cas else { return Err(self.with_node(&run, not_found(at))) };
-            let mark_indeterminate = |error: Error| if in_doubt { error.into_indeterminate() } else { error };
+            let mark_indeterminate = |error: Error| error.indeterminate_if(in_doubt);
             let (held, looked) = match self.metadata(at, AT_LEADER).await {
                 // Without read permission, the mismatch can't be verified.
                 Err(error) if error.code() == Code::PermissionDenied && !in_doubt => {
@@ -141,7 +143,7 @@ impl<H: Host> Operation<'_, H> {
         loop {
             // Set before sending: a concurrent read can see the deletion before its response arrives.
             self.session(|session| session.seen.expect_deletion(key, true));
-            let ((), run) = self.send_change(&call).await.inspect_err(|error| {
+            let ((), run) = self.send(&call, Route::Leader).await.inspect_err(|error| {
                 self.session(|session| session.seen.expect_deletion(key, error.code() == Code::Indeterminate));
             })?;
             if before.version > 0 {
@@ -171,7 +173,7 @@ impl<H: Host> Operation<'_, H> {
         match self.run(config::write(mount, wanted)?).await {
             Err(error) if error.code() == Code::Indeterminate => {
                 let read: Call<Kv2Config> = config::read(mount);
-                match self.read_at_leader(&read.spec).await.and_then(|(response, _)| read.parse(response)) {
+                match self.read_strong(&read.spec).await.and_then(|(response, _)| read.parse(response)) {
                     Ok(found) if found == *wanted => Ok(()),
                     _ => Err(error),
                 }

@@ -12,6 +12,7 @@ use crate::call::kv2::mount::{self, MountInfo};
 use crate::call::kv2::{self, Address};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
+use crate::route::Route;
 
 impl<H: Host> Operation<'_, H> {
     /// Rejects a change to a mount that isn't KVv2, before it is sent.
@@ -26,7 +27,7 @@ impl<H: Host> Operation<'_, H> {
             return Ok(());
         }
         // The engine is unknown, and the change could destroy a KVv1 secret. Read first, which fails on such a secret.
-        match self.send(&kv2::read_call(at, None)).await {
+        match self.send(&kv2::read_call(at, None), Route::Any).await {
             Err(error) if error.code() != Code::PermissionDenied => Err(error),
             _ => Ok(()),
         }
@@ -50,7 +51,7 @@ impl<H: Host> Operation<'_, H> {
             return Ok(known);
         }
         let find = mount::find(mount);
-        let found = self.send_read(&find.spec, None).await;
+        let found = self.send_read(&find.spec, Route::Read, None).await;
         let is_kv2 = match found.and_then(|(response, run)| self.name_node_on_error(find.parse(response), run)) {
             Ok((found, run)) if !self.is_at(&found, mount) => {
                 let error = Error::new(Code::MountNotFound).about(at.key()).because(found.instead_of(mount));
@@ -62,7 +63,7 @@ impl<H: Host> Operation<'_, H> {
                 None => return Err(self.explain_denied_lookup(at).await),
             },
             Err(error) if is_endpoint_unavailable(&error) || self.is_inline_refused(&error) => {
-                match self.send(&mount::probe(at)).await {
+                match self.send(&mount::probe(at), Route::Any).await {
                     Ok((is_kv2, _)) => Some(is_kv2),
                     Err(error) if is_endpoint_unavailable(&error) || error.code() == Code::PermissionDenied => None,
                     Err(error) => return Err(error),
@@ -85,7 +86,7 @@ impl<H: Host> Operation<'_, H> {
         }
         let error = |code, reason: String| Error::new(code).about(mount.to_owned()).because(reason);
         let find = mount::find(mount);
-        let found = self.send_read(&find.spec, None).await;
+        let found = self.send_read(&find.spec, Route::Read, None).await;
         let found = match found.and_then(|(response, run)| self.name_node_on_error(find.parse(response), run)) {
             Ok((found, _)) if self.is_at(&found, mount) => Some(found),
             Ok((found, _)) => return Err(error(Code::MountNotFound, found.instead_of(mount))),
@@ -126,7 +127,7 @@ impl<H: Host> Operation<'_, H> {
                 Some(own) => [own, "/", namespace].concat().into(),
                 None => namespace.into(),
             };
-            match self.send(&mount::find(name).in_namespace(&namespace)).await {
+            match self.send(&mount::find(name).in_namespace(&namespace), Route::Any).await {
                 Ok((found, _)) if found.is_at(None, name) => return Some(found),
                 _ => {}
             }
@@ -142,7 +143,7 @@ impl<H: Host> Operation<'_, H> {
             let reason = format!("nothing is mounted at exactly {}, or no policy allows access to it", at.parts().0);
             return Error::new(Code::MountNotFound).about(at.key()).because(reason);
         }
-        match self.send(&kv2::read_call(at, None)).await {
+        match self.send(&kv2::read_call(at, None), Route::Any).await {
             Err(error) => self.with_mount(at, error).await,
             Ok((_, run)) => {
                 let reason = format!("nothing is mounted at exactly {}", at.parts().0);
@@ -161,7 +162,7 @@ impl<H: Host> Operation<'_, H> {
             _ => return error,
         };
         let (mount, _) = at.parts();
-        match self.send(&mount::find(&path)).await {
+        match self.send(&mount::find(&path), Route::Any).await {
             Ok((found, run)) if !self.is_at(&found, mount) => {
                 let error = Error::new(Code::MountNotFound).about(at.key()).because(found.instead_of(mount));
                 self.with_node(&run, error)
@@ -177,7 +178,7 @@ impl<H: Host> Operation<'_, H> {
             return error;
         }
         self.session(|session| session.mounts.forget(at.parts().0));
-        let reason = match self.send(&kv2::delete_latest(at)).await {
+        let reason = match self.send(&kv2::delete_latest(at), Route::Any).await {
             Ok(_) => {
                 "the mount is KVv1; the written value was removed, with any secret that was there before".to_owned()
             }

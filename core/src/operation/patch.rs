@@ -47,7 +47,8 @@ impl<H: Host> Operation<'_, H> {
         name: &(dyn Display + Sync),
         rounds: &mut Rounds,
     ) -> Result<Change> {
-        let mut options = ReadOptions::new().for_change();
+        // The server merges a PATCH into its own newest version, so only a local merge carries data over.
+        let mut options = ReadOptions::EXACT;
         loop {
             let (held, run) = match self.read_version(at, None, options).await {
                 // The token may be allowed to patch but not to read, which rules out a local merge.
@@ -60,7 +61,7 @@ impl<H: Host> Operation<'_, H> {
             };
             let base = held.observation();
             if let Some(cas) = cas.filter(|cas| *cas != base.version) {
-                if options == ReadOptions::new().strong() {
+                if options.strong {
                     let reason = format!("the newest version is {}, not {cas}", base.version);
                     let error = Error::new(Code::CasConflict).about(name.to_string()).because(reason);
                     return Err(self.with_node(&run, error));
@@ -69,7 +70,22 @@ impl<H: Host> Operation<'_, H> {
                 continue;
             }
             let secret = require_data(held, at, name, None).map_err(|error| self.with_node(&run, error))?;
-            match self.patch_onto(at, changes, base, secret.expose()).await {
+            let merged = SecretValue::from(merge(secret.expose(), changes.expose()));
+            let mut patched = None;
+            // OpenBao can only patch an object, and the stored data may be `null`.
+            if !options.is_carried && secret.expose().is_object() {
+                let call = kv2::patch_call(at, changes, Some(base.version))?;
+                patched = Some(self.write_version(at, &call, &merged, Some(base)).await);
+            }
+            let written = match patched.filter(|patched| !patched.as_ref().is_err_and(is_patch_rejected)) {
+                Some(written) => written,
+                None if !options.is_carried && self.may_be_outdated(&run) => {
+                    options = options.for_change();
+                    continue;
+                }
+                None => self.write(at, &merged, Some(base)).await,
+            };
+            match written {
                 Ok(written) => return Ok(change(written)),
                 // Either the node is lagging or the secret was just deleted. A leader read will show which.
                 Err(error) if error.code() == Code::NotFound && rounds.advance() => {
@@ -93,25 +109,6 @@ impl<H: Host> Operation<'_, H> {
                 session.nodes.suspect(node);
             }
         });
-    }
-
-    async fn patch_onto(
-        &self,
-        at: Address<'_>,
-        changes: &SecretValue,
-        base: Observation,
-        held: &Value,
-    ) -> Result<Written> {
-        let merged = SecretValue::from(merge(held, changes.expose()));
-        // OpenBao can only patch an object, and the stored data may be `null`.
-        if held.is_object() {
-            let call = kv2::patch_call(at, changes, Some(base.version))?;
-            match self.write_version(at, &call, &merged, Some(base)).await {
-                Err(error) if is_patch_rejected(&error) => {}
-                result => return result,
-            }
-        }
-        self.write(at, &merged, Some(base)).await
     }
 
     /// Writes the version after `base` as a patch. OpenBao accepts at most 1000 strings per request, and a patch of a

@@ -1,27 +1,25 @@
 //! Reads of a secret. Whichever node serves one, it never returns older state than the client has already seen.
 //!
-//! A plain read is one request, by default to the leader ([`super::fresh`]). If its response is older than the last state seen of the secret
-//! ([`crate::session::last_seen`]), a leader read ([`super::leader`]) fetches the current state.
+//! A plain read is one request, to the node that [`crate::route`] chooses. If its response is older than the last state
+//! seen of the secret ([`crate::session::last_seen`]), a [strong read](super::strong) fetches the current state.
 
 use std::fmt::Display;
 use std::time::Duration;
 
 use super::Operation;
-use super::leader::{LeaderRead, stale};
+use super::strong::{StrongRead, stale};
 use crate::call::kv2::{self, Address, ReadResponse, VersionState};
 use crate::call::metadata::{self, Metadata};
 use crate::call::{Call, Observation, RequestSpec};
-use crate::error::{Code, Error, Reason, Result};
+use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
-use crate::request_loop::{CallSummary, Route, ServedBy};
+use crate::request_loop::CallSummary;
+use crate::route::{Route, ServedBy};
 use crate::rules::Rule;
 use crate::secret::Secret;
 use crate::session::last_seen::LastSeen;
 use crate::session::nodes::NodeId;
 use crate::uri::SecretUri;
-
-/// How long changes don't attempt a wrapped read after a proxy or an old standby has prevented one.
-const WRAPPING_RETRY: Duration = Duration::from_secs(30);
 
 /// Requirements for a read, beyond those of the client's [`Consistency`](crate::config::Consistency).
 ///
@@ -35,31 +33,26 @@ const WRAPPING_RETRY: Duration = Duration::from_secs(30);
 /// // Require the current state, at the cost of a slower read.
 /// let options = ReadOptions::new().strong();
 /// ```
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadOptions {
     pub(super) min_version: u64,
     pub(super) strong: bool,
     /// If no leader is available, accept a standby that has everything this client has seen and written.
     pub(super) or_caught_up: bool,
-    pub(super) base: Base,
+    /// [`Route::Read`], unless a change builds on the result.
+    pub(super) route: Route,
+    /// Whether that change writes the data back.
+    pub(super) is_carried: bool,
     pub(super) cached: super::cached::CacheOptions,
 }
 
-/// Whether a change builds on the result of a read, which must then be the leader's.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Base {
-    #[default]
-    No,
-    /// The change creates a missing secret with `cas=0`, so any node's "not found" is safe.
-    OrMissing,
-    /// "Not found" must be the leader's too.
-    Exact,
+impl Default for ReadOptions {
+    fn default() -> Self {
+        Self::new()
+    }
 }
 
 impl ReadOptions {
-    /// For a change that creates the secret if it is missing.
-    pub(super) const OR_MISSING: Self = Self { base: Base::OrMissing, ..Self::new() };
-
     /// Returns the default requirements.
     #[must_use]
     pub const fn new() -> Self {
@@ -67,7 +60,8 @@ impl ReadOptions {
             min_version: 0,
             strong: false,
             or_caught_up: false,
-            base: Base::No,
+            route: Route::Read,
+            is_carried: false,
             cached: super::cached::CacheOptions::NONE,
         }
     }
@@ -80,17 +74,17 @@ impl ReadOptions {
         self
     }
 
-    /// Requires the leader's state, for data that you are going to write back with `cas`. A standby's copy could bring
-    /// back a deleted or destroyed value, because neither changes the version. The read bypasses the cache and never
-    /// falls back to a standby.
+    /// Requires the current state, for data that you are going to write back with `cas`. An outdated copy could bring
+    /// back a deleted or destroyed value, because neither changes the version. The read bypasses the cache, never falls
+    /// back to a standby, and confirms any data with a [strong](Self::strong) read, unless wrapping is blocked.
     #[must_use]
     pub const fn for_change(mut self) -> Self {
-        self.base = Base::Exact;
+        (self.route, self.is_carried) = (Route::Leader, true);
         self
     }
 
-    /// Requires the current state, even if a deposed leader still responds. This takes two requests and a write to the
-    /// cluster's log, about 70 ms; a plain read takes one request and about 1 ms.
+    /// Requires the current state, even if a deposed leader still responds. This takes two requests, which both write
+    /// to the cluster's log; a plain read takes one, and writes nothing.
     ///
     /// Endpoints: that of the read, wrapped (`X-Vault-Wrap-TTL`), and `POST sys/wrapping/unwrap`. If there is nothing
     /// to wrap, `POST sys/wrapping/wrap` identifies the leader. The default policy allows both.
@@ -105,7 +99,7 @@ impl<H: Host> Operation<'_, H> {
     /// Reads the whole secret that a URI names, ignoring its fragment.
     pub(super) async fn read_secret(&self, uri: &SecretUri, options: ReadOptions) -> Result<(Secret, CallSummary)> {
         let (at, pin) = (Address::of(uri), uri.version().map(u64::from));
-        let (read, run) = self.read_consistent(at, pin, kv2::read_call(at, pin), options).await?;
+        let (read, run) = self.read_consistent(at, pin, kv2::read_call(at, pin), options, None).await?;
         self.name_node_on_error(require_data(read.version_state(), at, uri, pin), run)
     }
 
@@ -116,7 +110,7 @@ impl<H: Host> Operation<'_, H> {
         pin: Option<u64>,
         options: ReadOptions,
     ) -> Result<(VersionState, CallSummary)> {
-        let (read, run) = self.read_consistent(at, pin, kv2::read_call(at, pin), options).await?;
+        let (read, run) = self.read_consistent(at, pin, kv2::read_call(at, pin), options, None).await?;
         Ok((read.version_state(), run))
     }
 
@@ -126,7 +120,7 @@ impl<H: Host> Operation<'_, H> {
         at: Address<'_>,
         options: ReadOptions,
     ) -> Result<(Option<Box<Metadata>>, CallSummary)> {
-        let (read, run) = self.read_consistent(at, None, metadata::read(at), options).await?;
+        let (read, run) = self.read_consistent(at, None, metadata::read(at), options, None).await?;
         Ok((if let ReadResponse::Metadata(metadata) = read { metadata } else { None }, run))
     }
 
@@ -139,23 +133,29 @@ impl<H: Host> Operation<'_, H> {
         })
     }
 
-    /// Sends a read, and replaces a response that is older than what the client has seen with a leader read.
+    /// Sends a read, and replaces a response that is older than what the client has seen with a strong read. If a
+    /// change builds on the result, it doesn't carry over the key `replaced`.
     pub(super) async fn read_consistent(
         &self,
         at: Address<'_>,
         pin: Option<u64>,
         call: Call<ReadResponse>,
-        options: ReadOptions,
+        mut options: ReadOptions,
+        replaced: Option<&str>,
     ) -> Result<(ReadResponse, CallSummary)> {
         self.enter().await?;
+        if options.route != Route::Read && !self.session(|session| session.rules.is_active(Rule::ChangesStartAtLeader))
+        {
+            options.route = Route::Read;
+        }
         let (key, may_be_another_mounts) = (&at.key(), at.is_ambiguous());
         if may_be_another_mounts {
             self.require_kv2(at).await.inspect_err(|error| self.update_cache(at, pin, &call.spec, Err(error)))?;
         }
         let (known, seen_revision) = self.session(|session| session.last_seen(key));
         let plain = if options.strong { None } else { Some(self.read_plain(&call, options).await) };
-        let result = match plain {
-            Some(Ok(mut read)) if self.is_new_enough(&known, &read, pin, options) => {
+        let mut result = match plain {
+            Some(Ok(read)) if self.is_new_enough(&known, &read, pin, options) => {
                 let seen = read.0.observation();
                 self.session(|session| {
                     session.note(key, &seen, seen_revision, &self.shared_read);
@@ -166,23 +166,24 @@ impl<H: Host> Operation<'_, H> {
                         session.mounts.saw_kv2(at.parts().0);
                     }
                 });
-                if self.lacks_leader(&read, options) {
-                    read = Box::pin(self.confirm_base(at, pin, &call, options, read)).await?;
-                }
                 Ok(read)
             }
             Some(Err(error)) if error.code() != Code::StaleRead => Err(self.with_mount(at, error).await),
             outdated => {
                 let outdated = outdated.and_then(Result::ok);
+                if outdated.is_some() {
+                    // A standby may have responded, so let the next read find out whether to warn.
+                    self.session(|session| session.leader.survey_due = Some(Duration::ZERO));
+                }
                 let suspect = outdated.and_then(|(value, run)| Some((self.suspect(&run)?, value.observation())));
                 // Boxed so that this rare path doesn't enlarge the future of every read.
                 Box::pin(self.read_confirmed(at, pin, &call, options, suspect)).await
             }
         };
-        if result.as_ref().is_ok_and(|read| self.lacks_leader(read, options) && !read.0.is_missing())
-            && !self.session(|session| std::mem::replace(&mut session.leader.has_warned, true))
+        if options.route != Route::Read
+            && let Ok(read) = result
         {
-            self.client.host.notice(&Notice::WrappingUnavailable);
+            result = Box::pin(self.confirm_base(at, pin, &call, options, replaced, read)).await;
         }
         self.update_cache(at, pin, &call.spec, result.as_ref().map(|(value, _)| value));
         result
@@ -190,54 +191,11 @@ impl<H: Host> Operation<'_, H> {
 
     /// Sends a read without wrapping it.
     async fn read_plain(&self, call: &Call<ReadResponse>, options: ReadOptions) -> Result<(ReadResponse, CallSummary)> {
-        let (response, run) = if self.is_for_change(options) {
-            Box::pin(self.send_fresh(&call.spec, Route::Leader, None, options.base == Base::Exact)).await?
-        } else {
-            // The cache shares reads by its own rules.
-            let partition = self.shared_read.is_none().then(|| options.cached.partition.unwrap_or_default());
-            self.send_read(&call.spec, partition).await?
-        };
+        // The cache shares reads by its own rules.
+        let is_shared = options.route == Route::Read && self.shared_read.is_none();
+        let partition = is_shared.then(|| options.cached.partition.unwrap_or_default());
+        let (response, run) = self.send_read(&call.spec, options.route, partition).await?;
         self.name_node_on_error(call.parse(response), run)
-    }
-
-    fn is_for_change(&self, options: ReadOptions) -> bool {
-        options.base != Base::No && self.session(|session| session.rules.is_active(Rule::ChangesStartAtLeader))
-    }
-
-    /// Returns `true` if a change can't safely build on the result, because a standby may have served it.
-    fn lacks_leader(&self, (value, run): &(ReadResponse, CallSummary), options: ReadOptions) -> bool {
-        self.is_for_change(options)
-            && run.served_by != ServedBy::Leader
-            && !(options.base == Base::OrMissing && value.is_missing())
-    }
-
-    /// Replaces `plain` with a leader read. Returns `plain` if a policy or a proxy prevents that.
-    async fn confirm_base(
-        &self,
-        at: Address<'_>,
-        pin: Option<u64>,
-        call: &Call<ReadResponse>,
-        options: ReadOptions,
-        plain: (ReadResponse, CallSummary),
-    ) -> Result<(ReadResponse, CallSummary)> {
-        let now = self.client.host.now().monotonic;
-        if self.session(|session| now < session.leader.wrapping_blocked_until) {
-            return Ok(plain);
-        }
-        let is_blocked =
-            |error: &Error| error.has_reason(&Reason::NotWrapped) || error.has_reason(&Reason::UnwrapBlocked);
-        let read = match self.read_confirmed(at, pin, call, options, None).await {
-            // A denial may concern only this secret, and is quick, so it isn't remembered.
-            Err(error) if error.code() == Code::PermissionDenied || error.has_reason(&Reason::ProbeDenied) => {
-                return Ok(plain);
-            }
-            Err(error) if is_blocked(&error) => plain,
-            confirmed => confirmed?,
-        };
-        if read.1.served_by != ServedBy::Leader && !read.0.is_missing() {
-            self.session(|session| session.leader.wrapping_blocked_until = now.saturating_add(WRAPPING_RETRY));
-        }
-        Ok(read)
     }
 
     /// Evicts the cache entries that a read has shown to be deleted, outdated or forbidden.
@@ -268,7 +226,7 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Reads from the leader and records the result. `suspect` is the node that seemed stale, and its response.
-    async fn read_confirmed(
+    pub(super) async fn read_confirmed(
         &self,
         at: Address<'_>,
         pin: Option<u64>,
@@ -277,15 +235,12 @@ impl<H: Host> Operation<'_, H> {
         suspect: Option<(NodeId, Observation)>,
     ) -> Result<(ReadResponse, CallSummary)> {
         let key = &at.key();
-        let mut leader_read = LeaderRead::new(self, &call.spec);
-        if options.base != Base::No {
-            // Leave time for the change.
-            let now = self.client.host.now().monotonic;
-            leader_read.standby_deadline = now.saturating_add(self.leader_wait());
-        }
+        // Leave time for the change.
+        let standby_limit = (options.route != Route::Read).then(|| self.leader_wait());
+        let mut strong_read = StrongRead::new(self, &call.spec, standby_limit);
         let (seen_revision, response, run) = loop {
             let seen_revision = self.session(|session| session.seen.revision());
-            if let Some((response, run)) = leader_read.attempt().await? {
+            if let Some((response, run)) = strong_read.attempt().await? {
                 break (seen_revision, response, run);
             }
             if (!options.strong || options.or_caught_up)
@@ -294,7 +249,7 @@ impl<H: Host> Operation<'_, H> {
                 return Ok(read);
             }
         };
-        let run = CallSummary { served_by: ServedBy::Leader, ..run };
+        let run = CallSummary { served_by: ServedBy::ConfirmedLeader, ..run };
         let (value, run) = match self.name_node_on_error(call.parse(response), run) {
             Ok(read) => read,
             Err(error) => return Err(self.with_mount(at, error).await),
@@ -324,7 +279,7 @@ impl<H: Host> Operation<'_, H> {
         options: ReadOptions,
     ) -> Result<Option<(ReadResponse, CallSummary)>> {
         let (known, seen_revision) = self.session(|session| session.last_seen(key));
-        let read = match self.send(call).await {
+        let read = match self.send(call, Route::Any).await {
             Err(error) if error.code() == Code::StaleRead => return Ok(None),
             result => result?,
         };

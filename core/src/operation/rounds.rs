@@ -40,6 +40,6 @@ impl Rounds {
 
     /// Returns the error of the whole change, given that of its last round.
     pub fn fail(&self, error: Error) -> Error {
-        if self.in_doubt && error.code() != Code::Indeterminate { error.into_indeterminate() } else { error }
+        error.indeterminate_if(self.in_doubt)
     }
 }

@@ -5,13 +5,13 @@
 
 use super::change::under_fragment;
 use super::confirm::Purpose;
-use super::read::Base;
 use super::{Change, Copied, CopyOptions, Created, Operation, ReadOptions, Search};
 use crate::call::kv2::Address;
 use crate::call::metadata::Metadata;
 use crate::call::{Call, Observation, secrets_api as api};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
+use crate::route::Route;
 use crate::secret::{Secret, SecretValue};
 use crate::uri::tenant::TenantUriRef;
 use crate::uri::{SecretPrefix, SecretUri};
@@ -28,7 +28,7 @@ pub(super) fn not_offered(what: &str) -> Error {
 impl<H: Host> ViaSecretsApi<'_, H> {
     /// Sends a call, and sets `about` as the subject of its error.
     pub async fn send<T>(&self, about: &str, call: Call<T>) -> Result<T> {
-        match self.0.send(&call).await {
+        match self.0.send(&call, Route::Any).await {
             Ok((value, _)) => Ok(value),
             // An error from the token provider keeps its own subject.
             Err(error) if error.subject() == Some(call.spec.path()) => Err(error.about(about.to_owned())),
@@ -49,7 +49,7 @@ impl<H: Host> ViaSecretsApi<'_, H> {
         let least = options.min_version.max(known.version);
         let plain = if options.strong { None } else { Some(read(least, false).await) };
         let secret = match plain {
-            Some(Ok(secret)) if options.base == Base::No => secret,
+            Some(Ok(secret)) if options.route == Route::Read => secret,
             // The service's own token may not be allowed a strong read.
             Some(Ok(secret)) => match read(options.min_version, true).await {
                 Err(error) if error.code() == Code::PermissionDenied => secret,

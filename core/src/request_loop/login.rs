@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use super::login_attempts::LoginAttempts;
 use super::retry::{Progress, RetriedRequest};
-use super::{Input, Routing, Step};
+use super::{Input, Step};
 use crate::call::auth::{LeasedProof, LoginResponse};
 use crate::call::{Bearer, Call};
 use crate::config::Source;
 use crate::error::{Code, Error, Result};
+use crate::route::{Route, Routing};
 use crate::session::Session;
 use crate::session::login_step::LoginStep;
 use crate::session::token::Purpose;
@@ -87,7 +88,7 @@ impl Login {
                 let mut request = parent.sibling(call.spec.clone(), self.until);
                 if !call.spec.method.is_read() {
                     // A standby would reject a credential that it doesn't know yet.
-                    request.routing = Routing::to_leader();
+                    request.routing = Routing::new(Route::Leader);
                 }
                 if let Bearer::Token(token) = &call.spec.bearer {
                     request.set_proof(token.clone());

@@ -19,7 +19,6 @@ use std::time::Duration;
 use super::backoff::Backoff;
 use super::redirect::LEADER_UNREACHABLE;
 use super::refusal::Refusal;
-use super::route::Routing;
 use super::verdict::{self, AttemptError, Executed, Scope, Verdict};
 use super::{Input, Step};
 use crate::call::auth::{INLINE_NAMESPACE, Proof};
@@ -27,6 +26,7 @@ use crate::call::response::ErrorResponse;
 use crate::call::{Needs, Replay, RequestSpec, ServerResponse};
 use crate::error::{Code, Error, Reason, Result};
 use crate::http::{Header, Method, Request, Response};
+use crate::route::Routing;
 use crate::rules::Rule;
 use crate::session::Session;
 use crate::session::breaker::Admission;
@@ -202,7 +202,7 @@ impl RetriedRequest {
                 None => self.wait(session, now),
             };
         }
-        self.routing.advance(session, now, self.deadline, self.attempts == 0);
+        self.routing.check_time(session, now, self.deadline);
         if self.refusal.is_some() {
             return match session.nodes.choose_trusted(&self.tried) {
                 Some(node) => self.send_within_budget(session, now, node),
@@ -211,13 +211,11 @@ impl RetriedRequest {
             };
         }
         match session.breaker.may_send(self.needs(session), now) {
-            Admission::Send => {
-                match self.routing.preferred(&self.tried).or_else(|| session.nodes.choose(&self.tried)) {
-                    Some(node) if std::mem::take(&mut self.met_outage) => self.send_attempt(session, now, node),
-                    Some(node) => self.send_within_budget(session, now, node),
-                    None => self.wait(session, now),
-                }
-            }
+            Admission::Send => match self.routing.choose(session, &self.tried, self.nonce) {
+                Some(node) if std::mem::take(&mut self.met_outage) => self.send_attempt(session, now, node),
+                Some(node) => self.send_within_budget(session, now, node),
+                None => self.wait(session, now),
+            },
             Admission::SendAsProbe => {
                 self.tried.clear();
                 let Some(node) = session.nodes.next_round_robin() else { return self.give_up(session) };
@@ -287,14 +285,14 @@ impl RetriedRequest {
             let kind = if patch { "application/merge-patch+json" } else { "application/json" };
             headers.push(Header::plain("content-type", kind));
         }
-        self.required_index = self.routing.required_index(session, &self.spec);
-        if let Some(index) = &self.required_index {
-            let text = self.routing.forwarding_index(session).unwrap_or(&index.text);
-            headers.push(Header::shared("x-vault-index", text.clone()));
+        self.required_index = None;
+        if let Some((index, text)) = self.routing.begin_attempt(session, &self.spec) {
+            headers.push(Header::shared("x-vault-index", text));
             if index.is_openbao() {
                 // Without this header, a lagging standby rejects the request instead of forwarding it.
                 headers.push(Header::plain("x-vault-inconsistent", "forward-active-node"));
             }
+            self.required_index = Some(index);
         }
         if let Some(seconds) = self.spec.wrap_ttl {
             headers.push(Header::plain("x-vault-wrap-ttl", format!("{seconds}s")));
@@ -347,11 +345,10 @@ impl RetriedRequest {
     fn limit(&mut self, session: &Session, now: Duration) -> Duration {
         let nodes = session.nodes.len();
         self.had_short_timeout = nodes > 1 && self.reflects_health() && self.spec.may_time_out_early();
-        if self.spec.is_expensive {
-            return Duration::MAX;
-        }
-        if let Some(left) = self.routing.time_left(now) {
-            return left;
+        match self.routing.limit(session, now, self.deadline) {
+            _ if self.spec.is_expensive => return Duration::MAX,
+            Some(limit) => return limit,
+            None => {}
         }
         if !self.had_short_timeout {
             return ATTEMPT_TIMEOUT;
@@ -397,7 +394,7 @@ impl RetriedRequest {
                 Progress::Done(Err(self.with_node(session, error.with_response(response))))
             }
             // A standby redirects if it can't reach the leader.
-            Verdict::Redirect if response.status() == 307 && self.routing.time_left(now).is_some() => {
+            Verdict::Redirect if response.status() == 307 && self.routing.may_fall_back() => {
                 let error = self.error(Code::NoLeader, LEADER_UNREACHABLE);
                 self.on_attempt_error(session, now, AttemptError::at_node(Executed::No, error))
             }
@@ -430,10 +427,10 @@ impl RetriedRequest {
         error_response: Option<ErrorResponse>,
     ) -> Progress {
         // A wrapped response comes from the leader. If its index is lower, the cluster was restored from a snapshot.
-        let evidence = match self.routing.time_left(now) {
+        let evidence = match self.routing.may_fall_back() {
             _ if self.spec.wrap_ttl.is_some() && error_response.is_none() => Evidence::Authoritative,
-            Some(_) => Evidence::LeaderRead,
-            None => Evidence::Floor,
+            true => Evidence::LeaderRead,
+            false => Evidence::Floor,
         };
         let required = self.required_index.as_deref();
         let index = response.header_value("x-vault-index");
@@ -442,7 +439,7 @@ impl RetriedRequest {
         if freshness.is_none() && error_response.is_none() && !self.spec.is_about_node() {
             session.index.note_absence();
         }
-        self.note_server(session, now, freshness, error_response.is_none());
+        self.routing.note_response(session, now, (&self.spec, self.node), freshness, error_response.is_none());
         self.is_current = matches!(freshness, Some(Freshness::Fresh));
         match freshness {
             // Only reads are retried for a stale index: a write has already been executed.
@@ -472,6 +469,10 @@ impl RetriedRequest {
         Progress::Done(Ok(ServerResponse { response, error_response, in_doubt: self.in_doubt }))
     }
 
+    fn needs(&self, session: &Session) -> Needs {
+        self.routing.needs(session, &self.spec)
+    }
+
     fn served(&self, session: &mut Session, needs: Needs) {
         if self.reflects_health() {
             session.served(needs);
@@ -492,6 +493,40 @@ impl RetriedRequest {
         }
     }
 
+    /// Handles a read that failed for lack of a leader. That must not open the circuit breaker, because standbys can
+    /// still serve. Returns `None` for other failures, which are handled as usual.
+    fn on_leader_missed(&mut self, session: &mut Session, now: Duration, failed: &AttemptError) -> Option<Progress> {
+        let Routing { leader, is_forwarded, .. } = self.routing;
+        let (node, timed_out) = (self.node?, failed.error.code() == Code::DeadlineExceeded);
+        if failed.scope == Scope::Throttled {
+            self.routing.restart();
+            if leader == Some(node) && !is_forwarded {
+                // Another node would serve the read itself, so wait for this one.
+                self.tried = session.nodes.in_order();
+            }
+        }
+        let is_unrelated = self.refusal.is_some() || failed.scope == Scope::AllNodes;
+        if is_unrelated || (timed_out && self.spec.is_expensive) {
+            return None;
+        }
+        self.routing.missed(session, now, node, failed.error.code()).then_some(())?;
+        self.routing.check_time(session, now, self.deadline);
+        self.cause = Some(failed.error.clone());
+        // Stay at the only address, at the only node that can serve as the leader, and after a fallback at a standby
+        // that has just responded.
+        if session.nodes.len() == 1 || (!timed_out && self.routing.wants_leader != is_forwarded) {
+            if self.is_probe {
+                session.breaker.redirected();
+            }
+            return Some(self.send_attempt(session, now, node));
+        }
+        // A standby that waits for a silent leader isn't at fault.
+        if !timed_out || leader == Some(node) {
+            session.nodes.failed(node);
+        }
+        Some(self.next_node(session, now))
+    }
+
     /// Handles an attempt that the node couldn't serve or didn't respond to.
     pub(super) fn on_attempt_error(&mut self, session: &mut Session, now: Duration, failed: AttemptError) -> Progress {
         if let Some(progress) = self.on_leader_missed(session, now, &failed) {
@@ -499,7 +534,8 @@ impl RetriedRequest {
         }
         let AttemptError { executed, scope, error } = failed;
         let is_handshake_failure = match error.code() {
-            Code::TlsFailed => scope == Scope::Node,
+            // A load balancer that restarts may serve its default certificate for a moment.
+            Code::TlsFailed => scope == Scope::Node && !self.node.is_some_and(|node| session.nodes.was_verified(node)),
             // Once a node has responded, an apparent CORS failure may just be a proxy's error page.
             Code::CorsRefused => scope == Scope::Node && session.nodes.never_responded,
             _ => false,

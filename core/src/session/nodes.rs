@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::config::Origin;
+use crate::config::{Origin, Scheme};
 use crate::error::Error;
 
 /// A node's index in the list of URLs.
@@ -27,6 +27,8 @@ pub(crate) struct Nodes {
     latency: Duration,
     /// `true` until a node responds or the host is notified that none does.
     pub never_responded: bool,
+    /// The node that serves this client's reads with the consistency `session`, once one is drawn.
+    home: Option<NodeId>,
 }
 
 #[derive(Debug)]
@@ -36,19 +38,27 @@ struct Node {
     /// Whether the node's last attempt failed. Failed nodes are tried after suspect ones, because a suspect node still
     /// responds, and its stale responses can be detected.
     failed: bool,
+    has_responded: bool,
 }
 
 impl Nodes {
     pub fn new(origins: impl Iterator<Item = Origin>) -> Self {
-        let list: Vec<_> = origins.map(|origin| Node { origin, suspect: false, failed: false }).collect();
+        let list: Vec<_> =
+            origins.map(|origin| Node { origin, suspect: false, failed: false, has_responded: false }).collect();
         let order = (0..list.len()).map(NodeId).collect();
-        Self { list, order, latency: Duration::ZERO, never_responded: true }
+        Self { list, order, latency: Duration::ZERO, never_responded: true, home: None }
     }
 
     /// Returns the best node that isn't in `tried`.
     pub fn choose(&self, tried: &[NodeId]) -> Option<NodeId> {
         let left = self.order.iter().copied().filter(|id| !tried.contains(id));
         left.min_by_key(|id| self.rank(*id))
+    }
+
+    /// Returns the node for reads that any node may serve, if it is healthy. The first call's `seed` selects it.
+    pub fn home(&mut self, seed: u64) -> Option<NodeId> {
+        let drawn = usize::try_from(seed.checked_rem(self.list.len() as u64)?).ok()?;
+        Some(*self.home.get_or_insert(NodeId(drawn))).filter(|home| self.is_healthy(*home))
     }
 
     /// Returns the best node that is neither in `tried` nor suspect.
@@ -108,6 +118,11 @@ impl Nodes {
         self.rank(id) == 0
     }
 
+    /// Returns `true` if the node has ever responded over TLS.
+    pub fn was_verified(&self, id: NodeId) -> bool {
+        self.list.get(id.0).is_some_and(|node| node.has_responded && node.origin.scheme() == Scheme::Https)
+    }
+
     fn is_suspect(&self, id: NodeId) -> bool {
         self.list.get(id.0).is_some_and(|node| node.suspect)
     }
@@ -143,7 +158,7 @@ impl Nodes {
     /// Records a valid response, and moves the node to the front.
     pub fn record_response(&mut self, id: NodeId) {
         if let Some(node) = self.list.get_mut(id.0) {
-            node.failed = false;
+            (node.failed, node.has_responded) = (false, true);
         }
         if self.order.first() != Some(&id) {
             self.order.retain(|other| *other != id);

@@ -342,8 +342,8 @@ impl World {
         self
     }
 
-    /// Passes the client's search for the leader to the server. By default the host responds instantly, as a cluster
-    /// whose standbys forward every request.
+    /// Passes the client's search for the leader to the server. By default the host responds instantly, as a server
+    /// without standbys.
     pub fn with_health(self) -> Self {
         self.0.forwards_health_checks.set(true);
         self
@@ -507,7 +507,8 @@ impl Host for World {
         }
         if !self.0.forwards_health_checks.get()
             && request.target().starts_with("/v1/sys/health?standbyok=true&sealedcode")
-            && let Reply::Response(response) = health(false, "disabled")
+            && let Reply::Response(response) =
+                json(200, r#"{"sealed":false,"standby":false,"replication_performance_mode":"disabled"}"#)
         {
             return Ok(response);
         }

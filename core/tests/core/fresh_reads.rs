@@ -4,6 +4,8 @@
 
 mod cluster;
 mod counters;
+mod failover;
+mod warnings;
 
 use std::time::Duration;
 
@@ -60,9 +62,24 @@ fn session_consistency_leaves_reads_to_standbys() {
         let cluster = Cluster::with_secret(server);
         let client = cluster.client(nodes, Consistency::Session);
         cluster.write(json!({"a": "2"}));
-        assert_eq!([version(&cluster, &client), version(&cluster, &client)], [1, 1]);
-        assert_eq!(cluster.world.node_indexes(), [1, 1]);
+        let versions = [version(&cluster, &client), version(&cluster, &client)];
+        let [node, next] = cluster.world.node_indexes()[..] else { panic!("each read is one request") };
+        assert_eq!((versions, next), ([if node == 3 { 2 } else { 1 }; 2], node));
     }
+}
+
+#[test]
+fn session_clients_spread_over_the_nodes_even_after_a_change() {
+    let cluster = Cluster::with_secret(Server::V2_7);
+    let mut reads = [0; 3];
+    for _ in 0..90 {
+        let client = cluster.client(3, Consistency::Session);
+        cluster.world.run(client.write(format!("{URI}#a"), "2")).unwrap();
+        cluster.replicate();
+        version(&cluster, &client);
+        reads[cluster.world.node_indexes().last().unwrap() - 1] += 1;
+    }
+    assert!(reads.iter().all(|count| (15..=45).contains(count)), "{reads:?}");
 }
 
 #[test]
@@ -116,7 +133,7 @@ fn list_without_the_leader_still_gives_fresh_reads() {
 #[test]
 fn servers_without_standby_reads_need_at_most_one_status_request() {
     for (provider, nodes, expected) in
-        [(Provider::HashiCorp, 3, 0), (Provider::OpenBao, 3, 1), (Provider::OpenBao, 1, 0)]
+        [(Provider::HashiCorp, 3, 0), (Provider::OpenBao, 3, 1), (Provider::OpenBao, 1, 1)]
     {
         let cluster = Cluster::with_secret(Server::V2_4);
         let urls = (1..=nodes).map(|node| format!("http://127.0.0.1:{node}"));
@@ -138,7 +155,8 @@ fn servers_without_standby_reads_need_at_most_one_status_request() {
 #[test]
 fn standby_serves_while_the_leader_is_unavailable() {
     for (server, nodes) in [(Server::V2_7, 1), (Server::V2_7, 3), (Server::V2_6, 3)] {
-        for (failure, timeout, wait) in [(Leader::Frozen, 30, 1000), (Leader::Frozen, 1, 500), (Leader::Dead, 2, 0)] {
+        let most = if nodes == 1 { 4000 } else { 1000 };
+        for (failure, timeout, wait) in [(Leader::Frozen, 30, most), (Leader::Frozen, 1, 500), (Leader::Dead, 2, 0)] {
             let case = format!("{server:?} {nodes} {failure:?} {timeout}");
             let (cluster, client) = lagging(server, nodes);
             let (world, client) = (&cluster.world, client.timeout(SECOND * timeout));

@@ -10,6 +10,7 @@ use crate::call::{Call, whole_seconds};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::operation::{Client, Operation};
+use crate::route::Route;
 use crate::secret::{SecretValue, json_object};
 use crate::uri::{Engine, EngineUri};
 
@@ -141,7 +142,7 @@ impl<H: Host> Operation<'_, H> {
     pub(super) async fn call_pki(&self, call: Call<SecretValue>) -> Result<SecretValue> {
         let is_leasing = self.session(|session| session.leases.is_leasing(call.spec.path()));
         let parent = if is_leasing { self.fresh_token().await.ok() } else { None };
-        let (document, run) = self.send(&call).await?;
+        let (document, run) = self.send(&call, Route::Any).await?;
         let mut fields = EngineAction::Issue.flatten(document);
         let granted = fields.expose().get("lease_duration").and_then(Value::as_u64).unwrap_or_default();
         let mut duration = granted;

@@ -184,7 +184,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         let metadata = match self.operation.metadata(self.at, ReadOptions::new().strong()).await {
             // A leader read of a missing secret needs a capability that only the default policy grants.
             Err(error) if error.code() == Code::PermissionDenied => {
-                self.operation.metadata(self.at, ReadOptions::new().for_change()).await?.0
+                self.operation.metadata(self.at, ReadOptions::EXACT).await?.0
             }
             result => result?.0,
         };
@@ -213,7 +213,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
     /// value doesn't, because a mark could help to guess it.
     async fn prepare_intent(&self, found: &SeenMetadata, left: Option<Record>) -> Result<Intent> {
         let client = self.operation.client;
-        let (mut held, mut run) = self.operation.read_version(self.at, None, ReadOptions::OR_MISSING).await?;
+        let (mut held, mut run) = self.operation.read_base(self.uri, ReadOptions::OR_MISSING).await?;
         // Re-read at the leader: a standby may still return a newer version from before a snapshot was restored.
         if held.version() != found.current {
             (held, run) = self.operation.read_version(self.at, None, ReadOptions::new().strong()).await?;

@@ -1,6 +1,7 @@
 //! A cluster whose standbys lag until a test lets them catch up. Node 3 leads, so a single address is a standby's.
 
 use std::cell::RefCell;
+use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -11,9 +12,7 @@ use baokit_devserver::model::{Model, Request};
 use base64ct::{Base64, Encoding};
 use serde_json::{Value, json as value};
 
-use crate::scenario::{
-    Reply, START, Seen, World, at_index, errors, health, json, modelled, permission_denied, raw, redirect,
-};
+use crate::scenario::{Reply, START, Seen, World, at_index, errors, json, modelled, permission_denied, raw, redirect};
 
 pub const ROOT: &str = "root";
 
@@ -50,6 +49,12 @@ struct State {
     hung_node: Option<usize>,
     /// Whether a proxy replaces each request's token with its own.
     forces_token: bool,
+    /// Whether a proxy removes the index from requests.
+    removes_index: bool,
+    /// Replies that replace the next ones, except to status requests.
+    intercepted: VecDeque<Reply>,
+    /// How many more requests node 3 serves from the standbys' data, as a deposed leader.
+    deposed_requests: usize,
 }
 
 pub struct Cluster {
@@ -76,13 +81,23 @@ impl State {
             self.failures = left;
             return raw(502, "text/plain", b"Bad Gateway".to_vec());
         }
+        if !seen.target.contains("health")
+            && let Some(reply) = self.intercepted.pop_front()
+        {
+            return reply;
+        }
         let mut seen = seen.clone();
+        seen.headers.retain(|(name, _)| !self.removes_index || *name != "x-vault-index");
         if self.forces_token {
             seen.headers.retain(|(name, _)| *name != "x-vault-token");
             seen.headers.push(("x-vault-token", ROOT.to_owned()));
         }
         let seen = &seen;
         let leads = self.leader == Leader::At(seen.node_index());
+        if self.deposed_requests > 0 && (seen.node_index() == 3 || is_forwarded(seen)) {
+            self.deposed_requests -= 1;
+            return self.at_deposed(seen);
+        }
         match self.leader {
             _ if self.blocked.is_some_and(|path| seen.target.contains(path)) => {
                 return raw(404, "text/html", b"<html>Not Found</html>".to_vec());
@@ -91,7 +106,7 @@ impl State {
             Leader::Dead if seen.node_index() == 3 => return Reply::Fail(FailureKind::Connect),
             Leader::Frozen if seen.node_index() == 3 => return Reply::Never,
             _ if seen.target.starts_with("/v1/sys/health") => {
-                return health(!leads, if self.server == Server::V2_4 { "disabled" } else { "primary" });
+                return self.health(!leads);
             }
             _ if seen.target == "/v1/sys/leader" => return json(200, r#"{"leader_cluster_address":"https://leader"}"#),
             _ if self.denies_wrapping && seen.is_wrapped() => return permission_denied(),
@@ -110,6 +125,27 @@ impl State {
             matches!(&reply, Reply::Response(it) if it.value().is_ok_and(|it| it.expose()["data"].is_object()));
         let has_index = self.server == Server::V2_7 && (matches!(status(&reply), Some(200 | 204)) || is_deleted);
         if has_index { at_index(reply, "c", index) } else { reply }
+    }
+
+    fn health(&self, standby: bool) -> Reply {
+        let (mode, version) = match self.server {
+            Server::V2_4 => ("disabled", "2.4.4"),
+            Server::V2_6 => ("primary", "2.6.2"),
+            Server::V2_7 => ("primary", "2.7.2"),
+        };
+        let status =
+            value!({"sealed": false, "standby": standby, "replication_performance_mode": mode, "version": version});
+        json(200, status.to_string())
+    }
+
+    /// A deposed leader serves reads, and fails when it has to write.
+    fn at_deposed(&self, seen: &Seen) -> Reply {
+        match self.at_standby(seen) {
+            _ if seen.target.starts_with("/v1/sys/health") => self.health(false),
+            Some(reply) if self.server == Server::V2_7 => at_index(reply, "c", INDEX),
+            Some(reply) => reply,
+            None => errors(500, "node is not the leader"),
+        }
     }
 
     /// Runs the request against the standby's data. Returns `None` if it has to be forwarded, because it writes.
@@ -156,6 +192,9 @@ impl Cluster {
             blocked: None,
             hung_node: None,
             forces_token: false,
+            removes_index: false,
+            intercepted: VecDeque::new(),
+            deposed_requests: 0,
         }));
         let served = state.clone();
         Self { world: World::new(move |seen| served.borrow_mut().serve(seen)).with_health(), state }
@@ -227,6 +266,21 @@ impl Cluster {
 
     pub fn force_token(&self) {
         self.state.borrow_mut().forces_token = true;
+    }
+
+    pub fn remove_index(&self) {
+        self.state.borrow_mut().removes_index = true;
+    }
+
+    /// Responds to the next requests with `replies`.
+    pub fn intercept(&self, replies: impl IntoIterator<Item = Reply>) {
+        self.state.borrow_mut().intercepted.extend(replies);
+    }
+
+    /// Elects node 2. Node 3 still acts as the leader for `requests` requests, and then forwards them.
+    pub fn depose_leader(&self, requests: usize) {
+        self.set_leader(Leader::At(2));
+        self.state.borrow_mut().deposed_requests = requests;
     }
 
     pub fn hang(&self, node: usize) {

@@ -1,7 +1,7 @@
 //! Control groups, which defer a request until another entity has approved it.
 
 use baokit::sys::MountConfig;
-use baokit::{Client, Code, Credential, ReadOptions};
+use baokit::{Client, Code, CopyOptions, Credential, ReadOptions};
 use serde_json::{Value, json};
 
 use crate::support::{AnyServer, CANARY, assert_error};
@@ -70,4 +70,34 @@ async fn deferred_request_is_reported_once_and_executed_after_its_approval() {
     assert_error(requester.write(APP, json!({"key": "new"})).await, Code::ApprovalRequired, &["the read before"]);
     root.sys().put_policy("requester", &policy.replace(r#"ttl = "1h""#, "")).await.unwrap();
     assert_error(requester.sys().put_policy("new", "# none").await, Code::ApprovalRequired, &["without a ttl"]);
+}
+
+/// Returns a client whose control group on `secret/*` concerns only `capability`.
+async fn controlled(server: &AnyServer, capability: &str, has_ttl: bool) -> Client {
+    let group = CONTROL_GROUP.replace(r#""create", "read", "update""#, &format!("\"{capability}\""));
+    let group = if has_ttl { group } else { group.replace(r#"ttl = "1h""#, "") };
+    let capabilities = r#"capabilities = ["create", "read", "update", "delete", "list"]"#;
+    user(server, capability, &format!("path \"secret/*\" {{\n{capabilities}\n{group}\n}}")).await.0
+}
+
+#[tokio::test]
+async fn control_group_affects_only_its_capability_and_never_looks_like_success() {
+    let server = AnyServer::real().next().unwrap();
+    let root = server.root();
+    root.sys().enable_auth("userpass", &MountConfig::new("userpass")).await.unwrap();
+    root.write(APP, json!({"key": CANARY})).await.unwrap();
+
+    let client = controlled(&server, "delete", true).await;
+    assert_eq!(client.read_with(APP, ReadOptions::new().strong()).await.unwrap().expose()["key"], CANARY);
+    client.metadata_with(APP, ReadOptions::new().strong()).await.unwrap();
+    client.copy(APP, format!("{APP}-copy"), CopyOptions::new()).await.unwrap();
+    assert_error(client.delete(APP).await, Code::ApprovalRequired, &["accessor"]);
+    assert_eq!(client.list("openbao+kv2://secret/none/").unwrap().next().await.unwrap(), None);
+
+    let (client, folder) = (controlled(&server, "list", false).await, "openbao+kv2://secret/");
+    assert_error(client.list(folder).unwrap().next().await, Code::ApprovalRequired, &["without a ttl"]);
+    assert_error(client.search(folder, "app").await, Code::ApprovalRequired, &["without a ttl"]);
+
+    let client = controlled(&server, "read", false).await;
+    assert_error(client.read(APP).await, Code::ApprovalRequired, &["without a ttl"]);
 }

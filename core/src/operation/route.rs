@@ -1,0 +1,151 @@
+//! Sends reads as [`crate::route`] directs, together with the status requests that find the way.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::strong::StrongRead;
+use super::{CallResponse, Operation};
+use crate::call::{Call, RequestSpec, status};
+use crate::error::{Code, Reason, Result};
+use crate::host::Host;
+use crate::observe::count_fallback_read;
+use crate::route::leader::{LEADER_WAIT, Standbys};
+use crate::route::search::{HealthSearch, SearchStep};
+use crate::route::{Review, Route, Routing, ServedBy, Way};
+use crate::session::cache::Partition;
+use crate::session::nodes::NodeId;
+
+impl<H: Host> Operation<'_, H> {
+    /// Returns how long the operation may spend on finding the leader.
+    pub(super) fn leader_wait(&self) -> Duration {
+        LEADER_WAIT.min(self.client.timeout / 2)
+    }
+
+    /// Sends a request that is safe to repeat along `route`. Concurrent reads in `partition` may share it.
+    pub(super) async fn send_read(
+        &self,
+        spec: &Arc<RequestSpec>,
+        route: Route,
+        partition: Option<Partition>,
+    ) -> Result<CallResponse> {
+        self.enter().await?;
+        let now = self.now();
+        let mut routing = self.session(|session| Routing::of_read(route, session, now, self.client.timeout));
+        routing.partition = partition;
+        // The boxes keep the rare paths from enlarging the future of every read.
+        if routing.wants_leader && self.client.settings.nodes().len() > 1 {
+            routing.leader = Box::pin(self.find_listed_leader(now)).await;
+            routing.patience = routing.patience.map(|it| it.saturating_sub(self.now().saturating_sub(now)));
+        }
+        let (mut response, mut run) =
+            self.send_request(spec.clone(), routing).await.inspect_err(|_| self.report(ServedBy::Unknown))?;
+        routing.served_by = run.served_by;
+        loop {
+            let now = self.now();
+            match self.session(|session| routing.review(session, now, spec, &response)) {
+                Review::Accept => break,
+                Review::Survey => drop(Box::pin(self.survey()).await),
+                Review::Repeat => match Box::pin(self.send_request(spec.clone(), routing)).await {
+                    Ok(repeated) => (routing.served_by, (response, run)) = (repeated.1.served_by, repeated),
+                    // The first request may have been the token's last use, and then the leader has served it.
+                    Err(error) if error.code() == Code::AuthenticationFailed => break,
+                    Err(error) if error.is_retryable() && error.code() != Code::RateLimited && route == Route::Read => {
+                        let now = self.now();
+                        self.session(|session| routing.fall_back(session, now));
+                    }
+                    Err(error) => return Err(error),
+                },
+            }
+        }
+        run.served_by = routing.served_by;
+        self.report(run.served_by);
+        Ok((response, run))
+    }
+
+    /// Counts a fallback, and tells the host when reads stop or resume reaching the leader.
+    fn report(&self, served_by: ServedBy) {
+        if served_by == ServedBy::Fallback {
+            count_fallback_read();
+        }
+        if let Some(notice) = self.session(|session| session.leader.notice(served_by)) {
+            self.client.host.notice(&notice);
+        }
+    }
+
+    /// Repeats a request that a standby may have rejected only because it lags behind. Returns `rejected` if there is
+    /// no way to the leader. The response is never wrapped, because that would store it.
+    pub(super) async fn confirm_rejection(
+        &self,
+        spec: &Arc<RequestSpec>,
+        rejected: CallResponse,
+    ) -> Result<CallResponse> {
+        let way = self.survey().await;
+        if way == Way::AnyNode {
+            return Ok(rejected);
+        }
+        if matches!(way, Way::Forwarded | Way::Listed) {
+            let repeated = self.send_read(spec, Route::LeaderIfFound, None).await?;
+            if way == Way::Forwarded || repeated.1.served_by >= ServedBy::Leader {
+                return Ok(repeated);
+            }
+        }
+        match StrongRead::new(self, spec, Some(self.leader_wait() / 2)).attempt().await {
+            Err(error) if error.has_reason(&Reason::ProbeDenied) => Ok(rejected),
+            // Only standbys respond, and they have had time to catch up.
+            Ok(None) => self.send_request(spec.clone(), Routing::default()).await,
+            Ok(Some(confirmed)) => Ok(confirmed),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Finds out the way, unless it is known. The requests have no token, so they don't spend a use of it.
+    pub(super) async fn survey(&self) -> Way {
+        let operation = self.limited(None, self.leader_wait());
+        let known = || self.session(|session| (Way::of(session), session.leader.standbys));
+        if known() == (Way::Unknown, Standbys::Unknown)
+            && let Some(status) = operation.query(status::of_any_node()).await
+        {
+            self.session(|session| session.leader.note_status(status.as_ref().ok()));
+        }
+        if known() == (Way::Unknown, Standbys::Serve) {
+            operation.query(status::with_index()).await;
+        }
+        known().0
+    }
+
+    /// Sends a status request. Returns `None` if no node responds, and an error if the response is unusable.
+    async fn query<T>(&self, call: Call<T>) -> Option<Result<T>> {
+        let (response, _) = self.send_request(call.spec.clone(), Routing::default()).await.ok()?;
+        // A truncated response says nothing about the server or a proxy, so it must not be remembered.
+        let is_truncated = response.response.is_json() && response.response.value().is_err();
+        (!is_truncated).then(|| call.parse(response))
+    }
+
+    /// Returns the listed node that a read that started at `began` should go to.
+    async fn find_listed_leader(&self, began: Duration) -> Option<NodeId> {
+        // If standbys forward reads, leave them half of the time.
+        let share = if self.session(|session| Way::of(session)) == Way::Forwarded { 2 } else { 1 };
+        let until = self.deadline.min(began.saturating_add(self.leader_wait() / share));
+        let requester = loop {
+            let now = self.now();
+            match self.session(|session| HealthSearch::next_step(session, began, now, until)) {
+                SearchStep::Done(leader) => return leader,
+                SearchStep::Wait(waiter, limit) => waiter.wait(&self.client.host, limit).await,
+                SearchStep::Run(requester) => break requester,
+            }
+        };
+        let (nodes, latency) = self.session(|session| (session.nodes.in_order(), session.nodes.latency()));
+        let (mut sent, mut found) = (began, None);
+        for node in nodes {
+            sent = self.now();
+            let Some(left) = until.checked_sub(sent).filter(|left| !left.is_zero()) else { break };
+            // A node that hangs must leave time for the others.
+            let status = self.limited(Some(node), left.min((left / 2).max(latency * 4))).query(status::of_node()).await;
+            if self.session(|session| HealthSearch::record(session, node, status)) {
+                found = Some(node);
+                break;
+            }
+        }
+        self.session(|session| HealthSearch::finish(session, &requester, sent, found))
+    }
+}

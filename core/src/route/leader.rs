@@ -1,0 +1,121 @@
+//! What the session knows about the leader, and whether it is available.
+
+use std::mem::replace;
+use std::time::Duration;
+
+use super::ServedBy;
+use super::search::HealthSearch;
+use crate::call::status::NodeStatus;
+use crate::config::{Consistency, Settings};
+use crate::host::Notice;
+use crate::uri::Provider;
+
+/// How long a request waits for one node that may be the leader or forward to it.
+pub(crate) const LEADER_WAIT: Duration = Duration::from_secs(1);
+
+/// How long reads go to standbys before one of them tries the leader again.
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long a failure of the leader diverts reads, unless another attempt fails too.
+const MAX_FALLBACK: Duration = Duration::from_secs(3);
+
+/// How the cluster's standbys handle a plain read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Standbys {
+    /// The client hasn't needed to know yet.
+    Unknown,
+    /// There are none, so no leader can be deposed: storage without high availability.
+    Absent,
+    /// They forward it: Vault, and OpenBao before 2.5.
+    Forward,
+    /// They serve it from their own copy of the data.
+    Serve,
+    /// `sys/health` is unusable, probably because a proxy blocks it. They may serve it.
+    Hidden,
+}
+
+#[derive(Debug)]
+pub(crate) struct Leader {
+    pub(super) consistency: Consistency,
+    pub standbys: Standbys,
+    /// Whether `sys/health` reported OpenBao 2.7 or later.
+    pub has_control_groups: bool,
+    pub search: HealthSearch,
+    /// When a read may query `sys/health` just to warn about stale reads.
+    pub survey_due: Option<Duration>,
+    /// When the leader last responded to a request.
+    pub(super) last_response: Duration,
+    /// When a read last gave up on the leader, unless it has responded since.
+    gave_up: Option<Duration>,
+    /// Whether a read has tried the leader since `gave_up`.
+    was_retried: bool,
+    is_reported_unavailable: bool,
+    /// Whether a read missed the leader although it is available, and whether the host was told.
+    pub(super) was_missed: bool,
+    is_reported_missed: bool,
+    /// Whether the last wrapping token had to be sent in the body.
+    pub unwraps_in_body: bool,
+    /// Until when changes don't attempt a wrapped read. It is `None` until the host is warned of that.
+    pub wrapping_blocked_until: Option<Duration>,
+}
+
+impl Leader {
+    pub fn new(settings: &Settings) -> Self {
+        Self {
+            consistency: settings.consistency(),
+            standbys: if settings.provider() == Provider::HashiCorp { Standbys::Forward } else { Standbys::Unknown },
+            has_control_groups: false,
+            search: HealthSearch::default(),
+            survey_due: None,
+            last_response: Duration::ZERO,
+            gave_up: None,
+            was_retried: false,
+            is_reported_unavailable: false,
+            was_missed: false,
+            is_reported_missed: false,
+            unwraps_in_body: false,
+            wrapping_blocked_until: None,
+        }
+    }
+
+    /// Records a response of `sys/health`, which is `None` if it was unusable.
+    pub fn note_status(&mut self, status: Option<&NodeStatus>) {
+        self.standbys = match status {
+            Some(status) if status.standbys_serve() => Standbys::Serve,
+            Some(status) if status.may_have_standbys() => Standbys::Forward,
+            Some(_) => Standbys::Absent,
+            None if self.standbys == Standbys::Unknown => Standbys::Hidden,
+            None => self.standbys,
+        };
+        self.has_control_groups |= status.is_some_and(NodeStatus::has_control_groups);
+    }
+
+    pub(super) fn is_unavailable(&self, now: Duration) -> bool {
+        self.gave_up.is_some_and(|time| now < time.saturating_add(MAX_FALLBACK))
+    }
+
+    /// Returns `true` if a read should try the leader. While the leader is unavailable, only one read at a time does.
+    pub(super) fn admits_read(&mut self, now: Duration) -> bool {
+        let is_due = self.gave_up.is_some_and(|time| now >= time.saturating_add(RETRY_INTERVAL));
+        !self.is_unavailable(now) || (is_due && !replace(&mut self.was_retried, true))
+    }
+
+    pub(super) fn failed(&mut self, now: Duration) {
+        (self.gave_up, self.was_retried) = (Some(now), false);
+    }
+
+    pub(super) fn responded(&mut self, now: Duration) {
+        (self.gave_up, self.last_response) = (None, now);
+    }
+
+    /// Returns what the host must be told after a read, if anything.
+    pub fn notice(&mut self, served_by: ServedBy) -> Option<Notice<'static>> {
+        let is_unavailable =
+            self.gave_up.is_some() && (served_by == ServedBy::Fallback || self.is_reported_unavailable);
+        match (replace(&mut self.is_reported_unavailable, is_unavailable), is_unavailable) {
+            (false, true) => Some(Notice::LeaderUnavailable),
+            (true, false) => Some(Notice::LeaderAvailable),
+            _ => (self.was_missed && !replace(&mut self.is_reported_missed, true)).then_some(Notice::LeaderBypassed),
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! The two searches for the leader. [`HealthSearch`] trusts a node's own report, which is cheap and enough for a plain
+//! read. [`ProbeSearch`] finds the node that can write, for a strong read that has nothing to wrap.
+
+use std::time::Duration;
+
+use super::Way;
+use super::leader::{LEADER_WAIT, RETRY_INTERVAL, Standbys};
+use crate::call::status::NodeStatus;
+use crate::error::{Code, Error, Result};
+use crate::session::Session;
+use crate::session::nodes::NodeId;
+use crate::shared_request::{Requester, SharedRequest, Waiter};
+
+/// How long a node's report that it is the leader is trusted. No successor is ready this soon: it takes at least 0.6 s.
+const LEADER_LEASE: Duration = Duration::from_millis(250);
+
+/// The interval between searches if standbys forward reads. A former leader then only costs an extra hop.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Queries `sys/health` on each listed node until one reports being the leader. Concurrent reads share the search.
+#[derive(Debug, Default)]
+pub(crate) struct HealthSearch {
+    /// When the last search sent its last query, and the node that it found.
+    last: Option<(Duration, Option<NodeId>)>,
+    request: SharedRequest,
+}
+
+/// The next step of a read that needs the result of a [`HealthSearch`].
+pub(crate) enum SearchStep {
+    Done(Option<NodeId>),
+    Run(Requester),
+    Wait(Waiter, Duration),
+}
+
+impl HealthSearch {
+    /// Returns the next step of a read that started at `began`, and may search `until` then.
+    pub fn next_step(session: &mut Session, began: Duration, now: Duration, until: Duration) -> SearchStep {
+        let way = Way::of(session);
+        if matches!(way, Way::AnyNode | Way::WrappedOnly) || session.tokens.has_limited_uses() {
+            return SearchStep::Done(None);
+        }
+        if let Some((sent, leader)) = session.leader.search.last {
+            let validity = match leader {
+                _ if way == Way::Forwarded && !session.leader.is_unavailable(now) => SEARCH_INTERVAL,
+                Some(_) => LEADER_LEASE,
+                None => RETRY_INTERVAL,
+            };
+            if began < sent.saturating_add(validity) && leader.is_none_or(|leader| session.nodes.is_healthy(leader)) {
+                return SearchStep::Done(leader);
+            }
+        }
+        // During an outage, only the circuit breaker's probes may be sent.
+        if now >= until || session.breaker.is_open() {
+            return SearchStep::Done(None);
+        }
+        match session.leader.search.request.in_flight(now) {
+            Some((waiter, limit)) => SearchStep::Wait(waiter, limit.min(until - now)),
+            None => SearchStep::Run(session.leader.search.request.begin(now, until - now)),
+        }
+    }
+
+    /// Records a node's response, or the lack of one. Returns `true` if that ends the search.
+    pub fn record(session: &mut Session, node: NodeId, status: Option<Result<NodeStatus>>) -> bool {
+        match status {
+            Some(Ok(status)) if !status.is_sealed() => {
+                session.leader.note_status(Some(&status));
+                if status.leads() {
+                    // Healthy nodes were queried first, so a suspect node gets here only if none of them leads.
+                    session.nodes.acknowledged(node);
+                }
+                return status.leads() || !status.standbys_serve();
+            }
+            Some(Err(_)) => session.leader.note_status(None),
+            _ => session.nodes.failed(node),
+        }
+        false
+    }
+
+    /// Ends the search at `node`, which was queried at `sent`. Returns it if reads must prefer it.
+    pub fn finish(
+        session: &mut Session,
+        requester: &Requester,
+        sent: Duration,
+        node: Option<NodeId>,
+    ) -> Option<NodeId> {
+        let leader = node.filter(|_| session.leader.standbys == Standbys::Serve);
+        session.leader.search.last = Some((sent, leader));
+        session.leader.search.request.finish(requester, None);
+        leader
+    }
+}
+
+/// The time limit of a read at the node that passed the probe, and the upper bound on a probe's time limit.
+pub(crate) const PROBED_READ_LIMIT: Duration = Duration::from_secs(5);
+
+/// After this many rounds, nodes that respond but can't write are treated as standbys cut off from the leader.
+const STANDBY_ROUNDS: u32 = 30;
+
+/// After this many rounds behind one address, a host that can't reconnect settles for a plain read.
+const PLAIN_READ_ROUNDS: u32 = 10;
+
+/// The least pause between rounds.
+const ROUND_PAUSE: Duration = Duration::from_millis(100);
+
+/// Probes each node with a write, in rounds. The node that accepts it is the leader at that moment, or forwards to it,
+/// so its next response is current. A single address may be a load balancer, whose next response is another node's.
+#[derive(Debug, Default)]
+pub(crate) struct ProbeSearch {
+    pub rounds: u32,
+    /// When to stop searching among nodes that can't write, even before [`STANDBY_ROUNDS`].
+    standby_deadline: Option<Duration>,
+    /// The number of nodes, and how many of them denied this round's probe or were silent.
+    nodes: usize,
+    pub denials: usize,
+    silent: usize,
+    /// The pause after this round.
+    pub pause: Duration,
+}
+
+/// What follows a round that found no leader.
+pub(crate) enum NextRound {
+    Probe,
+    /// Close the connection, since a load balancer may route the next one to another node.
+    Reconnect,
+    PlainRead,
+    /// Nodes respond, but none accepts the probe's write.
+    StandbysOnly,
+    /// No node is the leader or knows of one.
+    NoLeader,
+}
+
+impl ProbeSearch {
+    pub fn new(standby_deadline: Option<Duration>) -> Self {
+        Self { standby_deadline, ..Self::default() }
+    }
+
+    /// Begins a round among `nodes` nodes, and returns the time limit of a probe.
+    pub fn begin_round(&mut self, nodes: usize) -> Duration {
+        *self = Self { rounds: self.rounds + 1, nodes, denials: 0, silent: 0, pause: ROUND_PAUSE, ..*self };
+        // Keep probes short, so that a hanging node leaves time for the others.
+        if nodes > 1 { PROBED_READ_LIMIT.min(LEADER_WAIT * self.rounds) } else { PROBED_READ_LIMIT }
+    }
+
+    /// Records a failed probe, or the failure of the read after it.
+    pub fn failed(&mut self, error: &Error) {
+        if error.code() != Code::ServerError {
+            // The node is down or still starting, so wait longer before the next round.
+            self.silent += 1;
+            self.pause = self.pause.max(error.retry_after().unwrap_or(ROUND_PAUSE * self.rounds.min(5)));
+        }
+    }
+
+    pub fn next_round(&self, now: Duration, can_reconnect: bool) -> NextRound {
+        let is_over = self.rounds >= STANDBY_ROUNDS || self.standby_deadline.is_some_and(|deadline| now >= deadline);
+        match self.nodes {
+            _ if self.silent == 0 && is_over => NextRound::StandbysOnly,
+            1 if can_reconnect => NextRound::Reconnect,
+            1 if self.rounds >= PLAIN_READ_ROUNDS => NextRound::PlainRead,
+            nodes if self.silent == nodes => NextRound::NoLeader,
+            _ => NextRound::Probe,
+        }
+    }
+}

@@ -1,0 +1,50 @@
+//! The table of [`Way::of`].
+
+use super::leader::Standbys::{Absent, Forward, Hidden, Serve, Unknown};
+use super::*;
+use crate::config::{Credential, Settings};
+use crate::session::index::Evidence;
+use crate::uri::Provider;
+
+/// What responses have shown of the server's index.
+#[derive(Clone, Copy, Debug)]
+enum Index {
+    NotYet,
+    Missing,
+    OpenBao,
+    /// Vault Enterprise's.
+    Opaque,
+}
+
+fn way(standbys: Standbys, index: Index, nodes: usize) -> Way {
+    let urls = (1..=nodes).map(|port| format!("http://127.0.0.1:{port}"));
+    let settings = Settings::builder(Provider::OpenBao).urls(urls).credential(Credential::token("t")).build().unwrap();
+    let mut session = Session::new(&settings, None);
+    session.leader.standbys = standbys;
+    match index {
+        Index::NotYet => {}
+        Index::Missing => session.index.note_absence(),
+        Index::OpenBao => drop(session.index.note("eyJjbHVzdGVyIjoiYyIsInZhbHVlIjoiOCJ9", None, Evidence::Floor)),
+        Index::Opaque => drop(session.index.note("opaque", None, Evidence::Floor)),
+    }
+    Way::of(&session)
+}
+
+#[test]
+fn way_follows_from_standbys_index_and_addresses() {
+    let any_index = &[Index::NotYet, Index::Missing, Index::Opaque][..];
+    let table: [(&[Standbys], &[Index], [Way; 2]); 6] = [
+        // Standbys, index, and the way with one address and with a list.
+        (&[Unknown, Absent, Forward, Serve, Hidden], &[Index::OpenBao], [Way::Forwarded; 2]),
+        (&[Absent, Forward], any_index, [Way::AnyNode; 2]),
+        (&[Unknown], any_index, [Way::Unknown; 2]),
+        (&[Serve], &[Index::NotYet], [Way::Unknown; 2]),
+        (&[Serve], &[Index::Missing, Index::Opaque], [Way::WrappedOnly, Way::Listed]),
+        (&[Hidden], any_index, [Way::WrappedOnly; 2]),
+    ];
+    for (all_standbys, indexes, expected) in table {
+        for (standbys, index) in all_standbys.iter().flat_map(|it| indexes.iter().map(move |index| (*it, *index))) {
+            assert_eq!([1, 3].map(|nodes| way(standbys, index, nodes)), expected, "{standbys:?} {index:?}");
+        }
+    }
+}

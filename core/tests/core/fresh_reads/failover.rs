@@ -1,0 +1,142 @@
+//! Failures that must not cause a stale read or a stale base: a deposed leader, throttling, a cut-off standby, and a load
+//! balancer that restarts.
+
+use baokit_core::config::{Consistency, Credential};
+use baokit_core::http::FailureKind;
+use baokit_core::{Client, Code, ReadOptions};
+use serde_json::json;
+
+use super::cluster::{Cluster, Leader, ROOT, Server};
+use super::{URI, codes, lagging, version};
+use crate::scenario::{Reply, SECOND, World, errors, retry_after};
+
+/// Returns a warm client of a cluster whose new leader has destroyed the secret, unknown to its predecessor.
+fn deposed(server: Server, nodes: usize, requests: usize, token: Option<&str>) -> (Cluster, Client<World>) {
+    let cluster = Cluster::with_secret(server);
+    let token = token.map_or_else(|| ROOT.to_owned(), |policy| token_with(&cluster, policy));
+    let client = cluster.world.client(World::settings(nodes).credential(Credential::token(token)));
+    version(&cluster, &client);
+    cluster.change("POST", "secret/destroy/app", json!({"versions": [1]}));
+    cluster.depose_leader(requests);
+    (cluster, client)
+}
+
+fn token_with(cluster: &Cluster, capabilities: &str) -> String {
+    let policy = format!(r#"path "secret/*" {{ capabilities = [{capabilities}] }}"#);
+    cluster.change("PUT", "sys/policies/acl/app", json!({"policy": policy}));
+    let token =
+        cluster.change("POST", "auth/token/create", json!({"policies": ["app"]}))["auth"]["client_token"].take();
+    cluster.replicate();
+    token.as_str().unwrap().to_owned()
+}
+
+const WAYS: [(Server, usize); 4] = [(Server::V2_7, 1), (Server::V2_7, 3), (Server::V2_6, 3), (Server::V2_4, 3)];
+
+#[test]
+fn key_change_does_not_carry_over_a_deposed_leaders_value() {
+    for ((server, nodes), requests) in WAYS.into_iter().flat_map(|it| (1..6).map(move |requests| (it, requests))) {
+        for change in 0..3 {
+            let (cluster, client) = deposed(server, nodes, requests, None);
+            let key = format!("{URI}#new");
+            match change {
+                0 => drop(cluster.world.run(client.write(&key, "1")).unwrap()),
+                1 => drop(cluster.world.run(client.rotate(&key, "1")).unwrap()),
+                _ => drop(cluster.world.run(client.rotate_with(&key, &client.rotation().value("1"))).unwrap()),
+            }
+            assert_eq!(cluster.stored(), json!({"new": "1"}), "{server:?} {nodes} {requests} {change}");
+        }
+    }
+}
+
+#[test]
+fn local_merge_does_not_carry_over_a_deposed_leaders_value() {
+    for (server, nodes) in WAYS {
+        let (cluster, client) = deposed(server, nodes, 1, Some(r#""read", "create", "update""#));
+        let error = cluster.world.run(client.patch(URI, json!({"new": "1"}))).unwrap_err();
+        assert_eq!(error.code(), Code::SecretDestroyed, "{server:?} {nodes}");
+    }
+}
+
+#[test]
+fn read_for_a_change_does_not_return_a_deposed_leaders_value() {
+    for (server, nodes) in WAYS {
+        let (cluster, client) = deposed(server, nodes, 1, None);
+        let error = cluster.world.run(client.read_with(URI, ReadOptions::new().for_change())).unwrap_err();
+        assert_eq!(error.code(), Code::SecretDestroyed, "{server:?} {nodes}");
+    }
+}
+
+#[test]
+fn only_a_change_that_carries_over_keys_needs_a_strong_read() {
+    let (cluster, client) = lagging(Server::V2_7, 1);
+    let requests = |result: baokit_core::Result<_>| {
+        let count = result.map(|_| cluster.world.seen().len()).unwrap();
+        cluster.world.forget();
+        count
+    };
+    assert_eq!(requests(cluster.world.run(client.write(format!("{URI}#a"), "1"))), 2);
+    assert_eq!(requests(cluster.world.run(client.patch(URI, json!({"b": "1"})))), 2);
+    assert_eq!(requests(cluster.world.run(client.write(format!("{URI}#a"), "1"))), 4);
+    assert_eq!(requests(cluster.world.run(client.rotate(URI, json!({"c": "1"})))), 2);
+}
+
+/// Checks that this read and the next one see the leader's version.
+fn assert_fresh(cluster: &Cluster, client: &Client<World>, case: &str) {
+    assert_eq!([version(cluster, client), version(cluster, client)], [2, 2], "{case}");
+    assert_eq!((codes(cluster), client.stats().fallback_reads), (vec![], 0), "{case}");
+}
+
+#[test]
+fn throttled_read_causes_no_fallback() {
+    for (server, nodes) in [(Server::V2_7, 1), (Server::V2_7, 3), (Server::V2_6, 3)] {
+        let (cluster, client) = lagging(server, nodes);
+        cluster.intercept((0..3).map(|_| retry_after(errors(429, "rate limit quota exceeded"), "4")));
+        assert_fresh(&cluster, &client, &format!("{server:?} {nodes}"));
+    }
+}
+
+#[test]
+fn cut_off_standby_behind_the_balancer_causes_no_fallback() {
+    let no_leader = || errors(503, "local node not active but active cluster node not found");
+    for (timeout, attempts, is_silent) in [(30, 6, true), (2, 1, true), (2, 7, false)] {
+        let (cluster, client) = lagging(Server::V2_7, 1);
+        cluster.intercept((0..attempts).map(|_| if is_silent { Reply::Never } else { no_leader() }));
+        assert_fresh(&cluster, &client.timeout(timeout * SECOND), &format!("{timeout} s, {attempts} attempts"));
+        assert!(cluster.world.seen()[1].closes, "later attempts use new connections");
+    }
+}
+
+#[test]
+fn restart_of_the_balancer_causes_no_error_and_no_fallback() {
+    let cluster = Cluster::with_secret(Server::V2_7);
+    let settings = World::settings(1).urls(["https://127.0.0.1:1"]).credential(Credential::token(ROOT));
+    let client = cluster.world.client(settings);
+    version(&cluster, &client);
+    cluster.write(json!({"a": "2"}));
+    let failures = [[FailureKind::AfterSend].as_slice(), &[FailureKind::Connect; 12], &[FailureKind::Tls; 3]].concat();
+    cluster.intercept(failures.into_iter().map(Reply::Fail));
+    assert_fresh(&cluster, &client, "restart");
+
+    cluster.intercept((0..1000).map(|_| Reply::Fail(FailureKind::Tls)));
+    assert_eq!(cluster.world.run(client.read(URI)).unwrap_err().code(), Code::TlsFailed);
+}
+
+#[test]
+fn address_that_never_verified_fails_after_one_attempt() {
+    let world = World::new(|_| Reply::Fail(FailureKind::Tls));
+    let error = world.run(world.client(World::settings(1).urls(["https://127.0.0.1:1"])).read(URI)).unwrap_err();
+    assert_eq!((error.code(), world.seen().len()), (Code::TlsFailed, 1));
+}
+
+#[test]
+fn reads_that_fall_back_do_not_delay_the_recovery_of_writes() {
+    let cluster = Cluster::with_secret(Server::V2_7);
+    let client = cluster.client(1, Consistency::Leader);
+    version(&cluster, &client);
+    cluster.set_leader(Leader::Dead);
+    cluster.world.run(client.timeout(SECOND).destroy(URI, &[1])).unwrap_err();
+    let partition = |caller: u32| baokit_core::Partition::new("tenant", &caller.to_string(), "test", None);
+    cluster.world.run_all((0..40).map(|caller| client.read_with(URI, ReadOptions::new().partition(partition(caller)))));
+    cluster.set_leader(Leader::At(2));
+    cluster.world.run(client.timeout(3 * SECOND).destroy(URI, &[1])).unwrap();
+}
