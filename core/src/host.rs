@@ -277,9 +277,9 @@ impl fmt::Display for Notice<'_> {
                  sys/wrapping/",
             ),
             Self::LeaderBypassed => f.write_str(
-                "LEADER_BYPASSED: standbys may serve reads through this address, and miss recent changes by other \
-                 clients; let proxies pass X-Vault-Index, and on OpenBao 2.5 and 2.6 list the nodes, unless the \
-                 servers set disable_standby_reads",
+                "LEADER_BYPASSED: reads through this address may not reach the leader, and miss recent changes by \
+                 other clients; unless a leader was just deposed, let proxies pass X-Vault-Index, and on OpenBao 2.5 \
+                 and 2.6 list the nodes or set disable_standby_reads",
             ),
             Self::StageNotDeleted { stage, code } => write!(
                 f,

@@ -319,7 +319,7 @@ impl Request {
 
     /// Adapts the request for a cross-origin web page under OpenBao's default CORS settings: moves the namespace into
     /// the path and removes the other disallowed headers. Without the index header, a stale response is corrected by a
-    /// leader read.
+    /// strong read.
     ///
     /// # Errors
     /// For `PATCH`, returns the 405 response that OpenBao would send: no CORS setting allows that method.

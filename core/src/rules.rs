@@ -33,9 +33,9 @@ rules! {
     IndexIsJudged = "index-is-judged",
     /// A response that is older than the last seen version of the secret is rejected as stale.
     FloorIsJudged = "floor-is-judged",
-    /// If a leader read returns an older version, the secret was recreated, and the last seen version is lowered.
+    /// If a strong read returns an older version, the secret was recreated, and the last seen version is lowered.
     FloorsFall = "floors-fall",
-    /// Only the leader can serve a leader read.
+    /// Only the leader can serve a strong read.
     StrongReadsAreStrong = "strong-reads-are-strong",
     /// With the consistency `leader`, the leader serves reads while it responds.
     ReadsGoToLeader = "reads-go-to-leader",
@@ -47,7 +47,7 @@ rules! {
     SilentNodeIsRetried = "silent-node-is-retried",
     /// A read shares only a request that was sent after it began.
     SharedReadIsNew = "shared-read-is-new",
-    /// A check-and-set mismatch is reported as a conflict only after a leader read confirms it.
+    /// A check-and-set mismatch is reported as a conflict only after a strong read confirms it.
     MismatchIsConfirmed = "mismatch-is-confirmed",
     /// After a check-and-set mismatch, a write that may have been applied is compared with the stored value.
     MismatchIsResolved = "mismatch-is-resolved",

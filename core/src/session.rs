@@ -122,7 +122,7 @@ impl Session {
         }
     }
 
-    /// Records the result of a leader read that started at `revision`, and purges the secret from the cache. Returns
+    /// Records the result of a strong read that started at `revision`, and purges the secret from the cache. Returns
     /// the previously seen version if another client deleted or recreated the secret.
     pub fn confirm(
         &mut self,

@@ -76,7 +76,7 @@ fn done(spec: &RequestSpec, response: ServerResponse) -> Result<()> {
 }
 
 /// `GET /api/secrets/value`: reads the secret, or the key that the URI names. The latest version must be at least
-/// `min_version`; `strong` requests a leader read.
+/// `min_version`; `strong` requests a strong read.
 pub(crate) fn read(uri: &str, min_version: u64, strong: bool) -> Call<Secret> {
     let least = if min_version > 0 { min_version.to_string() } else { String::new() };
     let parameters = [("uri", uri), ("minVersion", &least), ("strong", if strong { "true" } else { "" })];

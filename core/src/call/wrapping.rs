@@ -1,4 +1,4 @@
-//! Response wrapping calls for leader reads, logins with a wrapped secret ID, and `Sys::unwrap`. A wrapped response can
+//! Response wrapping calls for strong reads, logins with a wrapped secret ID, and `Sys::unwrap`. A wrapped response can
 //! be retrieved once, with its wrapping token.
 
 use std::sync::Arc;

@@ -400,7 +400,7 @@ impl Credential {
     ///
     /// Requests are slower, because the server verifies the credential each time. `lookup_self` and `renew_self` fail
     /// without a stored token (403, 400), as do requests that create a lease or a child token. Each request, including
-    /// retries, consumes one use of a limited-use secret ID. Response wrapping and leader reads work.
+    /// retries, consumes one use of a limited-use secret ID. Response wrapping and strong reads work.
     #[must_use]
     pub fn inline(self) -> Self {
         Self::Inline(Box::new(self), Gate(()))

@@ -2,7 +2,7 @@
 //!
 //! A write with `cas` is applied at most once, so it is safe to retry. But the retry may fail with a version mismatch
 //! because the first attempt succeeded, and a lagging standby or a deposed leader also rejects a correct `cas`. So a
-//! mismatch is trusted only after a leader read. If that is inconclusive, the result is [`Code::Indeterminate`].
+//! mismatch is trusted only after a strong read. If that is inconclusive, the result is [`Code::Indeterminate`].
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -247,7 +247,7 @@ impl<H: Host> Operation<'_, H> {
             if created != base.created {
                 break 'unknown "the secret was recreated in the meantime";
             }
-            // Read again: a snapshot restored since the first leader read can make `cas` the newest version.
+            // Read again: a snapshot restored since the first strong read can make `cas` the newest version.
             let newest = self.version_at_leader(at, None).await.map_err(Error::into_indeterminate)?.version();
             match newest.cmp(&cas) {
                 Ordering::Equal => return Ok(None),
@@ -258,7 +258,7 @@ impl<H: Host> Operation<'_, H> {
         Err(mismatch.because(reason).into_indeterminate())
     }
 
-    /// Records the version created by an acknowledged write. This is as authoritative as a leader read: if a higher
+    /// Records the version created by an acknowledged write. This is as authoritative as a strong read: if a higher
     /// version was seen before the write was sent, the secret has been recreated.
     fn record_written(&self, at: Address<'_>, key: &str, written: &Written, seen_revision: u64) {
         let seen = Observation::of(written.version(), written.created_time(), None);
@@ -299,7 +299,7 @@ impl<H: Host> Operation<'_, H> {
     /// hash of the creation time of the last of `versions`, if known. It detects a secret that was recreated.
     ///
     /// A lagging node acknowledges a change to a version that it doesn't have, without applying it. If the server
-    /// doesn't report its index, a leader read verifies the change.
+    /// doesn't report its index, a strong read verifies the change.
     pub(super) async fn change_versions(
         &self,
         at: Address<'_>,
@@ -388,7 +388,7 @@ impl<H: Host> Operation<'_, H> {
     }
 }
 
-/// Maps the errors of the leader read that verifies an acknowledged change. If the read is denied, trusts the
+/// Maps the errors of the strong read that verifies an acknowledged change. If the read is denied, trusts the
 /// acknowledgement and returns `None`, which means that the change was applied. Other errors become indeterminate.
 pub(super) fn trust_if_unreadable<T>(unapplied: Result<Option<T>>) -> Result<Option<T>> {
     match unapplied {

@@ -1,6 +1,6 @@
 //! Metadata changes guarded by `metadata_cas`, deletion of whole keys, and mount settings.
 //!
-//! As with data writes, a version mismatch is trusted only after a leader read: see [`super::confirm`].
+//! As with data writes, a version mismatch is trusted only after a strong read: see [`super::confirm`].
 
 use super::confirm::{is_unreadable, trust_if_unreadable};
 use super::patch::is_patch_rejected;
@@ -132,7 +132,7 @@ impl<H: Host> Operation<'_, H> {
     /// Deletes the key with all its versions.
     ///
     /// A lost response isn't retried, since a delayed request could delete a recreated key. A lagging node acknowledges
-    /// the request without applying it. If the server doesn't report its index, a leader read detects that, and the
+    /// the request without applying it. If the server doesn't report its index, a strong read detects that, and the
     /// request is repeated.
     pub(super) async fn delete_whole(&self, at: Address<'_>) -> Result<()> {
         self.check_mount(at).await?;

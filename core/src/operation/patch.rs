@@ -87,7 +87,7 @@ impl<H: Host> Operation<'_, H> {
             };
             match written {
                 Ok(written) => return Ok(change(written)),
-                // Either the node is lagging or the secret was just deleted. A leader read will show which.
+                // Either the node is lagging or the secret was just deleted. A strong read will show which.
                 Err(error) if error.code() == Code::NotFound && rounds.advance() => {
                     options = ReadOptions::new().strong();
                     self.suspect_node_of(&error);

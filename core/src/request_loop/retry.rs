@@ -488,7 +488,7 @@ impl RetriedRequest {
         self.cause = Some(self.error(Code::StaleRead, "the node returned older data than this client has seen"));
         match session.nodes.choose(&self.tried).filter(|_| node.is_some()) {
             Some(next) => self.send_attempt(session, now, next),
-            // No other node is left. Retrying wouldn't help, so let the operation fall back to a leader read.
+            // No other node is left. Retrying wouldn't help, so let the operation fall back to a strong read.
             None => self.give_up(session),
         }
     }

@@ -175,7 +175,7 @@ impl SeenVersions {
         self.get(key).is_some_and(|last| last.deleted_at == last.version)
     }
 
-    /// Records the result of a leader read that started at `revision`, even if it is older than the stored state. If
+    /// Records the result of a strong read that started at `revision`, even if it is older than the stored state. If
     /// the secret was recreated, returns its previous newest version.
     ///
     /// Anything seen while the read was in flight takes precedence, so the result can then only add to it. A missing
@@ -200,7 +200,7 @@ impl SeenVersions {
         let mut new =
             if is_recreated { LastSeen { former: before.max(last.former), ..LastSeen::default() } } else { last };
         new.add(observed);
-        // Standbys must reach the index of a leader read or a write anyway.
+        // Standbys must reach the index of a strong read or a write anyway.
         new.position = 0;
         new.is_uncertain &= pin.is_some();
         if let Some(gone) = gone.filter(|_| is_recreated) {
@@ -338,9 +338,9 @@ mod tests {
         table.0.note("s", &data(6), started);
         assert_eq!(table.last().version, 6);
         table.0.confirm("s", &data(8), None, started);
-        assert_eq!(table.last().version, 8, "a late leader read can advance the version");
+        assert_eq!(table.last().version, 8, "a late strong read can advance the version");
         assert_eq!(table.0.confirm("s", &data(2), None, started), None);
-        assert_eq!(table.last().version, 8, "a late leader read can't lower the version");
+        assert_eq!(table.last().version, 8, "a late strong read can't lower the version");
     }
 
     #[test]
@@ -350,7 +350,7 @@ mod tests {
         assert_eq!(table.confirm(nothing), Some(1));
         table.0.confirm("s", &written, None, started);
         assert!(!table.admits(nothing, None), "it may be older than the write");
-        assert!(!table.admits(written, None), "it may be older than the leader read");
+        assert!(!table.admits(written, None), "it may be older than the strong read");
         assert_eq!(table.confirm(written), None);
         assert!(table.admits(written, None) && !table.admits(nothing, None));
     }

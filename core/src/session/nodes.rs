@@ -17,7 +17,7 @@ const MAX_RANK: u8 = 3;
 ///
 /// A node that contradicts the leader is suspect: a leader that was paused during an election keeps responding for
 /// minutes, and a removed node does so indefinitely. A suspect node is tried after all healthy ones, until it
-/// acknowledges a check-and-set write, which requires a leader, or a leader read confirms its response.
+/// acknowledges a check-and-set write, which requires a leader, or a strong read confirms its response.
 #[derive(Debug)]
 pub(crate) struct Nodes {
     list: Vec<Node>,

@@ -1,7 +1,7 @@
 //! Records the intent and the outcome of a rotation. The steps in between are in [`super::steps`].
 //!
 //! ```text
-//! leader read of the metadata ─► read of the data ─► intent (metadata_cas)
+//! strong read of the metadata ─► read of the data ─► intent (metadata_cas)
 //!   ─► [stage ─► apply ─► test] ─► write (cas = base) ─► [stage removed] ─► finished
 //! ```
 //!
@@ -182,7 +182,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
     /// because data writes don't change the metadata version, so check-and-set wouldn't catch a stale data version.
     pub async fn metadata(&self) -> Result<SeenMetadata> {
         let metadata = match self.operation.metadata(self.at, ReadOptions::new().strong()).await {
-            // A leader read of a missing secret needs a capability that only the default policy grants.
+            // A strong read of a missing secret needs a capability that only the default policy grants.
             Err(error) if error.code() == Code::PermissionDenied => {
                 self.operation.metadata(self.at, ReadOptions::EXACT).await?.0
             }
