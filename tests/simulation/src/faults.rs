@@ -3,11 +3,11 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::cluster::node::{LeaderView, ProcessState, Storm};
-use crate::foreign;
+use crate::cluster::node::{LeaderView, Node, ProcessState, Storm};
 use crate::random::Random;
 use crate::tally::{Event, Fault};
 use crate::world::World;
+use crate::{balancer, foreign};
 
 /// Injects faults until the cluster is healed.
 pub(crate) async fn inject(world: Rc<World>, mut random: Random) {
@@ -58,6 +58,7 @@ async fn inject_one(world: &Rc<World>, random: &mut Random, fault: Fault) {
             let forwards = random.chance(0.3);
             begin(world, fault, node_id, brief, move |world, node_id| isolate(world, node_id, forwards), join);
         }
+        Fault::CutOffStandby => cut_off_standby(world, random),
         Fault::ClientPartition => cut_off_clients(world, node_id, brief),
         Fault::SlowLink => {
             let slow = random.millis(20, 3000);
@@ -102,15 +103,21 @@ async fn inject_one(world: &Rc<World>, random: &mut Random, fault: Fault) {
                 _ => node.no_mount = until,
             });
         }
-        Fault::Quota | Fault::Unavailable => {
+        Fault::Quota | Fault::KeyQuota | Fault::Unavailable => {
             world.fault(fault);
             let until = world.now().saturating_add(random.millis(100, 4000));
             let retry_after = random.chance(0.3).then(|| Duration::from_secs(random.between(1, 3)));
-            let storm = Storm { until, retry_after, quota: fault == Fault::Quota };
+            let key = (fault == Fault::KeyQuota).then(|| random.index(world.profile.keys));
+            let storm = Storm { until, retry_after, quota: fault != Fault::Unavailable, key };
             let everywhere = random.chance(0.5);
+            world.trace(|| format!("FAULT {storm:?} at node {}, everywhere: {everywhere}", node_id + 1));
             for node in (0..count).filter(|node| everywhere || *node == node_id) {
                 change(world, node, |node| node.storm = Some(storm));
             }
+        }
+        Fault::BalancerRestart => {
+            world.fault(fault);
+            balancer::restart(world, random.millis(50, 2000), random.millis(100, 1000));
         }
         Fault::ClockJump => {
             let mut client_states = world.client_states.borrow_mut();
@@ -162,7 +169,7 @@ fn begin(
     });
 }
 
-fn change(world: &World, node_id: usize, change: impl FnOnce(&mut crate::cluster::node::Node)) {
+fn change(world: &World, node_id: usize, change: impl FnOnce(&mut Node)) {
     if let Some(node) = world.cluster.borrow_mut().nodes.get_mut(node_id) {
         change(node);
     }
@@ -173,6 +180,31 @@ fn cut_off_clients(world: &Rc<World>, node_id: usize, length: Duration) {
     let start = |world: &Rc<World>, node_id| change(world, node_id, |node| node.unreachable = true);
     let repair = |world: &World, node_id| change(world, node_id, |node| node.unreachable = false);
     begin(world, Fault::ClientPartition, node_id, length, start, repair);
+}
+
+/// Partitions a standby from a healthy cluster, and changes the secrets. The standby passes health checks and serves
+/// its stale data. Requests that it forwards hang at first, and then find no leader.
+pub(crate) fn cut_off_standby(world: &Rc<World>, random: &mut Random) {
+    let cluster = world.cluster.borrow();
+    let Some(leader) = cluster.leader.filter(|_| cluster.nodes.iter().all(Node::votes)) else { return };
+    let standbys: Vec<_> = (0..cluster.nodes.len()).filter(|node_id| *node_id != leader).collect();
+    drop(cluster);
+    let Some(standby) = random.pick(&standbys).copied() else { return };
+    let hangs_until = world.now().saturating_add(random.millis(1000, 8000));
+    change(world, standby, |node| node.hangs_until = hangs_until);
+    let start = |world: &Rc<World>, node_id| isolate(world, node_id, false);
+    begin(world, Fault::CutOffStandby, standby, random.millis(3000, 16_000), start, join);
+    outdate(world, random);
+}
+
+/// Changes the secrets, so that a node that misses the changes is stale even if the clients write nothing. Destroying a
+/// version is the harder case, because it doesn't change the number that check-and-set compares.
+fn outdate(world: &World, random: &mut Random) {
+    if random.chance(0.5) {
+        (0..world.profile.keys).for_each(|key| foreign::destroy_newest(world, key));
+    } else {
+        (0..world.profile.keys * 2).for_each(|_| foreign::act(world, random, Fault::ForeignWrite));
+    }
 }
 
 /// Crashes a node, and triggers an election if it was the leader.
@@ -311,12 +343,11 @@ async fn depose(world: &Rc<World>, node_id: usize, more: Duration) {
             break;
         }
     }
-    // Make the frozen node's state stale even if the clients write nothing.
     let mut random = world.draw(Random::fork);
-    let writes = if world.healed.get() { 0 } else { world.profile.keys * 2 };
-    for _ in 0..writes {
-        foreign::act(world, &mut random, Fault::ForeignWrite);
+    if !world.healed.get() {
+        outdate(world, &mut random);
     }
+    change(world, node_id, |node| node.yields = random.chance(0.25));
     world.clock.sleep(more).await;
     resume(world, node_id, true);
     // Briefly partition the other nodes, so that clients fail over to the deposed leader.
@@ -359,6 +390,7 @@ fn seal(world: &Rc<World>, node_id: usize) {
 pub(crate) fn heal(world: &Rc<World>) {
     let now = world.now();
     world.healed.set(true);
+    world.balancer.borrow_mut().heal();
     let mut cluster = world.cluster.borrow_mut();
     let node_ids = 0..cluster.nodes.len();
     let leader = cluster.leader;
@@ -371,7 +403,7 @@ pub(crate) fn heal(world: &Rc<World>) {
                 node.starts += 1;
                 node.view = LeaderView::NoLeader;
             }
-            let mut fresh = crate::cluster::node::Node::new(node.view, node.lag.min(Duration::from_millis(120)));
+            let mut fresh = Node::new(node.view, node.lag.min(Duration::from_millis(120)));
             (fresh.starts, fresh.applied) = (node.starts, node.applied);
             *node = fresh;
         }

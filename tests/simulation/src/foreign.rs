@@ -37,6 +37,14 @@ pub(crate) fn act(world: &World, random: &mut Random, fault: Fault) {
     }
 }
 
+/// Destroys the newest version of `key`, as an operator does after a leak.
+pub(crate) fn destroy_newest(world: &World, key: usize) {
+    let body = format!(r#"{{"versions":[{}]}}"#, newest(world, key));
+    if execute(world, &Request::new("POST", path("destroy", key)).token(ROOT).body(body)) {
+        world.fault(Fault::ForeignDestroy);
+    }
+}
+
 fn path(part: &str, key: usize) -> String {
     format!("/v1/secret/{part}/key-{key}")
 }

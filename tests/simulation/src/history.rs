@@ -1,7 +1,7 @@
 //! The client history: each operation with its start, end and outcome, the requests it sent, and the
 //! violations detected during the run.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -59,6 +59,7 @@ pub(crate) enum Kind {
     /// Deletes the latest version.
     Delete,
     DeleteVersions(Vec<u64>),
+    Destroy(u64),
     Versions,
     LookupSelf,
     Transfer(Transfer),
@@ -70,6 +71,11 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
+    /// Returns `true` if the operation is a single read of a secret or its metadata.
+    pub(crate) fn only_reads(&self) -> bool {
+        matches!(self, Self::Read | Self::ReadPinned(_) | Self::Versions)
+    }
+
     /// Returns `true` if the operation creates a version. Excludes recorded rotations, which are checked separately.
     pub(crate) fn writes(&self) -> bool {
         matches!(self, Self::Write | Self::WriteFragment | Self::Put { .. } | Self::Rotate | Self::Transfer(_))
@@ -141,7 +147,45 @@ impl Operation {
     }
 }
 
+/// How a request ended, as its client saw it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Ending {
+    /// The client stopped waiting for a response.
+    #[default]
+    Silent,
+    /// A node executed or rejected the request.
+    Served,
+    /// The node reported that it is the leader, or showed it by accepting a probe.
+    Leads,
+    /// The node reported that it is a standby.
+    Follows,
+    /// The node couldn't forward the request.
+    NoLeader,
+    /// A 429, or a 503 with `Retry-After`.
+    Throttled,
+    /// Connecting or the TLS handshake failed.
+    Unreachable,
+    /// A broken connection, a truncated body or any other server error.
+    Failed,
+}
+
+/// A node's actual role.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    Leader,
+    Deposed,
+    Standby,
+}
+
+/// The origin of a read's response: the node's role, and the number of log entries that it had applied.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Source {
+    pub(crate) role: Role,
+    pub(crate) length: usize,
+}
+
 /// A request that a client sent.
+#[expect(clippy::struct_excessive_bools, reason = "independent properties of a request")]
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sent {
     pub(crate) op: Option<OpId>,
@@ -154,15 +198,36 @@ pub(crate) struct Sent {
     pub(crate) record: Option<Record>,
     /// Whether the request was denied for lack of permission.
     pub(crate) refused: bool,
-    /// Whether the request failed, got no prompt response, or was sent while the cluster had no leader.
-    pub(crate) is_troubled: bool,
-    /// Whether a deposed leader handled the request.
-    pub(crate) met_deposed: bool,
+    /// Whether the request requires an index that no node reaches, so that a standby must forward it.
+    pub(crate) is_forwarded: bool,
+    /// Whether the request asks for a wrapped response.
+    pub(crate) is_wrapped: bool,
+    pub(crate) source: Option<Source>,
+    pub(crate) ending: Ending,
+    /// The time at which the client got the outcome or stopped waiting.
+    pub(crate) ended: Option<Duration>,
     /// The HTTP method and request target, such as `GET /v1/secret/data/a`.
     pub(crate) request_line: String,
     /// The time at which the request was sent, and the log length at that time.
     pub(crate) at: Duration,
     pub(crate) length: usize,
+}
+
+impl Sent {
+    /// Returns `true` if the request reads a secret or its metadata.
+    pub(crate) fn reads_secret(&self) -> bool {
+        self.request_line.starts_with("GET /v1/secret/")
+    }
+
+    /// Returns `true` if the request queries a node's status.
+    pub(crate) fn is_status(&self) -> bool {
+        self.request_line.starts_with("GET /v1/sys/")
+    }
+
+    /// Returns the ending as of `time`. A request that is still in flight is silent.
+    pub(crate) fn ending_at(&self, time: Duration) -> Ending {
+        if self.ended.is_some_and(|ended| ended <= time) { self.ending } else { Ending::Silent }
+    }
 }
 
 /// A version delivered to a watcher.
@@ -187,7 +252,9 @@ pub(crate) enum Invariant {
     StaleRead,
     StaleAfterDelete,
     BehindIndex,
+    DestroyedRead,
     MissedChange,
+    NeedlessFallback,
     StaleBase,
     UncommittedRead,
     CrossPartitionRead,
@@ -196,6 +263,7 @@ pub(crate) enum Invariant {
     DeletedTwice,
     LateDelete,
     FalseRefusal,
+    EarlyTlsFailure,
     ConcurrentLogins,
     NeedlessLogin,
     StepAfterDone,
@@ -240,8 +308,8 @@ pub(crate) struct History {
     pub(crate) violations: Vec<Violation>,
     /// The cache partition of each read that may have been served from a cache, by operation ID.
     pub(crate) partitions: BTreeMap<usize, u64>,
-    /// The clients that read at the leader, and have a way to it.
-    pub(crate) leader_readers: BTreeSet<ClientId>,
+    /// The clients that read at the leader, and have a way to it, with their timeouts.
+    pub(crate) leader_readers: BTreeMap<ClientId, Duration>,
     /// Watch notifications, in delivery order.
     pub(crate) notified: Vec<Notification>,
 }

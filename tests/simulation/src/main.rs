@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `random`, `profile` | random numbers, and the run parameters derived from a seed |
 //! | `cluster` | nodes, the log, leadership and request handling |
-//! | `network` | the host that core runs on, and network faults |
+//! | `network`, `balancer` | the host that core runs on, network faults and the load balancer |
 //! | `faults`, `foreign` | cluster faults, and changes by a third-party client |
 //! | `workload`, `operations`, `rotations`, `watches` | client behaviour |
 //! | `leases` | a separate workload that keeps database credentials valid, and its checks |
@@ -16,6 +16,7 @@
 //! | `run` | running and checking one seed |
 //! | `campaign`, `command` | running many seeds, and the command line |
 
+mod balancer;
 mod campaign;
 mod checker;
 mod cluster;

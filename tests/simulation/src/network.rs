@@ -12,23 +12,18 @@ use baokit_core::{Host, Now};
 use baokit_devserver::model;
 use zeroize::Zeroizing;
 
+use crate::balancer::{self, BALANCER};
 use crate::cluster::effect::Record;
 use crate::cluster::node::{ProcessState, address};
 use crate::cluster::responses;
 use crate::cluster::serve::{Inbound, Reply, serve};
-use crate::history::{ClientId, Invariant, Kind, Sent};
+use crate::history::{ClientId, Ending, Invariant, SendId, Sent};
 use crate::random::Random;
 use crate::tally::{Event, Fault};
 use crate::world::World;
 
-/// The address of the load balancer.
-pub(crate) const BALANCER: &str = "https://balancer.test:8200";
-
 /// The tolerance for deadline checks. Computation takes no virtual time, but polling intervals are rounded.
 pub(crate) const SLACK: Duration = Duration::from_millis(50);
-
-/// A response within this time leaves even the shortest deadline no reason to fall back to a standby.
-const PROMPT: Duration = Duration::from_millis(150);
 
 /// A [`Host`] with virtual clocks, seeded randomness and the simulated network.
 pub(crate) struct SimulatedHost {
@@ -157,59 +152,92 @@ impl Drop for LoggingIn<'_> {
     }
 }
 
+/// A guard that records the end of a request, even if the client stops waiting for it.
+struct InFlight<'a> {
+    world: &'a World,
+    client: ClientId,
+    send: SendId,
+    /// Whether the connection stays open. Abandoning a request closes it.
+    keeps_connection: bool,
+}
+
+impl Drop for InFlight<'_> {
+    fn drop(&mut self) {
+        self.world.record(Some(self.send), |sent| sent.ended = Some(self.world.now()));
+        if !self.keeps_connection {
+            self.world.state_of(self.client, |state| state.connection = None);
+        }
+    }
+}
+
 async fn send(world: &Rc<World>, client: ClientId, request: Request) -> Result<Response, Failure> {
-    let (node_id, closes) = (choose(world, client, &request), request.closes_connection());
+    let (named, sent) = (request.node().as_str(), world.now());
+    let is_balanced = named == BALANCER;
+    let refusal = world.balancer.borrow().refusal(sent).filter(|_| is_balanced);
+    let node_id = match refusal {
+        Some(_) => None,
+        None if is_balanced => balancer::choose(world, client),
+        None => (0..world.profile.nodes).find(|node_id| address(*node_id) == named),
+    };
     let target = request.target().to_owned();
     let copy = translate(&request);
     let token = copy.headers.iter().find(|(name, _)| name == "x-vault-token").map(|(_, token)| token.clone());
     let body = request.body().and_then(|body| serde_json::from_slice::<serde_json::Value>(body.as_ref()).ok());
     let cas = body.as_ref().and_then(|body| body.pointer("/options/cas")?.as_u64());
     let op = world.current.get();
+    let mut inbound = Inbound::new(copy, None);
     let send = world.history.borrow_mut().send(Sent {
         op,
         cas,
         of_token: target.starts_with("/v1/auth/"),
-        node: node_id.filter(|_| request.node().as_str() != BALANCER),
+        node: node_id.filter(|_| !is_balanced),
         record: body.as_ref().and_then(Record::in_body),
-        refused: false,
-        is_troubled: true,
-        met_deposed: false,
+        is_forwarded: inbound.must_be_forwarded(),
+        is_wrapped: inbound.wrapped,
         request_line: format!("{} {target}", request.method().as_str()),
-        at: world.now(),
+        at: sent,
         length: world.log_length(),
+        ..Sent::default()
     });
+    inbound.send = Some(send);
+    let mut in_flight = InFlight { world, client, send, keeps_connection: false };
     let logging_in = target.ends_with("/login").then(|| LoggingIn::begin(world, client));
     world.note(Event::Sent);
     world.trace(|| {
         let to = node_id.map_or_else(|| "no node".to_owned(), |node_id| format!("node {}", node_id + 1));
         let cas = cas.map_or_else(String::new, |cas| format!(" cas={cas}"));
         let op = op.map_or_else(|| "?".to_owned(), |op| op.0.to_string());
-        format!("  send {} of op {op} to {to}: {} {target}{cas}", send.0, request.method().as_str())
+        let way = if inbound.wrapped {
+            " (wrapped)"
+        } else if inbound.must_be_forwarded() {
+            " (forwarded)"
+        } else {
+            ""
+        };
+        format!("  send {} of op {op} to {to}: {} {target}{cas}{way}", send.0, request.method().as_str())
     });
-    let Some(node_id) = node_id else {
-        world.pause(0, 1).await;
-        return Ok(convert(responses::unavailable(None)));
+    let outcome = match node_id {
+        Some(node_id) if is_balanced => {
+            let relayed = balancer::relay(world, travel(world, node_id, Rc::new(inbound))).await;
+            relayed.unwrap_or_else(|| failed(FailureKind::AfterSend))
+        }
+        Some(node_id) => travel(world, node_id, Rc::new(inbound)).await,
+        None => {
+            world.pause(0, 1).await;
+            refusal.map_or_else(|| Ok(responses::unavailable(None)), failed)
+        }
     };
-    let (sent, had_leader) = (world.now(), world.cluster.borrow().leader.is_some());
-    let outcome = travel(world, node_id, Rc::new(Inbound::new(copy, Some(send)))).await;
-    let kind = op.and_then(|op| world.history.borrow().get(op).map(|op| op.kind.clone()));
-    if target.starts_with("/v1/secret/") && matches!(kind, Some(Kind::Read | Kind::ReadPinned(_) | Kind::Versions)) {
+    let only_reads = op.is_some_and(|op| world.history.borrow().get(op).is_some_and(|op| op.kind.only_reads()));
+    if only_reads && node_id.is_some() && target.starts_with("/v1/secret/") {
         world.clock.sleep(world.state_of(client, |state| state.latency).unwrap_or_default()).await;
     }
-    // A truncated status leaves the client without a way to the leader.
-    let is_truncated =
-        |body| target.starts_with("/v1/sys/") && serde_json::from_slice::<serde_json::Value>(body).is_err();
-    let is_served = outcome.as_ref().is_ok_and(|it| match it.status {
-        200 => !is_truncated(&it.body),
-        status => matches!(status, 204 | 400 | 404),
+    // A truncated body is already recorded.
+    world.record(Some(send), |sent| {
+        if sent.ending == Ending::Silent {
+            sent.ending = ending(&target, &outcome);
+        }
     });
-    // A search for the leader gets only prompt responses, even if there is none to find.
-    if is_served && had_leader && world.cluster.borrow().leader.is_some() && world.now().saturating_sub(sent) < PROMPT {
-        world.history.borrow_mut().sent.get_mut(send.0).into_iter().for_each(|sent| sent.is_troubled = false);
-    }
-    if closes || outcome.is_err() {
-        world.state_of(client, |state| state.connection = None);
-    }
+    in_flight.keeps_connection = outcome.is_ok() && !request.closes_connection();
     match &outcome {
         Ok(response) if response.status == 403 && response.body.starts_with(INVALID_TOKEN) => {
             world.note(Event::TokenDead);
@@ -217,7 +245,7 @@ async fn send(world: &Rc<World>, client: ClientId, request: Request) -> Result<R
             world.state_of(client, |state| state.token.take_if(|(held, _)| held == token));
         }
         Ok(response) if response.status == 403 => {
-            world.history.borrow_mut().sent.get_mut(send.0).into_iter().for_each(|sent| sent.refused = true);
+            world.record(Some(send), |sent| sent.refused = true);
         }
         Ok(response) if logging_in.is_some() => {
             if let Some(lease) = lease(sent, response) {
@@ -233,6 +261,35 @@ async fn send(world: &Rc<World>, client: ClientId, request: Request) -> Result<R
     outcome.map(convert)
 }
 
+fn failed<T>(kind: FailureKind) -> Result<T, Failure> {
+    Err(Failure::new(kind, "simulated network failure"))
+}
+
+/// Classifies the outcome of a request for `target`.
+fn ending(target: &str, outcome: &Result<model::Response, Failure>) -> Ending {
+    let response = match outcome {
+        Ok(response) => response,
+        Err(failure) if matches!(failure.kind(), FailureKind::Connect | FailureKind::Tls) => {
+            return Ending::Unreachable;
+        }
+        Err(_) => return Ending::Failed,
+    };
+    let contains = |text: &str| std::str::from_utf8(&response.body).is_ok_and(|body| body.contains(text));
+    match response.status {
+        _ if target.starts_with("/v1/sys/health") && contains(r#""sealed":false"#) => {
+            if contains(r#""standby":false"#) { Ending::Leads } else { Ending::Follows }
+        }
+        _ if target.starts_with("/v1/sys/health") => Ending::Failed,
+        200 if target == "/v1/sys/wrapping/wrap" => Ending::Leads,
+        200 | 204 | 400 | 403 | 404 => Ending::Served,
+        429 => Ending::Throttled,
+        503 if response.headers.iter().any(|(name, _)| name == "Retry-After") => Ending::Throttled,
+        307 => Ending::NoLeader,
+        500 if !contains("internal error") => Ending::NoLeader,
+        _ => Ending::Failed,
+    }
+}
+
 /// Returns the token from a login response and the time until which the client must not log in again. This is well
 /// before expiry, because the lease may have started when the login was sent, and a client may replace the token during
 /// the last third of the lease.
@@ -244,7 +301,6 @@ fn lease(sent: Duration, response: &model::Response) -> Option<(String, Duration
 }
 
 async fn travel(world: &Rc<World>, node_id: usize, inbound: Rc<Inbound>) -> Result<model::Response, Failure> {
-    let failed = |kind| Err(Failure::new(kind, "simulated network failure"));
     let node = world.cluster.borrow().node(node_id).map(|node| (node.process, node.unreachable));
     match node {
         None | Some((ProcessState::Down, _)) => {
@@ -313,6 +369,7 @@ async fn deliver(
     mailbox: Mailbox<Result<model::Response, Failure>>,
 ) -> bool {
     world.clock.sleep(delay).await;
+    let send = inbound.send;
     let reply = serve(world.clone(), node_id, inbound, 0).await;
     let executed = match &reply {
         Reply::Response(response) => matches!(response.status, 200 | 204 | 400 | 404),
@@ -322,21 +379,21 @@ async fn deliver(
     if world.cluster.borrow().node(node_id).is_some_and(|node| node.unreachable) {
         return executed;
     }
-    let broken = |kind| Err(Failure::new(kind, "simulated network failure"));
     let outcome = match (reply, delivery) {
-        (Reply::Closed, _) => broken(FailureKind::AfterSend),
+        (Reply::Closed, _) => failed(FailureKind::AfterSend),
         (Reply::Response(_), Delivery::LostResponse) => match world.draw(|random| random.below(3)) {
             0 => return executed,
-            1 => broken(FailureKind::Body),
-            _ => broken(FailureKind::AfterSend),
+            1 => failed(FailureKind::Body),
+            _ => failed(FailureKind::AfterSend),
         },
         (Reply::Response(mut response), Delivery::Truncated) if response.status == 200 => {
             if world.draw(|random| random.chance(0.5)) {
-                broken(FailureKind::Body)
+                failed(FailureKind::Body)
             } else {
                 // Simulate a proxy that truncates the body and sets a matching `Content-Length`.
                 let length = world.draw(|random| random.index(response.body.len().saturating_sub(2)));
                 response.body.truncate(length);
+                world.record(send, |sent| sent.ending = Ending::Failed);
                 Ok(response)
             }
         }
@@ -344,30 +401,6 @@ async fn deliver(
     };
     mailbox.put(outcome);
     executed
-}
-
-/// Returns the node that receives a request: the one in its URL, or the one behind the client's load balancer
-/// connection. The load balancer assigns each new connection to a node that is up; if none is, returns `None`.
-fn choose(world: &World, client: ClientId, request: &Request) -> Option<usize> {
-    let cluster = world.cluster.borrow();
-    let named = request.node().as_str();
-    if named != BALANCER {
-        return (0..cluster.nodes.len()).find(|node_id| address(*node_id) == named);
-    }
-    let up = |node_id: &usize| {
-        cluster.node(*node_id).is_some_and(|node| node.process != ProcessState::Down && !node.unreachable)
-    };
-    let kept = world.state_of(client, |state| state.connection).flatten().filter(up);
-    let up: Vec<_> = (0..cluster.nodes.len()).filter(up).collect();
-    // The load balancer assigns new connections round-robin.
-    let turn = world.balanced_connections.get();
-    let next = || {
-        world.balanced_connections.set(turn.wrapping_add(1));
-        up.get(turn.checked_rem(up.len())?).copied()
-    };
-    let chosen = kept.or_else(next);
-    world.state_of(client, |state| state.connection = chosen);
-    chosen
 }
 
 fn translate(request: &Request) -> model::Request {

@@ -54,6 +54,7 @@ async fn attempt(client: &Client<SimulatedHost>, kind: &Kind, task: &Task<'_>) -
         Kind::DeleteVersions(versions) => {
             client.kv2_delete_versions(MOUNT, key, versions).await.map(|()| Outcome::Done)?
         }
+        Kind::Destroy(version) => client.kv2_destroy(MOUNT, key, &[*version]).await.map(|()| Outcome::Done)?,
         Kind::Versions => Outcome::Versions { current: client.versions(&uri).await?.current_version() },
         Kind::LookupSelf => client.lookup_self().await.map(|_| Outcome::Done)?,
         Kind::Transfer(Transfer { from, pin, overwrite, moves }) => {

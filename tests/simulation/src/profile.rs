@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use baokit_core::config::Consistency;
 
+use crate::balancer::Balancing;
 use crate::cluster::Era;
 use crate::random::Random;
 use crate::tally::Fault;
@@ -38,6 +39,7 @@ pub(crate) struct ClientProfile {
 pub(crate) struct Profile {
     pub(crate) era: Era,
     pub(crate) nodes: usize,
+    pub(crate) balancing: Balancing,
     /// The TTL of login tokens, in seconds.
     pub(crate) lease: u64,
     pub(crate) keys: usize,
@@ -84,6 +86,7 @@ impl Profile {
             rotates,
             external: random.chance(0.15),
             lingers: rotates && random.chance(0.25),
+            balancing: if aside.chance(0.5) { Balancing::PerRequest } else { Balancing::PerConnection },
         }
     }
 
@@ -153,8 +156,8 @@ fn random_share(random: &mut Random, share: f64, weight: u32) -> Vec<u32> {
 fn emphasis(fault: Fault) -> u32 {
     match fault {
         Fault::Deposed => 12,
-        Fault::CrashAtCommit | Fault::LostForward | Fault::Removed => 3,
-        Fault::TokenRevoked | Fault::LostResponse => 2,
+        Fault::CrashAtCommit | Fault::LostForward | Fault::Removed | Fault::CutOffStandby => 3,
+        Fault::TokenRevoked | Fault::LostResponse | Fault::KeyQuota => 2,
         _ => 1,
     }
 }

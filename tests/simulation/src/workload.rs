@@ -12,10 +12,11 @@ use baokit_core::config::{CacheConfig, Consistency, Credential};
 use baokit_core::uri::Provider;
 use baokit_core::{Client, Settings};
 
+use crate::balancer::BALANCER;
 use crate::cluster::node::address;
 use crate::cluster::{Era, FIXED, ROLE_ID, SECRET_ID};
 use crate::history::{ClientId, Kind, OpId, Operation, Outcome, Transfer};
-use crate::network::{BALANCER, SimulatedHost};
+use crate::network::SimulatedHost;
 use crate::operations::{self, Task};
 use crate::profile::{ClientProfile, SPARES};
 use crate::random::Random;
@@ -91,7 +92,7 @@ impl User {
         let settings = settings.build().ok()?;
         world.client_states.borrow_mut().push(ClientState { latency: profile.latency, ..ClientState::default() });
         if profile.consistency == Consistency::Leader && (profile.knows_nodes || world.profile.era == Era::Indexed) {
-            world.history.borrow_mut().leader_readers.insert(id);
+            world.history.borrow_mut().leader_readers.insert(id, profile.deadline);
         }
         let host = SimulatedHost::new(world.clone(), id, random.fork(), profile.wakes_across_tasks);
         world.trace(|| {
@@ -159,7 +160,9 @@ impl User {
             67..=74 => Kind::Put { cas: None },
             75..=82 => Kind::Rotate,
             83..=88 => Kind::Delete,
-            89..=93 => Kind::DeleteVersions(vec![some]),
+            89..=91 => Kind::DeleteVersions(vec![some]),
+            92 => Kind::Destroy(some),
+            93 => Kind::Destroy(known.max(1)),
             94..=97 => Kind::Versions,
             98..=101 => {
                 let (every, duration) = self.draw(|random| (random.between(1, 4), random.millis(100, 4000)));

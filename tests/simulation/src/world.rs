@@ -7,9 +7,10 @@ use std::time::Duration;
 use baokit_core_testing::time::{Clock, Executor, TaskId};
 use serde_json::Value;
 
+use crate::balancer::Balancer;
 use crate::cluster::Cluster;
 use crate::cluster::node::{LeaderView, ProcessState};
-use crate::history::{ClientId, History, Invariant, OpId, Outcome};
+use crate::history::{ClientId, History, Invariant, OpId, Outcome, SendId, Sent};
 use crate::network::Delivery;
 use crate::profile::Profile;
 use crate::random::Random;
@@ -46,8 +47,7 @@ pub(crate) struct World {
     /// Random numbers for the network and the servers.
     pub(crate) random: RefCell<Random>,
     pub(crate) client_states: RefCell<Vec<ClientState>>,
-    /// The number of connections that the load balancer has assigned.
-    pub(crate) balanced_connections: Cell<usize>,
+    pub(crate) balancer: RefCell<Balancer>,
     /// The operation being polled.
     pub(crate) current: Cell<Option<OpId>>,
     /// A delivery fault scheduled by a test: the operation, the number of its requests to skip, and the fault.
@@ -71,7 +71,7 @@ impl World {
             tally: RefCell::default(),
             random: RefCell::new(random),
             client_states: RefCell::default(),
-            balanced_connections: Cell::default(),
+            balancer: RefCell::default(),
             current: Cell::new(None),
             planned: Cell::new(None),
             external: RefCell::default(),
@@ -149,6 +149,12 @@ impl World {
     /// Calls `f` with a client's mutable state. Returns `None` if there is no such client.
     pub(crate) fn state_of<T>(&self, client: ClientId, f: impl FnOnce(&mut ClientState) -> T) -> Option<T> {
         self.client_states.borrow_mut().get_mut(client.0).map(f)
+    }
+
+    /// Updates the history's record of a request.
+    pub(crate) fn record(&self, send: Option<SendId>, update: impl FnMut(&mut Sent)) {
+        let mut history = self.history.borrow_mut();
+        send.and_then(|send| history.sent.get_mut(send.0)).into_iter().for_each(update);
     }
 
     /// Waits while the node is frozen, then returns its restart count, or `None` if it is down.

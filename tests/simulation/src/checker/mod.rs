@@ -4,6 +4,7 @@
 //! It doesn't trust the responses that clients received: only the log says what was committed, when, and by
 //! which request. The tests have a history that violates each invariant.
 
+mod fallbacks;
 mod freshness;
 mod reads;
 mod rotations;
@@ -13,13 +14,15 @@ mod watches;
 mod writes;
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::ops::Range;
+use std::time::Duration;
 
 use serde_json::Value;
 
 use crate::cluster::effect::Effect;
 use crate::cluster::{Entry, Era};
-use crate::history::{History, Invariant, Kind, Operation, Sent, Violation};
+use crate::history::{ClientId, Ending, History, Invariant, Kind, Operation, Sent, Violation};
 use crate::network::SLACK;
 use crate::world::World;
 pub(crate) use rotations::external;
@@ -37,7 +40,9 @@ const TABLE: &[(Invariant, bool, &str, &str)] = &[
     (Invariant::StaleRead, true, "stale-read", "no read is older than a version its client has seen"),
     (Invariant::StaleAfterDelete, true, "stale-after-delete", "no read predates its client's own delete (2.7)"),
     (Invariant::BehindIndex, true, "behind-its-index", "no read is behind the index its client has seen (2.7)"),
+    (Invariant::DestroyedRead, true, "destroyed-read", "no read returns a value that its client has destroyed"),
     (Invariant::MissedChange, true, "missed-change", "while the leader responds, a read sees every earlier change"),
+    (Invariant::NeedlessFallback, true, "needless-fallback", "while the leader responds, no standby serves a read"),
     (Invariant::StaleBase, true, "stale-base", "a key write keeps only what the secret held during the call"),
     (Invariant::UncommittedRead, true, "uncommitted-read", "reads return only committed values"),
     (Invariant::CrossPartitionRead, true, "cross-partition-read", "a cached value was fetched for the same partition"),
@@ -46,6 +51,7 @@ const TABLE: &[(Invariant, bool, &str, &str)] = &[
     (Invariant::DeletedTwice, true, "deleted-twice", "a delete of the latest version executes at most once"),
     (Invariant::LateDelete, true, "late-delete", "a delete doesn't execute after it was acknowledged"),
     (Invariant::FalseRefusal, false, "false-refusal", "a denial from one node is confirmed with another, if possible"),
+    (Invariant::EarlyTlsFailure, true, "early-tls-failure", "a TLS failure is retried if the address verified before"),
     (Invariant::ConcurrentLogins, true, "concurrent-logins", "a client has at most one login in flight"),
     (Invariant::NeedlessLogin, true, "needless-login", "a client doesn't log in while its token is valid"),
     (Invariant::StepAfterDone, true, "step-after-done", "no state machine is stepped after it finishes"),
@@ -76,6 +82,9 @@ const TABLE: &[(Invariant, bool, &str, &str)] = &[
     (Invariant::LeaseLeft, true, "lease-left", "closing revokes every known lease, or warns if it can't"),
 ];
 
+/// The longest backoff. An operation fails early rather than sleep past its deadline.
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
+
 impl Invariant {
     /// Returns the name used in reports and on the command line.
     pub(crate) fn as_str(self) -> &'static str {
@@ -101,14 +110,19 @@ pub(crate) struct Case<'a> {
     pub(crate) history: &'a History,
     timeline: Timeline,
     observations: Vec<reads::Observation<'a>>,
+    readers: BTreeMap<ClientId, fallbacks::Reader<'a>>,
     pub(crate) found: RefCell<Vec<Violation>>,
 }
 
 impl<'a> Case<'a> {
     pub(crate) fn new(era: Era, nodes: usize, log: &'a [Entry], history: &'a History) -> Self {
         let (timeline, found) = (Timeline::new(log), RefCell::default());
-        let mut case = Self { era, nodes, log, history, timeline, observations: Vec::new(), found };
+        let mut case =
+            Self { era, nodes, log, history, timeline, observations: Vec::new(), readers: BTreeMap::new(), found };
         case.observations = reads::observations(&case);
+        let reader =
+            |(client, timeout): (&ClientId, &Duration)| (*client, fallbacks::Reader::new(&case, *client, *timeout));
+        case.readers = history.leader_readers.iter().map(reader).collect();
         case
     }
 
@@ -166,6 +180,16 @@ impl<'c, 'a> CheckedOp<'c, 'a> {
         })
     }
 
+    /// Returns `true` if the client had received a response before the operation ended.
+    fn has_verified_address(&self) -> bool {
+        let history = self.case.history;
+        history.sent.iter().any(|sent| {
+            !matches!(sent.ending, Ending::Silent | Ending::Unreachable | Ending::Failed)
+                && sent.ended < self.op.end
+                && sent.op.and_then(|op| history.get(op)).is_some_and(|op| op.client == self.op.client)
+        })
+    }
+
     /// Returns the log positions from just before the operation's start to its end.
     fn span(&self) -> Range<usize> {
         self.op.start_length.saturating_sub(1)..self.op.end_length
@@ -211,6 +235,7 @@ pub(crate) fn check_history(case: &Case<'_>) {
         transfers::check(&it);
         watches::check(&it);
         refusals(&it);
+        tls_failures(&it);
         agreement(&it);
     }
     rotations::check(case);
@@ -232,6 +257,15 @@ fn refusals(it: &CheckedOp<'_, '_>) {
         }
         Some("INTERNAL") => it.violate(Invariant::StepAfterDone, "reached a state that should be impossible"),
         _ => {}
+    }
+}
+
+/// Checks that a client retries a TLS failure until its deadline, if its address has verified before.
+fn tls_failures(it: &CheckedOp<'_, '_>) {
+    let took = it.op.end.unwrap_or_default().saturating_sub(it.op.start);
+    let is_early = took.saturating_add(MAX_BACKOFF) < it.op.limit && !matches!(it.op.kind, Kind::Watch { .. });
+    if it.op.code() == Some("TLS_FAILED") && is_early && it.has_verified_address() {
+        it.violate(Invariant::EarlyTlsFailure, format!("it gave up after {} ms", took.as_millis()));
     }
 }
 

@@ -30,8 +30,11 @@ pub(super) fn check(it: &CheckedOp<'_, '_>) {
         if partition.is_some_and(|partition| !was_fetched(it, *partition)) {
             it.violate(Invariant::CrossPartitionRead, "that value was never fetched for this partition");
         }
-        if source(it).is_none() {
+        let Some(written) = source(it) else {
             return it.violate(Invariant::UncommittedRead, "that value was never written");
+        };
+        if let Some(entry) = own_destruction(it, written) {
+            return it.violate(Invariant::DestroyedRead, format!("the client had destroyed it with entry {entry}"));
         }
     }
     // A cache may miss other clients' changes until its TTL expires. That exempts cached reads from the index
@@ -49,6 +52,23 @@ pub(super) fn check(it: &CheckedOp<'_, '_>) {
         let text = format!("the client had already seen entry {entry}, for another secret");
         it.violate(Invariant::BehindIndex, text);
     }
+}
+
+/// Returns the entry with which the client destroyed the version that entry `written` created, if that was acknowledged
+/// before the read began and the version hasn't come back since, as a restore can cause.
+fn own_destruction(it: &CheckedOp<'_, '_>, written: usize) -> Option<usize> {
+    let (key, version, _) = it.case.wrote(written)?;
+    let destroys = it.case.operations().filter(|CheckedOp { op, .. }| {
+        let is_earlier = op.outcome == Outcome::Done && op.end.is_some_and(|end| end < it.op.start);
+        is_earlier && op.client == it.op.client && op.key == key && op.kind == Kind::Destroy(version)
+    });
+    let mut entries = destroys.flat_map(|other| other.entries().filter(move |(pos, ..)| *pos < other.op.end_length));
+    let (pos, ..) = entries.find(|(pos, _, entry)| {
+        matches!(entry.effect, Effect::Destroyed { .. })
+            && it.case.timeline.writes(key, *pos).contains(&written)
+            && !it.matches_since(*pos)
+    })?;
+    Some(pos)
 }
 
 /// Returns `true` if a cached result came from a real request: a read for the same partition that started before
@@ -72,7 +92,7 @@ fn behind_index(it: &CheckedOp<'_, '_>) -> Option<usize> {
         return None;
     }
     // After a fallback, only the client's own changes constrain its reads of other secrets.
-    let is_fallback = freshness::may_fall_back(it);
+    let is_fallback = freshness::fell_back(it);
     let is_own = |entry: usize| {
         let op = it.case.log.get(entry).and_then(|entry| it.case.history.operation_of(entry.by?));
         op.and_then(|op| it.case.history.get(op))
@@ -90,7 +110,7 @@ pub(super) fn old_epochs(case: &Case<'_>) -> usize {
 pub(super) fn is_read(op: &Operation) -> bool {
     let found = matches!(op.outcome, Outcome::Read { .. } | Outcome::Versions { .. });
     let absent = op.code().is_some_and(is_absent);
-    found || (absent && matches!(op.kind, Kind::Read | Kind::ReadPinned(_) | Kind::Versions))
+    found || (absent && op.kind.only_reads())
 }
 
 /// Returns `true` if `code` means that the secret or version is missing, deleted or destroyed.
@@ -109,7 +129,7 @@ fn newer<'c>(it: &CheckedOp<'c, '_>) -> Option<&'c Observation<'c>> {
         return None;
     }
     // The same holds for a fallback, which only has to see the client's own changes.
-    let is_pinned_fallback = matches!(it.op.kind, Kind::ReadPinned(_)) && freshness::may_fall_back(it);
+    let is_pinned_fallback = matches!(it.op.kind, Kind::ReadPinned(_)) && freshness::fell_back(it);
     let seen = seen_of_key(it, it.op.start).filter(|seen| !is_pinned_fallback || seen.is_deletion);
     let newest = seen.max_by_key(|seen| seen.entry);
     newest.filter(|newest| !it.matches_since(newest.entry))
@@ -208,7 +228,9 @@ fn seen_of_source<'a>(it: &CheckedOp<'_, 'a>) -> Vec<(&'a str, usize, bool)> {
 /// Returns the entry that an operation's result came from, and whether it is the operation's own deletion. If
 /// several entries match, returns the earliest.
 fn seen(it: &CheckedOp<'_, '_>) -> Option<(usize, bool)> {
-    let of_versions = |effect: &Effect| matches!(effect, Effect::DeletedLatest { .. } | Effect::Deleted { .. });
+    let of_versions = |effect: &Effect| {
+        matches!(effect, Effect::DeletedLatest { .. } | Effect::Deleted { .. } | Effect::Destroyed { .. })
+    };
     match it.op.outcome {
         Outcome::Written { .. } | Outcome::Copied { .. } => {
             Some((it.entries().find(|(pos, ..)| it.case.wrote(*pos).is_some())?.0, false))

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::{Case, CheckedOp, reads};
 use crate::cluster::Era;
-use crate::history::{ClientId, Invariant, Kind, Notification, Operation, Outcome};
+use crate::history::{ClientId, Ending, Invariant, Kind, Notification, Operation, Outcome};
 
 /// Time allowed beyond two intervals for the latest version to arrive after healing.
 const GRACE: Duration = Duration::from_secs(5);
@@ -22,8 +22,9 @@ pub(super) fn check(it: &CheckedOp<'_, '_>) {
     for notified in &notified {
         since_seen(it, notified);
     }
-    // Only an authentication failure may end a watch; all other errors must be retried.
-    if it.op.code().is_some_and(|code| code != "AUTHENTICATION_FAILED") {
+    // Only an authentication failure or an address that never verified may end a watch.
+    let is_final = |code| code == "AUTHENTICATION_FAILED" || (code == "TLS_FAILED" && !it.has_verified_address());
+    if it.op.code().is_some_and(|code| !is_final(code)) {
         it.violate(Invariant::GaveUp, "the watch should have continued");
     }
     if duration.is_none() && it.op.outcome == Outcome::Done {
@@ -54,7 +55,7 @@ pub(super) fn shared_polls(case: &Case<'_>) {
             let op = sent.op.and_then(|op| case.history.get(op));
             op.is_some_and(is_poll) && sent.request_line.starts_with("GET /v1/secret/metadata/")
         });
-        let served: Vec<_> = polls.clone().filter(|sent| !sent.is_troubled).map(|sent| sent.at).collect();
+        let served: Vec<_> = polls.clone().filter(|sent| sent.ending == Ending::Served).map(|sent| sent.at).collect();
         let polls: Vec<_> = polls.map(|sent| sent.at).collect();
         let come_within = |polls: &[Duration], count: usize, time: Duration| {
             let span =

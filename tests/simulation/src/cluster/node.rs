@@ -23,13 +23,15 @@ pub(crate) enum LeaderView {
     NoLeader,
 }
 
-/// A period in which every request is rejected, optionally with `Retry-After`.
+/// A period in which requests are rejected, optionally with `Retry-After`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Storm {
     pub(crate) until: Duration,
     pub(crate) retry_after: Option<Duration>,
     /// `true` for a quota's 429, `false` for a proxy's 503.
     pub(crate) quota: bool,
+    /// The only key whose requests are rejected, or `None` for all requests.
+    pub(crate) key: Option<usize>,
 }
 
 #[derive(Clone, Debug)]
@@ -44,6 +46,10 @@ pub(crate) struct Node {
     pub(crate) isolated: bool,
     /// Whether the node can still forward requests to the leader while it is partitioned or removed.
     pub(crate) forwards: bool,
+    /// The time until which the partitioned node waits for the leader, so that forwarded requests hang.
+    pub(crate) hangs_until: Duration,
+    /// Whether the node, as a deposed leader, notices its successor at the next write and forwards it.
+    pub(crate) yields: bool,
     /// Whether the node is partitioned from the clients.
     pub(crate) unreachable: bool,
     pub(crate) view: LeaderView,
@@ -72,6 +78,8 @@ impl Node {
             member: true,
             isolated: false,
             forwards: false,
+            hangs_until: Duration::ZERO,
+            yields: false,
             unreachable: false,
             view,
             applied: 0,

@@ -10,9 +10,10 @@ use baokit_devserver::model::{Request, Response};
 
 use super::effect::CREDENTIALS;
 use super::node::{LeaderView, ProcessState, address};
-use super::{Era, parse_index, responses};
-use crate::history::SendId;
+use super::{Cluster, Era, parse_index, responses};
+use crate::history::{Role, SendId, Source};
 use crate::tally::{Event, Fault};
+use crate::workload::name_of;
 use crate::world::World;
 
 /// A request as it arrives at a node.
@@ -37,6 +38,11 @@ impl Inbound {
         let forward = header("x-vault-inconsistent").is_some_and(|text| text == "forward-active-node");
         let reads = request.method == "GET" && !wrapped && !request.target.starts_with(CREDENTIALS);
         Self { request, send, reads, wrapped, index, forward }
+    }
+
+    /// Returns `true` if every standby must forward the request, because no node reaches its index.
+    pub(crate) fn must_be_forwarded(&self) -> bool {
+        self.forward && self.index.is_some_and(|index| index > u64::from(u32::MAX))
     }
 
     fn path(&self) -> &str {
@@ -107,9 +113,6 @@ fn decide(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
     cluster.catch_up(node_id, now);
     let Some(node) = cluster.node(node_id) else { return Decision::Hang };
     let leads = node.view == LeaderView::Leads;
-    if let Some(send) = inbound.send.filter(|_| cluster.is_deposed(node_id)) {
-        world.history.borrow_mut().sent.get_mut(send.0).into_iter().for_each(|sent| sent.met_deposed = true);
-    }
     match inbound.path() {
         "sys/health" => return Decision::Respond(responses::health(node.sealed, !leads, &inbound.request.target)),
         "sys/seal-status" => return Decision::Respond(responses::seal_status(node.sealed)),
@@ -120,7 +123,8 @@ fn decide(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
         }
         _ => {}
     }
-    if let Some(storm) = node.storm.filter(|storm| now < storm.until) {
+    let is_hit = |key| inbound.path().ends_with(&name_of(key));
+    if let Some(storm) = node.storm.filter(|storm| now < storm.until && storm.key.is_none_or(is_hit)) {
         return Decision::Respond(match storm.quota {
             true => responses::quota(inbound.path(), storm.retry_after),
             false => responses::unavailable(storm.retry_after),
@@ -176,7 +180,7 @@ fn at_leader(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
     if inbound.reads {
         // A leader ignores the request's index, so serve the read without checking it.
         let response = cluster.read_local(node_id, now, &inbound.request);
-        return Decision::Respond(cluster.add_index(node_id, response));
+        return respond_locally(world, &cluster, node_id, inbound, response);
     }
     if cluster.commits(node_id) { Decision::Execute } else { Decision::Stuck }
 }
@@ -191,7 +195,14 @@ fn at_deposed(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
         if behind {
             world.note(Event::StaleAtDeposed);
         }
-        return Decision::Respond(cluster.add_index(node_id, response));
+        return respond_locally(world, &cluster, node_id, inbound, response);
+    }
+    if cluster.node(node_id).is_some_and(|node| node.yields) {
+        cluster.link(node_id, now);
+        drop(cluster);
+        world.note(Event::ForwardedByDeposed);
+        world.trace(|| format!("node {} notices that it is deposed", node_id + 1));
+        return to_leader(world, node_id, inbound);
     }
     if inbound.wrapped {
         world.note(Event::WrappedReadRefused);
@@ -253,6 +264,25 @@ fn at_standby(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
     if behind {
         world.note(Event::StaleAtStandby);
     }
+    respond_locally(world, &cluster, node_id, inbound, response)
+}
+
+/// Responds to a read with the node's own data, and records the response's source.
+fn respond_locally(
+    world: &World,
+    cluster: &Cluster,
+    node_id: usize,
+    inbound: &Inbound,
+    response: Response,
+) -> Decision {
+    let role = match cluster.leader {
+        Some(leader) if leader == node_id => Role::Leader,
+        _ if cluster.is_deposed(node_id) => Role::Deposed,
+        _ => Role::Standby,
+    };
+    let source = cluster.node(node_id).map(|node| Source { role, length: node.applied });
+    // The client gets the first response to a duplicated request.
+    world.record(inbound.send, |sent| sent.source = sent.source.or(source));
     Decision::Respond(cluster.add_index(node_id, response))
 }
 
@@ -260,6 +290,9 @@ fn at_standby(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
 fn to_leader(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
     let cluster = world.cluster.borrow();
     let Some(node) = cluster.node(node_id) else { return Decision::Hang };
+    if node.isolated && world.now() < node.hangs_until {
+        return Decision::Hang;
+    }
     let cut_off = node.isolated || !node.member;
     let leader = match node.view {
         // A removed or partitioned node that still forwards finds the leader through its old configuration.

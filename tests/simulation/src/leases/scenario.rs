@@ -7,9 +7,9 @@ use baokit_core::config::Credential;
 use baokit_core::uri::Provider;
 use serde_json::json;
 
+use crate::balancer::BALANCER;
 use crate::cluster::node::address;
 use crate::cluster::{FIXED, ROLE_ID, SECRET_ID};
-use crate::network::BALANCER;
 use crate::random::Random;
 
 /// The longest backoff of the upkeep, plus time for the client to find the healthy nodes again.

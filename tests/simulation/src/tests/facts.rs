@@ -372,3 +372,18 @@ fn server_timestamps_convert_to_simulation_time() {
     assert_eq!(simulation_time("2027-01-16T07:59:59.5Z"), Some(Duration::from_millis(86_399_500)));
     assert_eq!(simulation_time("yesterday"), None);
 }
+
+#[test]
+fn cut_off_standby_passes_health_checks_and_serves_stale_data() {
+    let world = world(Era::Indexed);
+    send(&world, LEADER, write("a", 0));
+    pass(&world, 200);
+    faults::cut_off_standby(&world, &mut Random::new(1));
+    let standby = world.cluster.borrow().nodes.iter().position(|node| node.isolated).unwrap();
+    let written = send(&world, LEADER, write("a", 1));
+    pass(&world, 200);
+    assert_eq!(send(&world, standby, get("sys/health?standbyok=true")).status, 200);
+    assert_eq!(version(&send(&world, standby, get("secret/data/a"))), 1);
+    let forwarded = get("secret/data/a").header("X-Vault-Index", &index(&written)).header(FORWARD.0, FORWARD.1);
+    assert!(send_with_timeout(&world, standby, forwarded, 500).is_none());
+}

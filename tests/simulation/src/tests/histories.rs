@@ -34,16 +34,66 @@ const HISTORIES: &str = "
     x commits 1 2, x commits k1 1, a read k1 -> 1, b read -> 2, o read -> 1, c read 2 -> 2, d versions -> 2
     x commits 1 2, x commits k1 1, a read k1 -> 1, b read -> 1 | behind-its-index
     before 2.7, x commits 1 2, x commits k1 1, a read k1 -> 1, b read -> 1
-    // A read at the leader sees every earlier change, unless a request has just failed or a deposed leader responds.
+    // A client never reads a value that it has destroyed, unless a restore brings it back.
+    x commits 1, a destroy 1, a destroys 1, a -> done, b read -> SECRET_DESTROYED, o read -> 1
+    x commits 1, a destroy 1, a destroys 1, a -> done, b read -> 1 | destroyed-read
+    before 2.7, x commits 1 2, a destroy 1, a destroys 1, a -> done, b read 1 -> 1 | destroyed-read
+    x commits 1, a read 1 for=0, a sends, a -> 1, b destroy 1, b destroys 1, b -> done, c read 1 for=0 -> 1 | destroyed-read
+    x commits 1, a destroy 1, b read, a destroys 1, a -> done, b -> 1
+    x commits 1, a destroy 1, a destroys 1, a -> INDETERMINATE, b read -> 1
+    x commits 1, a destroy 1, a destroys 1, a -> done, x restores 2, b read -> 1
+    // A read at the leader sees every earlier change, unless a deposed leader served that very read.
     at the leader, x commits 1 2, a read -> 2, o read -> 1
-    at the leader, x commits 1 2, a read, a sends, a -> 1 | missed-change
+    at the leader, x commits 1 2, a read, a gets 1, a -> 1 | missed-change
+    at the leader, x commits 1 2, a read, a gets 2, a -> 2 | needless-fallback
     at the leader, x commits 1, x removes, a read -> 1 | missed-change
-    at the leader, x commits 1 2, a read, a sends lost, a -> 1, b read -> 1
-    at the leader, x commits 1 2, a read, a sends lost, a -> 1, 7000 ms, b read -> 1 | missed-change
-    at the leader, x commits 1 2, a read, a sends deposed, a -> 1
-    // A key write doesn't bring back a value that was deleted before it began.
+    at the leader, x commits 1 2, a read, a tries 1 deposed, a -> 1
+    at the leader, x commits 1 2, a read, a tries 1 deposed, a -> 1, b read, b gets 1, b -> 1 | missed-change
+    // With one address, it falls back after 8 misses, 4 s or half of its remaining time, but not for one silent node.
+    at the leader, x commits 1 2, a read, a tries lost wait=1000, a gets 1, a -> 1 | missed-change
+    at the leader, x commits 1 2, a read, a tries*7 leaderless, a gets 1, a -> 1 | missed-change
+    at the leader, x commits 1 2, a read, a tries*8 leaderless, a gets 1, a -> 1
+    at the leader, x commits 1 2, a read, a tries*4 lost wait=1000, a gets 1, a -> 1
+    at the leader, x commits 1 2, a read, 28000 ms, a tries lost wait=1000, a gets 1, a -> 1
+    // Only a read that did fall back is excused.
+    at the leader, x commits 1 2, a read, a tries*8 leaderless, a tries 2, a -> 1 | missed-change
+    // Rate limits never count, nor do failures to connect to the only address.
+    at the leader, x commits 1 2, a read, a tries*8 throttled wait=1000, a gets 1, a -> 1 | missed-change
+    at the leader, x commits 1 2, a read, a tries lost, a tries throttled wait=5000, a gets 1, a -> 1 | missed-change
+    at the leader, x commits 1 2, a read, a tries*8 unreachable wait=1000, a gets 1, a -> 1 | missed-change
+    at the leader, x commits 1 2, a read, a tries*2 throttled node=0, a gets 1 node=1, a -> 1 | missed-change
+    // With a list of nodes, it falls back after two misses, or if the leader itself is silent.
+    at the leader, x commits 1 2, a read, a tries lost node=1 wait=1000, a gets 1 node=2, a -> 1 | missed-change
+    at the leader, x commits 1 2, a read, a tries*2 unreachable node=1, a gets 1 node=2, a -> 1
+    at the leader, x commits 1 2, a read, a probes leads node=1, a tries lost node=1, a gets 1 node=2, a -> 1
+    // Without an index, it relies on the search for the leader, whose result holds for 250 ms.
+    before 2.7, at the leader, x commits 1 2, a read, a probes leads node=0, a gets 1 node=0, a -> 1
+    before 2.7, at the leader, x commits 1 2, a read, a probes leads node=0, a gets 1 node=1, a -> 1 | missed-change
+    before 2.7, at the leader, x commits 1 2, a read, a probes leads node=0 wait=300, b read, b gets 1 node=0, b -> 1 | missed-change
+    before 2.7, at the leader, x commits 1 2, a read, a probes lost node=0, a gets 1 node=1, a -> 1
+    // Later reads may fall back for 3 s after the last miss, or until the leader responds.
+    at the leader, x commits 1 2, a read, a tries*8 lost, a gets 1, a -> 1, 2000 ms, b read, b gets 1, b -> 1
+    at the leader, x commits 1 2, a read, a tries*8 lost, a gets 1, a -> 1, 4000 ms, b read, b gets 1, b -> 1 | missed-change
+    at the leader, x commits 1 2, a read, a tries*8 lost, a gets 1, a -> 1, 2000 ms, b read, b tries lost, b gets 1, b -> 1, 2000 ms, c read, c gets 1, c -> 1
+    at the leader, x commits 1, a read, a tries*8 lost, a gets 1, a -> 1, b read, b tries 1, b -> 1, x commits 2, c read, c gets 1, c -> 1 | missed-change
+    // A key write doesn't bring back a value that was removed before it began, even if a deposed leader serves it.
     x commits 1, a writes-key, x removes, a keeps 2 k0-1, a -> 2
     x commits 1, x removes, a writes-key, a keeps 2 k0-1, a -> 2 | stale-base
+    x commits 1, x destroys 1, a writes-key, a tries 1 deposed, a keeps 2 k0-1, a -> 2 | stale-base
+    // It may build on a deposed leader's response if it keeps nothing of it.
+    x wipes, x commits 1, a writes-key, a tries 0 deposed, a keeps 2, a -> 2
+    x wipes, x commits 1, a writes-key, a gets 0, a keeps 2, a -> 2 | stale-base
+    // A strong read settles for a plain response only after five repeats, behind a load balancer without indexes.
+    before 2.7, x commits 1, x destroys 1, a writes-key, a wraps*6, a gets 1, a keeps 2 k0-1, a -> 2
+    before 2.7, x commits 1, x destroys 1, a writes-key, a wraps*5, a gets 1, a keeps 2 k0-1, a -> 2 | stale-base
+    before 2.7, x commits 1, x destroys 1, a writes-key, a wraps*6, a gets 1, a keeps 2 k0-1 node=0, a -> 2 | stale-base
+    x commits 1, x destroys 1, a writes-key, a wraps*6, a gets 1, a keeps 2 k0-1, a -> 2 | stale-base
+    // A TLS failure is retried until the deadline, if the address has verified before.
+    at the leader, a read, a tries unreachable, a -> TLS_FAILED
+    at the leader, a lookup, a sends, a -> done, b read, b tries unreachable, b -> TLS_FAILED | early-tls-failure
+    at the leader, a lookup, a sends, a -> done, b read, b tries unreachable wait=29500, b -> TLS_FAILED
+    a watch, a looks unreachable, a -> TLS_FAILED
+    a watch, a looks, a looks unreachable, a -> TLS_FAILED | gave-up
     // Reads return only committed values.
     x commits 1, a read -> 1 invented | uncommitted-read
     x commits 1, a read -> 2 | uncommitted-read

@@ -20,8 +20,11 @@
 //! | `a looks`, `a looks 1` | a request for the metadata, or for version 1 of `k1` |
 //! | `a hears 3`, `a mishears 3` | a watcher receives the version that entry 3 wrote, with the right or wrong timestamp |
 //! | `a writes-key`, `a keeps 2 k0-1` | a write of one key, and its request that creates version 2 with that old value |
-//! | `a sends lost`, `a sends deposed` | a request without a response, and one that a deposed leader handled |
-//! | `at the leader` | the first client reads at the leader |
+//! | `a destroy 1`, `a destroys 1` | a call to destroy version 1, and its request |
+//! | `a tries lost`, `a tries throttled wait=900` | a forwarded read with this [ending](ending), then a pause |
+//! | `a gets 1`, `a gets 1 deposed` | a plain read served with the state after entry 1, by a standby or a deposed leader |
+//! | `a wraps`, `a probes leads node=0` | a wrapped read, and a health check |
+//! | `at the leader` | the first client reads at the leader, with a timeout of 30 s |
 //! | `10 ms`, `before 2.7` | time passes; servers send no index |
 
 use std::collections::BTreeMap;
@@ -34,7 +37,9 @@ use super::rotation::user;
 use crate::checker::{Case, check_history};
 use crate::cluster::effect::{Effect, Phase, Record};
 use crate::cluster::{Cluster, Entry, Era};
-use crate::history::{ClientId, History, Kind, Notification, OpId, Operation, Outcome, Sent, Transfer};
+use crate::history::{
+    ClientId, Ending, History, Kind, Notification, OpId, Operation, Outcome, Role, Sent, Source, Transfer,
+};
 use crate::profile::Profile;
 use crate::random::Random;
 use crate::rotations::Recorded;
@@ -42,6 +47,9 @@ use crate::world::World;
 
 /// The size of the cluster in every history.
 const NODES: usize = 3;
+
+/// The timeout of a client that reads at the leader.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The error message of a move that created its copy but didn't delete its source.
 const PARTIAL_MOVE: &str = "it was copied to version 1 of it, but deleting version 1 of the source failed";
@@ -86,8 +94,24 @@ impl EventArgs {
         self.numbers.first().copied()
     }
 
+    fn node(&self) -> Option<usize> {
+        self.option("node").map(|node| node as usize)
+    }
+
     fn option(&self, name: &str) -> Option<u64> {
         self.options.get(name).copied()
+    }
+}
+
+fn ending(name: Option<&str>) -> Ending {
+    match name {
+        Some("lost") => Ending::Silent,
+        Some("leads") => Ending::Leads,
+        Some("follows") => Ending::Follows,
+        Some("leaderless") => Ending::NoLeader,
+        Some("throttled") => Ending::Throttled,
+        Some("unreachable") => Ending::Unreachable,
+        _ => Ending::Served,
     }
 }
 
@@ -130,7 +154,7 @@ impl TestHistory {
             return;
         }
         if event == "at the leader" {
-            self.history.leader_readers.insert(ClientId(0));
+            self.history.leader_readers.insert(ClientId(0), TIMEOUT);
             return;
         }
         if let Some(time) = event.strip_suffix(" ms") {
@@ -168,6 +192,7 @@ impl TestHistory {
             "writes-key" => Kind::WriteFragment,
             "put" => Kind::Put { cas: number },
             "delete" => Kind::Delete,
+            "destroy" => Kind::Destroy(number?),
             "lookup" => Kind::LookupSelf,
             "copy" | "move" => {
                 let (overwrite, moves) = (words.name != Some("new"), verb == "move");
@@ -191,7 +216,7 @@ impl TestHistory {
             end: None,
             start_length: length,
             end_length: length,
-            limit: Duration::from_secs(1),
+            limit: if self.history.leader_readers.is_empty() { Duration::from_secs(1) } else { TIMEOUT },
             fresh: words.option("fresh").map(|before| before as usize),
             outcome: Outcome::Running,
         });
@@ -250,6 +275,40 @@ impl TestHistory {
         self.log.push(Entry { at, by, effect });
     }
 
+    /// Records a request without an effect.
+    fn request(&mut self, op: Option<OpId>, verb: &str, words: &EventArgs) {
+        let request_line = match (verb, words.number()) {
+            ("sends", _) => String::new(),
+            ("probes", _) => "GET /v1/sys/health".to_owned(),
+            ("looks", Some(version)) => format!("GET /v1/secret/data/k1?version={version}"),
+            ("looks", None) => format!("GET /v1/secret/metadata/{}", words.key),
+            _ => format!("GET /v1/secret/data/{}", words.key),
+        };
+        let role = match (verb, words.name) {
+            (_, Some("deposed")) => Role::Deposed,
+            ("tries", _) => Role::Leader,
+            _ => Role::Standby,
+        };
+        let entry = words.number().filter(|_| matches!(verb, "gets" | "tries"));
+        let at = self.tick();
+        self.history.send(Sent {
+            op,
+            cas: words.option("cas"),
+            of_token: words.name == Some("token"),
+            node: words.node(),
+            is_forwarded: verb == "tries",
+            is_wrapped: verb == "wraps",
+            source: entry.map(|entry| Source { role, length: entry as usize + 1 }),
+            ending: ending(words.name),
+            ended: Some(at),
+            request_line,
+            at,
+            length: self.log.len(),
+            ..Sent::default()
+        });
+        self.now += Duration::from_millis(words.option("wait").unwrap_or_default());
+    }
+
     fn act(&mut self, op: Option<OpId>, verb: &str, words: &EventArgs) {
         let (key, number) = (words.key.to_owned(), words.number());
         match verb {
@@ -264,8 +323,10 @@ impl TestHistory {
                 }
             }
             "keeps" => {
-                let value = json!({"w": words.name, "f": self.history.operations[op.unwrap().0].mark});
-                self.enter(op, Sent::default(), Effect::Wrote { key, version: number.unwrap(), value });
+                let mut value = json!({"f": self.history.operations[op.unwrap().0].mark});
+                words.name.into_iter().for_each(|name| value["w"] = json!(name));
+                let sent = Sent { at: self.now, node: words.node(), ..Sent::default() };
+                self.enter(op, sent, Effect::Wrote { key, version: number.unwrap(), value });
             }
             "removes" if number.is_none() => self.enter(op, Sent::default(), Effect::DeletedLatest { key }),
             "removes" => {
@@ -273,6 +334,7 @@ impl TestHistory {
                 let effect = Effect::Deleted { key, versions: words.numbers.clone() };
                 self.enter(op, Sent { request_line, ..Sent::default() }, effect);
             }
+            "destroys" => self.enter(op, Sent::default(), Effect::Destroyed { key, versions: words.numbers.clone() }),
             "wipes" => self.enter(op, Sent::default(), Effect::Gone { key }),
             "limits" => self.enter(op, Sent::default(), Effect::Metadata { key, max_versions: number, record: None }),
             "restores" => self.enter(op, Sent::default(), Effect::Restored { length: number.unwrap() as usize }),
@@ -284,18 +346,7 @@ impl TestHistory {
                 self.enter(op, Sent { record, ..Sent::default() }, effect);
             }
             "refused" => self.history.sent.last_mut().unwrap().refused = true,
-            "sends" | "looks" => {
-                let request_line = match number {
-                    Some(version) => format!("GET /v1/secret/data/k1?version={version}"),
-                    None if verb == "looks" => format!("GET /v1/secret/metadata/{key}"),
-                    None => String::new(),
-                };
-                let (at, length, of_token) = (self.tick(), self.log.len(), words.name == Some("token"));
-                let (cas, node) = (words.option("cas"), words.option("node").map(|node| node as usize));
-                let (is_troubled, met_deposed) = (words.name == Some("lost"), words.name == Some("deposed"));
-                let sent = Sent { op, cas, of_token, node, request_line, at, length, ..Sent::default() };
-                self.history.send(Sent { is_troubled, met_deposed, ..sent });
-            }
+            "sends" | "looks" | "tries" | "gets" | "wraps" | "probes" => self.request(op, verb, words),
             "hears" | "mishears" => {
                 for entry in words.numbers.iter().map(|entry| *entry as usize) {
                     let Effect::Wrote { version, .. } = self.log[entry].effect else {
