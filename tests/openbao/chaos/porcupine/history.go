@@ -50,8 +50,12 @@ type call struct {
 	// Stamps is set if the call creates a new secret's metadata before its first version, as the Secrets API does.
 	Stamps bool `json:"stamps,omitempty"`
 	// Stale is set if a lagging node was allowed to respond.
-	Stale  bool   `json:"stale,omitempty"`
-	Result result `json:"result"`
+	Stale bool `json:"stale,omitempty"`
+	// Resent is set if an attempt may have got no response. A node can apply that attempt after the call has ended.
+	Resent bool `json:"resent,omitempty"`
+	// Unindexed is set if the server reports no index, as before OpenBao 2.7.
+	Unindexed bool   `json:"unindexed,omitempty"`
+	Result    result `json:"result"`
 }
 
 type result struct {
@@ -68,6 +72,15 @@ func (c *call) isQuery() bool {
 
 func (c *call) addsVersion() bool {
 	return c.Op == opPut || c.Op == opCas || c.Op == opWrite || c.Op == opRotate || c.Op == opPatch
+}
+
+func (c *call) changesStatus() bool {
+	return c.Op == opDelete || c.Op == opUndelete || c.Op == opDestroy
+}
+
+// precedes reports whether the call succeeded before the same process began `other`.
+func (c *call) precedes(other *call) bool {
+	return c.Process == other.Process && c.End < other.Start && c.Result.Error == ""
 }
 
 func (c *call) isListed() bool {
@@ -110,6 +123,7 @@ const (
 	phaseStamp  phase = iota // creates the metadata
 	phaseRead                // reads the base of a conditional write
 	phaseCommit              // takes effect, and produces the result
+	phaseRepeat              // applies a deletion, undeletion or destruction again
 	phaseEnd                 // follows every call; steps that are still open afterwards never happened
 )
 
@@ -117,8 +131,14 @@ const (
 type step struct {
 	phase phase
 	call  *call
-	// seen is the newest version that the process had read or written when a stale call began.
-	seen int
+	known knowledge
+}
+
+// knowledge is what a process knew of a secret when it began a stale call.
+type knowledge struct {
+	// newest is the highest version that it had read or written.
+	newest     int
+	hasWritten bool
 }
 
 // never is the return time of a step that may take effect at any later time, or not at all.
@@ -157,7 +177,7 @@ func steps(calls []*call) []porcupine.Operation {
 	var last int64
 	for _, c := range calls {
 		add := func(phase phase, isOpen bool) {
-			operation := porcupine.Operation{Input: step{phase, c, newestSeen(calls, c)}, Call: c.Start, Return: c.End}
+			operation := porcupine.Operation{Input: step{phase, c, knownBefore(calls, c)}, Call: c.Start, Return: c.End}
 			if isOpen {
 				operation.Return = never
 			}
@@ -176,20 +196,26 @@ func steps(calls []*call) []porcupine.Operation {
 			add(phaseRead, false)
 		}
 		add(phaseCommit, c.Result.Error == indeterminate)
+		if c.changesStatus() && c.Resent && c.Version != 0 {
+			add(phaseRepeat, true)
+		} else if c.changesStatus() && c.Unindexed {
+			// baokit verifies the change, and repeats it if another process has already undone it.
+			add(phaseRepeat, c.Result.Error == indeterminate)
+		}
 	}
 	return append(all, porcupine.Operation{Input: step{phase: phaseEnd}, Call: last + 1, Return: last + 1})
 }
 
-func newestSeen(calls []*call, by *call) int {
-	seen := 0
-	if !by.Stale {
-		return seen
-	}
+func knownBefore(calls []*call, stale *call) knowledge {
+	var known knowledge
 	for _, c := range calls {
-		isPinned := c.Op == opRead && c.Version != 0
-		if c.Process == by.Process && c.End < by.Start && !isPinned && c.Result.Version > seen {
-			seen = c.Result.Version
+		if !stale.Stale || !c.precedes(stale) {
+			continue
 		}
+		if isPinned := c.Op == opRead && c.Version != 0; !isPinned && c.Result.Version > known.newest {
+			known.newest = c.Result.Version
+		}
+		known.hasWritten = known.hasWritten || c.addsVersion()
 	}
-	return seen
+	return known
 }

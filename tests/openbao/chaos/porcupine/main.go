@@ -1,7 +1,7 @@
 // Command checker decides with Porcupine whether a history of baokit calls is linearizable.
 //
 // It reads one call per line from the file in its argument, and prints a JSON array that explains each secret whose
-// calls are not linearizable. It exits with 1 only if it reaches no verdict.
+// calls are not linearizable, or that the history proves too little. It exits with 1 only if it reaches no verdict.
 package main
 
 import (
@@ -61,7 +61,7 @@ func parse(history io.Reader) ([]*call, error) {
 			return calls, nil
 		case err != nil:
 			return nil, fmt.Errorf("call %d is unreadable: %w", len(calls)+1, err)
-		case !c.isQuery() && !c.addsVersion() && c.Op != opDelete && c.Op != opUndelete && c.Op != opDestroy:
+		case !c.isQuery() && !c.addsVersion() && !c.changesStatus():
 			return nil, fmt.Errorf("call %d has the unknown operation %q", len(calls)+1, c.Op)
 		}
 		calls = append(calls, c)
@@ -81,7 +81,25 @@ func check(calls []*call) ([]string, error) {
 		}
 	}
 	sort.Strings(violations)
+	if len(violations) == 0 {
+		violations = append(violations, vacuity(calls)...)
+	}
 	return violations, nil
+}
+
+// vacuity explains why a history proves too little, if it does: an indeterminate change fits any order.
+func vacuity(calls []*call) []string {
+	results := map[string]int{}
+	for _, c := range calls {
+		if !c.isQuery() {
+			results[c.Result.Error]++
+		}
+	}
+	acknowledged, unknown := results[""], results[indeterminate]
+	if acknowledged > 0 && acknowledged >= unknown {
+		return nil
+	}
+	return []string{fmt.Sprintf("too few changes succeeded: %d, and %d were %s", acknowledged, unknown, indeterminate)}
 }
 
 // explain names the call that the longest valid order could not include, and lists the calls just before its end.
@@ -124,6 +142,9 @@ func (c *call) String() string {
 	}
 	for key, value := range c.Data {
 		text += fmt.Sprintf(" %s=%s", key, value)
+	}
+	if c.Stale {
+		text += " (may be stale)"
 	}
 	return fmt.Sprintf("%s -> %s", text, found)
 }

@@ -25,6 +25,8 @@ type version struct {
 	Status status
 	// wasDeleted stays set after an undeletion, which a lagging node may not have seen.
 	wasDeleted bool
+	// changes holds the deletions, undeletions and destructions since the version last became readable or unreadable.
+	changes map[*call]bool
 }
 
 // secret holds the versions of a secret, oldest first. It is empty if only the metadata exists.
@@ -72,13 +74,13 @@ func (s state) apply(next step) (state, bool) {
 	case next.phase == phaseRead:
 		return s.readBase(c)
 	case c.isQuery() && c.Stale:
-		return s, s.onceShowed(c, next.seen)
+		return s, s.onceShowed(c, next.known)
 	case c.isQuery():
 		return s, s.shows(c)
 	case c.addsVersion():
 		return s.write(c)
 	}
-	return s.changeStatus(c), c.Result.Error == "" || c.Result.Error == indeterminate
+	return s.changeStatus(c, next.phase), c.Result.Error == "" || c.Result.Error == indeterminate
 }
 
 func (s state) with(versions secret) state {
@@ -140,23 +142,30 @@ func (s state) write(c *call) (state, bool) {
 }
 
 // changeStatus applies a deletion, undeletion or destruction, which ignore missing and destroyed versions.
-func (s state) changeStatus(c *call) state {
+func (s state) changeStatus(c *call, phase phase) state {
 	versions := append(secret(nil), s.versions...)
 	number := c.Version
 	if number == 0 {
 		number = len(versions)
 	}
-	if now := versions.status(number); now == missing || now == destroyed {
+	if now := versions.status(number); now == missing || (now == destroyed && c.Op == opUndelete) {
 		return s
 	}
 	changed := &versions[number-1]
-	switch c.Op {
-	case opDelete:
-		changed.Status, changed.wasDeleted = deleted, true
-	case opUndelete:
+	if (changed.Status == live) != (c.Op == opUndelete) {
+		changed.changes = nil
+	}
+	switch {
+	case c.Op == opUndelete:
 		changed.Status = live
-	case opDestroy:
+	case c.Op == opDestroy:
 		changed.Status = destroyed
+	case changed.Status != destroyed:
+		changed.Status, changed.wasDeleted = deleted, true
+	}
+	if phase == phaseCommit {
+		changed.changes = clone(changed.changes)
+		changed.changes[c] = true
 	}
 	return s.with(versions)
 }
@@ -186,34 +195,6 @@ func (s state) shows(c *call) bool {
 		return c.Result.Error == absence(status, c.Version != 0)
 	}
 	return c.Result.Version == number && reflect.DeepEqual(c.Result.Data, versions[number-1].Data)
-}
-
-// onceShowed reports whether a lagging node that has at least version `seen` could have returned a query's result.
-func (s state) onceShowed(c *call, seen int) bool {
-	versions, found := s.versions, c.Result
-	switch {
-	case c.Op == opList:
-		return found.Error == "" && (s.exists || !c.isListed())
-	case found.Error == secretNotFound:
-		return seen == 0
-	case found.Error == versionNotFound:
-		return seen < c.Version
-	case c.Op == opMetadata:
-		return found.Error == "" && seen <= len(found.Statuses) && len(found.Statuses) <= len(versions)
-	}
-	isPinned := c.Version != 0
-	for index, old := range versions {
-		number := index + 1
-		if (isPinned && number != c.Version) || (!isPinned && number < seen) {
-			continue
-		}
-		if (found.Version == number && reflect.DeepEqual(found.Data, old.Data)) ||
-			(old.wasDeleted && found.Error == absence(deleted, isPinned)) ||
-			(old.Status == destroyed && found.Error == absence(destroyed, isPinned)) {
-			return true
-		}
-	}
-	return false
 }
 
 // absence returns the error code for reading a version with this status, or "" if it is live.

@@ -7,7 +7,7 @@ import (
 )
 
 // history parses lines of the form `START END PROCESS OP ARGUMENTS -> RESULT`. An argument is a version, `key=value`,
-// `@secret`, `stale` or `stamps`. A result has a version, `key=value`, `@name`, statuses or an error code.
+// `@secret` or a flag such as `stale`. A result has a version, `key=value`, `@name`, statuses or an error code.
 func history(t *testing.T, text string) []*call {
 	t.Helper()
 	var calls []*call
@@ -23,6 +23,7 @@ func history(t *testing.T, text string) []*call {
 		arguments := fields(words[4:])
 		c.Version, c.Data = arguments.Version, arguments.Data
 		c.Stale, c.Stamps = strings.Contains(input, "stale"), strings.Contains(input, "stamps")
+		c.Resent, c.Unindexed = strings.Contains(input, "resent"), strings.Contains(input, "unindexed")
 		for _, name := range arguments.Names {
 			c.Secret = name
 		}
@@ -125,6 +126,61 @@ var cases = []struct {
 	{"stale list", created + "2 3 B list stale -> ?", []string{"", "@x"}, []string{"@y"}},
 	{"stale rotate", created + "2 3 B rotate stale a=2 -> ?\n4 5 A read -> 1 a=1",
 		[]string{"CAS_CONFLICT"}, []string{"2"}},
+	{"stale read of own destroy", created + "2 3 B destroy 1\n4 5 B read stale -> ?",
+		[]string{"SECRET_DESTROYED"}, []string{"1 a=1"}},
+	{"stale pinned read of own destroy", created + "2 3 A put a=2 -> 2\n4 5 B destroy 1\n6 7 B read 1 stale ? -> 1 a=1",
+		nil, []string{"", "unindexed"}},
+	{"stale read of a destroy", created + "2 3 ? destroy 1\n4 5 B read stale -> 1 a=1", []string{"A"}, []string{"B"}},
+	{"stale read during own destroy", created + "2 ? B destroy 1\n4 5 A read -> SECRET_DESTROYED\n" +
+		"6 7 B read stale -> 1 a=1",
+		[]string{"9"}, []string{"3"}},
+	{"stale read of own late destroy", created + "2 3 B destroy 1 -> ?\n4 5 A read -> SECRET_DESTROYED\n" +
+		"6 7 B read stale -> 1 a=1",
+		[]string{"INDETERMINATE"}, []string{""}},
+	{"stale read of own second destroy", created + "2 3 A destroy 1\n4 5 B destroy 1\n6 7 A undelete 1\n" +
+		"8 9 B read stale -> ?",
+		[]string{"SECRET_DESTROYED"}, []string{"1 a=1"}},
+	{"stale read after own destroy of a missing version", created + "2 3 B destroy 2\n4 5 A put a=2 -> 2\n" +
+		"6 7 A destroy 2\n8 9 B read stale -> ?",
+		[]string{"2 a=2", "SECRET_DESTROYED"}, nil},
+	{"stale read of own delete", created + "2 3 B delete\n4 5 B read stale -> ?",
+		[]string{"SECRET_DELETED"}, []string{"1 a=1"}},
+	{"stale read of own undelete", created + "2 3 A delete\n4 5 B undelete 1\n6 7 B read stale -> ?",
+		[]string{"1 a=1"}, []string{"SECRET_DELETED"}},
+	{"stale read after own delete was undone", created + "2 3 B delete\n4 5 A undelete 1\n6 7 A delete\n" +
+		"8 9 B read stale -> ?",
+		[]string{"1 a=1", "SECRET_DELETED"}, nil},
+	{"stale metadata of own destroy", created + "2 3 B destroy 1\n4 5 B metadata stale -> ?",
+		[]string{"destroyed"}, []string{"live", "deleted"}},
+	{"stale metadata without an index", created + "2 3 B destroy 1\n4 5 B metadata stale unindexed -> ?",
+		[]string{"destroyed", "live"}, []string{"deleted"}},
+	{"stale list of own secret", created + "2 3 A list stale -> ?", []string{"@x"}, []string{""}},
+	{"stale list during own write", "0 9 A put a=1 -> 1\n1 2 B read -> 1 a=1\n3 4 A list stale -> ?",
+		[]string{"", "@x"}, nil},
+	{"stale list without an index", created + "2 3 A list stale unindexed -> ?", []string{"", "@x"}, []string{"@y"}},
+	{"stale base after destroy", created + "2 3 A destroy 1\n4 5 B ? stale b=2 -> 2\n6 7 A read -> 2 a=1 b=2",
+		nil, []string{"write", "rotate", "patch"}},
+	{"stale base of a late write", created + "2 3 A destroy 1\n4 5 B ? stale resent b=2 -> INDETERMINATE\n" +
+		"6 7 A read -> 2 a=1 b=2",
+		nil, []string{"write", "rotate", "patch"}},
+	{"stale base after undelete", created + "2 3 A delete\n4 5 A undelete 1\n6 7 B write stale b=2 -> 2\n" +
+		"8 9 A read -> ?",
+		[]string{"2 a=1 b=2"}, []string{"2 b=2"}},
+	{"lost write", created + "2 3 B write stale resent a=2 -> 2\n4 5 A metadata -> ?",
+		[]string{"live live"}, []string{"live", "live live live"}},
+	{"lost destroy", created + "2 3 B destroy 1 stale resent unindexed\n4 5 A metadata -> ?",
+		[]string{"destroyed"}, []string{"live"}},
+	{"late copy of a delete", created + "2 3 B delete ?\n4 5 A undelete 1\n6 7 A read -> SECRET_DELETED",
+		[]string{"1 resent"}, []string{"1", "1 unindexed", "resent"}},
+	{"delete that is verified", created + "2 9 B delete ?\n3 4 A read -> SECRET_DELETED\n5 6 A undelete 1\n" +
+		"10 11 A read -> SECRET_DELETED",
+		[]string{"unindexed"}, []string{""}},
+	{"no acknowledged change", "0 1 A put a=1 -> ?\n2 3 B read -> SECRET_NOT_FOUND",
+		nil, []string{"INDETERMINATE", "NO_LEADER"}},
+	{"only indeterminate changes", "0 1 A put a=1 -> INDETERMINATE\n2 3 B destroy 1 -> INDETERMINATE\n4 5 A read -> ?",
+		nil, []string{"1 a=1", "SECRET_NOT_FOUND", "SECRET_DESTROYED"}},
+	{"mostly indeterminate changes", created + "2 3 A put a=2 -> INDETERMINATE\n4 5 A delete -> ?",
+		[]string{""}, []string{"INDETERMINATE"}},
 }
 
 // puts returns `count` consecutive writes.
