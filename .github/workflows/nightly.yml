@@ -19,6 +19,7 @@ jobs:
           - { name: install, suites: install }
           - { name: site, suites: site }
           - { name: servers, suites: hydra opa proxies vault-aws browser }
+          - { name: chaos, suites: chaos-long }
           - { name: pools, suites: pools-long django-pool cli-wheel }
           - { name: python, suites: pythons }
           - { name: javascript, suites: runtimes }

@@ -141,7 +141,7 @@ async fn with_replicas(cluster: &Cluster, leader: NodeId, writes: u64) -> Result
     };
     let has_stalled = join_all((0..WRITERS).map(writer)).await.contains(&None);
     if has_stalled && is_deadlocked(cluster, leader).await? {
-        // An error, because an attempt's violations are dropped if the leader changes.
+        // An error, because no later scenario can use the deadlocked node.
         let written = progress.acknowledged.load(Ordering::Relaxed);
         return Err(Error::new(format!("baokit's reads deadlocked {leader} at version {written}"), "please report it"));
     }
@@ -153,7 +153,7 @@ async fn with_replicas(cluster: &Cluster, leader: NodeId, writes: u64) -> Result
         violations.extend(wrong);
     }
     for replica in &replicas {
-        fell_back |= replica.stop().await?;
+        fell_back |= replica.fell_back().await?;
     }
     if fell_back {
         violations.clear();
@@ -161,7 +161,7 @@ async fn with_replicas(cluster: &Cluster, leader: NodeId, writes: u64) -> Result
     let written = progress.acknowledged.load(Ordering::Relaxed).saturating_sub(1);
     let summary = format!("no deadlock in {written} writes and {reads} reads");
     let inconclusive = has_stalled.then_some("a write failed").or(fell_back.then_some(FELL_BACK));
-    Ok(Attempt { violations, inconclusive, summary })
+    Ok(Attempt { unless_election: violations, inconclusive, summary, ..Attempt::default() })
 }
 
 /// Reads until the writers are done. Returns the number of reads, and a description of the first wrong one.

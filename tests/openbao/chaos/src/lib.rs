@@ -13,7 +13,10 @@
 //! | `sequences` | two clients take turns, each depending on the other's last change |
 //! | `deadlock` | 200 concurrent reads of a secret that is being written |
 //! | `elections` | reads with a short deadline while there is no leader |
-//! | `process`, `attempts` | `secrets-api` replicas and their calls; repeats a check that overload disturbed |
+//! | `throttled` | reads after a rate limit on another mount |
+//! | `partition` | reads through HAProxy while a standby is cut off from its peers |
+//! | `process` | `secrets-api` replicas and their calls |
+//! | `attempts`, `stall` | repeat a check that overload disturbed |
 //! | `load` | the clients that write, rotate and read in the background |
 //! | `history`, `checker` | record operations and check them against the rules |
 //! | `cluster`, `forward` | a temporary cluster; a TCP proxy that counts, delays and drops traffic |
@@ -32,6 +35,7 @@ mod load;
 mod log;
 mod mixed;
 mod outage;
+mod partition;
 mod pauses;
 mod plain_client;
 mod process;
@@ -39,6 +43,8 @@ mod proxies;
 mod reads;
 mod sequences;
 mod shared;
+mod stall;
+mod throttled;
 
 use std::fmt;
 use std::time::Duration;
@@ -51,11 +57,13 @@ pub use kills::kills;
 pub use log::log_to;
 pub use mixed::mixed;
 pub use outage::{OutageKind, outage};
+pub use partition::partition;
 pub use pauses::pauses;
 pub use proxies::proxies;
 pub use reads::reads;
 pub use sequences::sequences;
-pub use shared::{LeaderFault, shared, shared_during};
+pub use shared::{shared, shared_during};
+pub use throttled::throttled;
 
 /// The result of a scenario.
 #[derive(Clone, Debug, Default)]

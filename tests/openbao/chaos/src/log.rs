@@ -20,12 +20,6 @@ pub(crate) static REQUESTS: AtomicU64 = AtomicU64::new(0);
 /// The number of leader reads in this process, measured by counting their unwrap requests.
 pub(crate) static LEADER_READS: AtomicU64 = AtomicU64::new(0);
 
-/// The code that baokit logs when its reads fall back to a standby.
-pub(crate) const FALLBACK_NOTICE: &str = "LEADER_UNAVAILABLE";
-
-/// The number of such notices in this process.
-pub(crate) static FALLBACKS: AtomicU64 = AtomicU64::new(0);
-
 static FILE: Mutex<Option<File>> = Mutex::new(None);
 
 /// Logs baokit's requests and the injected faults to `file`.
@@ -55,7 +49,6 @@ impl Write for Lines {
         let text = String::from_utf8_lossy(line);
         REQUESTS.fetch_add(u64::from(text.contains(" target=")), Ordering::Relaxed);
         LEADER_READS.fetch_add(u64::from(text.contains("/v1/sys/wrapping/unwrap")), Ordering::Relaxed);
-        FALLBACKS.fetch_add(u64::from(text.contains(FALLBACK_NOTICE)), Ordering::Relaxed);
         if let Some(file) = FILE.lock().unwrap_or_else(PoisonError::into_inner).as_mut() {
             // A full disk must not abort a test that takes hours.
             let _ = file.write_all(line);

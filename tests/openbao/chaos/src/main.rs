@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use baokit_openbao::Version;
-use chaos::{LeaderFault, OutageKind, Report};
+use chaos::{OutageKind, Report};
 use clap::{Parser, Subcommand};
 use ha_cluster::{Error, Result};
 
@@ -66,6 +66,14 @@ enum Command {
     },
     /// Check that reads with a deadline of 2 s succeed while there is no leader
     Elections,
+    /// Check that reads stay fresh while a rate limit on another mount throttles one; needs OpenBao 2.7
+    Throttled,
+    /// Check that reads through HAProxy stay fresh while a standby is cut off; needs OpenBao 2.7 and Linux
+    Partition {
+        /// Number of clients
+        #[arg(long, default_value_t = 45)]
+        readers: usize,
+    },
     /// Repeatedly kill the leader (SIGKILL) under load
     Kills {
         /// Number of kills
@@ -81,7 +89,7 @@ enum Command {
         #[arg(last = true, required = true)]
         command: Vec<String>,
     },
-    /// Pause the leader until another is elected, then resume it
+    /// Pause the leader until another is elected, then resume it during writes to destroyed secrets
     Pauses {
         /// Number of pauses
         #[arg(long, default_value_t = 20)]
@@ -139,13 +147,11 @@ async fn run(cli: Cli) -> Result<Report> {
         Command::Sequences { times } => chaos::sequences(cluster, times).await,
         Command::Deadlock { writes } => chaos::deadlock(cluster, writes).await,
         Command::Elections => chaos::elections(cluster).await,
-        Command::Kills { kills } => {
-            chaos::shared_during(cluster, LeaderFault::Killed, chaos::kills(cluster, kills)).await
-        }
+        Command::Throttled => chaos::throttled(cluster).await,
+        Command::Partition { readers } => chaos::partition(cluster, readers).await,
+        Command::Kills { kills } => chaos::shared_during(cluster, chaos::kills(cluster, kills)).await,
         Command::Driver { kills, command } => chaos::driver(cluster, &command, kills).await,
-        Command::Pauses { pauses } => {
-            chaos::shared_during(cluster, LeaderFault::Deposed, chaos::pauses(cluster, pauses)).await
-        }
+        Command::Pauses { pauses } => chaos::shared_during(cluster, chaos::pauses(cluster, pauses)).await,
         Command::Mixed { minutes } => {
             let length = Duration::try_from_secs_f64(minutes * 60.0);
             let length =

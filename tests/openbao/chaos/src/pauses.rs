@@ -1,11 +1,14 @@
 //! Pauses the leader until another is elected, then resumes it. While the old leader may still claim leadership,
-//! clients use it to read and update secrets that were written during the pause.
+//! clients use it to read and update secrets that were written or destroyed during the pause.
+
+mod destroyed;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ha_cluster::{Cluster, NodeId, Result};
 
+use self::destroyed::Destroyed;
 use crate::cluster::{repair, until, until_healthy};
 use crate::history::{Kind, Outcome, Recorder};
 use crate::kills::{Gaps, finish};
@@ -32,24 +35,33 @@ pub async fn pauses(cluster: &Cluster, pauses: usize) -> Result<Report> {
     until_healthy(cluster).await?;
     let (plain, load) = (PlainClient::new(cluster)?, Load::start(cluster, &cluster.urls())?);
     let (mut gaps, mut claims) = (Gaps::default(), 0);
+    let mut destroyed = Destroyed::new(cluster)?;
     for number in 1..=pauses {
+        let writers = destroyed.prepare(until_healthy(cluster).await?).await?;
         let old = until_healthy(cluster).await?;
-        tokio::time::sleep(Duration::from_millis(500)).await;
         cluster.stop(old).await?;
         gaps.watch(&plain, &load.recorder, &format!("pause {number} of {pauses} ({old})")).await?;
         let new = elected(cluster, old).await?;
         let probes = Probes::new(cluster, &load.recorder, number, old)?;
-        probes.write().await;
-        cluster.continue_(old).await?;
+        tokio::join!(destroyed.destroy(&writers, old), probes.write()).0?;
+        destroyed.resume_during_writes(writers, old).await?;
         progress(format_args!("{old} resumed, {new} leads"));
         let claimed = plain.claims_to_lead(old).await;
         probes.run().await;
-        claims += usize::from(claimed && plain.claims_to_lead(old).await);
+        if claimed && plain.claims_to_lead(old).await {
+            claims += 1;
+            progress(format_args!("{old} still claims leadership; restarting it"));
+            cluster.kill(old).await?;
+        }
         repair(cluster).await?;
     }
     let title =
         format!("pauses on {}: {pauses} pauses, {claims} old leaders still claimed leadership", cluster.version());
-    finish(cluster, &plain, load, &gaps, title).await
+    let mut report = finish(cluster, &plain, load, &gaps, title).await?;
+    let before = report.count;
+    let summary = destroyed.check(&mut report).await?;
+    report.summary = format!("{}; {summary}; {} violations", report.summary, report.count - before);
+    Ok(report)
 }
 
 /// Waits until a node other than `old` is the leader, and returns that node.

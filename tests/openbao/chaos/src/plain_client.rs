@@ -20,6 +20,9 @@ const POLL_LIMIT: Duration = Duration::from_secs(1);
 /// The timeout of all other requests.
 const LIMIT: Duration = Duration::from_secs(10);
 
+/// How long a change is retried, which covers an election.
+const CHANGE_LIMIT: Duration = Duration::from_secs(60);
+
 /// A client with the root token.
 #[derive(Clone)]
 pub(crate) struct PlainClient {
@@ -75,11 +78,27 @@ impl PlainClient {
         Err(Error::new(format!("no node accepted a write of {path}"), "see the node logs"))
     }
 
+    /// Writes version 1 of a new secret. Unlike [`PlainClient::write`], it can't add a second one during an election.
+    pub(crate) async fn create(&self, path: &str, data: Value) -> Result<()> {
+        let (body, mut urls) = (json!({ "data": data, "options": { "cas": 0 } }), self.nodes.iter().cycle());
+        until(CHANGE_LIMIT, &format!("a node has created {path}"), async || {
+            let url = format!("{}/v1/{MOUNT}/data/{path}", urls.next().map_or("", |(_, url)| url));
+            let response = self.send(Method::POST, url, Some(body.clone()), LIMIT).await;
+            Ok(response.is_some_and(|(status, body)| status == 200 || body.to_string().contains("check-and-set")))
+        })
+        .await
+    }
+
+    /// Destroys a version at the address `url`, and returns `true` if that was acknowledged.
+    pub(crate) async fn destroy_at(&self, url: &str, path: &str, version: u64) -> bool {
+        let (url, body) = (format!("{url}/v1/{MOUNT}/destroy/{path}"), json!({ "versions": [version] }));
+        matches!(self.send(Method::POST, url, Some(body), LIMIT).await, Some((204, _)))
+    }
+
     /// Destroys a version at the first node that accepts the request.
     pub(crate) async fn destroy(&self, path: &str, version: u64) -> Result<()> {
         for (_, url) in &self.nodes {
-            let (url, body) = (format!("{url}/v1/{MOUNT}/destroy/{path}"), json!({ "versions": [version] }));
-            if matches!(self.send(Method::POST, url, Some(body), LIMIT).await, Some((204, _))) {
+            if self.destroy_at(url, path, version).await {
                 return Ok(());
             }
         }
@@ -124,8 +143,20 @@ impl PlainClient {
 
     /// Returns `true` if the node claims to be the leader.
     pub(crate) async fn claims_to_lead(&self, node: NodeId) -> bool {
-        let url = format!("{}/v1/sys/health", self.url(node));
-        matches!(self.send(Method::GET, url, None, POLL_LIMIT).await, Some((200, _)))
+        self.claim(node).await == Some(true)
+    }
+
+    /// Returns whether the node claims to be the leader, or `None` if it is running but doesn't respond in time.
+    pub(crate) async fn claim(&self, node: NodeId) -> Option<bool> {
+        let response = self.http.get(format!("{}/v1/sys/health", self.url(node))).timeout(POLL_LIMIT).send().await;
+        match response {
+            Ok(response) => {
+                let is_active = response.status() == 200;
+                // The connection is reused only if the body is read.
+                response.bytes().await.ok().map(|_| is_active)
+            }
+            Err(error) => (error.is_connect() && !error.is_timeout()).then_some(false),
+        }
     }
 
     /// Seals `node`, which must be the leader. Returns `true` if it reports being sealed within five attempts.

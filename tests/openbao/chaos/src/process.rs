@@ -5,14 +5,12 @@ mod library;
 mod replica;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 
 use baokit::{Builder, Client, Provider};
 use ha_cluster::{Cluster, NodeId, Reach, Result};
 
 pub(crate) use self::call::{Call, Op, Reply, Status};
 use self::replica::Replica;
-use crate::log::FALLBACKS;
 
 /// The value of the setting `consistency`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,14 +50,17 @@ pub(crate) fn standbys_first(cluster: &Cluster, leader: NodeId) -> Vec<String> {
     nodes.into_iter().map(|(_, url)| url).collect()
 }
 
+/// The counters of a process's client that show whether a call may have been affected by a fault.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Counters {
+    pub(crate) fallback_reads: u64,
+    pub(crate) failovers: u64,
+}
+
 /// A process that executes calls with its own baokit client.
 pub(crate) enum Process {
     Replica(Box<Replica>),
-    Library {
-        client: Client,
-        /// The value of [`FALLBACKS`] when the client was created.
-        fallbacks: u64,
-    },
+    Library(Client),
 }
 
 impl Process {
@@ -70,7 +71,7 @@ impl Process {
 
     /// Creates a client in this process.
     pub(crate) fn library(variables: &Variables) -> Result<Self> {
-        Ok(Self::Library { client: variables.builder().build()?, fallbacks: FALLBACKS.load(Ordering::Relaxed) })
+        Ok(Self::Library(variables.builder().build()?))
     }
 
     pub(crate) fn is_replica(&self) -> bool {
@@ -84,17 +85,24 @@ impl Process {
     pub(crate) async fn call(&self, call: &Call) -> Result<Reply> {
         match self {
             Self::Replica(replica) => replica.call(call).await,
-            Self::Library { client, .. } => {
+            Self::Library(client) => {
                 Ok(library::call(client, call).await.unwrap_or_else(|error| Reply::failed(error.code().as_str())))
             }
         }
     }
 
-    /// Stops the process, and returns `true` if it logged that its reads fell back to a standby.
-    pub(crate) async fn stop(&self) -> Result<bool> {
+    pub(crate) async fn counters(&self) -> Result<Counters> {
         match self {
-            Self::Replica(replica) => replica.stop().await,
-            Self::Library { fallbacks, .. } => Ok(FALLBACKS.load(Ordering::Relaxed) > *fallbacks),
+            Self::Replica(replica) => replica.counters().await,
+            Self::Library(client) => {
+                let stats = client.stats();
+                Ok(Counters { fallback_reads: stats.fallback_reads, failovers: stats.failovers })
+            }
         }
+    }
+
+    /// Returns `true` if any of its reads fell back to a standby.
+    pub(crate) async fn fell_back(&self) -> Result<bool> {
+        Ok(self.counters().await?.fallback_reads > 0)
     }
 }

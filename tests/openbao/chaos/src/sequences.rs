@@ -13,7 +13,7 @@ use serde_json::json;
 use crate::Report;
 use crate::attempts::{Attempt, FELL_BACK, until_conclusive};
 use crate::cluster::{MOUNT, has_index, new_folder, repair, until};
-use crate::log::{FALLBACKS, REQUESTS};
+use crate::log::REQUESTS;
 use crate::plain_client::PlainClient;
 use crate::process::{Call, Consistency, Op, Process, Reply, Variables, standbys_first};
 
@@ -33,6 +33,20 @@ enum Sequence {
     CreateThenRead,
 }
 
+/// A result that differs from the expected one.
+struct Wrong {
+    text: String,
+    cause: Cause,
+}
+
+/// What could explain a wrong result, other than a bug.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Cause {
+    Nothing,
+    Election,
+    FallbackOrElection,
+}
+
 impl Sequence {
     const CHANGES: [Self; 5] = [
         Self::PlainDestroyThenWrite,
@@ -47,7 +61,7 @@ impl Sequence {
         matches!(self, Self::CreateThenPatch | Self::CreateThenRead)
     }
 
-    /// Runs the sequence, and describes the first wrong result. Unless the sequence creates the secret, every node has
+    /// Runs the sequence, and returns the first wrong result. Unless the sequence creates the secret, every node has
     /// its version 1, with the key `old`.
     async fn run(
         self,
@@ -55,7 +69,7 @@ impl Sequence {
         [first, second]: [&Process; 2],
         folder: &str,
         secret: &str,
-    ) -> Result<Option<String>> {
+    ) -> Result<Option<Wrong>> {
         let call = |op| Call::new(op, folder, secret);
         let (change, version) = match self {
             Self::PlainDestroyThenWrite | Self::DestroyThenWrite => (call(Op::Destroy).version(1), 0),
@@ -82,12 +96,20 @@ impl Sequence {
         for (process, call, expected) in steps {
             let reply = process.call(&call).await?;
             if reply != expected {
+                let claims_state = reply.error.is_empty() || reply.error.starts_with("SECRET_");
+                let cause = match call.op {
+                    Op::Read if Self::READS.contains(&self) => Cause::FallbackOrElection,
+                    // The process reads its own write.
+                    Op::Read if claims_state => Cause::Nothing,
+                    _ if reply.error.is_empty() => Cause::Nothing,
+                    _ => Cause::Election,
+                };
                 let found = if reply.error.is_empty() {
                     format!("version {} {:?}", reply.version, reply.data)
                 } else {
                     reply.error
                 };
-                return Ok(Some(format!("{:?} of {} returned {found}", call.op, call.path())));
+                return Ok(Some(Wrong { text: format!("{:?} of {} returned {found}", call.op, call.path()), cause }));
             }
         }
         Ok(None)
@@ -174,7 +196,7 @@ async fn take_turns(
     for (sequence, time) in all.iter().filter(|it| !it.creates()).flat_map(|it| (0..times).map(move |time| (it, time)))
     {
         last = format!("{folder}/{}", name(sequence, time));
-        plain.write(&last, json!({ "old": "leaked" })).await?;
+        plain.create(&last, json!({ "old": "leaked" })).await?;
     }
     until_replicated(cluster, &format!("{MOUNT}/data/{last}")).await?;
 
@@ -184,15 +206,17 @@ async fn take_turns(
         let before = wrong.len();
         for time in 0..times {
             let found = sequence.run(&plain, [&first, &second], &folder, &name(sequence, time)).await?;
-            wrong.extend(found.map(|text| (*sequence, text)));
+            wrong.extend(found);
             std::mem::swap(&mut first, &mut second);
         }
         counts.push(format!("{sequence:?} {}", wrong.len() - before));
     }
-    let fell_back = first.stop().await? | second.stop().await?;
-    wrong.retain(|(sequence, _)| !fell_back || !Sequence::READS.contains(sequence));
+    let fell_back = first.fell_back().await? || second.fell_back().await?;
+    wrong.retain(|it| !fell_back || it.cause != Cause::FallbackOrElection);
+    let (certain, others): (Vec<_>, Vec<_>) = wrong.into_iter().partition(|it| it.cause == Cause::Nothing);
     Ok(Attempt {
-        violations: wrong.into_iter().map(|(_, text)| text).collect(),
+        violations: certain.into_iter().map(|it| it.text).collect(),
+        unless_election: others.into_iter().map(|it| it.text).collect(),
         inconclusive: fell_back.then_some(FELL_BACK),
         summary: format!("wrong of {times}: {}", counts.join(", ")),
     })
@@ -227,17 +251,18 @@ async fn transit(cluster: &Cluster, [one, other]: [Variables; 2], mount: &str, t
         Ok(builder.allowed_mounts([format!("openbao+transit:{mount}")]).build()?)
     };
     let (first, second, uri) = (client(one)?, client(other)?, format!("openbao+transit://{mount}/key"));
-    let mut violations = Vec::new();
+    let (mut violations, mut unless_election) = (Vec::new(), Vec::new());
     for _ in 0..times {
         first.request("POST", &format!("{mount}/keys/key/rotate"), None).await?;
         let ciphertext = first.transit(&uri)?.encrypt(b"text").await?;
         match second.transit(&uri)?.decrypt(&ciphertext).await {
             Ok(plaintext) if plaintext.expose() == b"text" => {}
-            other => violations.push(format!("decrypting with a new key version returned {other:?}")),
+            Ok(_) => violations.push("decrypting with a new key version returned another plaintext".to_owned()),
+            Err(error) => unless_election.push(format!("decrypting with a new key version failed: {error}")),
         }
     }
-    let summary = format!("{} of {times} rejected", violations.len());
-    Ok(Attempt { violations, inconclusive: None, summary })
+    let summary = format!("{} of {times} rejected", unless_election.len());
+    Ok(Attempt { violations, unless_election, inconclusive: None, summary })
 }
 
 /// Counts the requests that a warm client sends to read what another client has just written.
@@ -251,12 +276,12 @@ async fn warm_reads([one, other]: [Variables; 2], times: usize) -> Result<Attemp
         requests.push(REQUESTS.load(Ordering::Relaxed) - before);
         stale += usize::from(read.version == 0 || read.version != written.version);
     }
-    let (cold, fell_back) = (requests.remove(0), reader.stop().await?);
+    let (cold, fell_back) = (requests.remove(0), reader.fell_back().await?);
     let warm: u64 = requests.iter().sum();
     let summary = format!("{warm} requests for {times} reads, {cold} for the first with its login, {stale} stale");
     let is_wrong = !fell_back && (stale > 0 || requests.iter().any(|count| *count != 1));
-    let violations = Vec::from_iter(is_wrong.then(|| summary.clone()));
-    Ok(Attempt { violations, inconclusive: fell_back.then_some(FELL_BACK), summary })
+    let unless_election = Vec::from_iter(is_wrong.then(|| summary.clone()));
+    Ok(Attempt { unless_election, inconclusive: fell_back.then_some(FELL_BACK), summary, ..Attempt::default() })
 }
 
 /// Reads through a standby's listener that forwards requests without consistency headers to the leader. baokit's
@@ -265,17 +290,17 @@ async fn forwarding_listener(cluster: &Cluster, leader: NodeId, times: usize) ->
     let url = add_forwarding_listener(cluster, leader).await?;
     let (plain, path) = (PlainClient::new(cluster)?, new_folder("listener"));
     let client = Variables::new(cluster, std::slice::from_ref(&url), Consistency::Leader)?.builder().build()?;
-    let (fallbacks, mut own, mut bare) = (FALLBACKS.load(Ordering::Relaxed), 0, 0);
+    let (mut own, mut bare) = (0, 0);
     for _ in 0..times {
         let version = plain.write(&path, json!({ "key": "value" })).await?;
         own += usize::from(client.kv2(MOUNT).read(&path).await.is_ok_and(|secret| secret.version() == version));
         let version = plain.write(&path, json!({ "key": "value" })).await?;
         bare += usize::from(plain.version(&url, &path).await == Some(version));
     }
-    let fell_back = FALLBACKS.load(Ordering::Relaxed) > fallbacks;
+    let fell_back = client.stats().fallback_reads > 0;
     let summary = format!("fresh of {times}: baokit {own}, plain HTTP {bare}");
-    let violations = Vec::from_iter((bare < times || (own < times && !fell_back)).then(|| summary.clone()));
-    Ok(Attempt { violations, inconclusive: fell_back.then_some(FELL_BACK), summary })
+    let unless_election = Vec::from_iter((bare < times || (own < times && !fell_back)).then(|| summary.clone()));
+    Ok(Attempt { unless_election, inconclusive: fell_back.then_some(FELL_BACK), summary, ..Attempt::default() })
 }
 
 /// Restarts a standby with a second listener, and returns its address. A cluster can't be initialised through one.

@@ -1,13 +1,15 @@
 //! Several processes share a few secrets, and Porcupine decides whether their history is linearizable.
 
+mod history;
+mod leaders;
 mod porcupine;
 mod workload;
 
 use ha_cluster::{Cluster, NodeId, Result};
 
-use self::workload::{Caller, Mix, Workload};
+use self::workload::{Caller, Workload};
 use crate::Report;
-use crate::attempts::{Attempt, FELL_BACK, until_conclusive};
+use crate::attempts::{Attempt, until_conclusive};
 use crate::cluster::repair;
 use crate::process::{Consistency, Process, Variables, standbys_first};
 
@@ -55,69 +57,56 @@ pub(crate) async fn through(
     until_conclusive(cluster, name, report, async |leader| with_leader_reads(cluster, leader, &urls, calls).await).await
 }
 
-/// Requires every call to be linearizable, except the reads of a process that logged a fallback to a standby.
+/// Requires every call to be linearizable, unless it fell back or a deposed leader may have served it.
 async fn with_leader_reads(cluster: &Cluster, leader: NodeId, urls: &[String], calls: u64) -> Result<Attempt> {
-    let callers = start(cluster, &Variables::new(cluster, urls, Consistency::Leader)?, Mix::Everything).await?;
-    let mut history = Workload::start(callers, calls).finish(cluster, leader).await?;
-    let fell_back = std::mem::take(&mut history.fell_back);
-    history.allow_stale(|entry| entry.call.op.is_query() && fell_back.contains(&entry.process));
-    let mut violations = porcupine::check(&history).await?;
-    if fell_back.is_empty() {
-        violations.extend(history.errors_other_than(&EXPECTED_ERRORS));
-    }
+    let callers = start(cluster, &Variables::new(cluster, urls, Consistency::Leader)?).await?;
+    let history = Workload::start(cluster, callers, calls).await?.finish(cluster, leader).await?;
+    let violations = porcupine::check(&history).await?;
     let summary = format!("{history}, {} secrets not linearizable", violations.len());
-    Ok(Attempt { violations, inconclusive: (!fell_back.is_empty()).then_some(FELL_BACK), summary })
+    let inconclusive = history.disturbance();
+    let unless_election = if inconclusive.is_none() { history.errors_other_than(&EXPECTED_ERRORS) } else { Vec::new() };
+    Ok(Attempt { violations, unless_election, inconclusive, summary })
 }
 
 /// With `consistency=session`, the checker must notice stale reads, and find nothing else wrong.
 async fn control(cluster: &Cluster, leader: NodeId, calls: u64) -> Result<Attempt> {
     let variables = Variables::new(cluster, &[cluster.balancer_url()], Consistency::Session)?;
-    let mut callers = start(cluster, &variables, Mix::Everything).await?;
+    let mut callers = start(cluster, &variables).await?;
     // HAProxy may happen to connect all three to the leader.
     if let Some(standby) = standbys_first(cluster, leader).first() {
-        let process = Process::library(&variables.with("OPENBAO_URL", standby))?;
-        callers.push(Caller { name: "library at a standby", process, mix: Mix::Everything });
+        callers.push(Caller::new("library at a standby", Process::library(&variables.with("OPENBAO_URL", standby))?));
     }
-    let mut history = Workload::start(callers, calls).finish(cluster, leader).await?;
+    let mut history = Workload::start(cluster, callers, calls).await?.finish(cluster, leader).await?;
     let noticed = porcupine::count(&history).await?;
-    history.allow_stale(|entry| entry.call.op.is_query() && entry.process != workload::AUDITOR);
+    history.allow_stale(|entry| entry.call.op.is_query());
     Ok(Attempt {
-        violations: [porcupine::check(&history).await?, history.errors_other_than(&EXPECTED_ERRORS)].concat(),
+        violations: porcupine::check(&history).await?,
+        unless_election: history.errors_other_than(&EXPECTED_ERRORS),
         inconclusive: (noticed == 0).then_some("the checker found no stale read"),
         summary: format!("{history}, stale reads noticed in {noticed} secrets"),
     })
 }
 
-/// What happens to the leader during [`shared_during`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LeaderFault {
-    /// It is killed.
-    Killed,
-    /// It is deposed and keeps responding, so a change may start from its outdated state and then conflict.
-    Deposed,
-}
-
-/// Runs another scenario, and checks what several processes see meanwhile: versioned writes and `strong` reads through
-/// the node list must be linearizable, and a replica behind HAProxy must never read an older version than it has seen.
+/// Runs another scenario, while several processes make calls of every kind through the node list and HAProxy. Each call
+/// must be linearizable, unless it fell back or a deposed leader may have served it.
 ///
 /// # Errors
 /// Fails if `scenario` fails, or if a replica or the checker doesn't run.
-pub async fn shared_during(
-    cluster: &Cluster,
-    fault: LeaderFault,
-    scenario: impl Future<Output = Result<Report>>,
-) -> Result<Report> {
+pub async fn shared_during(cluster: &Cluster, scenario: impl Future<Output = Result<Report>>) -> Result<Report> {
     const BALANCED: &str = "replica behind HAProxy";
     let variables = Variables::new(cluster, &cluster.urls(), Consistency::Leader)?;
-    let mut callers = start(cluster, &variables, Mix::StrongReads).await?;
+    let mut callers = start(cluster, &variables).await?;
+    // Behind one address, a strong read of a missing secret can be stale.
+    callers.iter_mut().for_each(|caller| caller.has_strong_reads = true);
     let balanced = Process::replica(cluster, &variables.with("OPENBAO_URL", &cluster.balancer_url())).await?;
-    callers.push(Caller { name: BALANCED, process: balanced, mix: Mix::PlainReads });
-    let workload = Workload::start_in_background(callers);
+    callers.push(Caller::new(BALANCED, balanced));
+    let workload = Workload::start_in_background(cluster, callers).await?;
     let mut report = scenario.await?;
     let leader = repair(cluster).await?;
     workload.stop();
     let mut history = workload.finish(cluster, leader).await?;
-    history.allow_stale(|entry| entry.process == BALANCED || (fault == LeaderFault::Deposed && entry.reads_first()));
+    // Without an index, one address gives only the guarantee of `session`.
+    history.allow_stale(|entry| entry.unindexed && entry.process == BALANCED);
     let violations = [porcupine::check(&history).await?, history.idle_processes()].concat();
     violations.iter().for_each(|text| report.violation(text));
     report.summary = format!("{}; shared: {history}; {} violations", report.summary, violations.len());
@@ -125,8 +114,8 @@ pub async fn shared_during(
 }
 
 /// Starts two replicas and a client in this process.
-async fn start(cluster: &Cluster, variables: &Variables, mix: Mix) -> Result<Vec<Caller>> {
+async fn start(cluster: &Cluster, variables: &Variables) -> Result<Vec<Caller>> {
     let (first, second) = tokio::try_join!(Process::replica(cluster, variables), Process::replica(cluster, variables))?;
     let all = [("replica 1", first), ("replica 2", second), ("library", Process::library(variables)?)];
-    Ok(all.into_iter().map(|(name, process)| Caller { name, process, mix }).collect())
+    Ok(all.into_iter().map(|(name, process)| Caller::new(name, process)).collect())
 }

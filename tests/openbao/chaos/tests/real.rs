@@ -8,7 +8,7 @@
 use std::time::{Duration, Instant};
 
 use baokit_openbao::Version;
-use chaos::{LeaderFault, OutageKind, Report};
+use chaos::{OutageKind, Report};
 use ha_cluster::Result;
 use tokio::sync::Mutex;
 
@@ -46,8 +46,8 @@ async fn run_scenarios(version: Version) {
             collect(start, found, || chaos::elections(cluster)).await?;
         }
         let (kills, pauses) = (Box::pin(chaos::kills(cluster, 3)), Box::pin(chaos::pauses(cluster, 2)));
-        collect(start, found, || chaos::shared_during(cluster, LeaderFault::Killed, kills)).await?;
-        collect(start, found, || chaos::shared_during(cluster, LeaderFault::Deposed, pauses)).await?;
+        collect(start, found, || chaos::shared_during(cluster, kills)).await?;
+        collect(start, found, || chaos::shared_during(cluster, pauses)).await?;
         collect(start, found, || chaos::outage(cluster, 12, 100, &[OutageKind::Stopped])).await?;
         collect(start, found, || chaos::mixed(cluster, Duration::from_secs(20))).await
     });

@@ -9,24 +9,21 @@ use std::{env, fs};
 
 use ha_cluster::{Cluster, Error, Result};
 use reqwest::{Method, Url};
-use rustix::process::{Pid, Signal, kill_process};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
-use tokio::sync::Mutex;
 
-use super::{Call, Op, Reply, Status, Variables};
+use super::{Call, Counters, Op, Reply, Status, Variables};
 use crate::cluster::within;
 use crate::load::DEADLINE;
-use crate::log::FALLBACK_NOTICE;
 use crate::plain_client::http_client;
 
 pub(crate) struct Replica {
     url: String,
     http: reqwest::Client,
-    log: PathBuf,
-    child: Mutex<Child>,
+    /// Kills the process when dropped.
+    _child: Child,
 }
 
 /// The fields of all responses.
@@ -58,7 +55,7 @@ impl Replica {
         let Some((_, url)) = banner.as_deref().and_then(|line| line.split_once("listening on ")) else {
             return Err(failed(fs::read_to_string(&log).map_err(failed)?));
         };
-        Ok(Self { url: url.to_owned(), http: http_client(cluster)?, log, child: Mutex::new(child) })
+        Ok(Self { url: url.to_owned(), http: http_client(cluster)?, _child: child })
     }
 
     pub(super) async fn call(&self, call: &Call) -> Result<Reply> {
@@ -102,13 +99,18 @@ impl Replica {
         })
     }
 
-    /// Stops the process gracefully, which flushes its log. Returns `true` if its reads fell back to a standby.
-    pub(super) async fn stop(&self) -> Result<bool> {
-        let mut child = self.child.lock().await;
-        let pid = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
-        kill_process(pid.ok_or_else(|| failed("it has exited"))?, Signal::TERM).map_err(failed)?;
-        within(DEADLINE, "stopping secrets-api", child.wait()).await?.map_err(failed)?;
-        Ok(fs::read_to_string(&self.log).map_err(failed)?.contains(FALLBACK_NOTICE))
+    pub(super) async fn counters(&self) -> Result<Counters> {
+        let response = self.http.get(format!("{}/metrics", self.url)).timeout(DEADLINE).send().await.map_err(failed)?;
+        let metrics = response.text().await.map_err(failed)?;
+        let counter = |name: &str| {
+            let sample = metrics.lines().find(|line| line.starts_with(name));
+            let value = sample.and_then(|line| line.rsplit(' ').next()?.parse().ok());
+            value.ok_or_else(|| failed(format_args!("it has no metric {name}")))
+        };
+        Ok(Counters {
+            fallback_reads: counter("baokit_fallback_reads_total")?,
+            failovers: counter("baokit_failovers_total")?,
+        })
     }
 }
 

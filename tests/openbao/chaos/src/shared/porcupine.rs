@@ -8,7 +8,7 @@ use std::{env, fs};
 use ha_cluster::{Error, Result};
 use tokio::process::Command;
 
-use super::workload::History;
+use super::history::History;
 use crate::cluster::{new_folder, within};
 use crate::progress;
 
