@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from report import Part
 
 # Each release was compared with the one before it, so the latest covers the items of all.
-COMMIT = "9a56cf04"
+COMMIT = "e79e3c5a"
 CRATES = ["baokit_core", "baokit_service", "baokit"]
 PROGRAMS = ROOT / "tests" / "released"
 
@@ -126,8 +126,10 @@ def _kotlin(part: Part, servers: dict[str, str]) -> None:
         }
         command = [*part_uniffi._maven(), "--quiet", f"-Dbaokit.version={version and version[1]}"]
         command += ["--file", str(PROGRAMS / "kotlin")]
-        part.check("Released.kt", [*command, "compile", "exec:java"], env=environment, expect=says("released: ok"))
-        newer = [*command, "-Dbaokit.program=released854dc26.Released854dc26Kt", "exec:java"]
-        part.check("Released854dc26.kt", newer, env=environment, expect=says("released 854dc26: ok"))
-        newest = [*command, "-Dbaokit.program=released9a56cf04.Released9a56cf04Kt", "exec:java"]
-        part.check("Released9a56cf04.kt", newest, env=servers, expect=says("released 9a56cf04: ok"))
+        part.check("programs in Kotlin and Java", [*command, "compile", "exec:java"], env=environment | servers, expect=_all_ran)
+
+
+def _all_ran(output: str) -> str:
+    """Returns what is missing from the output of AllReleases.kt."""
+    lines = ["released: ok", *(f"released {commit}: ok" for commit in ("854dc26", "9a56cf04", "e79e3c5a"))]
+    return ", ".join(filter(None, (says(line)(output) for line in lines)))

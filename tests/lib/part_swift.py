@@ -28,7 +28,8 @@ if TYPE_CHECKING:
 
 SOURCE = ROOT / "bindings" / "uniffi" / "swift"
 RELEASED = ROOT / "tests" / "released" / "swift" / "quickstart.swift"
-RELEASED_9A56CF04 = RELEASED.with_name("released_9a56cf04.swift")
+# The commits that have a program `released_COMMIT.swift`, each with its own target below.
+RELEASES = ("9a56cf04", "e79e3c5a")
 ROTATED = says("rotated: version 1 -> 2")
 TEST_CASE = re.compile(r"^Test Case '(.+)' (passed|failed|skipped) \(", re.MULTILINE)
 START_LIMIT = 30
@@ -44,6 +45,7 @@ let package = Package(
         .executableTarget(name: "Example", dependencies: [baokit]),
         .executableTarget(name: "Released", dependencies: [baokit], swiftSettings: [.swiftLanguageMode(.v5)]),
         .executableTarget(name: "Released9a56cf04", dependencies: [baokit]),
+        .executableTarget(name: "Releasede79e3c5a", dependencies: [baokit]),
     ]
 )
 """
@@ -103,17 +105,19 @@ def _privacy_manifest(part: Part) -> None:
 def _quickstarts(part: Part, binaries: Path, folder: Path, servers: dict[str, str]) -> None:
     """Runs the example and the released programs. The released quickstart gets an import, and uses language mode 5."""
     project = folder / "quickstarts"
-    for name in ("Example", "Released", "Released9a56cf04"):
+    for name in ("Example", "Released", *(f"Released{commit}" for commit in RELEASES)):
         (project / "Sources" / name).mkdir(parents=True)
     (project / "Package.swift").write_text(QUICKSTARTS.format(package=swift.PACKAGE))
     shutil.copy(ROOT / "examples" / "quickstart.swift", project / "Sources" / "Example" / "main.swift")
     (project / "Sources" / "Released" / RELEASED.name).write_text("import Baokit\n" + RELEASED.read_text())
-    shutil.copy(RELEASED_9A56CF04, project / "Sources" / "Released9a56cf04")
+    for commit in RELEASES:
+        shutil.copy(RELEASED.with_name(f"released_{commit}.swift"), project / "Sources" / f"Released{commit}")
     executables = swift.build(project)
     for name in ("Example", "Released"):
         part.check(name, [binaries / "baokit-devserver", *swift.command(executables / name)], expect=ROTATED)
-    executable = swift.command(executables / "Released9a56cf04")
-    part.check(RELEASED_9A56CF04.name, executable, env=servers, expect=says("released 9a56cf04: ok"))
+    for commit in RELEASES:
+        executable = swift.command(executables / f"Released{commit}")
+        part.check(f"released_{commit}.swift", executable, env=servers, expect=says(f"released {commit}: ok"))
 
 
 def _generated_sources(part: Part, binaries: Path, folder: Path) -> None:

@@ -21,6 +21,19 @@ DEV_SETUP: Mapping[str, object] = {
     "sys/mounts/database": {"type": "database"},
     "database/roles/app": {"default_ttl": 3600, "max_ttl": 7200},
 }
+DEFERRING_POLICY = """path "sys/policies/acl/deferred" {
+    capabilities = ["create", "update"]
+    control_group = {
+        ttl = "1h"
+        factor "ops" {
+            controlled_capabilities = ["create", "update"]
+            identity {
+                group_names = ["ops"]
+                approvals   = 1
+            }
+        }
+    }
+}"""
 REAL_SETUP: Mapping[str, object] = {
     "sys/mounts/transit": {"type": "transit"},
     "transit/keys/orders": {"derived": True},
@@ -28,12 +41,17 @@ REAL_SETUP: Mapping[str, object] = {
     "sys/mounts/pki": {"type": "pki"},
     "pki/root/generate/internal": {"common_name": "CA", "key_type": "ec", "ttl": "48h"},
     "pki/roles/web": {"allow_any_name": True, "allowed_uri_sans": "*", "key_type": "ec", "ttl": "1h"},
+    "sys/mounts/legacy": {"type": "kv", "options": {"version": "1"}},
+    "legacy/app": {"user": "app"},
+    "sys/policies/acl/app": {"policy": DEFERRING_POLICY},
+    "sys/auth/userpass": {"type": "userpass"},
+    "auth/userpass/users/app": {"password": "password", "token_policies": ["app"]},
 }
 
 
 @contextmanager
 def released_servers() -> Iterator[dict[str, str]]:
-    """Runs the dev server, for KVv2 and leases, and OpenBao, for transit and PKI. Yields the variables with their URLs."""
+    """Runs the dev server, for KVv2 and leases, and OpenBao, for everything else. Yields the variables with their URLs."""
     tools.python_pip()
     if run(["tests/openbao/fetch", "2.7.2"], timeout=tools.INSTALL_LIMIT)[0] != 0:
         raise CannotRun("tests/openbao/fetch failed")

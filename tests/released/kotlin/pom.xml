@@ -13,7 +13,7 @@
     <kotlin.compiler.jvmTarget>17</kotlin.compiler.jvmTarget>
     <kotlin.version>2.2.21</kotlin.version>
     <baokit.version>0.1.0</baokit.version>
-    <baokit.program>ReleasedKt</baokit.program>
+    <baokit.program>AllReleasesKt</baokit.program>
     <baokit.build>${project.basedir}/../../../target/uniffi</baokit.build>
   </properties>
 

@@ -3,7 +3,9 @@
 import org.baokit.Client
 import org.baokit.CodeInfo
 import org.baokit.KeptValue
+import org.baokit.OperationStats
 import org.baokit.SecretValue
+import org.baokit.Stats
 import org.baokit.Transit
 import org.baokit.ffi.Failure
 import org.junit.jupiter.api.Assertions.assertEquals
@@ -29,12 +31,25 @@ object Released {
     }
 }
 
+/** The declarations of release e79e3c5a. */
+object ReleasedE79e3c5a {
+    data class Stats(
+        val operations: List<OperationStats>,
+        val attempts: ULong,
+        val failovers: ULong,
+        val cacheHits: ULong,
+        val tokenTtl: ULong?,
+        val credentialTtls: Map<String, ULong>,
+    )
+}
+
 class CompiledCallersTest {
     @Test
     fun `released signatures remain`() {
         assertEquals(emptySet<String>(), signatures(Released.KeptValue::class.java) - signatures(KeptValue::class.java))
         assertEquals(emptySet<String>(), signatures(Released.Failure::class.java) - signatures(Failure::class.java))
         assertEquals(emptySet<String>(), signatures(Released.Client::class.java) - signatures(Client::class.java))
+        assertEquals(emptySet<String>(), signatures(ReleasedE79e3c5a.Stats::class.java) - signatures(Stats::class.java))
     }
 
     private fun signatures(type: Class<*>): Set<String> {
