@@ -9,6 +9,8 @@
 #       static_configs: [{ targets: ["openbao-1.internal:9101", "openbao-2.internal:9101", "openbao-3.internal:9101"] }]
 #     - job_name: secrets-api
 #       static_configs: [{ targets: ["secrets-api:8000"] }]
+#
+# The group `baokit` applies to every job that exports the client's metrics: the Secrets API, and instrumented applications.
 groups:
   - name: openbao
     rules:
@@ -54,6 +56,22 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "p99 request latency on {{ $labels.instance }} is {{ $value }} ms"
+
+  # `for` is longer than the window, so that one election triggers neither alert.
+  - name: baokit
+    rules:
+      - alert: BaokitFallbackReads
+        expr: sum by (job, instance) (rate(baokit_fallback_reads_total[5m])) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} can't reach OpenBao's leader, and reads from standbys that may be stale"
+      - alert: BaokitStaleCacheHits
+        expr: sum by (job, instance) (rate(baokit_cache_stale_hits_total[5m])) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} can't reach OpenBao, and serves expired secrets from its cache"
 
   - name: secrets-api
     rules:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import base64
 import json
 import pickle
 import threading
@@ -136,8 +137,9 @@ def test_shared_scenario(sdk: Sdk, baokit_server: DevServer, client: Client) -> 
             (it.attributes["baokit.operation"], it.attributes.get("error.type")): it.count
             for it in points["baokit.operation.duration"]
         }
-        counters = [points[f"baokit.{name}"][0].value for name in ("attempts", "failovers", "cache.hits")]
-        assert [stats.attempts, stats.failovers, stats.cache_hits] == counters
+        names = ("attempts", "failovers", "cache.hits", "cache.stale_hits", "fallback.reads")
+        counters = [points[f"baokit.{name}"][0].value for name in names]
+        assert [stats.attempts, stats.failovers, stats.cache_hits, stats.stale_cache_hits, stats.fallback_reads] == counters
         assert stats.token_ttl and list(stats.credential_ttls) == ["database"]
         text = "".join(it.to_json() for it in [*sdk.spans(), *metrics.values()])
         assert not [it for it in [*EXPECTED["private"], secret_id] if it in text]
@@ -210,6 +212,40 @@ def test_unsampled_spans_are_counted(client: Client) -> None:
     assert sdk.values("baokit.failovers") == [0]
     client.lookup_self()
     assert (sdk.spans(), sdk.values("baokit.attempts")) == ([], [1])
+
+
+def test_fallback_reads_and_stale_hits_are_counted(sdk: Sdk) -> None:
+    index = base64.b64encode(b'{"cluster":"c","value":"7"}').decode()
+    secret = {"data": {"data": {"token": "a"}, "metadata": {"version": 1, "created_time": "2026-01-01T00:00:00Z"}}}
+    no_leader = {"errors": ["local node not active but active cluster node not found"]}
+
+    class Standby(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            needs_leader = self.headers.get("X-Vault-Index", index) != index
+            self.send_response_only(503 if needs_leader else 200)
+            self.send_header("Content-Type", "application/json")
+            self.send_header("X-Vault-Index", index)
+            self.end_headers()
+            self.wfile.write(json.dumps(no_leader if needs_leader else secret).encode())
+
+    def counts() -> list[float]:
+        found = [*sdk.values("baokit.fallback.reads"), *sdk.values("baokit.cache.stale_hits")]
+        assert found == [client.stats().fallback_reads, client.stats().stale_cache_hits]
+        return found
+
+    with HTTPServer(("127.0.0.1", 0), Standby) as server:
+        threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
+        url = f"http://127.0.0.1:{server.server_port}"
+        client = sdk.instrument(Client(url=url, token="t", allowed_mounts=MOUNTS, cache_ttl=1, cache_stale_if_error=600))
+        client.read(URI)
+        assert counts() == [1, 0]
+        server.shutdown()
+    time.sleep(1)
+    client.read(URI)
+    assert counts() == [1, 1]
+    stats = client.stats()
+    assert len(stats) == 6 and repr(stats).endswith("fallback_reads=1, stale_cache_hits=1)")
+    assert repr(pickle.loads(pickle.dumps(stats))) == repr(stats._replace(attempts=stats.attempts)) == repr(stats)
 
 
 def test_cancelled_call_ends_its_spans(sdk: Sdk, silent: Silent) -> None:

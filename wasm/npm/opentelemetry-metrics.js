@@ -61,11 +61,13 @@ class Instruments {
     this.attempts = meter.createCounter("baokit.attempts", { unit: "{attempt}", description: "HTTP requests, including retries and logins" });
     this.failovers = meter.createCounter("baokit.failovers", { unit: "{failover}", description: "Requests served after a node failed" });
     this.cacheHits = meter.createCounter("baokit.cache.hits", { unit: "{hit}", description: "Reads served by the cache" });
+    this.staleHits = meter.createCounter("baokit.cache.stale_hits", { unit: "{hit}", description: "Cache hits on an expired entry" });
+    this.fallbackReads = meter.createCounter("baokit.fallback.reads", { unit: "{read}", description: "Reads served without the leader" });
     this.tokenTtl = meter.createObservableGauge("baokit.token.ttl", { unit: "s", description: "The time left on the token" });
     this.credentialTtl = meter.createObservableGauge("baokit.credential.ttl", { unit: "s", description: "The time left on kept credentials" });
     meter.addBatchObservableCallback(this.#observeTtls.bind(this), [this.tokenTtl, this.credentialTtl]);
     // Without a first point, an alert would miss the first increase.
-    this.failovers.add(0);
+    for (const counter of [this.failovers, this.staleHits, this.fallbackReads]) counter.add(0);
   }
 
   /** Includes a client in the gauges until it is collected. @param {WeakRef<Client>} reference */
@@ -80,8 +82,11 @@ class Instruments {
   /** @param {Span} span @param {Outcome} outcome */
   record(span, { duration, error, attributes }) {
     const { "baokit.failovers": failovers, "baokit.cache.hits": hits } = attributes;
+    const { "baokit.cache.stale_hits": staleHits, "baokit.fallback.reads": fallbackReads } = attributes;
     if (failovers) this.failovers.add(Number(failovers));
     if (hits) this.cacheHits.add(Number(hits));
+    if (staleHits) this.staleHits.add(Number(staleHits));
+    if (fallbackReads) this.fallbackReads.add(Number(fallbackReads));
     if (span.kind === "attempt") return this.attempts.add(1);
     const labels = { "baokit.operation": span.attributes["baokit.operation"], ...(error && { "error.type": error }) };
     this.duration.record(duration, labels);

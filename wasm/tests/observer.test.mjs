@@ -52,7 +52,7 @@ test("stats() counts without an observer", async () => {
   const { operations: [{ microseconds, ...read }], ...others } = client.stats();
   assert.deepEqual(read, { operation: "read", code: null, calls: 1 });
   assert.equal(typeof microseconds, "number");
-  assert.deepEqual(others, { attempts: 1, failovers: 0, cacheHits: 0, tokenTtl: null, credentialTtls: {} });
+  assert.deepEqual(others, { attempts: 1, failovers: 0, cacheHits: 0, tokenTtl: null, credentialTtls: {}, fallbackReads: 0, staleCacheHits: 0 });
 });
 
 test("only a valid traceparent is sent", async () => {

@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { createRequire } from "node:module";
 import { test } from "node:test";
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { DiagLogLevel, SpanStatusCode, diag, metrics, propagation, trace } from "@opentelemetry/api";
 import { W3CTraceContextPropagator } from "@opentelemetry/core";
 import { HttpInstrumentation } from "@opentelemetry/instrumentation-http";
@@ -81,6 +81,28 @@ test("unsampled calls are counted, and failovers start at 0", async () => {
   await instrumented(telemetry).read(URI);
   const found = await telemetry.metrics();
   assert.deepEqual([telemetry.started, values(found["baokit.attempts"]), values(found["baokit.failovers"])], [[], [1], [0]]);
+});
+
+test("fallback reads and stale cache hits are counted", async () => {
+  const [telemetry, index] = [sdk(), btoa('{"cluster":"c","value":"7"}')];
+  let isDown = false;
+  const standby = async (url, init) => {
+    const needsLeader = (new Headers(init.headers).get("x-vault-index") ?? index) !== index;
+    if (isDown || needsLeader) return Response.json({ errors: ["local node not active but active cluster node not found"] }, { status: 503 });
+    return Response.json(await (await server.fetch(url, init)).json(), { headers: { "x-vault-index": index } });
+  };
+  const client = instrumented(telemetry, {}, { fetch: standby, cacheTtl: 1, cacheStaleIfError: 600 });
+  const counts = async () => {
+    const [found, { fallbackReads, staleCacheHits }] = [await telemetry.metrics(), client.stats()];
+    assert.deepEqual([values(found["baokit.fallback.reads"]), values(found["baokit.cache.stale_hits"])], [[fallbackReads], [staleCacheHits]]);
+    return [fallbackReads, staleCacheHits];
+  };
+  await client.read(URI);
+  assert.deepEqual(await counts(), [1, 0]);
+  isDown = true;
+  await sleep(1100);
+  await client.read(URI);
+  assert.deepEqual(await counts(), [1, 1]);
 });
 
 test("gauges have the minimum of the clients in use, and don't keep one alive", async (t) => {

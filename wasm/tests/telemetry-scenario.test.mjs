@@ -45,13 +45,14 @@ function checkMetrics(metrics) {
   }
 }
 
-function checkStats({ operations, attempts, failovers, cacheHits, tokenTtl, credentialTtls }) {
+function checkStats({ operations, attempts, failovers, cacheHits, staleCacheHits, fallbackReads, tokenTtl, credentialTtls }) {
   const points = (name) => expected.metrics[`baokit.${name}`].points;
   assert.deepEqual(
     operations.map(({ operation, code, calls }) => [operation, code, calls]).sort(),
     points("operation.duration").map(({ attributes, value }) => [attributes["baokit.operation"], attributes["error.type"] ?? null, value]).sort(),
   );
-  assert.deepEqual([attempts, failovers, cacheHits], ["attempts", "failovers", "cache.hits"].map((name) => points(name)[0].value));
+  const counters = { attempts, failovers, "cache.hits": cacheHits, "cache.stale_hits": staleCacheHits, "fallback.reads": fallbackReads };
+  for (const [name, value] of Object.entries(counters)) assert.equal(value, points(name)[0].value, name);
   for (const [name, ttl] of Object.entries({ "token.ttl": tokenTtl, "credential.ttl": credentialTtls.database })) {
     const [low, high] = points(name)[0].between;
     assert(ttl >= low && ttl <= high, `${name} is ${ttl}`);

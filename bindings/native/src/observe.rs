@@ -90,6 +90,8 @@ impl Tracing {
                         baokit.operation = Empty,
                         baokit.uri = Empty,
                         baokit.cache.hits = Empty,
+                        baokit.cache.stale_hits = Empty,
+                        baokit.fallback.reads = Empty,
                         "error.type" = Empty,
                     ),
                     Kind::Attempt(_) => tracing::info_span!(

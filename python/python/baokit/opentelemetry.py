@@ -103,10 +103,13 @@ class _Instruments:
         self._attempts = meter.create_counter("baokit.attempts", "{attempt}", "The HTTP requests, including retries and logins.")
         self._failovers = meter.create_counter("baokit.failovers", "{failover}", "The requests served after a node failed.")
         self._cache_hits = meter.create_counter("baokit.cache.hits", "{hit}", "The reads that the cache served.")
+        self._stale_hits = meter.create_counter("baokit.cache.stale_hits", "{hit}", "The cache hits on an expired entry.")
+        self._fallback_reads = meter.create_counter("baokit.fallback.reads", "{read}", "The reads served without the leader.")
         meter.create_observable_gauge("baokit.token.ttl", [self._token_ttl], "s", "The time left on the token.")
         meter.create_observable_gauge("baokit.credential.ttl", [self._credential_ttls], "s", "The time left on kept credentials.")
         # An alert only sees the first increase of a series that already exists.
-        self._failovers.add(0)
+        for counter in (self._failovers, self._stale_hits, self._fallback_reads):
+            counter.add(0)
 
     def record(self, span: Span, outcome: Outcome) -> None:
         if span.kind == "attempt":
@@ -121,6 +124,10 @@ class _Instruments:
         self._duration.record(outcome.duration, labels)
         if hits := outcome.attributes.get("baokit.cache.hits"):
             self._cache_hits.add(int(hits))
+        if stale_hits := outcome.attributes.get("baokit.cache.stale_hits"):
+            self._stale_hits.add(int(stale_hits))
+        if fallback_reads := outcome.attributes.get("baokit.fallback.reads"):
+            self._fallback_reads.add(int(fallback_reads))
 
     def _stats(self) -> list[Stats]:
         clients = (client() for client, instruments in _clients.copy().items() if instruments._provider() is self._provider())

@@ -7,7 +7,7 @@ use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
 use baokit::Client;
-use baokit::observe::{TraceParent, Tracing};
+use baokit::observe::{Observer, Outcome, Span, TraceParent, Tracing};
 use baokit_devserver::DevServer;
 use opentelemetry::trace::{Status, TracerProvider};
 use opentelemetry_sdk::trace::{InMemorySpanExporter, Sampler, SdkTracerProvider, SpanData};
@@ -73,7 +73,7 @@ fn names(spans: &[SpanData]) -> Vec<&str> {
     spans.iter().map(|span| &*span.name).collect()
 }
 
-fn observed(server: &MockServer, observer: Tracing) -> Client {
+fn observed(server: &MockServer, observer: impl Observer) -> Client {
     let client = builder(&server.url).build().unwrap();
     client.observe(observer).unwrap();
     client
@@ -109,6 +109,30 @@ async fn custom_function_supplies_traceparent() {
         TraceParent::parse(TRACE_PARENT).filter(|_| span.metadata().unwrap().name() == "attempt")
     });
     assert_eq!(read_with(&Telemetry::new().subscriber, observer).await.as_deref(), Some(TRACE_PARENT));
+}
+
+#[tokio::test]
+async fn operation_span_has_the_counts_of_stale_reads() {
+    /// Adds counts to each outcome, which would otherwise need a failing cluster.
+    struct WithCounts(Tracing);
+
+    impl Observer for WithCounts {
+        fn start(&self, span: &Span<'_>) -> Option<TraceParent> {
+            self.0.start(span)
+        }
+
+        fn end(&self, span: &Span<'_>, outcome: &Outcome<'_>) {
+            let mut outcome = outcome.clone();
+            (outcome.stale_cache_hits, outcome.fallback_reads) = (2, 3);
+            self.0.end(span, &outcome);
+        }
+    }
+
+    let (telemetry, server) = (Telemetry::new(), MockServer::start(json_response(200, SECRET)).await);
+    let _default = set_default(&telemetry.subscriber);
+    observed(&server, WithCounts(Tracing::new())).read(URI).await.unwrap();
+    let found = attributes(&telemetry.spans()[0]);
+    assert_eq!([&found["baokit.cache.stale_hits"], &found["baokit.fallback.reads"]], [2, 3]);
 }
 
 #[tokio::test]

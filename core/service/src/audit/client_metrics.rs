@@ -15,7 +15,7 @@ struct Family {
 }
 
 /// All metrics, in output order.
-const FAMILIES: [Family; 7] = [
+const FAMILIES: [Family; 9] = [
     // Not a histogram, because `Stats` has no buckets.
     Family {
         name: "baokit_operation_duration_seconds",
@@ -49,6 +49,18 @@ const FAMILIES: [Family; 7] = [
         kind: "counter",
         help: "Reads that the client's cache served",
         samples: |stats| vec![sample(String::new(), stats.cache_hits)],
+    },
+    Family {
+        name: "baokit_cache_stale_hits_total",
+        kind: "counter",
+        help: "Cache hits that returned an expired entry",
+        samples: |stats| vec![sample(String::new(), stats.stale_cache_hits)],
+    },
+    Family {
+        name: "baokit_fallback_reads_total",
+        kind: "counter",
+        help: "Reads that went to any node because the leader was unavailable",
+        samples: |stats| vec![sample(String::new(), stats.fallback_reads)],
     },
     Family {
         name: "baokit_token_ttl_seconds",
@@ -107,6 +119,15 @@ fn label(name: &str, value: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn reads_that_may_be_stale_have_their_own_counters() {
+        let mut stats = Stats::default();
+        (stats.stale_cache_hits, stats.fallback_reads) = (2, 3);
+        let text = render(&[(Provider::OpenBao, stats)]);
+        assert!(text.contains("counter\nbaokit_cache_stale_hits_total{provider=\"openbao\"} 2\n"));
+        assert!(text.contains("counter\nbaokit_fallback_reads_total{provider=\"openbao\"} 3\n"));
+    }
 
     #[test]
     fn ttls_are_gauges_if_they_are_known() {

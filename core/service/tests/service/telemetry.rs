@@ -151,6 +151,8 @@ fn metrics_include_each_client_without_duplicates_or_paths() {
         &format!(r#"baokit_attempts_total{{provider="openbao"}} {}"#, service.requests_to(Upstream::Bao).len()),
         r#"baokit_failovers_total{provider="hashicorp"} 0"#,
         r#"baokit_cache_hits_total{provider="openbao"} 0"#,
+        r#"baokit_cache_stale_hits_total{provider="openbao"} 0"#,
+        r#"baokit_fallback_reads_total{provider="openbao"} 0"#,
     ] {
         assert!(text.lines().any(|found| found == line), "no {line} in {text}");
     }

@@ -59,6 +59,8 @@ fn points(stats: &Stats, metric: &str) -> Vec<(Value, u64)> {
         "baokit.attempts" => vec![(json!({}), stats.attempts)],
         "baokit.failovers" => vec![(json!({}), stats.failovers)],
         "baokit.cache.hits" => vec![(json!({}), stats.cache_hits)],
+        "baokit.cache.stale_hits" => vec![(json!({}), stats.stale_cache_hits)],
+        "baokit.fallback.reads" => vec![(json!({}), stats.fallback_reads)],
         "baokit.token.ttl" => vec![(json!({}), stats.token_ttl.unwrap())],
         "baokit.credential.ttl" => {
             stats.credential_ttls.iter().map(|(engine, ttl)| (json!({"baokit.engine": engine}), *ttl)).collect()

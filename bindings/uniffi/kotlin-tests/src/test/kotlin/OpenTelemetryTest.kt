@@ -1,5 +1,6 @@
 // The OpenTelemetry adapter: parents, headers, cancellation, and several clients.
 
+import com.sun.net.httpserver.HttpServer
 import io.opentelemetry.api.OpenTelemetry
 import io.opentelemetry.api.baggage.Baggage
 import io.opentelemetry.extension.kotlin.asContextElement
@@ -21,12 +22,29 @@ import org.junit.jupiter.api.Assertions.assertTrue
 import org.junit.jupiter.api.Test
 import org.junit.jupiter.api.Timeout
 import java.lang.ref.WeakReference
+import java.net.InetSocketAddress
+import java.util.Base64
 import java.util.concurrent.CountDownLatch
 import kotlin.concurrent.thread
 import kotlin.coroutines.EmptyCoroutineContext
 
 private const val FOLDER = "openbao+kv2://secret/"
 private const val DATABASE = "openbao+database:database"
+
+/** Starts a standby without a leader: it serves a secret, unless the request has an index that it hasn't reached. */
+private fun startStandby(): HttpServer = HttpServer.create(InetSocketAddress(LOOPBACK, 0), 0).apply {
+    val index = Base64.getEncoder().encodeToString("""{"cluster":"c","value":"7"}""".toByteArray())
+    val secret = """{"data": {"data": {"a": "b"}, "metadata": {"version": 1, "created_time": "2026-01-01T00:00:00Z"}}}"""
+    val noLeader = """{"errors": ["local node not active but active cluster node not found"]}"""
+    createContext("/") { exchange ->
+        val needsLeader = (exchange.requestHeaders.getFirst("X-Vault-Index") ?: index) != index
+        exchange.responseHeaders.add("Content-Type", "application/json")
+        exchange.responseHeaders.add("X-Vault-Index", index)
+        exchange.sendResponseHeaders(if (needsLeader) 503 else 200, 0)
+        exchange.responseBody.use { it.write((if (needsLeader) noLeader else secret).toByteArray()) }
+    }
+    start()
+}
 
 /** An application that exits while the upkeep thread is calling its observer. */
 object ObservedApplication {
@@ -116,6 +134,26 @@ class OpenTelemetryTest {
         val metrics = unsampled.metrics()
         assertEquals(1L, metrics.getValue("baokit.attempts").longSumData.points.single().value)
         assertEquals(0L, metrics.getValue("baokit.failovers").longSumData.points.single().value)
+    }
+
+    @Test
+    fun `fallback reads and stale cache hits are counted`() {
+        val standby = startStandby()
+        val settings = mapOf("url" to "http://127.0.0.1:${standby.address.port}", "token" to "root", "allowed_mounts" to "secret")
+        Client.builder().setAll(settings).set("cache_ttl", 1).set("cache_stale_if_error", 600).buildBlocking().use { client ->
+            fun assertCounts(expected: List<Long>) {
+                val metrics = listOf("baokit.fallback.reads", "baokit.cache.stale_hits").map(telemetry.metrics()::getValue)
+                assertEquals(expected, metrics.map { it.longSumData.points.single().value })
+                assertEquals(expected, client.stats().let { listOf(it.fallbackReads, it.staleCacheHits) })
+            }
+            instrument(client, telemetry.sdk)
+            client.read("${FOLDER}app").close()
+            standby.stop(0)
+            assertCounts(listOf(1, 0))
+            Thread.sleep(1100)
+            client.read("${FOLDER}app").close()
+            assertCounts(listOf(1, 1))
+        }
     }
 
     @Test

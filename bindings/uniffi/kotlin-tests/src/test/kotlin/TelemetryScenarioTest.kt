@@ -110,6 +110,8 @@ class TelemetryScenarioTest {
             "attempts" to stats.attempts,
             "failovers" to stats.failovers,
             "cache.hits" to stats.cacheHits,
+            "cache.stale_hits" to stats.staleCacheHits,
+            "fallback.reads" to stats.fallbackReads,
             "token.ttl" to checkNotNull(stats.tokenTtl),
             "credential.ttl" to stats.credentialTtls.getValue("database"),
         )

@@ -44,6 +44,8 @@ final class StatsBinder implements MeterBinder, AutoCloseable {
     registerCounter(registry, "baokit.attempts", Stats::getAttempts);
     registerCounter(registry, "baokit.failovers", Stats::getFailovers);
     registerCounter(registry, "baokit.cache.hits", Stats::getCacheHits);
+    registerCounter(registry, "baokit.cache.stale_hits", Stats::getStaleCacheHits);
+    registerCounter(registry, "baokit.fallback.reads", Stats::getFallbackReads);
     // A meter has fixed tags, and operations, error codes and engines appear over time.
     Set<Tags> known = new HashSet<>();
     registerNew(registry, known);

@@ -87,6 +87,8 @@ class TelemetryTest extends ApplicationFixture {
         .isEqualTo(2);
     assertThat(meters.get("baokit.credential.ttl").tag("baokit.engine", "database").gauge().value())
         .isBetween(1.0, 3600.0);
+    assertThat(meters.get("baokit.fallback.reads").functionCounter().count()).isZero();
+    assertThat(meters.get("baokit.cache.stale_hits").functionCounter().count()).isZero();
 
     assertThatThrownBy(() -> client.read(URI + "/missing")).isInstanceOf(BaokitException.class);
     Search errors = meters.find("baokit.operation.errors").tag("error.type", "SECRET_NOT_FOUND");

@@ -18,6 +18,8 @@ import java.util.WeakHashMap
 private const val OPERATION = "baokit.operation"
 private const val FAILOVERS = "baokit.failovers"
 private const val CACHE_HITS = "baokit.cache.hits"
+private const val STALE_HITS = "baokit.cache.stale_hits"
+private const val FALLBACK_READS = "baokit.fallback.reads"
 private val BUCKETS = listOf(0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0)
 
 /** The clients of each meter and meter provider. A value must not refer to its key, or neither could be collected. */
@@ -33,11 +35,13 @@ internal class Metrics(private val provider: MeterProvider, private val meter: M
     private val attempts = counter("baokit.attempts", "{attempt}", "HTTP requests, including retries and logins")
     private val failovers = counter(FAILOVERS, "{failover}", "Requests that a node served after another attempt failed")
     private val cacheHits = counter(CACHE_HITS, "{hit}", "Reads that the cache served")
+    private val staleHits = counter(STALE_HITS, "{hit}", "Cache hits that returned an expired entry")
+    private val fallbackReads = counter(FALLBACK_READS, "{read}", "Reads sent to any node because the leader was unavailable")
 
     /** Includes [client] in the gauges, until it is garbage-collected. */
     fun track(client: Client) {
         // An alert can't see the first increase of a series that starts at 1.
-        failovers.add(0)
+        for (counter in listOf(failovers, staleHits, fallbackReads)) counter.add(0)
         synchronized(clientsByMeter) {
             // Two SDKs may wrap one provider and share its meter, and a bridge may create a new meter for each call.
             val clients = clientsByMeter[meter] ?: clientsByMeter[provider] ?: LiveClients().also { it.registerGauges(meter) }
@@ -51,6 +55,8 @@ internal class Metrics(private val provider: MeterProvider, private val meter: M
     fun record(span: ObservedSpan, outcome: SpanOutcome, context: Context) {
         (outcome.attributes[FAILOVERS] as? Long)?.let { failovers.add(it, Attributes.empty(), context) }
         (outcome.attributes[CACHE_HITS] as? Long)?.let { cacheHits.add(it, Attributes.empty(), context) }
+        (outcome.attributes[STALE_HITS] as? Long)?.let { staleHits.add(it, Attributes.empty(), context) }
+        (outcome.attributes[FALLBACK_READS] as? Long)?.let { fallbackReads.add(it, Attributes.empty(), context) }
         if (span.isAttempt) return attempts.add(1, Attributes.empty(), context)
         val labels = Attributes.builder().put(OPERATION, span.attributes[OPERATION].toString())
         val attributes = labels.apply { outcome.error?.let { put("error.type", it) } }.build()
