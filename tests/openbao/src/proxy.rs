@@ -1,17 +1,17 @@
-//! Runs `bao proxy` in front of a server.
+//! Runs `bao proxy` or HAProxy in front of servers.
 
 use std::io;
 use std::net::{SocketAddr, TcpStream};
-use std::process::Child;
+use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use serde_json::json;
 
 use crate::server::{READY_TIMEOUT, TempDir, allocate, retry, spawn};
-use crate::{Server, Settings};
+use crate::{Server, Settings, Version};
 
-/// A running `bao proxy` that logs in with an AppRole. Dropping it kills the process and removes its files.
+/// A running proxy. Dropping it kills the process and removes its files.
 #[derive(Debug)]
 pub struct Proxy {
     address: SocketAddr,
@@ -20,8 +20,8 @@ pub struct Proxy {
 }
 
 impl Proxy {
-    /// Starts a proxy that adds its token to requests without one, and waits for its login. `settings` override its
-    /// configuration, for example with `"cache": {}`.
+    /// Starts a `bao proxy` that adds its token to requests without one, and waits for its AppRole login. `settings`
+    /// override its configuration, for example with `"cache": {}`.
     pub fn start(server: &Server, role_id: &str, secret_id: &str, settings: &Settings) -> io::Result<Self> {
         retry(|| {
             let (address, folder) = allocate(server.version())?;
@@ -40,8 +40,29 @@ impl Proxy {
             config.as_object_mut().into_iter().for_each(|config| config.extend(settings.clone()));
             fs::write(folder.0.join("config.json"), config.to_string())?;
             let child = spawn(server.version(), &folder, &["proxy".to_owned(), "-config=config.json".to_owned()])?;
-            Self { address, child, folder }.wait_until_ready()
+            Self { address, child, folder }.wait_until_ready("token")
         })
+    }
+
+    /// Starts HAProxy at `address`. It balances each request over `servers`, unless `rules` include `mode tcp`.
+    pub fn haproxy(address: SocketAddr, servers: &[&Server], rules: &str) -> io::Result<Self> {
+        let (_, folder) = allocate(Version::V2_7_2)?;
+        let mut config = format!(
+            "global\n nbthread 1\n\
+             defaults\n mode http\n timeout connect 5s\n timeout client 60s\n timeout server 60s\n\
+             listen openbao\n bind {address}\n balance roundrobin\n {rules}\n"
+        );
+        config.extend(servers.iter().map(|it| format!(" server s{} {}\n", it.address().port(), it.address())));
+        fs::write(folder.0.join("haproxy.cfg"), config)?;
+        let log = fs::File::create(folder.0.join("log"))?;
+        let mut command = Command::new("/usr/sbin/haproxy");
+        command.args(["-db", "-f", "haproxy.cfg"]).current_dir(&folder.0).stdout(log.try_clone()?).stderr(log);
+        Self { address, child: command.spawn()?, folder }.wait_until_ready("log")
+    }
+
+    /// Returns the process's output so far.
+    pub fn log(&self) -> io::Result<String> {
+        fs::read_to_string(self.folder.0.join("log"))
     }
 
     /// Returns the URL, as `http://127.0.0.1:port`.
@@ -49,16 +70,17 @@ impl Proxy {
         format!("http://{}", self.address)
     }
 
-    fn wait_until_ready(mut self) -> io::Result<Self> {
+    /// Waits until the proxy accepts connections, and `file` exists in its folder.
+    fn wait_until_ready(mut self, file: &str) -> io::Result<Self> {
         let end = Instant::now() + READY_TIMEOUT;
         while Instant::now() < end && self.child.try_wait()?.is_none() {
-            if self.folder.0.join("token").exists() && TcpStream::connect(self.address).is_ok() {
+            if self.folder.0.join(file).exists() && TcpStream::connect(self.address).is_ok() {
                 return Ok(self);
             }
             thread::sleep(Duration::from_millis(20));
         }
         // Most likely another process took the port. `AddrInUse` triggers a retry.
-        let log = fs::read_to_string(self.folder.0.join("log"))?;
+        let log = self.log()?;
         Err(io::Error::new(io::ErrorKind::AddrInUse, format!("the proxy did not become ready: {log}")))
     }
 }

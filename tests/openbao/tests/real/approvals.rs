@@ -1,7 +1,7 @@
 //! Control groups, which defer a request until another entity has approved it.
 
 use baokit::sys::MountConfig;
-use baokit::{Client, Code, CopyOptions, Credential, ReadOptions};
+use baokit::{Client, Code, Credential, ReadOptions};
 use serde_json::{Value, json};
 
 use crate::support::{AnyServer, CANARY, assert_error};
@@ -90,7 +90,7 @@ async fn control_group_affects_only_its_capability_and_never_looks_like_success(
     let client = controlled(&server, "delete", true).await;
     assert_eq!(client.read_with(APP, ReadOptions::new().strong()).await.unwrap().expose()["key"], CANARY);
     client.metadata_with(APP, ReadOptions::new().strong()).await.unwrap();
-    client.copy(APP, format!("{APP}-copy"), CopyOptions::new()).await.unwrap();
+    client.copy(APP, format!("{APP}-copy"), false).await.unwrap();
     assert_error(client.delete(APP).await, Code::ApprovalRequired, &["accessor"]);
     assert_eq!(client.list("openbao+kv2://secret/none/").unwrap().next().await.unwrap(), None);
 

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use baokit::{Builder, Client, Code};
-use baokit_openbao::{Server, Settings, Version};
+use baokit_openbao::{Proxy, Server, Settings, Version, free_address};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
 use serde_json::json;
 
@@ -85,10 +85,6 @@ impl ProxyProcess {
     }
 }
 
-fn free_port() -> u16 {
-    baokit_openbao::free_address().unwrap().port()
-}
-
 /// Returns a certificate like the one `openssl req -x509` generates, and its key.
 fn self_signed() -> (String, String) {
     let mut params = CertificateParams::new(vec!["127.0.0.1".to_owned()]).unwrap();
@@ -134,17 +130,13 @@ async fn client_connects_to_unix_socket_of_bao_proxy() {
 
 #[tokio::test]
 async fn client_supports_reverse_proxy_path_prefix() {
-    let (server, folder, port) = (Server::start(Version::V2_7_2).unwrap(), TempDir::new(), free_port());
-    let config = format!(
-        "defaults\n  mode http\n  timeout connect 5s\n  timeout client 30s\n  timeout server 30s\n\
-         frontend apps\n  bind 127.0.0.1:{port}\n  http-request deny unless {{ path_beg /apps/openbao/v1/ }}\n  \
-         http-request replace-path /apps/openbao(/.*) \\1\n  default_backend openbao\n\
-         backend openbao\n  server one {}\n",
-        server.address()
-    );
-    let config = folder.file("haproxy.cfg", &config);
-    let mut command = Command::new("/usr/sbin/haproxy");
-    command.args(["-db", "-f", &config]);
-    let mut proxy = ProxyProcess::start(command, folder);
-    proxy.assert_serves(Client::builder().url(format!("http://127.0.0.1:{port}/apps/openbao"))).await;
+    let server = Server::start(Version::V2_7_2).unwrap();
+    let rules = "http-request deny unless { path_beg /apps/openbao/v1/ }\n\
+                 http-request replace-path /apps/openbao(/.*) \\1";
+    let proxy = Proxy::haproxy(free_address().unwrap(), &[&server], rules).unwrap();
+    let builder = Client::builder().url(format!("{}/apps/openbao", proxy.url()));
+    let client = builder.token("root").allowed_mounts(["secret"]).build().unwrap();
+    let uri = "openbao+kv2://secret/a%20b#token";
+    client.write(uri, "value").await.unwrap();
+    assert_eq!(client.read(uri).await.unwrap().expose_str().unwrap(), "value");
 }
