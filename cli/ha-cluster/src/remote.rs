@@ -2,12 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use baokit::sys::HaNode;
+use baokit::sys::{HaNode, Leader};
 use baokit::{Client, Origin};
 use tokio::task::JoinSet;
 
 use crate::Result;
 use crate::cluster::PROBE_TIMEOUT;
+
+/// How many new connections must all reach the leader before an address is taken for its own.
+const CONNECTIONS: usize = 10;
 
 /// Creates a client for the cluster at `urls`, which may be nodes or a load balancer. The credential, the CA and all
 /// other settings come from `OPENBAO_*`, as for every baokit client.
@@ -21,14 +24,24 @@ pub async fn connect<U: AsRef<str>>(urls: impl IntoIterator<Item = U>) -> Result
     let settings = Client::builder_from_env().urls(urls);
     let client = settings.clone().build()?;
     let given = client.settings().nodes().to_vec();
-    let Some(leader) = leader_of(&client, &given).await else { return Ok(client) };
-    if given.contains(&leader) {
+    let Some(status) = leader_of(&client, &given).await else { return Ok(client) };
+    let at_api_addr = settings.clone().urls([&status.leader_address]).build();
+    let has_own_api_addr = match &at_api_addr {
+        Ok(probe) => lists_leader(probe).await,
+        Err(_) => false,
+    };
+    let own_address = |api: &str, cluster: &str| match has_own_api_addr {
+        true => Origin::parse(api).ok(),
+        false => beside_cluster_address(api, cluster),
+    };
+    let Some(leader) = own_address(&status.leader_address, &status.leader_cluster_address) else { return Ok(client) };
+    if given.contains(&leader) || (!has_own_api_addr && lists_leader(&client).await) {
         return Ok(client);
     }
 
     let mut nodes = vec![leader.clone()];
     for node in client.sys().ha_status().await.unwrap_or_default() {
-        nodes.extend(Origin::parse(&node.api_address).ok().filter(|origin| !nodes.contains(origin)));
+        nodes.extend(own_address(&node.api_address, &node.cluster_address).filter(|origin| !nodes.contains(origin)));
     }
     // Never send the token over plain HTTP just because a node advertises such an address.
     nodes.retain(|node| given.iter().any(|given| given.scheme() == node.scheme()));
@@ -46,17 +59,37 @@ pub async fn connect<U: AsRef<str>>(urls: impl IntoIterator<Item = U>) -> Result
     Ok(settings.urls(nodes.iter().map(Origin::as_str)).build()?)
 }
 
-/// Returns the leader's address from the first node that knows it.
-async fn leader_of(client: &Client, nodes: &[Origin]) -> Option<Origin> {
+/// Returns the status of the first node that knows the leader.
+async fn leader_of(client: &Client, nodes: &[Origin]) -> Option<Leader> {
     for node in nodes {
         if let Ok(sys) = client.sys().at(node.as_str())
             && let Ok(response) = sys.leader().await
-            && let Ok(leader) = Origin::parse(&response.leader_address)
+            && !response.leader_address.is_empty()
         {
-            return Some(leader);
+            return Some(response);
         }
     }
     None
+}
+
+/// Returns `true` if one of the client's addresses reaches the leader, and no other node.
+pub(crate) async fn lists_leader(client: &Client) -> bool {
+    let is_leaders = |client: Client, url: String| async move {
+        for _ in 0..CONNECTIONS {
+            if !client.sys().at(&url)?.leader_and_close(true).await?.is_self {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    };
+    query_all(client, is_leaders).await.into_values().any(|is_leaders| is_leaders)
+}
+
+/// Returns the likely address of a node whose `api_addr` is the load balancer's. By default, OpenBao's cluster port
+/// follows the API's.
+fn beside_cluster_address(api: &str, cluster: &str) -> Option<Origin> {
+    let (scheme, cluster) = (api.split_once("://")?.0, Origin::parse(cluster).ok()?);
+    Origin::parse(&format!("{scheme}://{}:{}", cluster.host(), cluster.port().checked_sub(1)?)).ok()
 }
 
 /// Returns the cluster ID reported at each of the client's addresses.
@@ -94,4 +127,17 @@ where
         requests.spawn(async move { Some((url, request.await.ok()?)) });
     }
     requests.join_all().await.into_iter().flatten().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn node_address_follows_from_cluster_address() {
+        let guess = |cluster| beside_cluster_address("http://127.0.0.1:80", cluster).map(|it| it.to_string());
+        assert_eq!(guess("https://openbao-1.internal:8201").as_deref(), Some("http://openbao-1.internal:8200"));
+        assert_eq!(guess("https://[::1]:8211").as_deref(), Some("http://[::1]:8210"));
+        assert_eq!(guess(""), None);
+    }
 }

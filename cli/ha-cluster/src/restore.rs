@@ -13,6 +13,7 @@ use self::new::New;
 use self::replace::{Unseal, sealed, send, served};
 use crate::cluster::Cluster;
 use crate::keys::Keys;
+use crate::remote::lists_leader;
 use crate::snapshot::{Snapshot, leader};
 use crate::up::{Options, Outcome, Step};
 use crate::{Error, Result, files};
@@ -120,7 +121,13 @@ impl Restore {
             None if options.force => KeySource::Forced,
             None => KeySource::Own,
         };
-        leader(&client).await?;
+        let (url, _) = leader(&client).await?;
+        if !lists_leader(&client).await {
+            return Err(Error::new(
+                format!("{url} also reaches standbys, which would seal themselves; nothing was restored"),
+                "pass the nodes' own addresses to --url, or an address that reaches only the leader",
+            ));
+        }
         let backup = crate::snapshot::folder_of(&snapshot.path).to_owned();
         let running = Running { client, cluster: None, key_source, backup };
         Ok(Self { snapshot, target: Target::Running(Box::new(running)) })

@@ -12,13 +12,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use baokit::Client;
 use baokit::sys::Leader;
+use baokit::{Client, Code};
 use tempfile::NamedTempFile;
 use time::OffsetDateTime;
 use time::macros::format_description;
 use tokio::task::spawn_blocking;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use self::archive::Archive;
 pub(crate) use self::archive::Member;
@@ -34,7 +34,13 @@ pub(crate) const TRANSFER_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The maximum number of attempts to get a snapshot that includes all earlier writes.
-const MAX_ATTEMPTS: u8 = 5;
+const MAX_ATTEMPTS: u8 = 20;
+
+/// The pause between those attempts, in which a standby catches up.
+const ATTEMPT_PAUSE: Duration = Duration::from_millis(200);
+
+/// The maximum number of status requests to reach the leader through a load balancer.
+const MAX_QUERIES: u8 = 100;
 
 /// A snapshot file whose SHA-256 checksums have been verified.
 #[derive(Clone, Debug)]
@@ -70,9 +76,8 @@ impl Snapshot {
         Ok(Self { path, bytes, taken, index: archive.meta.index, archive })
     }
 
-    /// Saves and verifies a snapshot of the cluster. It is taken from the leader, so it includes all earlier writes.
-    /// The client needs permission to read `sys/storage/raft/snapshot`, and must know the leader's own address, which
-    /// [`connect`](crate::connect) discovers.
+    /// Saves and verifies a snapshot of the cluster that includes all earlier writes. The client needs permission to
+    /// read `sys/storage/raft/snapshot`, and must reach the leader, directly or through a load balancer.
     ///
     /// If `to` is a file, it is replaced once the new snapshot is complete. If it is a folder, the file is named after
     /// the cluster ID and the time: `openbao-7732c2d5-20261220T225615Z.snap`. A path with a trailing slash is a folder,
@@ -161,13 +166,20 @@ async fn save(client: &Client, to: &Path, reason: &str) -> Result<Snapshot> {
     reject_other_file(to)?;
     let folder = if to.is_dir() { to } else { folder_of(to) };
     let (url, before) = leader(client).await?;
-    for _ in 0..MAX_ATTEMPTS {
+    for attempt in 0..MAX_ATTEMPTS {
+        if attempt > 0 {
+            sleep(ATTEMPT_PAUSE).await;
+        }
         let file = tempfile::Builder::new().prefix(".openbao-").suffix(".part").tempfile_in(folder);
         let file = file.map_err(|error| Error::file("write to", folder, &error))?;
         let copy = file.reopen().map_err(|error| Error::file("write", file.path(), &error))?;
         let (copy, moved) = CountingFile::new(copy);
         let patient = client.timeout(TRANSFER_TIMEOUT);
-        let done = unless_stalled(patient.sys().at(&url)?.raft().snapshot(copy), &moved).await??;
+        let done = match unless_stalled(patient.sys().at(&url)?.raft().snapshot(copy), &moved).await? {
+            // The load balancer chose a standby that serves no reads.
+            Err(error) if error.code() == Code::RedirectRefused => continue,
+            done => done?,
+        };
         done.0.sync_all().map_err(|error| Error::file("write", file.path(), &error))?;
         let snapshot = Snapshot::open(file.path()).await?;
         if snapshot.index >= before.raft_applied_index {
@@ -175,7 +187,7 @@ async fn save(client: &Client, to: &Path, reason: &str) -> Result<Snapshot> {
         }
     }
     Err(Error::new(
-        format!("{url} returned {MAX_ATTEMPTS} snapshots without the latest writes: several nodes share that address"),
+        format!("none of {MAX_ATTEMPTS} requests to {url} returned a snapshot with the latest writes"),
         "pass the nodes' own addresses to --url",
     ))
 }
@@ -264,7 +276,7 @@ async fn cluster_id(client: &Client, url: &str) -> Result<String> {
 /// Returns the leader's address and status. If several of the client's nodes claim leadership, picks the one with the
 /// highest committed index, because a deposed leader lags behind.
 pub(crate) async fn leader(client: &Client) -> Result<(String, Leader)> {
-    let responses = query_all(client, |client, url| async move { client.sys().at(&url)?.leader().await }).await;
+    let responses = query_all(client, leader_status).await;
     let Some(any) = responses.values().max_by_key(|response| response.leader_address.len()).cloned() else {
         // No node responded. Repeat the request, because `query_all` discards the errors.
         return Err(client.sys().leader().await.err().map_or_else(no_leader, Error::from));
@@ -282,6 +294,21 @@ pub(crate) async fn leader(client: &Client) -> Result<(String, Leader)> {
             "run this command from a host that can reach the nodes, and pass their own addresses to --url",
         )
     })
+}
+
+/// Queries `sys/leader` at `url`. The client's only address may be a load balancer, so the query is repeated until the
+/// leader responds.
+async fn leader_status(client: Client, url: String) -> baokit::Result<Leader> {
+    let sys = client.sys().at(&url)?;
+    let mut status = sys.leader().await?;
+    for query in 0..MAX_QUERIES {
+        if status.is_self || status.leader_address.is_empty() || client.settings().nodes().len() > 1 {
+            break;
+        }
+        // Every other query closes its connection, so that one to the leader stays open for the next request.
+        status = sys.leader_and_close(query % 2 == 0).await?;
+    }
+    Ok(status)
 }
 
 fn no_leader() -> Error {

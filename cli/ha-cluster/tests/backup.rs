@@ -20,7 +20,8 @@ use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use baokit::{Client, Code};
-use baokit_openbao::{Server, Version};
+use baokit_openbao::{Proxy, Server, Settings, Version, free_address};
+use ha_cluster::Snapshot;
 use serde_json::{Value, json};
 use support::{RunOutput, TestDir, cluster_pids, own_files, until};
 
@@ -338,4 +339,35 @@ async fn client_recovers_after_cluster_is_rebuilt_from_snapshot() {
     let snapshots = dir.open().snapshots();
     assert_eq!(fs::read_dir(&snapshots).unwrap().count(), 2, "the replaced content and its keys");
     fs::remove_dir_all(snapshots).unwrap();
+}
+
+#[tokio::test]
+async fn snapshot_and_restore_work_if_api_addr_is_the_load_balancer() {
+    let (dir, address) = (TestDir::new().await, free_address().unwrap());
+    let balancer = format!("http://{address}");
+    let settings = Settings::from_iter([("api_addr".to_owned(), json!(balancer))]);
+    let leader = Server::start_uninitialized_with(Version::V2_7_2, &settings).unwrap();
+    let unsealing = leader.initialize().unwrap();
+    leader.unseal(&unsealing).unwrap();
+    let standby = Server::start_standby(&leader, &unsealing, &settings).unwrap();
+    let root = Client::builder().url(leader.url()).token(unsealing.root_token.as_str()).build().unwrap();
+    fs::create_dir_all(dir.path()).unwrap();
+    let (file, nodes) = (dir.file("a.snap").display().to_string(), format!("{},{}", standby.url(), leader.url()));
+    let run = |url: &str, command| run_remote(url, &unsealing.root_token, None, &[command, &file]);
+
+    for mode in ["mode tcp", "mode http"] {
+        let _proxy = Proxy::haproxy(address, &[&standby, &leader], mode).unwrap();
+        for url in [&nodes, &balancer].repeat(3) {
+            root.sys().put_policy("saved", "# none").await.unwrap();
+            let index = root.sys().leader().await.unwrap().raft_applied_index;
+            run(url, "snapshot").ok();
+            assert!(Snapshot::open(&file).await.unwrap().index >= index, "{mode} {url}");
+        }
+    }
+
+    let _proxy = Proxy::haproxy(address, &[&standby, &leader], "").unwrap();
+    root.sys().put_policy("later", "# none").await.unwrap();
+    run(&nodes, "restore").ok();
+    let policies = root.sys().policies().await.unwrap();
+    assert!(policies.contains(&"saved".to_owned()) && !policies.contains(&"later".to_owned()), "{policies:?}");
 }

@@ -74,8 +74,9 @@ impl<H: Host> Sys<'_, H> {
         self.client.span("sys.leader", "").run(self.leader_and_close(false)).await
     }
 
-    /// Like `leader`, but closes the connection afterwards if `closes` is set.
-    pub(super) async fn leader_and_close(self, closes: bool) -> Result<Leader> {
+    /// Like `leader`, but closes the connection afterwards if `closes` is set. It is public only for ha-cluster.
+    #[doc(hidden)]
+    pub async fn leader_and_close(self, closes: bool) -> Result<Leader> {
         let call = Call::get("sys/leader", ServerResponse::document)?.for_node_status();
         self.run(call.with(|spec| spec.closes = closes)).await
     }
