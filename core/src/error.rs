@@ -490,10 +490,11 @@ impl Error {
         self.0.retry_after
     }
 
-    /// Returns `true` if the same call may succeed later; see [`Code::is_retryable`].
+    /// Returns `true` if the same call may succeed later; see [`Code::is_retryable`]. That includes a TLS failure at an
+    /// address that has verified before.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
-        self.0.code.is_retryable()
+        self.0.code.is_retryable() || matches!(self.0.reason, Some(Reason::Outage(_)))
     }
 }
 

@@ -45,14 +45,12 @@ impl<H: Host> Operation<'_, H> {
             match self.session(|session| routing.review(session, now, spec, &response)) {
                 Review::Accept => break,
                 Review::Survey => drop(Box::pin(self.survey()).await),
+                Review::Search => routing.leader = Box::pin(self.find_listed_leader(now)).await,
                 Review::Repeat => match Box::pin(self.send_request(spec.clone(), routing)).await {
                     Ok(repeated) => (routing.served_by, (response, run)) = (repeated.1.served_by, repeated),
                     // The first request may have been the token's last use, and then the leader has served it.
                     Err(error) if error.code() == Code::AuthenticationFailed => break,
-                    Err(error) if error.is_retryable() && error.code() != Code::RateLimited && route == Route::Read => {
-                        let now = self.now();
-                        self.session(|session| routing.fall_back(session, now));
-                    }
+                    Err(error) if error.is_outage() && route == Route::Read => routing.served_by = ServedBy::Fallback,
                     Err(error) => return Err(error),
                 },
             }

@@ -377,7 +377,7 @@ impl RetriedRequest {
     }
 
     fn on_response(&mut self, session: &mut Session, now: Duration, response: Response) -> Progress {
-        session.nodes.never_responded = false;
+        session.nodes.responded(self.node);
         match verdict::of_response(&self.spec, &response) {
             // Treat a rejected inline login like a rejected token.
             Verdict::Refused(error_response)
@@ -532,10 +532,15 @@ impl RetriedRequest {
         if let Some(progress) = self.on_leader_missed(session, now, &failed) {
             return progress;
         }
-        let AttemptError { executed, scope, error } = failed;
+        let AttemptError { executed, scope, mut error } = failed;
         let is_handshake_failure = match error.code() {
             // A load balancer that restarts may serve its default certificate for a moment.
-            Code::TlsFailed => scope == Scope::Node && !self.node.is_some_and(|node| session.nodes.was_verified(node)),
+            Code::TlsFailed if scope == Scope::Node && self.node.is_some_and(|it| session.nodes.was_verified(it)) => {
+                let reason = Reason::Outage(error.reason().unwrap_or_default().to_owned().into());
+                error = error.with_reason(reason);
+                false
+            }
+            Code::TlsFailed => scope == Scope::Node,
             // Once a node has responded, an apparent CORS failure may just be a proxy's error page.
             Code::CorsRefused => scope == Scope::Node && session.nodes.never_responded,
             _ => false,

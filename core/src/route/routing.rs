@@ -42,6 +42,7 @@ pub(crate) struct Routing {
     /// Whether the last attempt required the unreachable index.
     pub is_forwarded: bool,
     has_surveyed: bool,
+    has_searched: bool,
     has_repeated: bool,
     pub served_by: ServedBy,
     /// The partition in which concurrent reads may share the request, if they may.
@@ -53,7 +54,9 @@ pub(crate) enum Review {
     Accept,
     /// Find out the way, and review the response again.
     Survey,
-    /// Send the read again, now that standbys forward it.
+    /// Search for the leader, which an outage may have prevented, and review the response again.
+    Search,
+    /// Send the read again, now that there is a way.
     Repeat,
 }
 
@@ -158,7 +161,7 @@ impl Routing {
     }
 
     /// Gives up on the leader, for this read and the following ones.
-    pub fn fall_back(&mut self, session: &mut Session, now: Duration) {
+    fn fall_back(&mut self, session: &mut Session, now: Duration) {
         session.leader.failed(now);
         *self = Self { served_by: ServedBy::Fallback, partition: self.partition, ..Self::new(self.route) };
     }
@@ -222,7 +225,13 @@ impl Routing {
                 }
                 Way::Forwarded => session.leader.was_missed |= is_read,
                 Way::WrappedOnly => session.leader.was_missed |= is_read && session.leader.standbys == Standbys::Serve,
+                Way::Listed if is_read && !replace(&mut self.has_searched, true) => return Review::Search,
+                Way::Listed if is_read && self.leader.is_some() && !replace(&mut self.has_repeated, true) => {
+                    self.patience = Some(LEADER_WAIT);
+                    return Review::Repeat;
+                }
                 Way::Listed if is_read => self.fall_back(session, now),
+                Way::Unknown if is_read => self.served_by = ServedBy::Fallback,
                 Way::AnyNode => self.served_by = ServedBy::Leader,
                 Way::Listed | Way::Unknown => {}
             }

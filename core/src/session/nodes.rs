@@ -118,6 +118,14 @@ impl Nodes {
         self.rank(id) == 0
     }
 
+    /// Records any response, even an error.
+    pub fn responded(&mut self, id: Option<NodeId>) {
+        self.never_responded = false;
+        if let Some(node) = id.and_then(|id| self.list.get_mut(id.0)) {
+            node.has_responded = true;
+        }
+    }
+
     /// Returns `true` if the node has ever responded over TLS.
     pub fn was_verified(&self, id: NodeId) -> bool {
         self.list.get(id.0).is_some_and(|node| node.has_responded && node.origin.scheme() == Scheme::Https)
@@ -158,7 +166,7 @@ impl Nodes {
     /// Records a valid response, and moves the node to the front.
     pub fn record_response(&mut self, id: NodeId) {
         if let Some(node) = self.list.get_mut(id.0) {
-            (node.failed, node.has_responded) = (false, true);
+            node.failed = false;
         }
         if self.order.first() != Some(&id) {
             self.order.retain(|other| *other != id);
