@@ -219,6 +219,13 @@ impl Sent {
         self.request_line.starts_with("GET /v1/secret/")
     }
 
+    /// Returns `true` if the request is a read that a standby can serve.
+    pub(crate) fn is_plain_read(&self) -> bool {
+        self.request_line.starts_with("GET ")
+            && !self.is_wrapped
+            && !self.request_line.starts_with("GET /v1/sys/health")
+    }
+
     /// Returns `true` if the request queries a node's status.
     pub(crate) fn is_status(&self) -> bool {
         self.request_line.starts_with("GET /v1/sys/")

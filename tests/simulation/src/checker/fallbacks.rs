@@ -5,7 +5,8 @@
 //! | one address | 8 attempts that were silent or found no leader |
 //! | list of nodes | 2 failed attempts, or a timeout at the node that reported being the leader |
 //! | list of nodes, no index | a search that found no leader |
-//! | any | failing for 4 s, or for half of its remaining time |
+//! | any | failing for 4 s (1 s with a list), or for half of its remaining time |
+//! | any, before its first index | any failed request; this starts no fallback period |
 //! | any, during a fallback period | one failed attempt |
 //!
 //! Giving up starts a fallback period, in which other reads may go straight to standbys. It lasts 3 s, or until the
@@ -23,7 +24,8 @@ const MISSES_AT_ONE_ADDRESS: usize = 8;
 const MISSES_AT_LISTED_NODES: usize = 2;
 
 /// How long a read keeps trying the leader, unless half of its remaining time is less.
-const PATIENCE: Duration = Duration::from_secs(4);
+const PATIENCE_AT_ONE_ADDRESS: Duration = Duration::from_secs(4);
+const PATIENCE_AT_LISTED_NODES: Duration = Duration::from_secs(1);
 
 /// The length of a fallback period.
 const PERIOD: Duration = Duration::from_secs(3);
@@ -62,15 +64,19 @@ impl<'a> Reader<'a> {
         let mut reader = Self { era: case.era, nodes: case.nodes, timeout, has_list, requests, periods: Vec::new() };
         // A read gives up before a request to any node. A client's first read may return an earlier response instead.
         let fallbacks =
-            reader.requests.iter().filter(|(sent, op)| sent.reads_secret() && !reader.seeks_leader(sent, op));
-        let unserved =
-            reader.requests.iter().filter(|(sent, op)| sent.ending != Ending::Served && op.kind.only_reads());
-        let ends = unserved.filter_map(|(_, op)| Some((op.end?, *op)));
+            reader.requests.iter().filter(|(sent, op)| sent.is_plain_read() && !reader.seeks_leader(sent, op));
+        let unserved = reader.requests.iter().filter(|(sent, _)| sent.ending != Ending::Served && sent.is_plain_read());
+        // It may also give up while it waits for an outage to end, without sending anything.
+        let ends = unserved.flat_map(|(sent, op)| {
+            let waited = sent.at.saturating_add(reader.patience().min(timeout / 2));
+            let is_waiting = op.end.is_none_or(|end| waited < end);
+            op.end.into_iter().chain(is_waiting.then_some(waited)).map(|at| (at, *op))
+        });
         let mut moments: Vec<_> = fallbacks.map(|(sent, op)| (sent.at, *op)).chain(ends).collect();
         moments.sort_by_key(|(at, _)| *at);
         moments.dedup_by(|a, b| a.0 == b.0 && std::ptr::eq(a.1, b.1));
         for (at, op) in moments {
-            if may_fall_back(op) && reader.may_give_up(op, at) {
+            if reader.may_give_up(op, at) {
                 reader.periods.push(Period { start: at, end: reader.period_end(op, at) });
             }
         }
@@ -94,7 +100,15 @@ impl<'a> Reader<'a> {
 
     /// Returns `true` if `op` may have used a standby's response.
     pub(super) fn may_use_standby(&self, op: &Operation) -> bool {
-        self.is_in_period(op.start, op.end.unwrap_or(Duration::MAX))
+        let end = op.end.unwrap_or(Duration::MAX);
+        let own = || self.before(end).filter(|(_, of)| std::ptr::eq(*of, op)).map(|(sent, _)| *sent);
+        let lacks_way = !self.before(op.start).any(|(sent, _)| sent.is_forwarded)
+            && own().any(|sent| sent.ending == Ending::Unreachable || self.is_failure(sent, end));
+        lacks_way || self.is_in_period(op.start, end)
+    }
+
+    fn patience(&self) -> Duration {
+        if self.has_list { PATIENCE_AT_LISTED_NODES } else { PATIENCE_AT_ONE_ADDRESS }
     }
 
     fn is_in_period(&self, from: Duration, to: Duration) -> bool {
@@ -121,9 +135,14 @@ impl<'a> Reader<'a> {
         if !matches!(op.kind, Kind::Watch { .. }) {
             return op.start;
         }
-        let polls = self.before(at).filter(|(sent, of)| std::ptr::eq(*of, op) && sent.reads_secret());
-        let mut served = polls.filter(|(sent, _)| sent.ending == Ending::Served).filter_map(|(sent, _)| sent.ended);
-        served.find(|ended| *ended < at).unwrap_or(op.start).max(at.saturating_sub(self.timeout))
+        let own = self.before(at).filter(|(_, of)| std::ptr::eq(*of, op)).map(|(sent, _)| *sent);
+        let served = own.clone().filter(|sent| sent.reads_secret() && sent.ending == Ending::Served);
+        let is_last_of_poll = |ended: &Duration| *ended < at && !own.clone().any(|next| next.at == *ended);
+        served
+            .filter_map(|sent| sent.ended)
+            .find(is_last_of_poll)
+            .unwrap_or(op.start)
+            .max(at.saturating_sub(self.timeout))
     }
 
     /// Returns the requests that were sent up to `at`, newest first.
@@ -171,7 +190,7 @@ impl<'a> Reader<'a> {
         let deadline = began.saturating_add(self.timeout);
         let has_waited = |miss: &&Sent| {
             let first = miss.at.max(began);
-            let patience = PATIENCE.min(deadline.saturating_sub(first) / 2);
+            let patience = self.patience().min(deadline.saturating_sub(first) / 2);
             at.saturating_sub(first).saturating_add(SLACK) >= patience.saturating_add(self.exempt_time(op, first, at))
         };
         is_enough || misses.iter().any(has_waited) || (!misses.is_empty() && self.is_in_period(began, at))
@@ -198,9 +217,4 @@ impl<'a> Reader<'a> {
         }
         total
     }
-}
-
-/// Returns `true` if the operation reads as the setting `consistency` requires. Changes never fall back.
-fn may_fall_back(op: &Operation) -> bool {
-    op.kind.only_reads() || matches!(op.kind, Kind::Watch { .. })
 }

@@ -57,7 +57,9 @@ fn starts_from_current_state(it: &CheckedOp<'_, '_>) {
         let value = entry.and_then(|entry| it.case.wrote(entry)).and_then(|(.., value)| value.as_object());
         value.into_iter().flatten().filter(|(key, _)| *key != "f").collect::<Vec<(&String, &Value)>>()
     };
-    for (written, send, _) in it.entries().filter(|(pos, ..)| it.case.wrote(*pos).is_some()) {
+    for (written, send, _) in
+        it.entries().filter(|(pos, ..)| it.case.wrote(*pos).is_some_and(|(key, ..)| key == it.op.key))
+    {
         let kept = other_keys(Some(written));
         let is_base = |pos| other_keys(it.case.timeline.holds(&it.op.key, pos, None)) == kept;
         if !(it.span().start..written).any(is_base) && !may_be_stale(it, send, kept.is_empty()) {

@@ -263,7 +263,9 @@ fn refusals(it: &CheckedOp<'_, '_>) {
 /// Checks that a client retries a TLS failure until its deadline, if its address has verified before.
 fn tls_failures(it: &CheckedOp<'_, '_>) {
     let took = it.op.end.unwrap_or_default().saturating_sub(it.op.start);
-    let is_early = took.saturating_add(MAX_BACKOFF) < it.op.limit && !matches!(it.op.kind, Kind::Watch { .. });
+    // These consist of several calls, each with its own deadline.
+    let is_compound = matches!(it.op.kind, Kind::Watch { .. } | Kind::Recorded(_));
+    let is_early = took.saturating_add(MAX_BACKOFF) < it.op.limit && !is_compound;
     if it.op.code() == Some("TLS_FAILED") && is_early && it.has_verified_address() {
         it.violate(Invariant::EarlyTlsFailure, format!("it gave up after {} ms", took.as_millis()));
     }
