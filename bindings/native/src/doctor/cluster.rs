@@ -27,6 +27,10 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     let mut found: Vec<Finding> = facts.nodes.iter().flat_map(node).collect();
     found.extend(leaders(facts));
     found.extend(versions(facts));
+    found.extend(facts.removed_headers.iter().map(|header| {
+        let fix = "let the proxy pass this header, or list the nodes in the clients' OPENBAO_URL";
+        HEADER_REMOVED.found(format!("a proxy removes {header}"), fix)
+    }));
     found.extend(certificates(facts));
     found.extend(members(facts));
     found.extend(quorum(facts));
@@ -134,6 +138,12 @@ fn versions_of(facts: &Facts) -> BTreeSet<String> {
 fn numbers(version: &str) -> Option<[u32; 3]> {
     let mut parts = version.trim_start_matches('v').split(['.', '-', '+']).map(|part| part.parse().ok());
     Some([parts.next()??, parts.next()??, parts.next()??])
+}
+
+/// Returns `true` if every node reports its index, and checks that of a request.
+pub(super) fn has_indexes(facts: &Facts) -> bool {
+    facts.seal.as_ref().is_some_and(|seal| seal.storage_type == "raft" || facts.ha_nodes.len() > 1)
+        && versions_of(facts).iter().all(|version| numbers(version) >= Some([2, 7, 0]))
 }
 
 fn versions(facts: &Facts) -> Vec<Finding> {

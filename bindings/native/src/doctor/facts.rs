@@ -29,6 +29,8 @@ pub struct Facts {
     pub(super) certificates: Vec<Certificate>,
     /// Whether a node reported that there is no leader.
     pub(super) has_no_leader: bool,
+    /// Each consistency header that a proxy removes, with its direction.
+    pub(super) removed_headers: Vec<String>,
     pub(super) seal: Option<SealStatus>,
     pub(super) members: Option<RaftConfiguration>,
     pub(super) autopilot: Option<AutopilotState>,

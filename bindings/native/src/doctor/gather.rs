@@ -49,6 +49,7 @@ impl Facts {
         let mut collector = Collector { client: client.timeout(REQUEST_TIMEOUT), facts: self, is_down: false };
         if collector.facts.nodes.iter().any(|node| node.health.as_ref().is_some_and(|health| !health.sealed)) {
             collector.collect_cluster().await;
+            collector.probe_headers().await;
             collector.collect_access().await;
         } else {
             collector.not_checked("the cluster's state", "no node is reachable and unsealed");
@@ -201,6 +202,22 @@ impl Collector<'_> {
             gauge.get("Name").and_then(Value::as_str).is_some_and(|name| name.ends_with("expire.num_leases"))
         };
         self.facts.leases = gauges.filter(is_count).filter_map(|gauge| gauge.get("Value")?.as_u64()).max().unwrap_or(0);
+    }
+
+    /// Checks that the consistency headers pass in both directions. Every node rejects a malformed one that reaches it.
+    async fn probe_headers(&mut self) {
+        if self.is_down || !super::cluster::has_indexes(self.facts) {
+            return;
+        }
+        for header in ["X-Vault-Index", "X-Vault-Inconsistent"] {
+            if self.client.send("GET", "sys/leader").header(header, "baokit-doctor").await.is_ok() {
+                self.facts.removed_headers.push(format!("{header} from requests"));
+            }
+        }
+        let response = self.client.send("GET", "sys/internal/ui/mounts").without_token().await;
+        if response.is_ok_and(|response| response.header_value("x-vault-index").is_none()) {
+            self.facts.removed_headers.push("X-Vault-Index from responses".to_owned());
+        }
     }
 
     /// Reads the autopilot state, retrying because a new leader reports its peers as unhealthy for a few seconds.

@@ -105,6 +105,7 @@ fn problems() -> Vec<(&'static str, &'static str, Value)> {
         ("CLOCK_SKEW", "/nodes/1/clock_ahead", json!(-60)),
         ("VERSION_OLD", "/ha_nodes/1/version", json!("2.5.1")),
         ("STALE_READS", "/ha_nodes/1/version", json!("2.6.2")),
+        ("HEADER_REMOVED", "/removed_headers", json!(["X-Vault-Index from requests"])),
         ("VERSIONS_DIFFER", "/nodes/1/health/version", json!("2.6.2")),
         ("DEAD_PEER", "/autopilot/servers/bao-2/healthy", json!(false)),
         (
