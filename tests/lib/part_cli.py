@@ -23,6 +23,7 @@ def cli(part: Part) -> None:
     tools.require_linux("its tests use systemd, setsid and /proc")
     for binary, package in {"javac": "default-jdk-headless", "openssl": "openssl", "systemd-analyze": "systemd"}.items():
         tools.system_package(binary, package)
+    tools.haproxy()
     env = {"NODE_PATH": str(tools.npm_packages("dotenv", ROOT / "cli" / "baokit" / "tests" / "dotenv"))}
     if _fetch(part):
         # The ignored tests are those that need these programs.

@@ -5,6 +5,7 @@
 // clippy.toml exempts test functions, but not their helpers.
 #![allow(clippy::expect_used, clippy::indexing_slicing, clippy::panic, clippy::unwrap_used)]
 
+mod cluster;
 mod connection;
 mod env_files;
 mod files;

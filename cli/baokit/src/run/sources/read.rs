@@ -1,10 +1,10 @@
 //! Reads the KV secrets and folders of references.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 
 use baokit::{Client, Code, MAX_READS, SecretValue};
-use futures_util::TryStreamExt;
+use futures_util::{StreamExt, TryStreamExt, stream};
 use indicatif::ProgressBar;
 use serde_json::{Map, Value};
 
@@ -16,6 +16,10 @@ use crate::run::reference::Reference;
 use crate::transfer::{Entry, Location};
 
 const MAX_ERRORS: usize = 20;
+
+/// Each concurrent read needs a new connection, whose TLS handshake costs as much as several reads.
+const MIN_CONCURRENCY: usize = 5;
+const READS_PER_CONNECTION: usize = 6;
 
 /// Reads every KV reference. The error names those that failed.
 pub async fn all(client: &Client, wanted: &References) -> Result<Values> {
@@ -31,10 +35,23 @@ pub async fn all(client: &Client, wanted: &References) -> Result<Values> {
         Err(error) if error.is_retryable() && !errors.is_empty() => {}
         Err(error) => errors.push(Error::from(error).context(name)),
     };
-    for secrets in secrets.chunks(MAX_READS) {
-        let uris: Vec<_> = secrets.iter().map(|(reference, _)| kv1::resolve(client, reference.as_given())).collect();
-        for (((reference, name), uri), result) in secrets.iter().zip(&uris).zip(client.read_many(&uris).await?) {
-            add(reference, name, result.and_then(|secret| not_null(secret.into_value(), uri)));
+    // The keys of one secret stay together, so that they come from the same version.
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for (reference, name) in secrets {
+        groups.entry(crate::uri::names(&reference.uri)).or_default().push((reference, name));
+    }
+    let mut reads = groups.values().flat_map(|group| group.chunks(MAX_READS)).map(async |group| {
+        let uris: Vec<_> = group.iter().map(|(reference, _)| kv1::resolve(client, reference.as_given())).collect();
+        client.read_many(&uris).await.map(|results| group.iter().zip(uris).zip(results))
+    });
+    // The first response shows the way to the leader. Any read that was sent beside it would have to be repeated.
+    let first = stream::iter(reads.next()).buffered(1);
+    let concurrency = MIN_CONCURRENCY.max(groups.len() / READS_PER_CONNECTION).min(client.settings().max_concurrent());
+    let (mut reads, mut is_outage) = (pin!(first.chain(stream::iter(reads).buffered(concurrency))), false);
+    while !is_outage && let Some(results) = reads.try_next().await? {
+        for (((reference, name), uri), result) in results {
+            is_outage |= result.as_ref().is_err_and(baokit::Error::is_retryable);
+            add(reference, name, result.and_then(|secret| not_null(secret.into_value(), &uri)));
         }
     }
     for (reference, name) in folders {
