@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
 mod aws;
+mod precedence;
 
 use std::cell::RefCell;
 use std::time::Duration;
