@@ -50,7 +50,9 @@ impl<H: Host> Operation<'_, H> {
                     Ok(repeated) => (routing.served_by, (response, run)) = (repeated.1.served_by, repeated),
                     // The first request may have been the token's last use, and then the leader has served it.
                     Err(error) if error.code() == Code::AuthenticationFailed => break,
-                    Err(error) if error.is_outage() && route == Route::Read => routing.served_by = ServedBy::Fallback,
+                    Err(error) if error.is_outage() && error.retry_after().is_none() && route == Route::Read => {
+                        routing.served_by = ServedBy::Fallback
+                    }
                     Err(error) => return Err(error),
                 },
             }

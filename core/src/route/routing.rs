@@ -208,6 +208,11 @@ impl Routing {
         if self.wants_leader && self.served_by == ServedBy::Unknown && matters && !spec.is_about_client() {
             let is_read = self.route == Route::Read;
             match Way::of(session) {
+                Way::Listed | Way::Unknown
+                    if is_read && session.nodes.len() > 1 && !replace(&mut self.has_searched, true) =>
+                {
+                    return Review::Search;
+                }
                 Way::Unknown if !self.has_surveyed => {
                     let due = *session.leader.survey_due.get_or_insert(now.saturating_add(SURVEY_DELAY));
                     // "Not found" has no index, so it doesn't reveal whether standbys can forward reads.
@@ -225,7 +230,6 @@ impl Routing {
                 }
                 Way::Forwarded => session.leader.was_missed |= is_read,
                 Way::WrappedOnly => session.leader.was_missed |= is_read && session.leader.standbys == Standbys::Serve,
-                Way::Listed if is_read && !replace(&mut self.has_searched, true) => return Review::Search,
                 Way::Listed if is_read && self.leader.is_some() && !replace(&mut self.has_repeated, true) => {
                     self.patience = Some(LEADER_WAIT);
                     return Review::Repeat;

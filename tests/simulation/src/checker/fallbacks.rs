@@ -63,8 +63,9 @@ impl<'a> Reader<'a> {
         let has_list = requests.iter().any(|(sent, _)| sent.node.is_some());
         let mut reader = Self { era: case.era, nodes: case.nodes, timeout, has_list, requests, periods: Vec::new() };
         // A read gives up before a request to any node. A client's first read may return an earlier response instead.
-        let fallbacks =
-            reader.requests.iter().filter(|(sent, op)| sent.is_plain_read() && !reader.seeks_leader(sent, op));
+        let fallbacks = reader.requests.iter().filter(|(sent, op)| {
+            sent.is_plain_read() && !sent.is_forwarded && (case.era == Era::Indexed || !reader.seeks_leader(sent, op))
+        });
         let unserved = reader.requests.iter().filter(|(sent, _)| sent.ending != Ending::Served && sent.is_plain_read());
         // It may also give up while it waits for an outage to end, without sending anything.
         let ends = unserved.flat_map(|(sent, op)| {
