@@ -237,7 +237,7 @@ impl<T> Call<T> {
         Self { spec: Arc::new(RequestSpec::new(method, target, replay)), parser }
     }
 
-    fn with_body(
+    pub fn with_body(
         method: Method,
         target: String,
         replay: Replay,
@@ -321,7 +321,7 @@ pub(crate) fn health<T>(parser: Parser<T>) -> Call<T> {
 }
 
 /// A JSON object with these fields, in this order.
-struct Fields<'a, T>(&'a [(&'a str, T)]);
+pub(crate) struct Fields<'a, T>(pub &'a [(&'a str, T)]);
 
 impl<T: Serialize> Serialize for Fields<'_, T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> std::result::Result<S::Ok, S::Error> {

@@ -49,18 +49,18 @@ use serde_json::Value;
 pub use self::builder::{Builder, FromSettings, SettingsBuilder};
 pub use self::cache::CacheConfig;
 pub use self::consistency::Consistency;
-pub use self::credential::{
-    ComputedLogin, Credential, Gate, JwtSource, LoginRequest, MAX_CREDENTIAL, SERVICE_ACCOUNT_TOKEN, TokenFunction,
-};
-pub(crate) use self::credential::{Method, Source, check_password, check_secret, check_token};
+pub use self::credential::{ComputedLogin, Credential, Gate, JwtSource, LoginRequest, SERVICE_ACCOUNT_TOKEN};
 pub use self::dpop_key::DpopKey;
-pub(crate) use self::draft::DAY;
+pub(crate) use self::draft::{DAY, invalid};
+#[doc(hidden)]
+pub use self::login::precedence_table;
 pub use self::options::{MORE_OPTIONS, Options};
 pub use self::origin::{Origin, Scheme};
 pub use self::proxy::Proxy;
 use self::table::SETTINGS;
 pub use self::warning::{Warning, WarningCode};
 use crate::error::Result;
+pub use crate::login::{MAX_CREDENTIAL, TokenFunction};
 use crate::secret::json_object;
 use crate::uri::tenant::{TenantGuard, TenantPrefix};
 use crate::uri::{ParseOptions, Provider};

@@ -123,12 +123,8 @@ pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut C
                 waiter.wait(host, limit).await;
                 Input::Elapsed
             }
-            Step::Load(source, limit) => {
-                // Boxed, so that the rare case doesn't enlarge every operation.
-                let loaded = within(host, limit, Box::pin(source.load(host))).await;
-                let late = || Err(Failure::new(FailureKind::Timeout, "timed out"));
-                Input::Loaded(loaded.unwrap_or_else(late))
-            }
+            // Boxed, so that the rare case doesn't enlarge every operation.
+            Step::Load(loader, limit) => Input::Loaded(Box::pin(loader.load(host, limit)).await),
             Step::Send(..) if must_wait => turn.wait(host, run, now.monotonic).await,
             Step::Send(mut request, limit) => {
                 let (recorder, resends) = (&shared.recorder, run.resend_count());

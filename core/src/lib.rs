@@ -16,6 +16,7 @@
 //! | [`http`] | requests, responses and failures as plain data |
 //! | `call` | API calls as data: a request and its response parser |
 //! | `request_loop` | the state machine for one call: token, node selection, retries, deadline |
+//! | `login` | how a credential becomes a token: its method and source, refusals, and the backoff |
 //! | `route` | which node serves a request: the way to the leader, and the fallback to standbys |
 //! | `host` | the trait that a host implements |
 //! | `drive` | runs the request loop on a host |
@@ -40,6 +41,7 @@ mod call;
 mod drive;
 mod hash;
 mod host;
+mod login;
 mod operation;
 mod request_loop;
 mod route;

@@ -27,10 +27,10 @@ use secrecy::SecretString;
 
 use crate::call::auth::Proof;
 use crate::call::{Bearer, Replay, RequestSpec, ServerResponse};
-use crate::config::Source;
 use crate::error::{Code, Error, Result};
 use crate::host::Now;
 use crate::http::{Failure, Request, Response};
+use crate::login::Loader;
 use crate::route::ServedBy;
 use crate::rules::Rule;
 use crate::session::Session;
@@ -38,7 +38,7 @@ use crate::session::flights::Key;
 use crate::session::nodes::NodeId;
 use crate::session::token::{Generation, Need, Purpose, Renewed};
 use crate::shared_request::{Requester, Waiter};
-use login::{Login, LoginProgress};
+use login::{LoginProgress, LoginRun};
 use login_attempts::LoginAttempts;
 use retry::{Progress, RetriedRequest};
 
@@ -63,7 +63,7 @@ pub(crate) enum Input {
     /// The sleep or wait has finished.
     Elapsed,
     /// The result of loading the credential.
-    Loaded(std::result::Result<SecretString, Failure>),
+    Loaded(Result<SecretString>),
 }
 
 /// What to do next.
@@ -76,7 +76,7 @@ pub(crate) enum Step {
     /// Wait for another call's request or for the end of an outage, with this timeout.
     Wait(Waiter, Duration),
     /// Load a credential from the source, with this timeout.
-    Load(Source, Duration),
+    Load(Loader, Duration),
     /// The call is complete.
     Done(Result<ServerResponse>),
 }
@@ -124,7 +124,7 @@ pub(crate) struct CallSummary {
 enum Phase {
     Fresh,
     Waiting(Waiter),
-    GettingToken(Box<Login>),
+    GettingToken(Box<LoginRun>),
     Calling,
     Done,
 }
@@ -261,7 +261,7 @@ impl CallRun {
                         // Leave time for the request that follows the renewal.
                         until = now.saturating_add(RENEWAL_LIMIT.min(until.saturating_sub(now) / 2));
                     }
-                    let mut login = Box::new(Login::new(requester, purpose, now, until));
+                    let mut login = Box::new(LoginRun::new(requester, purpose, now, until));
                     let progress = login.begin(session, now, &mut self.request, Ok(step));
                     return self.get_token(session, now, login, progress);
                 }
@@ -328,12 +328,18 @@ impl CallRun {
     /// Continues or finishes the login or renewal that all calls share. This call keeps using the old token if it is
     /// still valid. The exception is a request whose result is tied to its token, such as a lease, which switches to
     /// the replacement token.
-    fn get_token(&mut self, session: &mut Session, now: Duration, login: Box<Login>, progress: LoginProgress) -> Step {
+    fn get_token(
+        &mut self,
+        session: &mut Session,
+        now: Duration,
+        login: Box<LoginRun>,
+        progress: LoginProgress,
+    ) -> Step {
         self.has_managed_token = true;
         let result = match progress {
             ControlFlow::Continue(step) => {
                 if let Step::Sleep(time) | Step::Wait(_, time) | Step::Load(_, time) = &step
-                    && !matches!(step, Step::Load(Source::File(_), _))
+                    && !matches!(step, Step::Load(Loader::File(_), _))
                 {
                     session.tokens.extend(&login.requester, now.saturating_add(*time));
                 }
@@ -401,6 +407,7 @@ impl CallRun {
             }
             Progress::Done(result) => {
                 let is_authenticated = self.generation.is_some() && !self.request.spec.is_node_status;
+                session.tokens.is_failing &= !(is_authenticated && result.is_ok());
                 session.tokens.was_accepted |=
                     is_authenticated && result.as_ref().is_ok_and(|response| response.response.status() != 403);
                 self.done(session, result)
@@ -410,6 +417,7 @@ impl CallRun {
                 let is_replaceable = self.generation.is_some_and(|generation| session.tokens.evict(generation, rules));
                 // Replace the token only once. If the new one is rejected too, return the error.
                 if !is_replaceable || std::mem::replace(&mut self.request.has_new_token, true) {
+                    session.tokens.is_failing |= self.generation.is_some();
                     let error = session.tokens.backoff.explain(now, error);
                     return self.done(session, Err(session.tokens.explain(error)));
                 }

@@ -10,8 +10,6 @@ pub(crate) mod index;
 pub(crate) mod kept;
 pub(crate) mod last_seen;
 pub(crate) mod leases;
-pub(crate) mod login_backoff;
-pub(crate) mod login_step;
 pub(crate) mod mounts;
 pub(crate) mod nodes;
 pub(crate) mod semaphore;

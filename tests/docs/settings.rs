@@ -147,7 +147,8 @@ fn client_tables() -> Vec<Table> {
     for name in kotlin.iter().filter(|name| !matches!(name.as_str(), "tokenFrom" | "transport")) {
         assert!(SETTINGS.iter().any(|setting| setting.camel_case_name() == *name), "Kotlin's {name} isn't a setting");
     }
-    let mut tables = vec![("without-effect", without_effect(&client))];
+    let mut tables =
+        vec![("without-effect", without_effect(&client)), ("precedence", baokit_core::config::precedence_table())];
     for (name, group) in GROUPS {
         let mut table = "| variable | option | meaning | default (limits) |\n|---|---|---|---|\n".to_owned();
         for setting in SETTINGS.iter().filter(|setting| setting.group == group) {

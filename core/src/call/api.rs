@@ -7,9 +7,9 @@ use secrecy::SecretString;
 use zeroize::Zeroizing;
 
 use super::{Bearer, Call, Parser, Replay, RequestSpec, paths, size};
-use crate::config::check_token;
 use crate::error::{Code, Error, Result};
 use crate::http::{Body, Header, Method};
+use crate::login::check_token;
 use crate::secret::{MAX_DEPTH, SecretValue, from_json, require_depth, to_body};
 use crate::uri::path::ApiPath;
 

@@ -1,20 +1,15 @@
-//! Authentication calls: each login method, and lookup, renewal and revocation of the client's own token.
+//! Authentication calls: lookup, renewal and revocation of the client's own token.
 
 use std::fmt;
 use std::sync::Arc;
 
-use base64ct::{Base64UrlUnpadded, Encoding};
 use secrecy::{ExposeSecret, SecretString};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
-use super::object::{Object, null_as_default};
+use super::object::null_as_default;
 use super::{Bearer, Call, Fields, Replay, RequestSpec, ServerResponse};
-use crate::config::check_token;
 use crate::error::{Code, Error, Result};
-use crate::http::{Header, Method, Response};
-use crate::secret::{read_json, to_body};
-use crate::uri::path::{ApiPath, Mount};
+use crate::http::{Header, Method};
 
 /// The credential that authenticates a request.
 #[derive(Clone)]
@@ -94,79 +89,14 @@ impl fmt::Debug for LoginResponse {
     }
 }
 
-/// A login's endpoint and parameters. It is sent as its own request, or inline in the headers of every request.
-pub(crate) struct Login<'a> {
-    /// The path, starting with `auth/`.
-    path: String,
-    parameters: Vec<(&'static str, &'a str)>,
-}
-
-impl<'a> Login<'a> {
-    fn at(mount: &ApiPath, rest: &str, parameters: Vec<(&'static str, &'a str)>) -> Self {
-        Self { path: format!("auth/{}/login{rest}", mount.wire()), parameters }
-    }
-
-    /// An AppRole login.
-    pub fn app_role(mount: &ApiPath, role_id: &'a SecretString, secret_id: &'a SecretString) -> Self {
-        let parameters = vec![("role_id", role_id.expose_secret()), ("secret_id", secret_id.expose_secret())];
-        Self::at(mount, "", parameters)
-    }
-
-    /// An AppRole login for a role that needs no secret ID.
-    pub fn app_role_id(mount: &ApiPath, role_id: &'a SecretString) -> Self {
-        Self::at(mount, "", vec![("role_id", role_id.expose_secret())])
-    }
-
-    /// A Kubernetes or JWT login. Without `role`, the mount's default role is used.
-    pub fn jwt(mount: &ApiPath, role: Option<&'a str>, jwt: &'a SecretString) -> Self {
-        let role = role.map(|role| ("role", role));
-        Self::at(mount, "", role.into_iter().chain([("jwt", jwt.expose_secret())]).collect())
-    }
-
-    /// A username and password login.
-    pub fn user_pass(mount: &ApiPath, name: &Mount, password: &'a SecretString) -> Self {
-        Self::at(mount, &format!("/{}", name.wire()), vec![("password", password.expose_secret())])
-    }
-
-    /// A TLS client certificate login. Without `name`, any matching role is used.
-    pub fn cert(mount: &ApiPath, name: Option<&'a str>) -> Self {
-        Self::at(mount, "", name.map(|name| ("name", name)).into_iter().collect())
-    }
-
-    /// `POST auth/<mount>/login`.
-    ///
-    /// It is safe to retry: a second login only creates a second token, which expires with its lease. A single-use
-    /// secret ID is consumed by the first attempt, so the retry is rejected.
-    pub fn call(&self) -> Result<Call<LoginResponse>> {
-        login_call_at(&self.path, &Fields(&self.parameters))
-    }
-
-    /// Encodes the login as inline authentication headers.
-    pub fn headers(&self) -> Result<Proof> {
-        let mut headers = vec![Header::secret(INLINE_PATH, Arc::new(self.path.as_str().into()))];
-        for (name, (key, value)) in INLINE_PARAMETERS.into_iter().zip(&self.parameters) {
-            let json = to_body(&Fields(&[("key", *key), ("value", *value)]))?;
-            let text = SecretString::from(Base64UrlUnpadded::encode_string(json.as_ref()));
-            headers.push(Header::secret(name, Arc::new(text)));
-        }
-        Ok(Proof::Inline(headers.into()))
+impl RequestSpec {
+    /// Returns `true` for the client's own login request.
+    pub fn is_login(&self) -> bool {
+        matches!(self.bearer, Bearer::None)
+            && (self.method, self.replay) == (Method::Post, Replay::Harmless)
+            && self.path().starts_with("auth/")
     }
 }
-
-/// Posts `body` to a login endpoint. `path` starts with `auth/`, and is percent-encoded.
-pub(crate) fn login_call_at(path: &str, body: &impl Serialize) -> Result<Call<LoginResponse>> {
-    let call = Call::with_body(Method::Post, format!("/v1/{path}"), Replay::Harmless, body, parse_login)?;
-    Ok(call.unauthenticated().bypassing_cache())
-}
-
-const INLINE_PATH: &str = "x-vault-inline-auth-path";
-
-/// The header names for inline login parameters. The suffixes are arbitrary but must differ. No login has more than two
-/// parameters.
-const INLINE_PARAMETERS: [&str; 2] = ["x-vault-inline-auth-parameter-1", "x-vault-inline-auth-parameter-2"];
-
-/// The header for the login's namespace, which is independent of the request's namespace.
-pub(crate) const INLINE_NAMESPACE: &str = "x-vault-inline-auth-namespace";
 
 impl<T> Call<T> {
     /// Sends the call to `namespace` instead of the client's. An empty string selects the root namespace.
@@ -178,83 +108,6 @@ impl<T> Call<T> {
             }
         })
     }
-}
-
-fn parse_login(spec: &RequestSpec, response: ServerResponse) -> Result<LoginResponse> {
-    let in_doubt = response.in_doubt;
-    if response.is_success() && requires_mfa(&response.response) {
-        return Err(mfa_error(spec));
-    }
-    let cause = refusal_cause(&response.response);
-    let grant = response.auth_as(spec, |mut auth| {
-        let Renewal { lease_duration, renewable } = auth.parse()?;
-        let num_uses = auth.get("num_uses").filter(|uses| *uses > 0);
-        let Value::String(token) = auth.take("client_token").take() else { return None };
-        Some((SecretString::from(token), lease_duration, renewable, num_uses))
-    });
-    let (token, lease_duration, renewable, num_uses) = grant.map_err(|error| match error.code() {
-        Code::AuthenticationFailed if cause.is_some() => error.because(cause.unwrap_or(LOGIN_REJECTED)),
-        Code::AuthenticationFailed if in_doubt => {
-            error.because("an earlier attempt may have succeeded and used up the secret ID")
-        }
-        // Each auth method has its own rejection message. The request is well-formed, so blame the credential.
-        Code::RequestRejected | Code::PermissionDenied if matches!(spec.bearer, Bearer::None) => {
-            Error::new(Code::AuthenticationFailed)
-                .about(spec.path().to_owned())
-                .because(cause.unwrap_or(LOGIN_REJECTED))
-        }
-        _ => error,
-    })?;
-    // The token will be sent in headers, so it must be a valid header value.
-    match check_token("client_token", &token) {
-        Ok(()) => {
-            let proof = Proof::Token(Arc::new(token));
-            Ok(LoginResponse::Proof(LeasedProof {
-                proof,
-                lease_duration,
-                whole_lease: lease_duration,
-                renewable,
-                num_uses,
-            }))
-        }
-        Err(_) => {
-            let error = Error::new(Code::MalformedAnswer).about(spec.path().to_owned());
-            Err(error.because("the token contains illegal characters"))
-        }
-    }
-}
-
-/// Returns `true` if a login's response asks for a second factor instead of returning a token.
-pub(crate) fn requires_mfa(response: &Response) -> bool {
-    let document = read_json(response.body()).ok().and_then(Object::of);
-    document.and_then(|mut document| document.object("auth")?.object("mfa_requirement")).is_some()
-}
-
-pub(crate) fn mfa_error(spec: &RequestSpec) -> Error {
-    let reason = "the login requires a second factor (MFA), which a client can't supply: use a token from `baokit login`, or a role without one";
-    Error::new(Code::AuthenticationFailed).about(spec.path().to_owned()).because(reason)
-}
-
-pub(crate) const LOGIN_REJECTED: &str = "the login was refused: the server doesn't accept the role or its credential";
-
-/// Explains a rejected login, if its cause is known. The server's own message may quote the credential.
-pub(crate) fn refusal_cause(response: &Response) -> Option<&'static str> {
-    const CAUSES: [(&str, &str); 6] = [
-        ("audience", "the login was refused: the JWT's audience isn't in the role's bound_audiences"),
-        ("error validating claims", "the login was refused: the JWT's claims don't match the role's bound_claims"),
-        ("invalid subject", "the login was refused: the JWT's subject isn't the role's bound_subject"),
-        (
-            "X-Vault-AWS-IAM-Server-ID",
-            "the login was refused: set aws_server_id to the server's iam_server_id_header_value",
-        ),
-        ("scoped to a valid region", "the login was refused: set aws_region to the server's sts_region"),
-        (
-            "SignatureDoesNotMatch",
-            "the login was refused: AWS rejected the signature; check the key, the clock and aws_region",
-        ),
-    ];
-    let cause = CAUSES.iter().find(|(words, _)| response.status() >= 400 && response.body_contains(words));
-    cause.map(|(_, reason)| *reason)
 }
 
 /// Information about the client's own token.

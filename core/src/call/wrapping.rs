@@ -8,9 +8,9 @@ use serde_json::Value;
 
 use super::auth::LoginResponse;
 use super::{Call, Fields, Parser, Replay, RequestSpec, ServerResponse, health};
-use crate::config::{check_secret, check_token};
 use crate::error::Result;
 use crate::http::Method;
+use crate::login::{check_secret, check_token};
 use crate::secret::SecretValue;
 
 /// Extracts the wrapping token from a wrapped response.

@@ -7,12 +7,11 @@ use std::time::Duration;
 
 use secrecy::SecretString;
 
-use super::credential::JWT_FUNCTION;
+use super::LoginRequest;
 use super::draft::Draft;
-use super::login::Login;
 use super::{Consistency, Credential, DpopKey, Pem, Settings};
-use super::{LoginRequest, Source, TokenFunction};
 use crate::error::Result;
+use crate::login::{JWT_FUNCTION, Loader, Login, TokenFunction};
 use crate::uri::Provider;
 
 /// A client that a [`Builder`] can create. Hosts implement this.
@@ -165,11 +164,8 @@ impl<T> Builder<T> {
     pub fn try_credential(self, credential: Result<Credential>) -> Self {
         self.attempt(|draft| {
             let credential = credential?;
-            credential.check()?;
-            draft.credential = Some(credential);
-            // Keep `inline` and a login namespace that was set in code: they apply to any credential.
-            let namespace = draft.login.namespace.take().filter(|raw| !raw.is_variable());
-            draft.login = Login { inline: draft.login.inline, namespace, ..Login::default() };
+            Login::from(&credential).check()?;
+            draft.login.put_credential(credential);
             Ok(())
         })
     }
@@ -380,18 +376,17 @@ impl<T> Builder<T> {
         S: Into<SecretString>,
         E: Display,
     {
-        self.jwt_source(Source::Function(TokenFunction::new(function), JWT_FUNCTION))
+        self.jwt_source(Loader::Function(TokenFunction::new(function), JWT_FUNCTION))
     }
 
     /// Like [`Self::jwt_from`], but the host owns the function, and calls it in [`Host::load`](crate::Host::load).
     pub fn host_jwt(self) -> Self {
-        self.jwt_source(Source::Host(JWT_FUNCTION))
+        self.jwt_source(Loader::Host(JWT_FUNCTION))
     }
 
-    fn jwt_source(mut self, source: Source) -> Self {
-        self.draft.credential = None;
-        self.draft.login.override_env("id_token");
-        self.draft.login.computed.jwt_function = Some(source);
+    fn jwt_source(mut self, source: Loader) -> Self {
+        self.draft.login.override_variables("id_token");
+        self.draft.login.jwt_function = Some(source);
         self
     }
 

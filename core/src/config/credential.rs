@@ -1,25 +1,18 @@
 //! Client credentials. Secret fields are zeroized on drop and redacted in `Debug` output.
 
-mod check;
 mod computed;
-mod source;
 
 use std::fmt;
 use std::sync::Arc;
 
 use secrecy::SecretString;
 
-pub use self::check::MAX_CREDENTIAL;
-pub(crate) use self::check::{check_password, check_secret, check_token};
-pub(crate) use self::computed::Method;
 pub use self::computed::{ComputedLogin, LoginRequest};
-pub(super) use self::source::JWT_FUNCTION;
-pub(crate) use self::source::Source;
-pub use self::source::TokenFunction;
 use super::draft::invalid;
 #[cfg(doc)]
 use crate::error::Code;
 use crate::error::Result;
+use crate::login::{Login, TokenFunction};
 use crate::uri::path::{ApiPath, Mount};
 
 /// The path of a Kubernetes pod's service account token.
@@ -242,38 +235,6 @@ impl Credential {
         }
     }
 
-    /// Returns `true` if the client can log in with this credential whenever it needs a new token.
-    pub(crate) fn logs_in(&self) -> bool {
-        !matches!(
-            self,
-            Self::None
-                | Self::AutoAuth
-                | Self::Token(_)
-                | Self::TokenFile(..)
-                | Self::TokenFrom(_)
-                | Self::HostToken
-                | Self::Inline(..)
-        )
-    }
-
-    pub(super) fn kind(&self) -> &'static str {
-        match self {
-            Self::None => "none",
-            Self::Token(_) => "token",
-            Self::TokenFile(..) => "token_file",
-            Self::AppRole { .. } | Self::AppRoleId { .. } => "app_role",
-            Self::AutoAuth => "auto_auth",
-            Self::Elsewhere(inner, _) => inner.kind(),
-            Self::WrappedAppRole { .. } => "wrapped_app_role",
-            Self::UserPass { .. } => "user_pass",
-            Self::Jwt { .. } => "jwt",
-            Self::Certificate { .. } => "certificate",
-            Self::Computed { login, .. } => login.0.kind(),
-            Self::Inline(..) => "inline",
-            Self::TokenFrom(_) | Self::HostToken => "token_from",
-        }
-    }
-
     /// Reads the token from a file, such as the one that OpenBao's agent writes. One trailing newline is ignored.
     ///
     /// If the server rejects the token, the file is read again. If it still contains the same token, the operation
@@ -413,8 +374,8 @@ impl fmt::Debug for Credential {
             Self::TokenFile(path, _) => write!(f, "TokenFile({path:?})"),
             Self::Inline(inner, _) => write!(f, "Inline({inner:?})"),
             Self::Elsewhere(inner, namespace) => write!(f, "{inner:?} in {namespace:?}"),
-            Self::None | Self::AutoAuth | Self::Certificate { .. } => f.write_str(self.kind()),
-            _ => write!(f, "{}([redacted])", self.kind()),
+            Self::None | Self::AutoAuth | Self::Certificate { .. } => f.write_str(Login::from(self).kind()),
+            _ => write!(f, "{}([redacted])", Login::from(self).kind()),
         }
     }
 }

@@ -5,13 +5,12 @@ use std::time::Duration;
 
 use secrecy::ExposeSecret;
 
-use super::login::Login;
+use super::login::LoginSettings;
 use super::lookup::RawSetting;
 use super::table::{SETTINGS, Setting};
-use super::{
-    CacheConfig, ClientCertificate, Credential, MAX_NODES, Origin, Pem, Settings, Values, Warning, WarningCode, parse,
-};
+use super::{CacheConfig, ClientCertificate, MAX_NODES, Origin, Pem, Settings, Values, Warning, WarningCode, parse};
 use crate::error::{Code, Error, Result};
+use crate::login::Login;
 use crate::uri::Provider;
 use crate::uri::tenant::TenantGuard;
 
@@ -28,10 +27,7 @@ pub(super) struct Draft {
     pub values: Values,
     urls: Vec<Origin>,
     urls_key: String,
-    /// A credential that was built in code.
-    pub credential: Option<Credential>,
-    /// Login settings from the environment or from a binding's options.
-    pub login: Login,
+    pub login: LoginSettings,
     /// A client certificate whose key isn't set yet. If no key follows, the certificate's PEM text must contain one.
     pub certificate: Option<RawSetting>,
     warnings: Vec<Warning>,
@@ -51,8 +47,7 @@ impl Draft {
             values: Values::new(provider),
             urls: Vec::new(),
             urls_key: String::new(),
-            credential: None,
-            login: Login::default(),
+            login: LoginSettings::default(),
             certificate: None,
             warnings: Vec::new(),
             verify_key: String::new(),
@@ -67,7 +62,7 @@ impl Draft {
     pub fn finish(mut self) -> Result<Settings> {
         let missing = |key: String, parameter| {
             let reason = format!("neither the variable nor the parameter {parameter} is set");
-            Err(Error::new(Code::MissingSetting).about(key).because(reason))
+            Error::new(Code::MissingSetting).about(key).because(reason)
         };
         let prefix = variable_prefix(self.values.provider)?;
         if let Some(error) = self.first_error.take() {
@@ -84,18 +79,24 @@ impl Draft {
             return Err(invalid("cache_ttl", "cache_stale_if_error is set without it"));
         }
         if self.urls.is_empty() {
-            return missing(format!("{prefix}_URL"), "url");
+            return Err(missing(format!("{prefix}_URL"), "url"));
         }
         let is_agent = self.urls_key.ends_with("_AGENT_ADDR") || self.urls.iter().all(|node| node.socket().is_some());
         if let Some(file) = self.login.take_cli_token_file() {
             self.ignore(&file.key, "it is the CLI's token file; to read the JWT from a file, set OPENBAO_TOKEN_FILE");
         }
-        let ignored_token = self.login.ignored_token();
-        let Some(credential) = self.login.credential(self.credential, is_agent, prefix)? else {
-            return missing(format!("{prefix}_TOKEN, or {prefix}_ROLE_ID and {prefix}_SECRET_ID"), "token");
+        self.login.prefix = prefix;
+        let Some((credential, ignored_token)) = self.login.resolve(is_agent)? else {
+            let error = missing(format!("{prefix}_TOKEN, or {prefix}_ROLE_ID and {prefix}_SECRET_ID"), "token");
+            return Err(if self.values.is_via_secrets_api {
+                error
+            } else {
+                error.with_advice(self.login.stored_login_advice())
+            });
         };
+        let login = Login::from(&credential);
         if self.values.is_via_secrets_api {
-            if credential.logs_in() || matches!(credential, Credential::Inline(..)) {
+            if login.logs_in() || login.is_inline {
                 return Err(invalid("secrets_api", "it needs an access token, not an OpenBao login"));
             }
             if self.values.cache.is_some() {
@@ -145,7 +146,7 @@ impl Draft {
             // Disable the token lookup and renewal, which work only for OpenBao tokens, not for access tokens.
             self.values.renewal_threshold = Duration::ZERO;
         }
-        let credential_kind = credential.kind();
+        let credential_kind = login.kind();
         Ok(Settings { nodes, credential: Some(credential), credential_kind, tenant, values: self.values, warnings })
     }
 
@@ -159,10 +160,6 @@ impl Draft {
     pub fn put(&mut self, setting: &Setting, raw: RawSetting) -> Result<()> {
         let set = setting.set.ok_or_else(|| unknown(setting.name))?;
         self.warn_of_other_product(&raw.key);
-        if setting.is_credential && !raw.is_variable() {
-            self.credential = None;
-            self.login.override_env(setting.name);
-        }
         set(self, raw)
     }
 
@@ -184,7 +181,8 @@ impl Draft {
 
     /// Sets the address of a Secrets API, and discards the OpenBao login settings, which don't apply to it.
     pub fn put_secrets_api(&mut self, url: &str) -> Result<()> {
-        (self.values.is_via_secrets_api, self.login) = (true, Login::default());
+        self.values.is_via_secrets_api = true;
+        self.login.credential = std::mem::take(&mut self.login).credential;
         self.put_urls("secrets_api", [url].into_iter())
     }
 
@@ -307,6 +305,6 @@ fn unknown(name: &str) -> Error {
     invalid(name, "there is no such setting")
 }
 
-pub(super) fn invalid(key: &str, reason: impl Into<std::borrow::Cow<'static, str>>) -> Error {
+pub(crate) fn invalid(key: &str, reason: impl Into<std::borrow::Cow<'static, str>>) -> Error {
     Error::new(Code::InvalidSetting).about(key.to_owned()).because(reason)
 }

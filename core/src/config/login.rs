@@ -1,175 +1,192 @@
-//! Login settings from the environment or a binding's options: an auth method and its parameters.
+//! Selects the credential from the login settings, by the [table of precedence](precedence).
 
-pub(super) mod computed;
+mod precedence;
 
-use self::computed::Computed;
+use secrecy::SecretString;
+
+pub use self::precedence::precedence_table;
+use self::precedence::{CREDENTIAL, JWT_FUNCTION, ROWS, Row};
 use super::draft::invalid;
 use super::lookup::RawSetting;
-use super::{Credential, Method, SERVICE_ACCOUNT_TOKEN, Warning, WarningCode, check_secret, check_token};
+use super::table::SETTINGS;
+use super::{Credential, Warning, WarningCode};
 use crate::error::{Code, Error, Result};
+use crate::login::{Loader, Login, Method};
 use crate::uri::path::ApiPath;
 
-/// The raw login settings. [`Login::credential`] turns them into a [`Credential`].
+const UNKNOWN_METHOD: &str =
+    "it must be approle, aws, cert, jwt, kubernetes, token, none, or userpass or ldap with a username and a password";
+
+/// The login settings from the environment and from code.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Login {
-    pub token: Option<RawSetting>,
-    pub role_id: Option<RawSetting>,
-    pub secret_id: Option<RawSetting>,
-    pub method: Option<RawSetting>,
-    pub role: Option<RawSetting>,
-    pub mount: Option<RawSetting>,
-    pub namespace: Option<RawSetting>,
-    /// A file with a JWT if the auth method takes one, and with a token otherwise.
-    pub token_file: Option<RawSetting>,
-    /// A JWT.
-    pub id_token: Option<RawSetting>,
-    pub username: Option<RawSetting>,
-    pub password: Option<RawSetting>,
-    pub wrapped_secret_id: Option<RawSetting>,
+pub(super) struct LoginSettings {
+    /// The values, by the names of their settings.
+    values: Vec<(&'static str, RawSetting)>,
+    pub credential: Option<Credential>,
+    pub jwt_function: Option<Loader>,
     /// Whether the credential is sent with every request.
     pub inline: bool,
-    pub computed: Computed,
+    /// The URL and the token that GitHub Actions gives to a job.
+    pub github: (Option<RawSetting>, Option<RawSetting>),
+    /// The prefix with which errors name a missing variable.
+    pub prefix: &'static str,
 }
 
-impl Login {
-    /// Discards credentials from the environment, because `setting` supplies one in code. Also discards the auth
-    /// method's variables, unless `setting` is a JWT, a file, an LDAP user or a wrapped secret ID, which need them. A secret ID
-    /// in these forms keeps the role ID too.
-    pub fn override_env(&mut self, setting: &str) {
-        let is_wrapped = matches!(setting, "wrapped_secret_id" | "secret_id_file");
-        let is_ldap = matches!(setting, "username" | "password") && self.has_method("ldap");
-        let keeps_method =
-            is_wrapped || is_ldap || matches!(setting, "token_file" | "id_token" | "identity" | "password_file");
-        let Computed { secret_id_file, password_file, identity, .. } = &mut self.computed;
-        let credentials = [&mut self.token, &mut self.secret_id, &mut self.token_file, &mut self.id_token];
-        let username = Some(&mut self.username).filter(|_| setting != "password_file");
-        let credentials = credentials.into_iter().chain([secret_id_file, password_file, identity]).chain(username);
-        let role_id = Some(&mut self.role_id).filter(|_| !is_wrapped);
-        let others = [&mut self.method, &mut self.role, &mut self.mount, &mut self.namespace];
-        for slot in credentials.chain(role_id).chain(others.into_iter().filter(|_| !keeps_method)) {
-            slot.take_if(|raw| raw.is_variable());
+fn is_credential(name: &str) -> bool {
+    SETTINGS.iter().any(|setting| setting.name == name && setting.is_credential)
+}
+
+impl LoginSettings {
+    pub fn get(&self, name: &str) -> Option<&RawSetting> {
+        self.values.iter().find(|(known, _)| *known == name).map(|(_, raw)| raw)
+    }
+
+    pub fn put(&mut self, name: &'static str, raw: RawSetting) -> Result<()> {
+        if !raw.is_variable() && is_credential(name) {
+            self.override_variables(name);
         }
+        self.values.retain(|(known, _)| *known != name);
+        self.values.push((name, raw));
+        Ok(())
+    }
+
+    /// Replaces all settings, except `inline` and a login namespace from code, which apply to any credential.
+    pub fn put_credential(&mut self, credential: Credential) {
+        self.values.retain(|(name, raw)| *name == "auth_namespace" && !raw.is_variable());
+        (self.credential, self.jwt_function) = (Some(credential), None);
+    }
+
+    /// Discards the credentials from the environment, because `setting` supplies one in code. Keeps the variables that
+    /// `setting` needs to be complete.
+    pub fn override_variables(&mut self, setting: &str) {
+        let (keeps_method, partner) = match setting {
+            "wrapped_secret_id" | "secret_id_file" => (true, "role_id"),
+            "password_file" => (true, "username"),
+            "username" | "password" => (self.method() == "ldap", ""),
+            _ => (matches!(setting, "token_file" | "id_token" | "identity"), ""),
+        };
+        let is_kept =
+            |name: &str| if name.starts_with("auth_") { keeps_method } else { name == partner || !is_credential(name) };
+        self.values.retain(|(name, raw)| !raw.is_variable() || is_kept(name));
+        self.credential = None;
     }
 
     /// Returns `true` if both AppRole IDs are set, or if a token is set and neither ID is.
     pub fn has_credential(&self) -> bool {
-        let has_secret_id = self.secret_id.is_some() || self.computed.secret_id_file.is_some();
-        self.role_id.is_some() == has_secret_id && (self.role_id.is_some() || self.token.is_some())
-    }
-
-    fn has_method(&self, name: &str) -> bool {
-        self.method.as_ref().is_some_and(|method| method.value.eq_ignore_ascii_case(name))
+        let has_role_id = self.has("role_id");
+        has_role_id == (self.has("secret_id") || self.has("secret_id_file")) && (has_role_id || self.has("token"))
     }
 
     /// Removes and returns the CLI's token file if the login has a JWT from another source. That file contains an
     /// OpenBao token, which must not be sent as the JWT.
     pub fn take_cli_token_file(&mut self) -> Option<RawSetting> {
-        let has_jwt = self.has_method("kubernetes") || (self.has_method("jwt") && self.id_token.is_some());
-        self.token_file.take_if(|file| has_jwt && matches!(file.key.as_str(), "BAO_TOKEN_PATH" | "VAULT_TOKEN_PATH"))
+        let has_jwt = self.method() == "kubernetes" || (self.method() == "jwt" && self.has("id_token"));
+        let is_file = |raw: &RawSetting| matches!(raw.key.as_str(), "BAO_TOKEN_PATH" | "VAULT_TOKEN_PATH");
+        let position = self.values.iter().position(|(_, raw)| has_jwt && is_file(raw))?;
+        Some(self.values.remove(position).1)
     }
 
-    /// Returns a warning if a login takes precedence over the environment's token, without being named as the method.
-    pub fn ignored_token(&self) -> Option<Warning> {
-        let other = self.computed.identity.as_ref().or(self.computed.password_file.as_ref());
-        if let Some(other) = other.filter(|_| self.method.is_none()) {
-            let ignored = [&self.token, &self.secret_id].into_iter().flatten().find(|raw| raw.is_variable())?;
-            let text = format!("{} is ignored: {} is used instead", ignored.key, other.key);
-            return Some(Warning::new(WarningCode::TokenIgnored, text));
+    /// Returns the credential, and a warning if it displaces the environment's token. Without any, returns `AutoAuth`
+    /// if the node is an agent, and `None` otherwise.
+    pub fn resolve(&self, is_agent: bool) -> Result<Option<(Credential, Option<Warning>)>> {
+        self.reject_unused()?;
+        let method = self.method();
+        let mut rows = ROWS.iter().filter(|row| self.selects(row, &method));
+        let Some(row) = rows.next() else {
+            return match (method.as_str(), self.get("auth_method")) {
+                (_, None) if is_agent => Ok(Some((self.complete(Credential::AutoAuth)?, None))),
+                (_, None) if self.has("auth_role") => Err(self.missing("auth_method")),
+                (_, None) if self.inline => Err(invalid("inline", "set a credential first")),
+                (_, None) => Ok(None),
+                ("approle", _) => Err(self.missing("role_id")),
+                ("token", _) => Err(self.missing("token")),
+                ("jwt", _) => {
+                    Err(Error::new(Code::MissingSetting).about(format!("{}_TOKEN_FILE, with the JWT", self.prefix)))
+                }
+                ("oidc", Some(raw)) => {
+                    Err(invalid(&raw.key, "single sign-on needs a browser").with_advice(self.stored_login_advice()))
+                }
+                (_, Some(raw)) => Err(invalid(&raw.key, UNKNOWN_METHOD)),
+            };
+        };
+        if let Some(partners) = row.allows_only {
+            let in_code = self.values.iter().filter(|(name, raw)| !raw.is_variable() && is_credential(name));
+            let in_code = in_code.map(|(name, _)| *name).chain(self.credential.as_ref().map(|_| CREDENTIAL));
+            let mut others = rows.filter(|other| other.allows_only.is_some()).map(|other| other.setting).chain(in_code);
+            if let Some(other) = others.find(|name| *name != row.setting && !partners.contains(name)) {
+                let reason = format!("{} selects another login: remove one of them", self.key(other));
+                return Err(invalid(self.key(row.setting), reason));
+            }
         }
-        if self.method.is_some() && !self.has_method("approle") {
-            return None;
+        let Some(mount) = row.methods.iter().find(|known| method.is_empty() || method == **known) else {
+            return Err(invalid(
+                self.key(row.setting),
+                format!("it needs the auth method {}", row.methods.join(" or ")),
+            ));
+        };
+        Ok(Some((self.complete((row.build)(self, mount)?)?, self.displaced_by(row, &method))))
+    }
+
+    /// Returns `true` if `row` applies, or if its setting contradicts `method` and mustn't be ignored.
+    fn selects(&self, row: &Row, method: &str) -> bool {
+        let fits = if method.is_empty() { row.is_inferred } else { row.methods.contains(&method) };
+        match (row.setting, self.get(row.setting)) {
+            (CREDENTIAL, _) => matches!(
+                (method, &self.credential),
+                ("", Some(_)) | ("token", Some(Credential::Token(_))) | ("approle", Some(Credential::AppRole { .. }))
+            ),
+            (JWT_FUNCTION, _) => self.jwt_function.is_some(),
+            (_, None) => false,
+            // Half an AppRole is a mistake, unless the token is chosen by name.
+            ("secret_id", Some(_)) if !self.has("role_id") => method != "token" || !self.has("token"),
+            // The variable belongs to `password_file`.
+            ("username", Some(raw)) => !raw.is_variable(),
+            // Another tool's variable for the method must not replace the workload's identity with another login.
+            ("identity", Some(raw))
+                if raw.is_variable() && self.get("auth_method").is_some_and(RawSetting::is_variable) =>
+            {
+                !matches!(method, "token" | "none")
+            }
+            (_, Some(raw)) => fits || (row.is_inferred && row.allows_only.is_some() && !raw.is_variable()),
         }
-        let has_secret_id = self.secret_id.is_some() || self.computed.secret_id_file.is_some();
-        let token = self.token.as_ref().filter(|token| token.is_variable() && has_secret_id)?;
-        let (token, role_id) = (&token.key, &self.role_id.as_ref()?.key);
-        let text = format!("{token} is ignored: the AppRole ({role_id}) is used instead");
+    }
+
+    /// Returns a warning if `row` takes precedence over the environment's token or secret ID. A named method is no
+    /// surprise, unless it is AppRole.
+    fn displaced_by(&self, row: &Row, method: &str) -> Option<Warning> {
+        let (displaced, login) = match row.setting {
+            "secret_id" | "secret_id_file" => (self.get("token"), format!("the AppRole ({})", self.key("role_id"))),
+            setting if method.is_empty() && row.allows_only.is_some() => {
+                (self.get("token").or(self.get("secret_id")), self.key(setting).to_owned())
+            }
+            _ => return None,
+        };
+        let text = format!("{} is ignored: {login} is used instead", displaced.filter(|raw| raw.is_variable())?.key);
         Some(Warning::new(WarningCode::TokenIgnored, text))
     }
 
-    /// Returns the AppRole if set, and the token otherwise or if the method is `token`. A secret ID without a role ID
-    /// is an error instead of a fallback to the token, because the user meant to use AppRole.
-    fn app_role_or_token(&self) -> Result<Option<Credential>> {
-        match (&self.role_id, &self.secret_id, &self.token) {
-            (_, secret_id, Some(token)) if secret_id.is_none() || self.has_method("token") => {
-                check_token(&token.key, &token.secret())?;
-                Ok(Some(Credential::Token(token.secret())))
+    /// Rejects an option that the login doesn't use. A variable may be meant for another process.
+    fn reject_unused(&self) -> Result<()> {
+        let (identity, is_aws) = (self.get("identity"), self.method() == "aws");
+        let is_azure = identity.is_some_and(|identity| identity.value.eq_ignore_ascii_case("azure"));
+        for (setting, is_used, reason) in [
+            ("identity_audience", identity.is_some(), "identity isn't set"),
+            ("identity_url", identity.is_some() || is_aws, "it needs identity, or the auth method aws"),
+            ("identity_client_id", is_azure, "identity isn't azure"),
+            ("aws_region", is_aws, "auth_method isn't aws"),
+            ("aws_server_id", is_aws, "auth_method isn't aws"),
+        ] {
+            if let Some(raw) = self.get(setting).filter(|raw| !is_used && !raw.is_variable()) {
+                return Err(invalid(&raw.key, reason));
             }
-            (Some(role_id), Some(secret_id), _) => {
-                check_secret(&role_id.key, &role_id.secret())?;
-                check_secret(&secret_id.key, &secret_id.secret())?;
-                Credential::app_role(role_id.secret(), secret_id.secret()).map(Some)
-            }
-            (None, Some(secret_id), _) if secret_id.is_variable() => {
-                Err(Error::new(Code::MissingSetting).about(secret_id.sibling("SECRET_ID", "ROLE_ID")))
-            }
-            (None, Some(_), _) => Err(invalid("role_id", "secret_id is set without it")),
-            (_, None, _) => Ok(None),
         }
-    }
-
-    /// Builds the credential from `explicit` (one set in code) or from the settings. Without a credential, returns
-    /// `AutoAuth` if the node is an agent, and `None` otherwise. `prefix` is used to name missing variables.
-    pub fn credential(self, explicit: Option<Credential>, is_agent: bool, prefix: &str) -> Result<Option<Credential>> {
-        let missing = |name: &str| Error::new(Code::MissingSetting).about(format!("{prefix}_{name}"));
-        match self.computed(&missing)? {
-            Some(_) if explicit.is_some() => Err(self.unknown("another credential is set as well")),
-            Some(credential) => self.complete(credential).map(Some),
-            None => self.stored(explicit, is_agent, &missing)?.map(|it| self.complete(it)).transpose(),
-        }
-    }
-
-    /// Returns the credential of a login that isn't computed.
-    fn stored(
-        &self,
-        explicit: Option<Credential>,
-        is_agent: bool,
-        missing: &dyn Fn(&str) -> Error,
-    ) -> Result<Option<Credential>> {
-        let given = if explicit.is_some() { explicit } else { self.app_role_or_token()? };
-        let only_in_code = [&self.username, &self.password, &self.wrapped_secret_id]
-            .into_iter()
-            .flatten()
-            .find(|raw| !raw.is_variable());
-        let is_given = given.is_some() || self.token_file.is_some() || self.id_token.is_some();
-        if let Some(other) = only_in_code.filter(|_| is_given) {
-            return Err(invalid(&other.key, "another credential is set as well"));
-        }
-        let method = self.method.as_ref().map(|method| method.value.to_ascii_lowercase());
-        let credential = match (method.as_deref(), given) {
-            (method, None) if only_in_code.is_some() => self.method_credential(method.unwrap_or_default(), missing)?,
-            (None, given) => {
-                if let (Some(role_id), None) = (&self.role_id, &self.secret_id) {
-                    return Err(missing_secret_id(role_id));
-                }
-                match given {
-                    Some(given) => given,
-                    None if self.token_file.is_some() || self.id_token.is_some() => {
-                        self.method_credential("", missing)?
-                    }
-                    None if is_agent => Credential::AutoAuth,
-                    None if self.role.is_some() => return Err(missing("AUTH_METHOD")),
-                    None if self.inline => return Err(invalid("inline", "set a credential first")),
-                    None => return Ok(None),
-                }
-            }
-            (Some("none"), _) => Credential::AutoAuth,
-            (Some("approle"), Some(given @ Credential::AppRole { .. })) => given,
-            (Some("approle"), _) => {
-                Credential::app_role_id(self.role_id.as_ref().ok_or_else(|| missing("ROLE_ID"))?.secret())?
-            }
-            (Some("token"), Some(given @ Credential::Token(_))) => given,
-            (Some("token"), _) if self.token_file.is_none() => return Err(missing("TOKEN")),
-            (Some("token"), _) => self.method_credential("", missing)?,
-            (Some(method), _) => self.method_credential(method, missing)?,
-        };
-        Ok(Some(credential))
+        Ok(())
     }
 
     /// Applies the mount, `inline` and the login's namespace, and validates the result.
     fn complete(&self, credential: Credential) -> Result<Credential> {
-        let has_own_path =
-            matches!(&credential, Credential::Computed { login, .. } if matches!(login.0, Method::Request(_)));
-        let credential = match &self.mount {
+        let has_own_path = matches!(Login::from(&credential).method, Method::Request);
+        let credential = match self.get("auth_mount") {
             Some(mount) if has_own_path => return Err(invalid(&mount.key, "a login function returns its own path")),
             Some(mount) => {
                 // Accept both `auth/kubernetes`, as in agent configurations, and `kubernetes/`, as in the CLI.
@@ -180,7 +197,7 @@ impl Login {
             None => credential,
         };
         let credential = if self.inline { credential.inline() } else { credential };
-        let credential = match &self.namespace {
+        let credential = match self.get("auth_namespace") {
             // The credential's own namespace takes precedence.
             Some(_) if matches!(credential, Credential::Elsewhere(..)) => credential,
             Some(namespace) => {
@@ -188,69 +205,58 @@ impl Login {
             }
             None => credential,
         };
-        credential.check()?;
+        Login::from(&credential).check()?;
         Ok(credential)
     }
 
-    /// Builds any credential other than a plain token or AppRole. If `method` is empty, it is inferred from the other
-    /// settings.
-    fn method_credential(&self, method: &str, missing: &dyn Fn(&str) -> Error) -> Result<Credential> {
-        let role = self.role.as_ref().map(|role| role.value.to_string());
-        let file = self.token_file.as_ref().map(|file| file.value.as_str());
-        let of_pair = |half: &'static str, other| invalid(half, format!("{other} is set without it"));
-        // The variable belongs to `password_file`.
-        let username = self.username.as_ref().filter(|name| !name.is_variable());
-        match (&self.wrapped_secret_id, username, &self.password) {
-            (None, None, None) => {}
-            (Some(token), None, None) if matches!(method, "" | "approle") => {
-                let role_id = self.role_id.as_ref().ok_or_else(|| of_pair("role_id", &token.key))?;
-                check_token(&token.key, &token.secret())?;
-                return Credential::wrapped_app_role(role_id.secret(), token.secret(), role.as_deref());
-            }
-            (None, Some(name), Some(password)) if matches!(method, "" | "userpass" | "ldap") => {
-                let user = if method == "ldap" { Credential::ldap } else { Credential::user_pass };
-                let user = user(&name.value, password.secret());
-                return user.map_err(|_| invalid(&name.key, "this isn't a valid username"));
-            }
-            (None, Some(name), None) => return Err(of_pair("password", &name.key)),
-            (None, None, Some(password)) => return Err(of_pair("username", &password.key)),
-            _ => return Err(self.unknown("it can't be combined with username, password or wrapped_secret_id")),
-        }
-        match (method, file, &self.id_token) {
-            ("", Some(path), _) => Ok(Credential::token_file(path)),
-            ("kubernetes", path, _) => {
-                let role = role.ok_or_else(|| missing("AUTH_ROLE"))?;
-                Credential::jwt_file(role, path.unwrap_or(SERVICE_ACCOUNT_TOKEN))?.at("kubernetes")
-            }
-            ("jwt" | "", path, jwt) => {
-                let role = role.ok_or_else(|| missing("AUTH_ROLE"))?;
-                match (path, jwt) {
-                    (Some(path), _) => Credential::jwt_file(role, path),
-                    (None, Some(jwt)) => Credential::jwt(role, jwt.secret()),
-                    (None, None) => Err(missing("TOKEN_FILE, with the JWT")),
-                }
-            }
-            ("cert", ..) => Credential::certificate(role),
-            _ => Err(self.unknown(
-                "it must be approle, aws, cert, jwt, kubernetes, token, none, or userpass or ldap with a username and a password",
-            )),
+    /// Returns the advice for a client without a credential. Libraries don't read the stored login by themselves.
+    pub fn stored_login_advice(&self) -> &'static str {
+        match self.prefix {
+            "OPENBAO" => "set a credential; after `baokit login`, set OPENBAO_TOKEN_FILE=$HOME/.vault-token",
+            _ => "set a credential; after `baokit login`, set HASHICORP_TOKEN_FILE=$HOME/.vault-token",
         }
     }
 
-    fn unknown(&self, reason: &'static str) -> Error {
-        let others = [&self.username, &self.password, &self.wrapped_secret_id];
-        let key = [&self.method, &self.token_file, &self.id_token].into_iter().chain(others).flatten().next();
-        invalid(key.map_or("auth_method", |raw| &raw.key), reason)
+    fn has(&self, name: &str) -> bool {
+        self.get(name).is_some()
     }
-}
 
-/// Returns the error for a role ID without a secret ID, which was probably forgotten.
-fn missing_secret_id(role_id: &RawSetting) -> Error {
-    if !role_id.is_variable() {
-        return invalid("secret_id", "role_id is set without it; a role without secret IDs needs auth_method approle");
+    fn text(&self, name: &str) -> Option<String> {
+        self.get(name).map(|raw| raw.value.to_string())
     }
-    let error = Error::new(Code::MissingSetting).about(role_id.sibling("ROLE_ID", "SECRET_ID"));
-    error.because("a role without secret IDs needs AUTH_METHOD=approle")
+
+    /// Returns `auth_method` in lowercase, or an empty string.
+    fn method(&self) -> String {
+        self.text("auth_method").unwrap_or_default().to_ascii_lowercase()
+    }
+
+    /// Returns the variable or option that has set `name`.
+    fn key<'a>(&'a self, name: &'a str) -> &'a str {
+        self.get(name).map_or(name, |raw| &raw.key)
+    }
+
+    fn missing(&self, name: &str) -> Error {
+        Error::new(Code::MissingSetting).about(format!("{}_{}", self.prefix, name.to_ascii_uppercase()))
+    }
+
+    fn require(&self, name: &str) -> Result<&RawSetting> {
+        self.get(name).ok_or_else(|| self.missing(name))
+    }
+
+    /// Returns the setting `name`, which `by` can't do without.
+    fn partner(&self, name: &str, by: &str) -> Result<&RawSetting> {
+        self.get(name).ok_or_else(|| match self.get(by).filter(|raw| raw.is_variable()) {
+            Some(raw) => Error::new(Code::MissingSetting)
+                .about(raw.sibling(&by.to_ascii_uppercase(), &name.to_ascii_uppercase())),
+            None => invalid(name, format!("{} is set without it", self.key(by))),
+        })
+    }
+
+    /// Returns the value of `name`, after `check` has accepted it.
+    fn secret(&self, name: &str, check: fn(&str, &SecretString) -> Result<()>) -> Result<SecretString> {
+        let secret = self.require(name)?.secret();
+        check(self.key(name), &secret).map(|()| secret)
+    }
 }
 
 /// Validates a namespace and strips the surrounding slashes. Returns `None` for the root.
@@ -267,4 +273,17 @@ pub(super) fn namespace(text: &str) -> Result<Option<String>, &'static str> {
         );
     }
     Ok(Some(path.to_owned()))
+}
+
+/// Checks the name of an AWS region, which becomes a part of a host name.
+pub(super) fn region(text: &str) -> Result<(), &'static str> {
+    let is_valid =
+        (1..64).contains(&text.len()) && text.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
+    if is_valid { Ok(()) } else { Err("it must be a region, such as eu-west-1") }
+}
+
+/// Checks a value that is sent in a signed header.
+pub(super) fn header_value(text: &str) -> Result<(), &'static str> {
+    let is_valid = (1..=1024).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic());
+    if is_valid { Ok(()) } else { Err("it must have 1 to 1024 visible ASCII characters") }
 }

@@ -189,7 +189,7 @@ pub(super) fn read_own(draft: &mut Draft, variables: &Variables<'_>, setting: &S
     let name = setting.variables.first().map(|name| name.replacen('*', variables.prefixes[0], 1));
     let Some(found) = name.and_then(|name| variables.non_empty(&name)) else { return Ok(()) };
     // An entry point may have read the file into the variable.
-    if let Some(value) = draft.login.secret_id.as_ref().filter(|_| setting.name == "secret_id_file") {
+    if let Some(value) = draft.login.get("secret_id").filter(|_| setting.name == "secret_id_file") {
         let reason = format!("{} is used instead", value.key);
         draft.ignore(&found.key, &reason);
         return Ok(());
@@ -200,7 +200,7 @@ pub(super) fn read_own(draft: &mut Draft, variables: &Variables<'_>, setting: &S
 /// Also reads the variables of GitHub Actions, because `identity` may be set later, in code.
 pub(super) fn read_identity(draft: &mut Draft, variables: &Variables<'_>, setting: &Setting) -> Result<()> {
     let (url, token) = ("ACTIONS_ID_TOKEN_REQUEST_URL", "ACTIONS_ID_TOKEN_REQUEST_TOKEN");
-    draft.login.computed.github = (variables.non_empty(url), variables.non_empty(token));
+    draft.login.github = (variables.non_empty(url), variables.non_empty(token));
     read_own(draft, variables, setting)
 }
 

@@ -9,7 +9,6 @@ use self::DefaultValue::{Literal, Words};
 use self::Group::{Cache, Cluster, Internal, Load, Login, Tenant, Tls};
 use self::Kind::{Bool, Choice, Count, List, Path, Seconds, Text};
 use super::draft::Draft;
-use super::login::computed;
 use super::lookup::{self, RawSetting, Variables};
 use super::origin::name_or_v4;
 use super::{Consistency, MAX_POOL_SIZE, Proxy, Settings, login, parse, seconds_json};
@@ -42,43 +41,43 @@ pub const SETTINGS: &[Setting] = &[
         .doc("The token. An AppRole takes precedence")
         .variables(&["*_TOKEN"])
         .credential()
-        .set(|draft, raw| store(&mut draft.login.token, raw)),
+        .set(|draft, raw| draft.login.put("token", raw)),
     Setting::new("role_id", Login, Text)
         .doc("The AppRole role ID")
         .variables(&["*_ROLE_ID"])
         .credential()
-        .set(|draft, raw| store(&mut draft.login.role_id, raw)),
+        .set(|draft, raw| draft.login.put("role_id", raw)),
     Setting::new("secret_id", Login, Text)
         .doc("The AppRole secret ID")
         .variables(&["*_SECRET_ID"])
         .credential()
-        .set(|draft, raw| store(&mut draft.login.secret_id, raw)),
+        .set(|draft, raw| draft.login.put("secret_id", raw)),
     Setting::new("secret_id_file", Login, Path)
         .doc("A file with the AppRole secret ID, which is read for each login")
         .variables(&["*_SECRET_ID_FILE"])
         .own_prefix_only()
         .credential()
-        .set(|draft, raw| store(&mut draft.login.computed.secret_id_file, raw)),
+        .set(|draft, raw| draft.login.put("secret_id_file", raw)),
     Setting::new("auth_method", Login, Choice(AUTH_METHODS))
         .doc("`approle` (secret ID optional), `aws`, `cert`, `jwt`, `kubernetes`, `ldap`, `token`, `userpass`, or \
               `none` for an agent that adds its own token")
         .variables(&["*_AUTH_METHOD"])
         .default(Words("inferred from the other settings"))
-        .set(|draft, raw| store(&mut draft.login.method, raw)),
+        .set(|draft, raw| draft.login.put("auth_method", raw)),
     Setting::new("auth_role", Login, Text)
         .doc("The role for `aws`, `cert`, `jwt` and `kubernetes`, or the role that `wrapped_secret_id` must belong to")
         .variables(&["*_AUTH_ROLE"])
-        .set(|draft, raw| store(&mut draft.login.role, raw)),
+        .set(|draft, raw| draft.login.put("auth_role", raw)),
     Setting::new("auth_mount", Login, Text)
         .doc("The auth method's mount path, with or without `auth/`")
         .variables(&["*_AUTH_MOUNT", "*_AUTH_PATH"])
         .default(Words("the method's name"))
-        .set(|draft, raw| store(&mut draft.login.mount, raw)),
+        .set(|draft, raw| draft.login.put("auth_mount", raw)),
     Setting::new("auth_namespace", Login, Text)
         .doc("The namespace to log in to")
         .variables(&["*_AUTH_NAMESPACE"])
         .default(Words("the client's namespace"))
-        .set(|draft, raw| store(&mut draft.login.namespace, raw)),
+        .set(|draft, raw| draft.login.put("auth_namespace", raw)),
     Setting::new("token_file", Login, Path)
         .doc("The JWT file for `jwt` and `kubernetes`; without a method, a token file that an agent keeps up to date")
         .variables(&["*_TOKEN_FILE", "*_TOKEN_PATH"])
@@ -86,12 +85,12 @@ pub const SETTINGS: &[Setting] = &[
                warning, and so does `jwt` if `OPENBAO_ID_TOKEN` is set")
         .default(Words("for `kubernetes`, the pod's service account"))
         .credential()
-        .set(|draft, raw| store(&mut draft.login.token_file, raw)),
+        .set(|draft, raw| draft.login.put("token_file", raw)),
     Setting::new("id_token", Login, Text)
         .doc("The JWT for `jwt`. Requires `auth_role`")
         .variables(&["*_ID_TOKEN"])
         .credential()
-        .set(|draft, raw| store(&mut draft.login.id_token, raw)),
+        .set(|draft, raw| draft.login.put("id_token", raw)),
     Setting::new("identity", Login, Choice(&["github", "gcp", "azure"]))
         .doc("Logs in to `jwt` with an identity token of GitHub Actions (`github`), Google Cloud (`gcp`) or Azure's \
               managed identity (`azure`). Requires `auth_role` and `identity_audience`")
@@ -100,36 +99,36 @@ pub const SETTINGS: &[Setting] = &[
         .own_prefix_only()
         .read(lookup::read_identity)
         .credential()
-        .set(|draft, raw| store(&mut draft.login.computed.identity, raw)),
+        .set(|draft, raw| draft.login.put("identity", raw)),
     Setting::new("identity_audience", Login, Text)
         .doc("The identity token's audience; for Azure, the resource")
         .variables(&["*_IDENTITY_AUDIENCE"])
         .own_prefix_only()
-        .set(|draft, raw| store(&mut draft.login.computed.audience, raw)),
+        .set(|draft, raw| draft.login.put("identity_audience", raw)),
     Setting::new("identity_client_id", Login, Text)
         .doc("The client ID of a user-assigned identity in Azure")
         .variables(&["*_IDENTITY_CLIENT_ID"])
         .own_prefix_only()
-        .set(|draft, raw| store(&mut draft.login.computed.client_id, raw)),
+        .set(|draft, raw| draft.login.put("identity_client_id", raw)),
     Setting::new("identity_url", Login, Text)
         .doc("The address of the metadata service of Google Cloud, Azure or EC2, or GitHub's endpoint. It must use HTTPS, \
               unless it is on this machine")
         .variables(&["*_IDENTITY_URL"])
         .default(Words("the platform's"))
         .own_prefix_only()
-        .set(|draft, raw| raw.parse(identity::check_url).and_then(|()| store(&mut draft.login.computed.url, raw))),
+        .set(|draft, raw| raw.parse(identity::check_url).and_then(|()| draft.login.put("identity_url", raw))),
     Setting::new("aws_region", Login, Text)
         .doc("The region of the STS endpoint that the server's `aws` method uses. `AWS_REGION` has no effect on it")
         .variables(&["*_AWS_REGION"])
         .default(Words("the global endpoint"))
         .own_prefix_only()
-        .set(|draft, raw| raw.parse(computed::region).and_then(|()| store(&mut draft.login.computed.aws_region, raw))),
+        .set(|draft, raw| raw.parse(login::region).and_then(|()| draft.login.put("aws_region", raw))),
     Setting::new("aws_server_id", Login, Text)
         .doc("The `iam_server_id_header_value` of the server's `aws` method")
         .variables(&["*_AWS_SERVER_ID"])
         .own_prefix_only()
         .set(|draft, raw| {
-            raw.parse(computed::header_value).and_then(|()| store(&mut draft.login.computed.aws_server_id, raw))
+            raw.parse(login::header_value).and_then(|()| draft.login.put("aws_server_id", raw))
         }),
     Setting::new("username", Login, Text)
         .doc("The username for `userpass` and `ldap`")
@@ -137,21 +136,21 @@ pub const SETTINGS: &[Setting] = &[
         .note("The variable applies only to `password_file`")
         .own_prefix_only()
         .credential()
-        .set(|draft, raw| store(&mut draft.login.username, raw)),
+        .set(|draft, raw| draft.login.put("username", raw)),
     Setting::new("password", Login, Text)
         .doc("The password for `userpass` and `ldap`")
         .credential()
-        .set(|draft, raw| store(&mut draft.login.password, raw)),
+        .set(|draft, raw| draft.login.put("password", raw)),
     Setting::new("password_file", Login, Path)
         .doc("A file with the password, which is read for each login")
         .variables(&["*_PASSWORD_FILE"])
         .own_prefix_only()
         .credential()
-        .set(|draft, raw| store(&mut draft.login.computed.password_file, raw)),
+        .set(|draft, raw| draft.login.put("password_file", raw)),
     Setting::new("wrapped_secret_id", Login, Text)
         .doc("The token that wraps an AppRole secret ID. Requires `role_id`")
         .credential()
-        .set(|draft, raw| store(&mut draft.login.wrapped_secret_id, raw)),
+        .set(|draft, raw| draft.login.put("wrapped_secret_id", raw)),
     Setting::new("inline", Login, Bool)
         .doc("Sends the credential with every request, so the server stores no token")
         .default(Words("false"))

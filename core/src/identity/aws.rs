@@ -16,7 +16,6 @@ use crate::secret::{SecretValue, json_object, to_json};
 const BODY: &str = "Action=GetCallerIdentity&Version=2011-06-15";
 const CONTENT_TYPE: &str = "application/x-www-form-urlencoded; charset=utf-8";
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// The start of the year 10000, which RFC 3339 can't express.
 const END_OF_TIME: Duration = Duration::from_secs(253_402_300_800);
 
@@ -55,13 +54,7 @@ pub(crate) struct AwsLogin {
 impl AwsLogin {
     /// Returns the login's body as JSON.
     pub async fn body(&self, host: &impl Host) -> Result<SecretString, Failure> {
-        let credentials = match host.aws_credentials(self.metadata_url.as_deref()).await {
-            Err(failure) if super::is_outage(&failure) => {
-                host.sleep(RETRY_PAUSE).await;
-                host.aws_credentials(self.metadata_url.as_deref()).await?
-            }
-            result => result?,
-        };
+        let credentials = host.aws_credentials(self.metadata_url.as_deref()).await?;
         let fields = [credentials.access_key_id.as_str(), credentials.secret_access_key.expose_secret()];
         let mut fields = fields.into_iter().chain(credentials.session_token.as_ref().map(|it| it.expose_secret()));
         if fields.any(|field| field.is_empty() || !field.bytes().all(|byte| byte.is_ascii_graphic())) {

@@ -13,10 +13,23 @@ use crate::secret::from_json;
 /// An address instead of a name, so that DNS can't redirect the request.
 const METADATA_URL: &str = "http://169.254.169.254";
 
-/// The pause before each attempt. A metadata service may fail briefly after a start or an update.
-const PAUSES: [Duration; 3] = [Duration::ZERO, Duration::from_millis(250), Duration::from_secs(1)];
-const METADATA_TIMEOUT: Duration = Duration::from_secs(2);
-const GITHUB_TIMEOUT: Duration = Duration::from_secs(8);
+const TIMEOUT: Duration = Duration::from_secs(8);
+
+const ADVICE: &str = "check that the application runs there with an identity, and identity_audience and identity_url";
+
+/// A response that means a missing or ambiguous identity: its status, a phrase of its body, and the advice.
+type Mistake = (u16, &'static str, &'static str);
+
+const GOOGLE_MISTAKES: &[Mistake] = &[(
+    404,
+    "",
+    "the workload has no Google service account: attach one, or on GKE annotate the Kubernetes service account with \
+     iam.gke.io/gcp-service-account",
+)];
+const AZURE_MISTAKES: &[Mistake] = &[
+    (400, "Multiple user assigned identities", "the machine has several identities: set identity_client_id"),
+    (400, "Identity not found", "assign a managed identity to the machine, and check identity_client_id"),
+];
 
 #[derive(Debug)]
 pub(crate) struct IdentityToken {
@@ -24,21 +37,21 @@ pub(crate) struct IdentityToken {
     request: IdentityRequest,
     /// The response's field with the token, or `None` if the body is the token.
     field: Option<&'static str>,
-    timeout: Duration,
+    mistakes: &'static [Mistake],
 }
 
 impl IdentityToken {
     pub fn github(url: &str, bearer: &str, audience: &str) -> Self {
         let url = format!("{url}{}audience={}", if url.contains('?') { '&' } else { '?' }, escape(audience));
         let request = IdentityRequest { url, header: ("authorization", ["Bearer ", bearer].concat().into()) };
-        Self { name: "the identity token of GitHub Actions", request, field: Some("value"), timeout: GITHUB_TIMEOUT }
+        Self { name: "the identity token of GitHub Actions", request, field: Some("value"), mistakes: &[] }
     }
 
     pub fn google(url: Option<&str>, audience: &str) -> Self {
         let path = "computeMetadata/v1/instance/service-accounts/default/identity";
         let url = format!("{}/{path}?audience={}&format=full", base(url), escape(audience));
         let request = IdentityRequest { url, header: ("metadata-flavor", "Google".into()) };
-        Self { name: "the identity token of Google Cloud", request, field: None, timeout: METADATA_TIMEOUT }
+        Self { name: "the identity token of Google Cloud", request, field: None, mistakes: GOOGLE_MISTAKES }
     }
 
     pub fn azure(url: Option<&str>, audience: &str, client_id: Option<&str>) -> Self {
@@ -46,39 +59,35 @@ impl IdentityToken {
         let path = "metadata/identity/oauth2/token?api-version=2018-02-01";
         let url = format!("{}/{path}&resource={}{client}", base(url), escape(audience));
         let request = IdentityRequest { url, header: ("metadata", "true".into()) };
-        Self { name: "Azure's managed identity", request, field: Some("access_token"), timeout: METADATA_TIMEOUT }
+        Self { name: "Azure's managed identity", request, field: Some("access_token"), mistakes: AZURE_MISTAKES }
     }
 
     /// The failure is of the kind [`FailureKind::Caller`], unless it is an outage. It never quotes the response.
     pub async fn fetch(&self, host: &impl Host) -> Result<SecretString, Failure> {
-        let (mut reason, mut kind) = (String::new(), FailureKind::Connect);
-        for pause in PAUSES {
-            if !pause.is_zero() {
-                host.sleep(pause).await;
-            }
-            let is_final;
-            (reason, is_final) = match within(host, self.timeout, host.send_identity(self.request.clone())).await {
-                Some(Ok(response)) if response.status() == 200 => match self.token(&response) {
-                    Some(token) => return Ok(token),
-                    None => ("the response has no token".to_owned(), true),
-                },
+        let mut advice = None;
+        let (reason, is_outage) = match within(host, TIMEOUT, host.send_identity(self.request.clone())).await {
+            Some(Ok(response)) if response.status() == 200 => match self.token(&response) {
+                Some(token) => return Ok(token),
+                None => ("the response has no token".to_owned(), false),
+            },
+            Some(Ok(response)) => {
+                let status = response.status();
+                let mistake =
+                    self.mistakes.iter().find(|(it, phrase, _)| *it == status && response.body_contains(phrase));
+                advice = mistake.map(|(.., advice)| *advice);
                 // Azure returns 404 and 410 while it updates.
-                Some(Ok(response)) => {
-                    let status = response.status();
-                    (format!("the response has status {status}"), !matches!(status, 404 | 410 | 429 | 500..))
-                }
-                Some(Err(failure)) if failure.kind() == FailureKind::Caller => return Err(failure),
-                Some(Err(failure)) => (failure.reason().to_owned(), !super::is_outage(&failure)),
-                None => (format!("no response within {:?}", self.timeout), false),
-            };
-            if is_final {
-                kind = FailureKind::Caller;
-                break;
+                (
+                    format!("the response has status {status}"),
+                    advice.is_none() && matches!(status, 404 | 410 | 429 | 500..),
+                )
             }
-        }
+            Some(Err(failure)) if failure.kind() == FailureKind::Caller => return Err(failure),
+            Some(Err(failure)) => (failure.reason().to_owned(), super::is_outage(&failure)),
+            None => (format!("no response within {TIMEOUT:?}"), true),
+        };
         let address = self.request.url.split(['/', '?']).nth(2).unwrap_or_default();
-        let advice = "check that the application runs there with an identity, and identity_audience and identity_url";
-        Err(Failure::new(kind, format!("{address}: {reason}")).with_advice(advice))
+        let kind = if is_outage { FailureKind::Connect } else { FailureKind::Caller };
+        Err(Failure::new(kind, format!("{address}: {reason}")).with_advice(advice.unwrap_or(ADVICE)))
     }
 
     fn token(&self, response: &Response) -> Option<SecretString> {

@@ -1,15 +1,17 @@
 //! The backoff for rejected logins, which all of a client's calls and background tasks share.
 //!
 //! After five failed logins with AppRole, userpass or LDAP, OpenBao locks the user or the whole role, for all clients.
-//! Its counter resets after a success, or after 15 minutes without an attempt.
+//! Its counter resets after a success, or after 15 minutes without a failure. Only [refusals](super::refusal) that it
+//! counts cause a long delay.
 
 use std::time::Duration;
 
-use crate::config::{Credential, Method};
+use super::refusal::Refusal;
+use super::{Loader, Method};
 use crate::error::{Code, Error};
 use crate::hash::{EMPTY, fnv1a};
 
-/// The longest delay for an auth method without a lockout, in seconds.
+/// The longest delay after a refusal that doesn't count towards a lockout, in seconds.
 const MAX_SHORT_DELAY: u64 = 30;
 
 /// How long an accepted inline credential is sent with concurrent requests before one request must test it again.
@@ -18,175 +20,148 @@ const TRUST: Duration = Duration::from_secs(5);
 /// What became of an attempt to log in.
 pub(crate) enum Outcome {
     Accepted,
-    /// The server rejected the credential with this error. `is_forbidden` is set for status 403, which a lockout causes.
-    Rejected {
-        error: Error,
-        is_forbidden: bool,
-    },
+    Refused(Refusal),
     /// It was sent but got no response, so the server may have counted it as a failed login.
     Lost,
     /// The credential wasn't checked, as in an outage.
     Unchecked,
 }
 
-#[derive(Debug)]
-struct Rejection {
-    reason: String,
-    is_forbidden: bool,
-    /// The attempts that the server has counted, or may have.
-    attempts: u32,
-    /// When the next attempt may be sent.
-    until: Duration,
-}
-
 /// An attempt in flight.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Attempt {
-    /// When it became due, if it follows a rejection. It is then counted in advance, because its call may be cancelled.
+    /// When it became due, if it follows a refusal. The next attempt is then scheduled in advance, because its call may
+    /// be cancelled.
     due: Option<Duration>,
+    is_counted: bool,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct LoginBackoff {
-    /// Whether the auth method has a lockout.
-    can_lock: bool,
-    rejection: Option<Rejection>,
+    /// Whether the auth method is known to have a lockout.
+    pub can_lock: bool,
+    refusal: Option<Refusal>,
+    /// The failures that the server has counted, or may have.
+    counted: u32,
+    /// The number of other refusals. Concurrent ones count as one.
+    uncounted: u32,
+    /// When the next attempt may be sent.
+    until: Duration,
     trusted_until: Duration,
-    /// The hash of the credential that was last loaded from a file.
+    /// The hash of the value that was last loaded.
     loaded: u64,
-    /// Whether a login function has ended a backoff with a new credential since the last successful login.
+    /// Whether a function has ended a backoff with a new value since the last successful login.
     was_replaced: bool,
 }
 
 impl LoginBackoff {
-    pub fn new(credential: Option<&Credential>) -> Self {
-        let can_lock = credential.is_some_and(can_lock);
-        Self { can_lock, rejection: None, trusted_until: Duration::ZERO, loaded: 0, was_replaced: false }
+    pub fn new(method: &Method) -> Self {
+        Self { can_lock: matches!(method, Method::AppRole { .. } | Method::Password { .. }), ..Self::default() }
     }
 
-    /// Ends the backoff if a file now holds a different credential.
-    pub fn loaded(&mut self, credential: &str) {
-        let hash = fnv1a(EMPTY, credential.as_bytes());
-        if std::mem::replace(&mut self.loaded, hash) != hash {
-            self.rejection = None;
+    /// Returns `true` if a different value from `loader` would end the backoff. A function may return a new JWT, secret
+    /// ID or one-time code each time, so it can end only the long backoff, and only once.
+    pub fn awaits_replacement(&self, loader: &Loader) -> bool {
+        matches!(loader, Loader::File(_)) || (self.risks_lockout() && !self.was_replaced)
+    }
+
+    /// Records the value that `loader` returned, which may end the backoff.
+    pub fn loaded(&mut self, loader: &Loader, value: &str) {
+        let hash = fnv1a(EMPTY, value.as_bytes());
+        if std::mem::replace(&mut self.loaded, hash) != hash && self.awaits_replacement(loader) {
+            self.reset();
+            self.was_replaced = true;
         }
     }
 
-    /// Like [`Self::loaded`] if the credential can cause a lockout. Any other computed credential, such as a signature,
-    /// differs each time, so that says nothing about the next login.
-    ///
-    /// A function may also return a new secret ID or one-time code each time, so it can end the backoff only once.
-    pub fn computed(&mut self, method: &Method, credential: &str) {
-        self.can_lock = method.can_lock(credential);
-        if self.can_lock && !self.was_replaced {
-            let was_rejected = self.rejection.is_some();
-            self.loaded(credential);
-            self.was_replaced = matches!(method, Method::Request(_)) && was_rejected && self.rejection.is_none();
-        }
-    }
-
-    /// Returns `true` if a different computed credential would end the backoff.
-    pub fn awaits_replacement(&self) -> bool {
-        self.risks_lockout() && !self.was_replaced
+    fn reset(&mut self) {
+        (self.refusal, self.counted, self.uncounted, self.was_replaced) = (None, 0, 0, false);
     }
 
     /// Returns `true` if one inline request must test the credential before others send it.
     pub fn needs_trial(&self, now: Duration) -> bool {
-        self.rejection.is_some() || (self.can_lock && now >= self.trusted_until)
+        self.refusal.is_some() || (self.can_lock && now >= self.trusted_until)
     }
 
     /// Returns `true` if another attempt would bring a lockout closer.
     pub fn risks_lockout(&self) -> bool {
-        self.can_lock && self.rejection.is_some()
+        self.refusal.as_ref().is_some_and(|refusal| refusal.is_counted)
     }
 
-    fn pending(&self, now: Duration) -> Option<&Rejection> {
-        self.rejection.as_ref().filter(|rejection| now < rejection.until)
+    fn pending(&self, now: Duration) -> Option<&Refusal> {
+        self.refusal.as_ref().filter(|_| now < self.until)
     }
 
-    /// Returns the last rejection if it is too early for another attempt.
+    /// Returns the last refusal if it is too early for another attempt.
     pub fn blocks(&self, now: Duration) -> Option<Error> {
-        self.pending(now).map(|rejection| Error::new(Code::AuthenticationFailed).because(rejection.reason.clone()))
+        self.pending(now).map(|refusal| refusal.error.clone())
     }
 
     /// Records that an attempt is being sent.
     pub fn begin(&mut self, now: Duration) -> Attempt {
-        let due = self.rejection.as_ref().map(|rejection| rejection.until);
-        self.count(now, 1);
-        Attempt { due }
+        let attempt = Attempt { due: self.refusal.as_ref().map(|_| self.until), is_counted: self.risks_lockout() };
+        self.counted = self.counted.saturating_add(attempt.is_counted.into());
+        self.schedule(now);
+        attempt
     }
 
     /// Records the outcome of an attempt, which followed `lost` uncounted attempts of the same call. Returns the new
     /// value of `lost`.
     pub fn finish(&mut self, now: Duration, attempt: Attempt, outcome: Outcome, lost: u32) -> u32 {
-        let is_counted = attempt.due.is_some();
+        if attempt.is_counted && matches!(outcome, Outcome::Lost) {
+            return lost;
+        }
+        self.counted = self.counted.saturating_sub(attempt.is_counted.into());
+        // A response to an attempt that was sent before the last refusal says nothing about the credential now.
+        let is_newest = attempt.due.is_some() || self.refusal.is_none();
+        self.until = attempt.due.unwrap_or(self.until);
         match outcome {
-            // A success that was sent before the last rejection says nothing about the credential now.
-            Outcome::Accepted if is_counted || self.rejection.is_none() => {
-                (self.rejection, self.trusted_until) = (None, now.saturating_add(TRUST));
-                self.was_replaced = false;
+            Outcome::Accepted if is_newest => {
+                self.reset();
+                self.trusted_until = now.saturating_add(TRUST);
             }
-            Outcome::Rejected { error, is_forbidden } => {
-                let before = self.rejection.take().map_or(0, |rejection| rejection.attempts);
-                // Without a lockout, concurrent rejections count as one.
-                let attempts =
-                    if self.can_lock { before.saturating_add(lost + u32::from(!is_counted)) } else { before };
-                let reason = error.reason().unwrap_or_default().to_owned();
-                self.rejection = Some(Rejection { reason, is_forbidden, attempts: attempts.max(1), until: now });
-                self.count(now, 0);
+            Outcome::Refused(refusal) if is_newest || refusal.is_counted => {
+                match refusal.is_counted {
+                    true => self.counted = self.counted.saturating_add(lost + 1),
+                    false => self.uncounted = self.uncounted.saturating_add(1),
+                }
+                self.can_lock |= refusal.is_counted;
+                self.refusal = Some(refusal);
+                self.schedule(now);
                 return 0;
             }
-            Outcome::Lost if self.can_lock => return lost + u32::from(!is_counted),
-            _ => {
-                if let (Some(rejection), Some(due)) = (&mut self.rejection, attempt.due) {
-                    (rejection.attempts, rejection.until) = (rejection.attempts.saturating_sub(1), due);
-                }
-            }
+            Outcome::Lost => return lost + 1,
+            _ => {}
         }
         lost
     }
 
-    /// Adds `more` attempts with a rejected credential, and schedules the next one.
-    fn count(&mut self, now: Duration, more: u32) {
-        let Some(rejection) = &mut self.rejection else { return };
-        rejection.attempts = rejection.attempts.saturating_add(more);
-        let seconds = match rejection.attempts {
-            attempts if !self.can_lock => MAX_SHORT_DELAY.min((1 << attempts.min(6)) / 2),
+    fn schedule(&mut self, now: Duration) {
+        let seconds = match self.counted {
+            _ if !self.risks_lockout() => MAX_SHORT_DELAY.min((1 << self.uncounted.min(6)) / 2),
             // A standby may have rejected a credential that it didn't know yet.
             1 => 2,
             2 => 118,
             // Long enough for OpenBao to reset its counter, and for a lockout to end.
             _ => 16 * 60,
         };
-        rejection.until = now.saturating_add(Duration::from_secs(seconds));
+        self.until = now.saturating_add(Duration::from_secs(seconds));
     }
 
     /// Adds the time of the next attempt to a login error, and the lockout if the auth method has one.
     pub fn explain(&self, now: Duration, error: Error) -> Error {
-        let Some(rejection) = self.pending(now).filter(|_| error.code() == Code::AuthenticationFailed) else {
+        let Some(refusal) = self.pending(now).filter(|_| error.code() == Code::AuthenticationFailed) else {
             return error;
         };
-        let wait = rejection.until.saturating_sub(now);
+        let wait = self.until.saturating_sub(now);
         let seconds = wait.as_secs() + u64::from(wait.subsec_nanos() > 0);
-        let lockout = match (self.can_lock, rejection.is_forbidden) {
-            (false, _) => "",
-            (true, false) => ", to avoid a lockout",
-            (true, true) => "; this may be a lockout after failed logins by any client: see sys/locked-users",
+        let lockout = match (refusal.is_counted, self.can_lock && refusal.is_forbidden) {
+            (true, _) => ", to avoid a lockout",
+            (_, true) => "; this may be a lockout after failed logins by any client: see sys/locked-users",
+            _ => "",
         };
         let reason = error.reason().unwrap_or_default();
         let reason = format!("{reason}; the next login attempt is in {seconds} s{lockout}");
         error.because(reason).after(Some(wait))
-    }
-}
-
-/// Returns `true` if failed logins with `credential` cause a lockout. LDAP uses `UserPass` at another mount.
-fn can_lock(credential: &Credential) -> bool {
-    match credential {
-        Credential::Inline(inner, _) => can_lock(inner),
-        Credential::AppRole { .. }
-        | Credential::AppRoleId { .. }
-        | Credential::WrappedAppRole { .. }
-        | Credential::UserPass { .. } => true,
-        _ => false,
     }
 }

@@ -2,51 +2,47 @@
 
 use secrecy::{ExposeSecret, SecretString};
 
-use super::{ComputedLogin, Credential, JwtSource, Method};
-use crate::config::draft::invalid;
+use super::{Loader, Login, Method, Source};
+use crate::config::invalid;
 use crate::error::Result;
 
 /// The maximum length of a token, role ID, secret ID, password or JWT, in bytes. Longer values exceed the header limits
 /// of common proxies.
 pub const MAX_CREDENTIAL: usize = 8192;
 
-impl Credential {
+impl Login {
     /// Validates every field.
-    pub(in crate::config) fn check(&self) -> Result<()> {
-        match self {
-            Self::None | Self::AutoAuth | Self::TokenFrom(_) | Self::HostToken => Ok(()),
-            Self::Elsewhere(inner, _) if matches!(**inner, Self::Inline(..)) => Err(invalid(
-                "auth_namespace",
-                "a credential that is sent with every request uses the request's namespace",
-            )),
-            Self::Elsewhere(inner, _) => inner.check(),
-            Self::AppRoleId { role_id, .. } => check_secret("role_id", role_id),
-            Self::Token(token) => check_token("token", token),
-            Self::TokenFile(path, _) => check_path("token_file", path),
-            Self::AppRole { role_id, secret_id, .. } => {
-                check_secret("role_id", role_id)?;
-                check_secret("secret_id", secret_id)
-            }
-            Self::WrappedAppRole { role_id, wrapping_token, .. } => {
-                check_secret("role_id", role_id)?;
-                check_token("wrapping_token", wrapping_token)
-            }
-            Self::UserPass { password, .. } => check_password("password", password),
-            Self::Computed { login: ComputedLogin(Method::AppRole { role_id, file }), .. } => {
-                check_secret("role_id", role_id)?;
-                check_path("secret_id_file", file)
-            }
-            Self::Computed { login: ComputedLogin(Method::Password { file, .. }), .. } => {
-                check_path("password_file", file)
-            }
-            Self::Computed { .. } => Ok(()),
-            Self::Jwt { jwt: JwtSource::Text(jwt), .. } => check_secret("jwt", jwt),
-            Self::Jwt { jwt: JwtSource::File(path), .. } => check_path("jwt_file", path),
-            Self::Certificate { .. } => Ok(()),
-            Self::Inline(inner, _) => match **inner {
-                Self::AppRole { .. } | Self::UserPass { .. } | Self::Jwt { .. } => inner.check(),
-                _ => Err(invalid("inline", "this credential can't be sent with every request")),
-            },
+    pub fn check(&self) -> Result<()> {
+        let may_be_inline = matches!(
+            (&self.method, &self.source),
+            (Method::AppRole { .. } | Method::Password { .. } | Method::Jwt { .. }, Source::Value(_))
+                | (Method::Jwt { .. }, Source::Loaded(Loader::File(_)))
+        );
+        if self.is_inline && self.namespace.is_some() {
+            let reason = "a credential that is sent with every request uses the request's namespace";
+            return Err(invalid("auth_namespace", reason));
+        }
+        if self.is_inline && !may_be_inline {
+            return Err(invalid("inline", "this credential can't be sent with every request"));
+        }
+        if let Method::AppRole { role_id } = &self.method {
+            check_secret("role_id", role_id)?;
+        }
+        match &self.source {
+            Source::Value(value) => self.check_value(self.method.parameter(), value),
+            Source::Wrapped { token, .. } => check_token("wrapping_token", token),
+            Source::Loaded(Loader::File(path)) => check_path(&format!("{}_file", self.method.parameter()), path),
+            Source::Loaded(_) | Source::None => Ok(()),
+        }
+    }
+
+    /// Validates the source's value, which `key` names.
+    pub(super) fn check_value(&self, key: &str, value: &SecretString) -> Result<()> {
+        match self.method {
+            Method::Token => check_token(key, value),
+            Method::Password { .. } => check_password(key, value),
+            Method::Aws | Method::Request => Ok(()),
+            _ => check_secret(key, value),
         }
     }
 }
@@ -78,7 +74,7 @@ pub(crate) fn check_secret(key: &str, secret: &SecretString) -> Result<()> {
 }
 
 /// Validates a password. It may contain any character, so only its size is limited.
-pub(crate) fn check_password(key: &str, secret: &SecretString) -> Result<()> {
+fn check_password(key: &str, secret: &SecretString) -> Result<()> {
     if secret.expose_secret().is_empty() {
         return Err(invalid(key, "it is empty"));
     }

@@ -1,117 +1,154 @@
-//! The steps from a credential to a token. Most credentials need only the login request. Others must first be loaded
-//! from a file or callback, or unwrapped.
+//! The steps from a credential to a token: loading or unwrapping its source, and then the login request.
 
 use std::sync::Arc;
 
+use base64ct::{Base64UrlUnpadded, Encoding};
 use secrecy::{ExposeSecret, SecretString};
+use serde::Serialize;
+use serde_json::Value;
 
-use crate::call::Call;
-use crate::call::auth::{LeasedProof, Login, LoginResponse, Proof, login_call_at};
+use super::{Loader, Login, Method, Source, check_token, refusal};
+use crate::call::auth::{LeasedProof, LoginResponse, Proof, Renewal};
 use crate::call::wrapping::{lookup_creation_path, unwrap_secret_id};
-use crate::config::{Credential, JwtSource, Method, Source, check_password, check_secret, check_token};
+use crate::call::{Call, Fields, Replay, RequestSpec, ServerResponse};
+use crate::config::invalid;
 use crate::error::{Code, Error, Result};
-use crate::secret::{SecretValue, from_json};
+use crate::http::{self, Header};
+use crate::secret::{SecretValue, from_json, to_body};
 use crate::uri::path::{ApiPath, Mount};
+
+/// The header names for inline login parameters. The suffixes are arbitrary but must differ. No login has more than two
+/// parameters.
+const INLINE_PARAMETERS: [&str; 2] = ["x-vault-inline-auth-parameter-1", "x-vault-inline-auth-parameter-2"];
+
+/// The header for the login's namespace, which is independent of the request's namespace.
+pub(crate) const INLINE_NAMESPACE: &str = "x-vault-inline-auth-namespace";
 
 /// The next step towards a token.
 #[derive(Debug)]
 pub(crate) enum LoginStep {
-    /// Load the credential from this source.
-    Load(Source),
-    /// Send this request.
+    Load(Loader),
     Send(Call<LoginResponse>),
-    /// The token is ready.
     Done(LeasedProof),
 }
 
-/// Returns the first step for `credential`, or the next one if it has been `loaded`.
-pub(super) fn first(credential: Option<&Credential>, loaded: Option<&SecretString>) -> Result<LoginStep> {
-    let Some(credential) = credential else { return Err(auth_error("the client has given up its credential")) };
-    let reason = match (credential, credential.source(), loaded) {
-        (_, Some(source), None) => return Ok(LoginStep::Load(source)),
-        (Credential::TokenFile(..) | Credential::TokenFrom(_) | Credential::HostToken, Some(source), Some(token)) => {
-            check_token(source.name(), token)?;
-            return Ok(LoginStep::Done(LeasedProof::lasting(Proof::Token(Arc::new(token.clone())))));
+impl Login {
+    /// Returns the first step towards a new token.
+    pub fn begin(&self) -> Result<LoginStep> {
+        match &self.source {
+            Source::None => self.request(None),
+            Source::Value(value) => self.request(Some(value)),
+            Source::Wrapped { token, role: Some(_) } => lookup_creation_path(token).map(LoginStep::Send),
+            Source::Wrapped { token, role: None } => unwrap_secret_id(token.clone()).map(LoginStep::Send),
+            Source::Loaded(loader) => Ok(LoginStep::Load(loader.clone())),
         }
-        (Credential::Computed { mount, login }, Some(source), Some(loaded)) => {
-            return computed(mount, &login.0, source.name(), loaded).map(LoginStep::Send);
-        }
-        (Credential::WrappedAppRole { wrapping_token, role: Some(_), .. }, ..) => {
-            return lookup_creation_path(wrapping_token).map(LoginStep::Send);
-        }
-        (Credential::WrappedAppRole { wrapping_token, .. }, ..) => {
-            return unwrap_secret_id(wrapping_token.clone()).map(LoginStep::Send);
-        }
-        (Credential::Inline(inner, _), ..) => match build_login(inner, loaded)? {
-            Some(login) => return Ok(LoginStep::Done(LeasedProof::lasting(login.headers()?))),
-            None => "this credential can't be sent with every request",
-        },
-        (Credential::None, ..) => "the client has no credential",
-        _ => match build_login(credential, loaded)? {
-            Some(login) => return login.call().map(LoginStep::Send),
-            None => "the token is no longer valid, and the client has no credential to log in again",
-        },
-    };
-    Err(auth_error(reason))
-}
+    }
 
-/// Builds the login request from what was loaded from the source `name`.
-fn computed(mount: &ApiPath, method: &Method, name: &str, loaded: &SecretString) -> Result<Call<LoginResponse>> {
-    let invalid = |reason| Error::new(Code::InvalidSetting).about(name.to_owned()).because(reason);
-    let json = || from_json(loaded.expose_secret().as_bytes()).map_err(|_| invalid("its result isn't JSON"));
-    match method {
-        Method::Jwt { role, .. } => {
-            check_secret(name, loaded).and_then(|()| Login::jwt(mount, Some(role), loaded).call())
+    /// Returns the step after [`LoginStep::Load`].
+    pub fn on_loaded(&self, value: SecretString) -> Result<LoginStep> {
+        self.check_value(self.loader().map_or("", Loader::name), &value)?;
+        match self.method {
+            Method::Token => Ok(LoginStep::Done(LeasedProof::lasting(Proof::Token(Arc::new(value))))),
+            _ => self.request(Some(&value)),
         }
-        Method::AppRole { role_id, .. } => {
-            check_secret(name, loaded).and_then(|()| Login::app_role(mount, role_id, loaded).call())
+    }
+
+    /// Returns the step after [`LoginStep::Send`].
+    pub fn on_response(&mut self, response: LoginResponse) -> Result<LoginStep> {
+        match (response, &mut self.source) {
+            (LoginResponse::Proof(grant), _) => return Ok(LoginStep::Done(grant)),
+            (LoginResponse::CreationPath(path), Source::Wrapped { role, .. }) => {
+                if let (Some(mount), Some(role)) = (&self.mount, &role) {
+                    check_creation_path(mount, role, &path)?;
+                }
+                *role = None;
+            }
+            (LoginResponse::SecretId(id), source @ Source::Wrapped { .. }) => *source = Source::Value(Arc::new(id)),
+            // Another call has unwrapped the secret ID in the meantime.
+            _ => {}
         }
-        Method::Password { name: user, .. } => {
-            check_password(name, loaded).and_then(|()| Login::user_pass(mount, user, loaded).call())
-        }
-        Method::Aws(_) => login_call_at(&format!("auth/{}/login", mount.wire()), &json()?),
-        Method::Request(_) => {
-            let mut request = json()?;
-            let path = request.expose().get("path").and_then(|path| ApiPath::parse(path.as_str()?).ok());
-            let path = path.filter(|path| path.wire().strip_prefix("auth/").is_some_and(|rest| rest.contains('/')));
-            let path = path.ok_or_else(|| invalid("it must return a path below auth/, such as auth/gcp/login"))?;
-            let body = request.expose_mut().get_mut("body").filter(|body| body.is_object());
-            let body = SecretValue::from(body.ok_or_else(|| invalid("it must return an object as the body"))?.take());
-            login_call_at(path.wire(), &body)
-        }
+        self.begin()
+    }
+
+    /// Builds the login with the source's `value`: a request of its own, or the headers of inline authentication.
+    fn request(&self, value: Option<&SecretString>) -> Result<LoginStep> {
+        let failed = |reason| Err(Error::new(Code::AuthenticationFailed).because(reason));
+        let (source, value) = (self.loader().map_or("", Loader::name), value.map(ExposeSecret::expose_secret));
+        let json =
+            || from_json(value.unwrap_or_default().as_bytes()).map_err(|_| invalid(source, "its result isn't JSON"));
+        let mut path = format!("auth/{}/login", self.mount.as_ref().map_or("", ApiPath::wire));
+        let subject = match &self.method {
+            Method::None => return failed("the client has no credential"),
+            Method::AutoAuth | Method::Token => {
+                return failed("the token is no longer valid, and the client has no credential to log in again");
+            }
+            Method::AppRole { role_id } => Some(("role_id", role_id.expose_secret())),
+            Method::Password { name } => {
+                path = format!("{path}/{}", name.wire());
+                None
+            }
+            Method::Jwt { role } => role.as_deref().map(|role| ("role", role)),
+            Method::Certificate { name } => name.as_deref().map(|name| ("name", name)),
+            Method::Aws => return post(&path, &json()?),
+            Method::Request => {
+                let (path, body) = split_request(json()?).map_err(|reason| invalid(source, reason))?;
+                return post(path.wire(), &body);
+            }
+        };
+        let parameters: Vec<_> = subject.into_iter().chain(value.map(|it| (self.method.parameter(), it))).collect();
+        if self.is_inline { inline(path, &parameters) } else { post(&path, &Fields(&parameters)) }
     }
 }
 
-fn auth_error(reason: &'static str) -> Error {
-    Error::new(Code::AuthenticationFailed).because(reason)
+/// Returns the path and the body in a login function's result.
+fn split_request(mut request: SecretValue) -> Result<(ApiPath, SecretValue), &'static str> {
+    let path = request.expose().get("path").and_then(|path| ApiPath::parse(path.as_str()?).ok());
+    let path = path.filter(|path| path.wire().strip_prefix("auth/").is_some_and(|rest| rest.contains('/')));
+    let path = path.ok_or("it must return a path below auth/, such as auth/gcp/login")?;
+    let body = request.expose_mut().get_mut("body").filter(|body| body.is_object());
+    Ok((path, body.ok_or("it must return an object as the body")?.take().into()))
 }
 
-/// Builds the login request. Returns `None` if the credential can't log in or its file hasn't been read yet.
-fn build_login<'a>(credential: &'a Credential, loaded: Option<&'a SecretString>) -> Result<Option<Login<'a>>> {
-    Ok(Some(match credential {
-        Credential::AppRole { mount, role_id, secret_id } => Login::app_role(mount, role_id, secret_id),
-        Credential::AppRoleId { mount, role_id } => Login::app_role_id(mount, role_id),
-        Credential::UserPass { mount, name, password, .. } => Login::user_pass(mount, name, password),
-        Credential::Certificate { mount, name, .. } => Login::cert(mount, name.as_deref()),
-        Credential::Jwt { mount, role, jwt, .. } => {
-            let jwt = match (jwt, loaded) {
-                (JwtSource::Text(jwt), _) => jwt,
-                (JwtSource::File(path), Some(jwt)) => {
-                    check_secret(path, jwt)?;
-                    jwt
-                }
-                (JwtSource::File(_), None) => return Ok(None),
-            };
-            Login::jwt(mount, role.as_deref(), jwt)
+/// Posts `body` to a login endpoint. It is safe to retry: a second login only creates a second token, which expires
+/// with its lease. A single-use secret ID is consumed by the first attempt, so the retry is rejected.
+fn post(path: &str, body: &impl Serialize) -> Result<LoginStep> {
+    let call = Call::with_body(http::Method::Post, format!("/v1/{path}"), Replay::Harmless, body, parse)?;
+    Ok(LoginStep::Send(call.unauthenticated().bypassing_cache()))
+}
+
+fn inline(path: String, parameters: &[(&str, &str)]) -> Result<LoginStep> {
+    let mut headers = vec![Header::secret("x-vault-inline-auth-path", Arc::new(path.into()))];
+    for (name, (key, value)) in INLINE_PARAMETERS.into_iter().zip(parameters) {
+        let json = to_body(&Fields(&[("key", *key), ("value", *value)]))?;
+        headers.push(Header::secret(name, Arc::new(Base64UrlUnpadded::encode_string(json.as_ref()).into())));
+    }
+    Ok(LoginStep::Done(LeasedProof::lasting(Proof::Inline(headers.into()))))
+}
+
+fn parse(spec: &RequestSpec, response: ServerResponse) -> Result<LoginResponse> {
+    match refusal::of_login(spec, &response.response, response.error_response) {
+        Some(refusal) if response.in_doubt && refusal.is_counted => {
+            return Err(refusal.error.because("an earlier attempt may have succeeded and used up the secret ID"));
         }
-        _ => return Ok(None),
-    }))
+        Some(refusal) if response.is_success() => return Err(refusal.error),
+        Some(refusal) => return Err(refusal.error.with_response(response.response)),
+        None => {}
+    }
+    let (token, lease, num_uses) = response.auth_as(spec, |mut auth| {
+        let (lease, num_uses): (Renewal, _) = (auth.parse()?, auth.get("num_uses").filter(|uses| *uses > 0));
+        let Value::String(token) = auth.take("client_token").take() else { return None };
+        Some((SecretString::from(token), lease, num_uses))
+    })?;
+    // The token will be sent in headers, so it must be a valid header value.
+    check_token("client_token", &token).map_err(|_| {
+        Error::new(Code::MalformedAnswer).about(spec.path().to_owned()).because("the token contains illegal characters")
+    })?;
+    Ok(LoginResponse::Proof(LeasedProof { num_uses, ..lease.of(Proof::Token(Arc::new(token))) }))
 }
 
 /// Checks that a wrapping token's creation path is the role's `secret-id` endpoint. If not, the token may have been
 /// swapped. Role names are case-insensitive ASCII, and OpenBao 2.7 lowercases them in this path.
-pub(super) fn check_creation_path(mount: &ApiPath, role: Option<&Mount>, path: &str) -> Result<()> {
-    let Some(role) = role else { return Ok(()) };
+fn check_creation_path(mount: &ApiPath, role: &Mount, path: &str) -> Result<()> {
     let expected = format!("auth/{}/role/{}/secret-id", mount.decoded(), role.decoded());
     let name = path.strip_prefix(&format!("auth/{}/role/", mount.decoded()));
     let name = name.and_then(|name| name.strip_suffix("/secret-id"));
@@ -120,11 +157,4 @@ pub(super) fn check_creation_path(mount: &ApiPath, role: Option<&Mount>, path: &
     }
     let reason = "the wrapping token is for something else: someone may have replaced it";
     Err(Error::new(Code::AuthenticationFailed).about(expected).because(reason))
-}
-
-/// Removes what editors add to a file: a byte-order mark and the final line break.
-pub(super) fn trim_file(content: &SecretString) -> SecretString {
-    let text = content.expose_secret();
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    text.strip_suffix("\r\n").or_else(|| text.strip_suffix('\n')).unwrap_or(text).into()
 }

@@ -1,6 +1,6 @@
 //! The login state machine: loads credentials and sends login requests, each with its own retries.
 //!
-//! [`crate::session::login_step`] decides the next step. The parent module decides when to log in, and shares the
+//! [`crate::login`] decides the next step. The parent module decides when to log in, and shares the
 //! result with other calls.
 
 use std::ops::ControlFlow;
@@ -11,11 +11,10 @@ use super::retry::{Progress, RetriedRequest};
 use super::{Input, Step};
 use crate::call::auth::{LeasedProof, LoginResponse};
 use crate::call::{Bearer, Call};
-use crate::config::Source;
 use crate::error::{Code, Error, Result};
+use crate::login::{Loader, LoginStep};
 use crate::route::{Route, Routing};
 use crate::session::Session;
-use crate::session::login_step::LoginStep;
 use crate::session::token::Purpose;
 use crate::shared_request::Requester;
 
@@ -26,7 +25,7 @@ const LOAD_LIMIT: Duration = Duration::from_secs(5);
 pub(super) type LoginProgress = ControlFlow<Result<(LeasedProof, Duration)>, Step>;
 
 #[derive(Debug)]
-pub(super) struct Login {
+pub(super) struct LoginRun {
     pub requester: Requester,
     pub purpose: Purpose,
     pub began: Duration,
@@ -45,7 +44,7 @@ enum Stage {
     Requesting(Call<LoginResponse>, Box<RetriedRequest>),
 }
 
-impl Login {
+impl LoginRun {
     pub fn new(requester: Requester, purpose: Purpose, began: Duration, until: Duration) -> Self {
         Self {
             requester,
@@ -71,14 +70,15 @@ impl Login {
                 let sent = if matches!(self.stage, Stage::Loading) { now } else { self.sent };
                 ControlFlow::Break(Ok((grant, sent)))
             }
-            Ok(LoginStep::Load(source)) => {
+            Ok(LoginStep::Load(loader)) => {
                 self.stage = Stage::Loading;
-                if let Some(error) = session.tokens.blocks_loading(now) {
+                let backoff = &session.tokens.backoff;
+                if let Some(error) = backoff.blocks(now).filter(|_| !backoff.awaits_replacement(&loader)) {
                     return ControlFlow::Break(Err(error));
                 }
                 let left = self.until.saturating_sub(now);
-                let limit = if matches!(source, Source::File(..)) { LOAD_LIMIT.min(left) } else { left };
-                ControlFlow::Continue(Step::Load(source, limit))
+                let limit = if matches!(loader, Loader::File(..)) { LOAD_LIMIT.min(left) } else { left };
+                ControlFlow::Continue(Step::Load(loader, limit))
             }
             Ok(LoginStep::Send(call)) => {
                 let call = session.tokens.in_login_namespace(call);
@@ -109,7 +109,7 @@ impl Login {
         input: Input,
     ) -> LoginProgress {
         let next = match (&mut self.stage, input) {
-            (Stage::Loading, Input::Loaded(loaded)) => session.tokens.loaded(loaded),
+            (Stage::Loading, Input::Loaded(loaded)) => loaded.and_then(|value| session.tokens.loaded(value)),
             (Stage::Loading, _) => Err(Error::new(Code::Internal).because("a login received an unexpected input")),
             (Stage::Requesting(call, request), input) => {
                 let progress = if request.carries_credential() {
@@ -129,7 +129,7 @@ impl Login {
                     result if session.tokens.unwraps(&call.spec) => unwrapped(session, result, request.in_doubt),
                     // Another call may have unwrapped the secret ID in the meantime. If so, use it.
                     Err(error) if error.code() == Code::WrappingTokenSpent => session.tokens.unwrapped().ok_or(error),
-                    result => result.and_then(|result| session.tokens.on_login_response(result)),
+                    result => result.and_then(|result| session.tokens.login.on_response(result)),
                 }
             }
         };
@@ -161,7 +161,7 @@ impl Login {
         {
             session.tokens.lost_unwraps -= u32::from(!request.in_doubt);
             if let Ok(result) = response.and_then(|response| call.parse(response)) {
-                let _ = session.tokens.on_login_response(result);
+                let _ = session.tokens.login.on_response(result);
             }
         }
     }
@@ -173,7 +173,7 @@ fn unwrapped(session: &mut Session, result: Result<LoginResponse>, in_doubt: boo
         session.tokens.lost_unwraps -= 1;
     }
     match result {
-        Ok(result) => session.tokens.on_login_response(result),
+        Ok(result) => session.tokens.login.on_response(result),
         Err(error) if in_doubt => {
             let reason = "the unwrap response was lost, and probably the secret ID with it";
             Err(error.because(reason).into_indeterminate())

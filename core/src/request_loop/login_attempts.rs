@@ -1,4 +1,4 @@
-//! Applies the [login backoff](crate::session::login_backoff) to each attempt that carries the client's credential: a
+//! Applies the [login backoff](crate::login::backoff) to each attempt that carries the client's credential: a
 //! login, or any request with inline authentication. OpenBao counts a retry on another node like any other attempt.
 
 use std::time::Duration;
@@ -6,12 +6,12 @@ use std::time::Duration;
 use super::retry::{Progress, RetriedRequest};
 use super::verdict::{self, Verdict};
 use super::{Input, Step};
-use crate::call::auth::{LOGIN_REJECTED, Proof, mfa_error, refusal_cause, requires_mfa};
+use crate::call::auth::Proof;
 use crate::call::response::ErrorResponse;
-use crate::error::Code;
 use crate::http::{FailureKind, Response};
+use crate::login::backoff::{Attempt, Outcome};
+use crate::login::refusal;
 use crate::session::Session;
-use crate::session::login_backoff::{Attempt, Outcome};
 
 /// The login attempts of one request.
 #[derive(Debug, Default)]
@@ -50,7 +50,7 @@ impl LoginAttempts {
         let progress = request.step(session, now, input);
         // The query for the leader that may follow a redirect has another target, and no credential.
         if matches!(&progress, Progress::Next(Step::Send(sent, _)) if sent.target == request.spec.target) {
-            if let Some(error) = blocked.filter(|_| session.tokens.backoff.risks_lockout()) {
+            if let Some(error) = blocked.filter(|_| session.tokens.backoff.can_lock) {
                 request.take_back();
                 return Progress::TokenDead(error);
             }
@@ -65,33 +65,23 @@ impl RetriedRequest {
     pub(super) fn carries_credential(&self) -> bool {
         match &self.proof {
             Some(proof) => matches!(proof, Proof::Inline(..)),
-            None => self.spec.path().starts_with("auth/"),
+            None => self.spec.is_login(),
         }
     }
 }
 
 /// Returns what a response says about the credential.
 fn outcome(request: &RetriedRequest, response: &Response) -> Outcome {
-    let (spec, status) = (&request.spec, response.status());
-    let is_login = request.proof.is_none();
-    let error = match verdict::of_response(spec, response) {
-        Verdict::Success if is_login && requires_mfa(response) => mfa_error(spec),
-        Verdict::Success => return Outcome::Accepted,
-        Verdict::Refused(refusal) => {
-            let error = refusal.into_error(spec, status);
-            let cause = refusal_cause(response).filter(|_| is_login);
-            match error.code() {
-                Code::AuthenticationFailed => cause.into_iter().fold(error, |error, cause| error.because(cause)),
-                Code::RequestRejected | Code::PermissionDenied if is_login => {
-                    error.because(cause.unwrap_or(LOGIN_REJECTED))
-                }
-                _ if is_login || refusal == ErrorResponse::Foreign => return Outcome::Unchecked,
-                // The inline login succeeded, and the request itself failed.
-                _ => return Outcome::Accepted,
-            }
-        }
+    let (spec, is_inline) = (&request.spec, request.proof.is_some());
+    let refused = |failure| refusal::of_login(spec, response, failure).map(Outcome::Refused);
+    match verdict::of_response(spec, response) {
+        Verdict::Success if is_inline => Outcome::Accepted,
+        Verdict::Success => refused(None).unwrap_or(Outcome::Accepted),
+        Verdict::Refused(ErrorResponse::Foreign) => Outcome::Unchecked,
+        // The inline login succeeded, and the request itself failed.
+        Verdict::Refused(failure) if is_inline && !failure.rejects_login() => Outcome::Accepted,
+        Verdict::Refused(failure) => refused(Some(failure)).unwrap_or(Outcome::Unchecked),
         // This includes a plain 403 for an inline request, which some endpoints return for a valid credential.
-        _ => return Outcome::Unchecked,
-    };
-    Outcome::Rejected { error, is_forbidden: status == 403 }
+        _ => Outcome::Unchecked,
+    }
 }

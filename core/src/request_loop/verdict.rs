@@ -96,6 +96,12 @@ pub(super) fn of_response(spec: &RequestSpec, response: &Response) -> Verdict {
     {
         return verdict;
     }
+    if (inline_auth_failed || spec.is_login())
+        && let Some(error) = crate::login::refusal::outage(spec, response)
+    {
+        // The node itself is healthy, and quick retries would only add to the identity provider's load.
+        return Verdict::AttemptError(AttemptError { executed: Executed::No, scope: Scope::Throttled, error });
+    }
     // A response to HEAD has no body to parse.
     let error_response = match spec.method {
         Method::Head if spec.is_node_status => ErrorResponse::Document,

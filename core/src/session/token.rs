@@ -5,15 +5,12 @@ use std::time::Duration;
 
 use secrecy::{ExposeSecret, SecretString};
 
-use super::login_backoff::LoginBackoff;
-use super::login_step::{LoginStep, check_creation_path, first, trim_file};
-use crate::call::auth::{LeasedProof, LoginResponse, Proof, Renewal, look_up_lease, renew_proof};
-use crate::call::wrapping::unwrap_secret_id;
+use crate::call::auth::{LeasedProof, Proof, Renewal, look_up_lease, renew_proof};
 use crate::call::{Call, Replay, RequestSpec};
-use crate::config::{Credential, Source};
+use crate::config::Credential;
 use crate::error::{Code, Error, Result};
-use crate::http::{Failure, FailureKind};
-use crate::identity::is_outage;
+use crate::login::backoff::LoginBackoff;
+use crate::login::{Loader, Login, LoginStep, Method, Source};
 use crate::rules::{Rule, Rules};
 use crate::shared_request::{LEASE, Requester, SharedRequest, Waiter};
 
@@ -102,13 +99,11 @@ pub(crate) enum Renewed {
 
 #[derive(Debug)]
 pub(crate) struct Tokens {
-    credential: Option<Credential>,
-    /// The login namespace, if it differs from the client's.
-    namespace: Option<Arc<str>>,
+    pub login: Login,
     token: Option<Token>,
     generations: u64,
     /// The in-flight login, renewal, replacement or inline trial.
-    login: SharedRequest,
+    request: SharedRequest,
     pub backoff: LoginBackoff,
     /// How long before expiry a token is renewed.
     threshold: Duration,
@@ -122,33 +117,29 @@ pub(crate) struct Tokens {
     pub lost_unwraps: u32,
     /// Whether a server has accepted any token of this client.
     pub was_accepted: bool,
+    /// Whether the last login failed, or the server rejected a token that has no replacement.
+    pub is_failing: bool,
 }
 
 impl Tokens {
     pub fn new(credential: Option<Credential>, threshold: Duration) -> Self {
-        let (credential, namespace) = match credential {
-            Some(Credential::Elsewhere(credential, namespace)) => (Some(*credential), Some(namespace)),
-            credential => (credential, None),
-        };
-        let given = match &credential {
-            Some(Credential::Token(text)) => Some(Arc::new(text.clone())),
-            // Use an empty token, which is never sent, so that the agent adds its own.
-            Some(Credential::AutoAuth) => Some(Arc::default()),
-            _ => None,
-        };
-        let is_looked_up = matches!(credential, Some(Credential::Token(_))) && !threshold.is_zero();
+        let login = credential.as_ref().map(Login::from).unwrap_or_default();
+        // An empty token is never sent, so that the agent adds its own.
+        let given =
+            login.supplied_token().cloned().or_else(|| matches!(login.method, Method::AutoAuth).then(Arc::default));
+        let is_looked_up = login.supplied_token().is_some() && !threshold.is_zero();
         let mut tokens = Self {
-            backoff: LoginBackoff::new(credential.as_ref()),
-            credential,
-            namespace,
+            backoff: LoginBackoff::new(&login.method),
+            login,
             token: None,
             generations: 0,
-            login: SharedRequest::default(),
+            request: SharedRequest::default(),
             threshold,
             unknown: is_looked_up.then(UnknownLease::default),
             dead: None,
             lost_unwraps: 0,
             was_accepted: false,
+            is_failing: false,
         };
         if let Some(token) = given {
             tokens.put(Proof::Token(token), None, None);
@@ -166,7 +157,7 @@ impl Tokens {
             is_due: false,
             reported_expiry: None,
         });
-        self.dead = None;
+        (self.dead, self.is_failing) = (None, false);
     }
 
     /// Decides how a request gets its token. A supplied token is used immediately, and only looked up seconds later.
@@ -177,9 +168,9 @@ impl Tokens {
             && let Some((proof, generation)) = self.reserve_use()
         {
             if self.is_inline() && self.backoff.needs_trial(now) {
-                return Ok(match self.login.in_flight(now) {
+                return Ok(match self.request.in_flight(now) {
                     Some((waiter, left)) => Need::Wait(waiter, left),
-                    None => Need::Trial(self.login.begin(now, LEASE), proof, generation),
+                    None => Need::Trial(self.request.begin(now, LEASE), proof, generation),
                 });
             }
             // Don't renew a limited-use token: the renewal would take a use that another request may have reserved.
@@ -190,32 +181,32 @@ impl Tokens {
                 (None, None) => false,
             };
             let is_due = is_due | self.token.as_mut().is_some_and(|token| std::mem::take(&mut token.is_due));
-            if !is_due || self.login.is_in_flight(now) {
+            if !is_due || self.request.is_in_flight(now) {
                 return Ok(Need::Use(proof, generation));
             }
             let (step, purpose) = match (proof.token(), lease) {
-                (_, None) if self.is_loaded() => (self.step(None)?, Purpose::Replacement),
+                (_, None) if self.is_loaded() => (self.login.begin()?, Purpose::Replacement),
                 (Some(token), None) => (LoginStep::Send(look_up_lease(token.clone())), Purpose::Renewal),
                 (Some(token), Some(lease)) if lease.renewable && may_renew => {
                     (LoginStep::Send(renew_proof(token.clone())), Purpose::Renewal)
                 }
-                (_, Some(_)) if self.logs_in() => (self.step(None)?, Purpose::Replacement),
+                (_, Some(_)) if self.logs_in() => (self.login.begin()?, Purpose::Replacement),
                 _ => return Ok(Need::Use(proof, generation)),
             };
-            return Ok(Need::Get(self.login.begin(now, LEASE), step, purpose, Some((proof, generation))));
+            return Ok(Need::Get(self.request.begin(now, LEASE), step, purpose, Some((proof, generation))));
         }
-        if let Some((waiter, left)) = self.login.in_flight(now)
+        if let Some((waiter, left)) = self.request.in_flight(now)
             && rules.is_active(Rule::OneLogIn)
         {
             return Ok(Need::Wait(waiter, left));
         }
-        let step = self.step(None)?;
-        Ok(Need::Get(self.login.begin(now, LEASE), step, Purpose::Login, None))
+        let step = self.login.begin()?;
+        Ok(Need::Get(self.request.begin(now, LEASE), step, Purpose::Login, None))
     }
 
     /// Makes the next request renew the token, or replace it if it can't be renewed.
     pub fn refresh(&mut self, now: Duration) -> Refresh {
-        if let Some((waiter, limit)) = self.login.in_flight(now) {
+        if let Some((waiter, limit)) = self.request.in_flight(now) {
             return Refresh::InFlight(waiter, limit);
         }
         let is_replaceable = self.logs_in() || self.is_loaded() || self.unknown.is_some();
@@ -253,7 +244,7 @@ impl Tokens {
 
     /// Returns `true` if the token itself comes from a file or a function.
     fn is_loaded(&self) -> bool {
-        !self.logs_in() && self.credential.as_ref().is_some_and(|credential| credential.source().is_some())
+        !self.logs_in() && self.login.loader().is_some()
     }
 
     /// Returns the current token and reserves one of its uses. `None` if there is no token or no use left.
@@ -274,7 +265,8 @@ impl Tokens {
     /// response doesn't reveal it, and the denied request spends the token.
     pub fn explain(&self, error: Error) -> Error {
         let is_denial = matches!(error.code(), Code::PermissionDenied | Code::AuthenticationFailed);
-        let is_supplied = matches!(self.credential, Some(Credential::Token(_) | Credential::TokenFile(..)));
+        let is_supplied =
+            matches!(self.login.method, Method::Token) && matches!(self.login.loader(), None | Some(Loader::File(_)));
         if is_denial && is_supplied && !self.was_accepted {
             return error.with_hint("a wrapping token is denied like this too, and must be unwrapped instead");
         }
@@ -284,97 +276,49 @@ impl Tokens {
     /// Directs a login or token call to the login namespace. OpenBao renews a token only in the namespace that issued
     /// it.
     pub fn in_login_namespace<T>(&self, call: Call<T>) -> Call<T> {
-        match &self.namespace {
+        match &self.login.namespace {
             Some(namespace) => call.in_namespace(namespace),
             None => call,
         }
     }
 
-    fn step(&self, loaded: Option<&SecretString>) -> Result<LoginStep> {
-        first(self.credential.as_ref(), loaded)
-    }
-
-    /// Returns the last rejection if it is too early to compute another login, which would query the issuer in vain.
-    pub fn blocks_loading(&self, now: Duration) -> Option<Error> {
-        let is_computed = matches!(self.credential, Some(Credential::Computed { .. }));
-        self.backoff.blocks(now).filter(|_| is_computed && !self.backoff.awaits_replacement())
-    }
-
     /// Returns the next step after loading the credential.
-    pub fn loaded(&mut self, loaded: std::result::Result<SecretString, Failure>) -> Result<LoginStep> {
-        let source = self.credential.as_ref().and_then(Credential::source);
-        let error = |code| Error::new(code).about(source.as_ref().map_or("", Source::name).to_owned());
-        let text = loaded.map_err(|failure| {
-            let code = match &source {
-                Some(Source::File(..)) => Code::InvalidSetting,
-                _ if failure.kind() == FailureKind::Timeout => Code::DeadlineExceeded,
-                Some(Source::Identity(_) | Source::Aws(_)) if is_outage(&failure) => Code::ServerUnreachable,
-                Some(Source::Identity(_) | Source::Aws(_)) => Code::AuthenticationFailed,
-                _ => Code::LocalIo,
-            };
-            failure.advice.into_iter().fold(error(code), Error::with_advice).because(failure.into_reason())
-        })?;
-        let text = trim_file(&text);
-        match (&self.credential, text.expose_secret()) {
-            (Some(Credential::Computed { login, .. }), text) => self.backoff.computed(&login.0, text),
-            (_, text) => self.backoff.loaded(text),
-        }
-        let step = self.step(Some(&text))?;
-        match (&step, self.dead.take()) {
+    pub fn loaded(&mut self, value: SecretString) -> Result<LoginStep> {
+        let Some(loader) = self.login.loader() else { return self.login.begin() };
+        self.backoff.loaded(loader, value.expose_secret());
+        match (self.login.on_loaded(value)?, self.dead.take()) {
             (LoginStep::Done(grant), Some(dead)) if grant.proof.is(&dead) => {
-                Err(error(Code::AuthenticationFailed).because("it still holds a token that the server rejects"))
+                let error = Error::new(Code::AuthenticationFailed).about(loader.name().to_owned());
+                Err(error.because("it still holds a token that the server rejects"))
             }
-            _ => Ok(step),
-        }
-    }
-
-    /// Returns the next step after a server response.
-    pub fn on_login_response(&mut self, response: LoginResponse) -> Result<LoginStep> {
-        match (response, &mut self.credential) {
-            (LoginResponse::Proof(grant), _) => Ok(LoginStep::Done(grant)),
-            (
-                LoginResponse::CreationPath(path),
-                Some(Credential::WrappedAppRole { mount, role, wrapping_token, .. }),
-            ) => {
-                check_creation_path(mount, role.as_ref(), &path)?;
-                // Clear the role, so that a later login doesn't repeat the check.
-                *role = None;
-                unwrap_secret_id(wrapping_token.clone()).map(LoginStep::Send)
-            }
-            (LoginResponse::SecretId(secret_id), Some(Credential::WrappedAppRole { mount, role_id, .. })) => {
-                let (mount, role_id) = (mount.clone(), role_id.clone());
-                self.credential = Some(Credential::AppRole { mount, role_id, secret_id });
-                self.step(None)
-            }
-            _ => self.step(None),
+            (step, _) => Ok(step),
         }
     }
 
     /// Returns the next step if another call has unwrapped the secret ID in the meantime.
     pub fn unwrapped(&self) -> Option<LoginStep> {
-        let is_wrapped = matches!(self.credential, Some(Credential::WrappedAppRole { .. }) | None);
-        self.step(None).ok().filter(|_| !is_wrapped)
+        self.login.begin().ok().filter(|_| matches!(self.login.source, Source::Value(_)))
     }
 
     /// Returns `true` if `spec` unwraps the secret ID, the only login step that can't be retried.
     pub fn unwraps(&self, spec: &RequestSpec) -> bool {
-        matches!(self.credential, Some(Credential::WrappedAppRole { .. })) && spec.replay == Replay::Unsafe
+        matches!(self.login.source, Source::Wrapped { .. }) && spec.replay == Replay::Unsafe
     }
 
     /// Returns `true` if the application supplied the token. It may be renewed elsewhere, so it is used until rejected.
     fn is_supplied(&self) -> bool {
-        matches!(self.credential, Some(Credential::Token(_)))
+        self.login.supplied_token().is_some()
     }
 
     /// Extends the requester's claim on the shared login. Returns `false` if it stalled and another call took over.
     pub fn extend(&mut self, requester: &Requester, now: Duration) -> bool {
-        self.login.extend(requester, now.saturating_add(LEASE))
+        self.request.extend(requester, now.saturating_add(LEASE))
     }
 
     /// Completes a login or replacement with a token that was requested at `sent`.
     pub fn obtained(&mut self, requester: &Requester, grant: LeasedProof, sent: Duration) {
         // If another call took over, its token is the one in use.
-        if self.login.finish(requester, None) {
+        if self.request.finish(requester, None) {
             let lease = self.lease(&grant, sent);
             self.put(grant.proof, lease, grant.num_uses);
         }
@@ -382,12 +326,12 @@ impl Tokens {
 
     /// Ends an inline trial, so that its waiters check the backoff again.
     pub fn end_trial(&mut self, requester: &Requester) {
-        self.login.finish(requester, None);
+        self.request.finish(requester, None);
     }
 
     /// Fails a login, and passes the error to all waiters with deadlines up to `until`.
     pub fn failed(&mut self, requester: &Requester, error: Error, until: Duration) {
-        self.login.finish(requester, Some(Err((error, until))));
+        self.is_failing |= self.request.finish(requester, Some(Err((error, until))));
     }
 
     /// Completes a renewal, or a failed replacement, of the token `generation`. If there was no response, it is retried
@@ -396,7 +340,7 @@ impl Tokens {
     /// Returns `true` if the lease was unknown before, in which case it may be about to expire.
     pub fn renewed(&mut self, requester: &Requester, generation: Generation, renewed: Renewed, now: Duration) -> bool {
         let before = self.token.as_ref().filter(|token| token.generation == generation).map(|token| token.lease);
-        let (true, Some(before)) = (self.login.finish(requester, None), before) else { return false };
+        let (true, Some(before)) = (self.request.finish(requester, None), before) else { return false };
         let lease = match (renewed, before) {
             (Renewed::NoResponse, None) => {
                 self.unknown.iter_mut().for_each(|unknown| unknown.postpone(now));
@@ -453,17 +397,17 @@ impl Tokens {
 
     /// Returns `true` if the credential is sent with every request instead of a token.
     pub fn is_inline(&self) -> bool {
-        matches!(self.credential, Some(Credential::Inline(..)))
+        self.login.is_inline
     }
 
     /// Returns `true` if an Agent or Proxy adds its own token.
     pub fn is_auto_auth(&self) -> bool {
-        matches!(self.credential, Some(Credential::AutoAuth))
+        matches!(self.login.method, Method::AutoAuth)
     }
 
     /// Returns `true` if the client can log in whenever it needs a new token.
     pub fn logs_in(&self) -> bool {
-        self.credential.as_ref().is_some_and(Credential::logs_in)
+        self.login.logs_in()
     }
 
     /// Drops the rejected token `generation` if it can be replaced. Returns `true` if a new token can be obtained by a
@@ -482,15 +426,15 @@ impl Tokens {
 
     /// Drops the credential, so that no new token can be obtained, and returns the current token.
     pub fn retire(&mut self) -> Option<Arc<SecretString>> {
-        self.credential = None;
+        self.login.namespace = std::mem::take(&mut self.login).namespace;
         self.token.as_ref().and_then(|token| token.proof.token().cloned())
     }
 
     /// Zeroizes the token and the credential, and cancels any in-flight login. Drop the returned requester after
     /// releasing the lock, to wake its waiters.
     pub fn forget(&mut self) -> Option<Requester> {
-        (self.token, self.dead, self.credential) = (None, None, None);
-        self.login.stop()
+        (self.token, self.dead, self.login) = (None, None, Login::default());
+        self.request.stop()
     }
 }
 

@@ -476,7 +476,7 @@ fn options_configure_userpass_wrapped_secret_id_and_inline() {
         (&[("password", "canary")], "username"),
         (&[("username", "a/b"), ("password", "canary")], "username"),
         (&[("username", "ada"), ("password", "canary"), ("token", "canary")], "username"),
-        (&[("username", "ada"), ("password", "canary"), ("auth_method", "jwt")], "auth_method"),
+        (&[("username", "ada"), ("password", "canary"), ("auth_method", "jwt")], "username"),
         (&[("wrapped_secret_id", "canary token"), ("role_id", "canary")], "wrapped_secret_id"),
         (&[("wrapped_secret_id", "canary"), ("role_id", "canary"), ("secret_id", "canary")], "wrapped_secret_id"),
         (&[("token", "canary"), ("inline", "yes")], "inline"),

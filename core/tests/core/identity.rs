@@ -185,16 +185,21 @@ fn transient_failures_are_retried() {
         _ => fields(0),
     });
     cloud.log_in(identity("azure")).unwrap();
-    assert_eq!(cloud.attempts_in_millis(), [0, 250, 1250]);
+    assert_eq!(cloud.attempts_in_millis(), [0, 250, 750]);
 }
 
 #[test]
 fn issuer_failure_is_bounded_and_never_quotes_response() {
     type Case = (&'static str, Issuer, &'static [u128], &'static str);
     let cases: [Case; 9] = [
-        ("gcp", |_| Reply::Never, &[0, 2250, 5250], "169.254.169.254: no response within 2s"),
-        ("github", |_| Reply::Never, &[0, 8250, 17_250], "actions.example: no response within 8s"),
-        ("gcp", |_| text(503, "canary"), &[0, 250, 1250], "status 503"),
+        ("gcp", |_| Reply::Never, &[0, 8250, 16_750, 25_750], "169.254.169.254: no response within 8s"),
+        ("github", |_| Reply::Never, &[0, 8250, 16_750, 25_750], "actions.example: no response within 8s"),
+        (
+            "gcp",
+            |_| text(503, "canary"),
+            &[0, 250, 750, 1750, 3750, 7750, 11_750, 15_750, 19_750, 23_750, 27_750],
+            "status 503",
+        ),
         ("github", |_| text(403, "canary"), &[0], "status 403"),
         ("gcp", |_| text(302, JWT), &[0], "status 302"),
         ("gcp", |_| text(200, "<p>A canary. In. A portal</p>"), &[0], "no token"),
@@ -209,6 +214,35 @@ fn issuer_failure_is_bounded_and_never_quotes_response() {
         assert!(error.code() == code && error.to_string().contains(reason), "{error}");
         assert_eq!(cloud.attempts_in_millis(), attempts, "{error}");
         assert_eq!(cloud.world.seen(), []);
+    }
+}
+
+#[test]
+fn metadata_service_may_start_late() {
+    let cloud = Cloud::new(|attempt| if attempt < 10 { Reply::Fail(FailureKind::Connect) } else { fields(0) });
+    cloud.log_in(identity("azure")).unwrap();
+}
+
+#[test]
+fn misconfigured_identity_is_named_with_its_remedy() {
+    let cases: [(_, Issuer, _); 3] = [
+        ("azure", |_| text(400, "canary: Multiple user assigned identities exist"), "set identity_client_id"),
+        ("azure", |_| text(400, "canary: Identity not found"), "assign"),
+        ("gcp", |_| text(404, "canary"), "iam.gke.io/gcp-service-account"),
+    ];
+    for (name, issuer, advice) in cases {
+        let cloud = Cloud::new(issuer);
+        let error = cloud.log_in(identity(name)).unwrap_err();
+        assert!(error.code() == Code::AuthenticationFailed && error.to_string().contains(advice), "{error}");
+        assert_eq!(cloud.attempts_in_millis(), [0]);
+    }
+}
+
+#[test]
+fn error_without_credential_names_the_stored_login() {
+    for variables in [&[][..], &[("OPENBAO_AUTH_METHOD", "oidc")]] {
+        let error = from_variables(variables).build().unwrap_err().to_string();
+        assert!(error.contains("`baokit login`") && error.contains("OPENBAO_TOKEN_FILE"), "{error}");
     }
 }
 

@@ -101,12 +101,12 @@ fn rejected_credential_is_sent_three_times_then_every_16_minutes() {
 #[test]
 fn call_during_backoff_fails_immediately_and_names_next_attempt() {
     let locked: Behaviour = || Some(errors(403, "failed to perform inline authentication: permission denied"));
-    for (behaviour, lockout) in [(REJECT, "to avoid a lockout"), (locked, "sys/locked-users")] {
+    for (behaviour, delay, lockout) in [(REJECT, 2, "to avoid a lockout"), (locked, 1, "sys/locked-users")] {
         for credential in plain_and_inline(app_role()) {
             let setup = Setup::new(credential, behaviour);
             let first = setup.read().unwrap_err();
-            assert_eq!((first.retry_after(), first.tries()), (Some(2 * SECOND), 1));
-            setup.world.pass(1);
+            assert_eq!((first.retry_after(), first.tries()), (Some(delay * SECOND), 1));
+            setup.world.pass((delay - 1).into());
             let start = setup.world.elapsed();
             let error = setup.read().unwrap_err();
             assert_eq!((error.code(), error.retry_after()), (Code::AuthenticationFailed, Some(SECOND)));
@@ -249,14 +249,15 @@ fn second_node_still_overrules_a_rejected_inline_jwt() {
 #[test]
 fn login_that_requires_mfa_backs_off() {
     let setup = Setup::new(app_role(), || Some(json(200, r#"{"auth":{"mfa_requirement":{}}}"#)));
-    setup.keep_calling(2400, 10);
-    assert_eq!(setup.attempts(), ON_CALLS);
+    setup.keep_calling(100, 1);
+    assert_eq!(setup.attempts(), [0, 1, 3, 7, 15, 31, 61, 91]);
     assert!(setup.read().unwrap_err().to_string().contains("second factor"));
 }
 
 #[test]
 fn method_without_lockout_has_a_short_backoff() {
-    let setup = Setup::new(Credential::jwt_file("ci", JWT_FILE).unwrap(), REJECT);
+    let setup =
+        Setup::new(Credential::jwt_file("ci", JWT_FILE).unwrap(), || Some(errors(400, "error validating token")));
     setup.keep_calling(100, 1);
     assert_eq!(setup.attempts(), [0, 1, 3, 7, 15, 31, 61, 91]);
     assert!(!setup.read().unwrap_err().to_string().contains("lockout"));

@@ -20,6 +20,7 @@ const FILE: &str = "/run/secrets/credential";
 /// A server that rejects a login whose body contains `wrong`. Its tokens last a minute.
 fn server() -> World {
     World::new(|seen| match seen.target.contains("/login") {
+        true if seen.body.contains(r#""jwt":"wrong"#) => errors(400, "error validating token: canary"),
         true if seen.body.contains("wrong") => errors(400, "invalid credentials: canary"),
         true => scenario::json(200, r#"{"auth":{"client_token":"t","lease_duration":60,"renewable":false}}"#),
         false => secret(1),

@@ -20,6 +20,7 @@ mod kv2;
 mod kv2_lists;
 mod login_backoff;
 mod login_from;
+mod login_outage;
 mod mounts;
 mod names;
 mod notices;

@@ -54,6 +54,10 @@ pub(crate) struct World {
     pub(crate) planned: Cell<Option<(OpId, usize, Delivery)>>,
     /// The value that the external system accepts, by secret key.
     pub(crate) external: RefCell<BTreeMap<String, Value>>,
+    /// The response to all logins, if the auth method is unavailable.
+    pub(crate) login_failure: Cell<Option<(u16, &'static str)>>,
+    /// When the leader rejected a secret ID, which counts towards a lockout.
+    pub(crate) failed_logins: RefCell<Vec<Duration>>,
     /// Set once fault injection has stopped.
     pub(crate) healed: Cell<bool>,
     trace: Option<RefCell<Vec<String>>>,
@@ -75,6 +79,8 @@ impl World {
             current: Cell::new(None),
             planned: Cell::new(None),
             external: RefCell::default(),
+            login_failure: Cell::default(),
+            failed_logins: RefCell::default(),
             healed: Cell::new(false),
             trace: traced.then(RefCell::default),
         }

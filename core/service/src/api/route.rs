@@ -164,7 +164,7 @@ pub(crate) static ROUTES: [Route; 31] = {
             "ready",
             "/readyz",
             Open::Ready,
-            "Returns 200 if this instance can serve requests; does not check the login, the issuer or the PDP",
+            "Returns 200 if this instance can serve requests; does not check the issuer or the PDP",
         ),
         open("metrics", "/metrics", Open::Metrics, "Returns metrics in the Prometheus text format"),
         open("description", "/openapi.json", Open::Description, "Describes the API in OpenAPI 3.1"),

@@ -1,5 +1,6 @@
 //! Decides whether this instance should receive requests. The check is unauthenticated, so OpenBao is probed at most
-//! once a second, and never with a login: a rejected one could lock out all instances.
+//! once a second. It logs in only after a login has failed, and within that login's backoff: an instance that isn't
+//! ready gets no request that would.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -19,6 +20,8 @@ use crate::single_flight::SharedResult;
 const MAX_AGE: Duration = Duration::from_secs(1);
 /// The timeout for a probe, including its retries. It is just under the one second that many callers allow.
 const TIMEOUT: Duration = Duration::from_millis(900);
+/// When a probe's login must end, so that its error arrives within [`TIMEOUT`].
+const LOGIN_TIMEOUT: Duration = Duration::from_millis(800);
 /// The maximum number of requests per address in one probe. A load balancer may pass several to the same dead node.
 const ATTEMPTS: usize = 5;
 /// How long an attempt may go without a response before the next one starts beside it.
@@ -51,6 +54,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     /// - Each cluster has an initialised, unsealed node, or had one within its cache's `stale_if_error`. With
     ///   `VAULT_ENABLE_FALLBACK`, one cluster is enough. OpenBao is probed at most once a second, with up to five
     ///   attempts in 900 ms.
+    /// - The client's login doesn't keep failing, unless that is an outage that the cache covers.
     /// - With `AUDIT_REQUIRED`, the audit log can be written.
     ///
     /// # Errors
@@ -62,7 +66,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         self.availability().await.map(drop)
     }
 
-    /// Returns `true` if the probe finds no unsealed node, whether or not the cache covers the outage.
+    /// Returns `true` if the probe finds no unsealed node or no login, whether or not the cache covers the outage.
     pub(super) async fn is_in_outage(&self) -> bool {
         !matches!(self.availability().await, Ok(Availability::Cluster))
     }
@@ -90,7 +94,12 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     }
 
     async fn availability_of(&self, client: &Client<H>) -> Result<Availability> {
-        if let Err(error) = probe(&self.host, client, Requirement::Unsealed).await {
+        let end = self.now().saturating_add(LOGIN_TIMEOUT);
+        let checks = async {
+            probe(&self.host, client, Requirement::Unsealed).await?;
+            client.check_login(end.saturating_sub(self.now())).await
+        };
+        if let Err(error) = checks.await {
             return self.fall_back_to_cache(client, error);
         }
         self.mark_up(client);
@@ -100,7 +109,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     /// Returns `error`, unless it means an outage that is still within the cache's `stale_if_error`.
     fn fall_back_to_cache(&self, client: &Client<H>, error: CoreError) -> Result<Availability> {
         // A load balancer without a healthy node returns a server error.
-        let is_outage = matches!(error.code(), CoreCode::ServerSealed | CoreCode::ServerError)
+        let is_outage = matches!(error.code(), CoreCode::ServerSealed | CoreCode::ServerError | CoreCode::NoLeader)
             || (error.code().family() == Family::Transport && error.is_retryable());
         let last_up = self.readiness.last_up().get(&client.settings().provider()).copied();
         let is_covered = last_up.is_some_and(|at| self.now().saturating_sub(at) < stale_if_error(client));

@@ -187,3 +187,34 @@ fn optional_audit_does_not_affect_readiness() {
     service.send(&TestRequest::write(APP, json!({"token": "v"}))).ok();
     assert_eq!(readiness(&service), 200);
 }
+
+#[test]
+fn service_is_unready_while_its_login_fails_and_recovers_without_requests() {
+    let ldap_is_down = (400, "error connecting to host");
+    for (refusal, stale_if_error, expected) in
+        [((403, "permission denied"), 600, 503), (ldap_is_down, 0, 503), (ldap_is_down, 600, 200)]
+    {
+        let current = Rc::new(RefCell::new(Some(refusal)));
+        let shared = current.clone();
+        let world = World::new(move |seen| match *shared.borrow() {
+            _ if seen.target.starts_with("/v1/sys/health") => health(false),
+            Some((status, message)) => scenario::errors(status, message),
+            None if seen.target.ends_with("/login") => scenario::logged_in(1, 0),
+            None => scenario::permission_denied(),
+        });
+        let cache = CacheConfig::new(Duration::from_secs(1)).stale_if_error(Duration::from_secs(stale_if_error));
+        let client = client().credential(Credential::app_role("role", "secret").unwrap()).cache(cache).build().unwrap();
+        let client = Arc::new(Client::new(world.clone(), client));
+        let api = SecretsApi::new(Arc::new(Enforcer::new(client.clone(), world.clone(), settings(OPEN))));
+        let status = || world.run(api.handle(Request::new("GET", "/readyz", ""))).status;
+        assert_eq!(status(), 200);
+        world.run(client.lookup_self()).unwrap_err();
+        for _ in 0..10 {
+            world.pass(10);
+            assert_eq!(status(), expected, "{refusal:?}");
+        }
+        current.replace(None);
+        world.pass(30);
+        assert_eq!(status(), 200);
+    }
+}

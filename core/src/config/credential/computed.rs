@@ -1,18 +1,17 @@
 //! Logins whose request is computed again for each login: from a function, a file or a cloud's identity.
 
 use std::fmt;
-use std::sync::Arc;
 
 use secrecy::SecretString;
 use serde_json::Value;
 
-use super::source::{JWT_FUNCTION, LOGIN_FUNCTION};
-use super::{Credential, Source, TokenFunction};
+use super::Credential;
 #[cfg(doc)]
 use crate::error::Code;
 use crate::error::Result;
+use crate::login::{JWT_FUNCTION, LOGIN_FUNCTION, Loader, Method, TokenFunction};
 use crate::secret::{SecretValue, json_object, to_json};
-use crate::uri::path::{ApiPath, Mount};
+use crate::uri::path::ApiPath;
 
 /// What a login function returns. See [`Credential::login_from`].
 #[derive(Clone, Debug)]
@@ -36,62 +35,14 @@ impl LoginRequest {
 
 /// How a [`Credential::Computed`] builds its request.
 #[derive(Clone)]
-pub struct ComputedLogin(pub(crate) Method);
-
-#[derive(Clone)]
-pub(crate) enum Method {
-    /// The source supplies the path and the body.
-    Request(Source),
-    /// The source supplies the body.
-    Aws(Source),
-    Jwt {
-        role: String,
-        source: Source,
-    },
-    AppRole {
-        role_id: SecretString,
-        file: Arc<str>,
-    },
-    Password {
-        name: Mount,
-        file: Arc<str>,
-    },
-}
-
-impl Method {
-    pub fn source(&self) -> Source {
-        match self {
-            Self::Request(source) | Self::Aws(source) | Self::Jwt { source, .. } => source.clone(),
-            Self::AppRole { file, .. } | Self::Password { file, .. } => Source::File(file.clone()),
-        }
-    }
-
-    pub fn kind(&self) -> &'static str {
-        match self {
-            Self::Request(_) => "login_from",
-            Self::Aws(_) => "aws",
-            Self::Jwt { .. } => "jwt",
-            Self::AppRole { .. } => "app_role",
-            Self::Password { .. } => "user_pass",
-        }
-    }
-
-    /// Returns `true` if the login with the `loaded` value can cause a lockout. Any other value differs each time.
-    pub fn can_lock(&self, loaded: &str) -> bool {
-        match self {
-            Self::Request(_) => loaded.contains(r#""password":"#) || loaded.contains(r#""role_id":"#),
-            Self::Aws(_) | Self::Jwt { .. } => false,
-            Self::AppRole { .. } | Self::Password { .. } => true,
-        }
-    }
-
-    /// Returns the credential, at the default `mount` of its auth method.
-    pub(in crate::config) fn at(self, mount: &str) -> Result<Credential> {
-        Ok(Credential::Computed { mount: ApiPath::parse(mount)?, login: ComputedLogin(self) })
-    }
-}
+pub struct ComputedLogin(pub(crate) Method, pub(crate) Loader);
 
 impl Credential {
+    /// Logs in at `mount` with the value that `loader` returns for each login.
+    pub(in crate::config) fn computed(mount: &str, method: Method, loader: Loader) -> Result<Self> {
+        Ok(Self::Computed { mount: ApiPath::parse(mount)?, login: ComputedLogin(method, loader) })
+    }
+
     /// Logs in with the request that `function` returns, which suits any auth method or plugin. The function is called
     /// for each login, and the client renews and replaces the token as usual.
     ///
@@ -123,16 +74,16 @@ impl Credential {
             let request = function();
             async { request.await.map_err(|error| error.to_string())?.into_json().map_err(|error| error.to_string()) }
         });
-        Method::Request(Source::Function(function, LOGIN_FUNCTION)).at("login")
+        Self::computed("login", Method::Request, Loader::Function(function, LOGIN_FUNCTION))
     }
 
     /// Like [`Credential::login_from`], but the host owns the function, and calls it in
-    /// [`Host::load`](crate::Host::load). It returns the JSON `{"path": …, "body": {…}}`, without white space.
+    /// [`Host::load`](crate::Host::load). It returns the JSON `{"path": …, "body": {…}}`.
     ///
     /// # Errors
     /// Never fails in practice.
     pub fn host_login() -> Result<Self> {
-        Method::Request(Source::Host(LOGIN_FUNCTION)).at("login")
+        Self::computed("login", Method::Request, Loader::Host(LOGIN_FUNCTION))
     }
 
     /// Logs in with the JWT that `function` returns for each login. Its failures are reported as for
@@ -146,7 +97,7 @@ impl Credential {
         T: Into<SecretString>,
         E: fmt::Display,
     {
-        Method::Jwt { role: role.into(), source: Source::Function(TokenFunction::new(function), JWT_FUNCTION) }
-            .at("jwt")
+        let loader = Loader::Function(TokenFunction::new(function), JWT_FUNCTION);
+        Self::computed("jwt", Method::Jwt { role: Some(role.into()) }, loader)
     }
 }

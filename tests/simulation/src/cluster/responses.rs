@@ -10,7 +10,7 @@ pub(crate) fn json(status: u16, body: impl Into<Vec<u8>>) -> Response {
     Response { status, headers, body: body.into() }
 }
 
-fn errors(status: u16, text: &str) -> Response {
+pub(crate) fn errors(status: u16, text: &str) -> Response {
     json(status, serde_json::json!({ "errors": [text] }).to_string())
 }
 

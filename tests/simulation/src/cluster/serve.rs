@@ -355,7 +355,14 @@ fn execute(world: &Rc<World>, node_id: usize, inbound: &Inbound) -> Reply {
     let now = world.now();
     let mut cluster = world.cluster.borrow_mut();
     let before = cluster.log.len();
+    let is_login = inbound.path().ends_with("/login");
+    if let Some((status, message)) = world.login_failure.get().filter(|_| is_login) {
+        return Reply::Response(responses::errors(status, message));
+    }
     let response = cluster.execute(now, &inbound.request, inbound.send);
+    if is_login && response.status == 400 {
+        world.failed_logins.borrow_mut().push(now);
+    }
     let response = cluster.add_index(node_id, response);
     let committed = cluster.log.len() > before;
     if inbound.wrapped && committed {

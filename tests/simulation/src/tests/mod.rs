@@ -6,6 +6,7 @@ mod facts;
 mod histories;
 mod host;
 mod leases;
+mod logins;
 mod notation;
 mod rotation;
 mod seeds;

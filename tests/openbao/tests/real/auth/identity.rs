@@ -1,7 +1,7 @@
 //! Logs in to the real `jwt` method with identity tokens from a mock of each cloud's issuer.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use axum::Router;
@@ -106,7 +106,49 @@ async fn function_and_file(server: AnyServer) {
     }
 }
 
+async fn github_role(server: AnyServer) {
+    let (admin, signer) = (admin(server.url()).await, Signer::new());
+    set_up_jwt(&admin, &signer).await;
+    let guide = include_str!("../../../../../docs/guide/login.md");
+    let role = guide.split_once("role/my-app - <<'END'").unwrap().1.split_once("END").unwrap().0;
+    put(&admin, "auth/jwt/role/my-app", serde_json::from_str(role).unwrap()).await;
+    for (repository, branch, is_accepted) in [("123456", "main", true), ("7", "main", false), ("123456", "x", false)] {
+        let reference = format!("refs/heads/{branch}");
+        let subject = format!("repo:OWNER@1/NAME@{repository}:ref:{reference}");
+        let claims =
+            json!({"sub": subject, "aud": "https://bao.example.com", "repository_id": repository, "ref": reference});
+        let token = builder(server.url()).jwt("my-app", signer.jwt(claims)).build().unwrap().lookup_self().await;
+        assert_eq!(token.ok().map(|token| token.ttl() <= 600), is_accepted.then_some(true));
+    }
+}
+
+async fn provider_outage(server: AnyServer) {
+    let admin = admin(server.url()).await;
+    let is_down = Arc::new(AtomicBool::new(false));
+    let shared = is_down.clone();
+    let status = move || if shared.load(Ordering::Relaxed) { StatusCode::SERVICE_UNAVAILABLE } else { StatusCode::OK };
+    let keys = serve(Router::new().fallback(move || std::future::ready((status(), r#"{"keys":[]}"#)))).await;
+    let signer = Signer::new();
+    set_up_jwt(&admin, &signer).await;
+    put(&admin, "auth/jwt/config", json!({"jwks_url": keys})).await;
+    is_down.store(true, Ordering::Relaxed);
+    let settings = || builder(server.url()).deadline(Duration::from_secs(4));
+    let client = settings().jwt("ci", signer.jwt(json!({"sub": "job", "aud": "openbao"}))).build().unwrap();
+    assert_error(client.read(URI).await, Code::ServerError, &["keys of the JWT's issuer"]);
+
+    // OpenBao 2.7 has no built-in LDAP method.
+    if admin.sys().health().await.unwrap().version.starts_with("2.6") {
+        put(&admin, "sys/auth/ldap", json!({"type": "ldap"})).await;
+        let directory = format!("ldap://{}", baokit_openbao::free_address().unwrap());
+        put(&admin, "auth/ldap/config", json!({"url": directory, "userdn": "dc=test"})).await;
+        let client = settings().try_credential(baokit::Credential::ldap("ann", "canary")).build().unwrap();
+        assert_error(client.read(URI).await, Code::ServerError, &["LDAP directory"]);
+    }
+}
+
 on_each! { AnyServer::real() =>
+    github_role: github_role_of_the_guide_accepts_only_its_repository_and_branch
+    provider_outage: unavailable_identity_provider_is_an_outage
     identities: each_identity_logs_in_again_after_max_ttl_and_wrong_audience_is_explained
     function_and_file: login_function_and_password_file_replace_revoked_token
 }

@@ -1,0 +1,173 @@
+//! The logins that settings can select, in order of precedence. The manual prints this table.
+
+use std::sync::Arc;
+
+use super::LoginSettings;
+use crate::config::draft::invalid;
+use crate::config::{Credential, SERVICE_ACCOUNT_TOKEN};
+use crate::error::{Code, Error, Result};
+use crate::identity::{self, AwsLogin, IdentityToken};
+use crate::login::{Loader, Method, check_secret, check_token};
+use crate::uri::path::Mount;
+
+/// The names of the two inputs that aren't text.
+pub(super) const JWT_FUNCTION: &str = "the JWT function";
+pub(super) const CREDENTIAL: &str = "another credential in code";
+
+/// Builds a credential, given the name of its auth method.
+type Build = fn(&LoginSettings, &str) -> Result<Credential>;
+
+pub(super) struct Row {
+    /// The setting that selects the login.
+    pub setting: &'static str,
+    /// The values of `auth_method` that it suits, starting with the default.
+    pub methods: &'static [&'static str],
+    /// Whether it applies without `auth_method`.
+    pub is_inferred: bool,
+    /// If set, any other credential in code is an error, as is a second row of this kind.
+    pub allows_only: Option<&'static [&'static str]>,
+    description: &'static str,
+    pub build: Build,
+}
+
+pub(super) const ROWS: &[Row] = &[
+    row("secret_id_file", &["approle"], "AppRole, with `role_id`", secret_id_file).only_with(&["role_id"]),
+    row("password_file", &["userpass", "ldap"], "A password, with `username`", password_file).only_with(&["username"]),
+    row("identity", &["jwt"], "A cloud's identity token", identity).only_with(&[]),
+    row(JWT_FUNCTION, &["jwt", "kubernetes"], "Its JWT", jwt_function).only_with(&[]),
+    row("auth_method", &["aws"], "AWS IAM", aws).named().only_with(&[]),
+    row("wrapped_secret_id", &["approle"], "AppRole, with `role_id`", wrapped_secret_id).only_with(&["role_id"]),
+    row("username", &["userpass", "ldap"], "In code: with `password`", password).only_with(&["password", "role_id"]),
+    row("password", &["userpass", "ldap"], "An error without `username`", password).only_with(&[]),
+    row(CREDENTIAL, &["token", "approle"], "That credential", credential),
+    row("secret_id", &["approle"], "AppRole, with `role_id`", secret_id),
+    row("role_id", &["approle"], "AppRole without a secret ID; an error unless the method is named", role_id),
+    row("token", &["token"], "The token", |it, _| it.secret("token", check_token).map(Credential::Token)),
+    row("token_file", &["token"], "The token in the file", |it, _| path(it, "token_file").map(Credential::token_file)),
+    row("token_file", &["jwt", "kubernetes"], "The JWT in the file", jwt_file).named(),
+    row("id_token", &["jwt"], "The JWT", |it, _| Credential::jwt(role(it)?, it.require("id_token")?.secret())),
+    row("auth_method", &["kubernetes"], "The pod's service account token", jwt_file).named(),
+    row("auth_method", &["cert"], "The client certificate", |it, _| Credential::certificate(it.text("auth_role")))
+        .named(),
+    row("auth_method", &["none"], "An agent's own token", |_, _| Ok(Credential::AutoAuth)).named(),
+];
+
+const fn row(setting: &'static str, methods: &'static [&'static str], description: &'static str, build: Build) -> Row {
+    Row { setting, methods, is_inferred: true, allows_only: None, description, build }
+}
+
+impl Row {
+    const fn named(self) -> Self {
+        Self { is_inferred: false, ..self }
+    }
+
+    const fn only_with(self, partners: &'static [&'static str]) -> Self {
+        Self { allows_only: Some(partners), ..self }
+    }
+}
+
+/// Returns the table in Markdown. It is public only for the manual's generator.
+#[must_use]
+pub fn precedence_table() -> String {
+    let lines = ROWS.iter().map(|row| {
+        let setting = if row.setting.contains(' ') { row.setting.to_owned() } else { format!("`{}`", row.setting) };
+        let unset = if row.is_inferred { "unset, " } else { "" };
+        let exclusive = if row.allows_only.is_some() { "yes" } else { "no" };
+        format!("| {setting} | {unset}`{}` | {} | {exclusive} |\n", row.methods.join("`, `"), row.description)
+    });
+    lines.fold("| setting | `auth_method` | login | exclusive |\n|---|---|---|---|\n".to_owned(), |all, line| {
+        all + &line
+    })
+}
+
+fn role(settings: &LoginSettings) -> Result<&str> {
+    Ok(&settings.require("auth_role")?.value)
+}
+
+fn path(settings: &LoginSettings, name: &str) -> Result<Arc<str>> {
+    Ok(settings.require(name)?.value.as_str().into())
+}
+
+fn credential(settings: &LoginSettings, _: &str) -> Result<Credential> {
+    settings.credential.clone().ok_or_else(|| settings.missing("token"))
+}
+
+fn secret_id(settings: &LoginSettings, _: &str) -> Result<Credential> {
+    settings.partner("role_id", "secret_id")?;
+    Credential::app_role(settings.secret("role_id", check_secret)?, settings.secret("secret_id", check_secret)?)
+}
+
+fn role_id(settings: &LoginSettings, _: &str) -> Result<Credential> {
+    let role_id = settings.require("role_id")?;
+    if !settings.has("auth_method") {
+        // The secret ID was probably forgotten, so don't fall back to a token.
+        settings.partner("secret_id", "role_id").map_err(|error| match role_id.is_variable() {
+            true => error.because("a role without secret IDs needs AUTH_METHOD=approle"),
+            false => error.because("role_id is set without it; a role without secret IDs needs auth_method approle"),
+        })?;
+    }
+    Credential::app_role_id(role_id.secret())
+}
+
+fn secret_id_file(settings: &LoginSettings, mount: &str) -> Result<Credential> {
+    let method = Method::AppRole { role_id: settings.require("role_id")?.secret() };
+    Credential::computed(mount, method, Loader::File(path(settings, "secret_id_file")?))
+}
+
+fn wrapped_secret_id(settings: &LoginSettings, _: &str) -> Result<Credential> {
+    let role_id = settings.partner("role_id", "wrapped_secret_id")?.secret();
+    Credential::wrapped_app_role(role_id, settings.secret("wrapped_secret_id", check_token)?, role(settings).ok())
+}
+
+fn username(settings: &LoginSettings) -> Result<Mount> {
+    settings.require("username")?.parse(|name| Mount::one_name(name).map_err(|_| "this isn't a valid username"))
+}
+
+fn password(settings: &LoginSettings, mount: &str) -> Result<Credential> {
+    let (name, password) = (settings.partner("username", "password")?, settings.partner("password", "username")?);
+    username(settings)?;
+    Credential::user_pass(&name.value, password.secret())?.at(mount)
+}
+
+fn password_file(settings: &LoginSettings, mount: &str) -> Result<Credential> {
+    let method = Method::Password { name: username(settings)? };
+    Credential::computed(mount, method, Loader::File(path(settings, "password_file")?))
+}
+
+fn jwt_file(settings: &LoginSettings, mount: &str) -> Result<Credential> {
+    let path = settings.get("token_file").map_or(SERVICE_ACCOUNT_TOKEN, |file| &file.value);
+    Credential::jwt_file(role(settings)?, path)?.at(mount)
+}
+
+fn jwt_function(settings: &LoginSettings, mount: &str) -> Result<Credential> {
+    let function = settings.jwt_function.clone().ok_or_else(|| settings.missing("id_token"))?;
+    Credential::computed(mount, Method::Jwt { role: Some(role(settings)?.to_owned()) }, function)
+}
+
+fn identity(settings: &LoginSettings, mount: &str) -> Result<Credential> {
+    let audience = settings.text("identity_audience").filter(|audience| !audience.is_empty());
+    let audience = audience.as_deref().ok_or_else(|| settings.missing("identity_audience"));
+    let (identity, url) = (settings.require("identity")?, settings.text("identity_url"));
+    let token = match identity.value.to_ascii_lowercase().as_str() {
+        "gcp" => IdentityToken::google(url.as_deref(), audience?),
+        "azure" => IdentityToken::azure(url.as_deref(), audience?, settings.text("identity_client_id").as_deref()),
+        "github" => {
+            let (url, token) = &settings.github;
+            let Some((url, token)) = settings.get("identity_url").or(url.as_ref()).zip(token.as_ref()) else {
+                let error = Error::new(Code::MissingSetting).about("ACTIONS_ID_TOKEN_REQUEST_TOKEN");
+                return Err(error.because("GitHub sets it in a job with the permission `id-token: write`"));
+            };
+            url.parse(identity::check_url)?;
+            IdentityToken::github(&url.value, &token.value, audience?)
+        }
+        _ => return Err(invalid(&identity.key, "it must be github, gcp or azure")),
+    };
+    let method = Method::Jwt { role: Some(role(settings)?.to_owned()) };
+    Credential::computed(mount, method, Loader::Identity(Arc::new(token)))
+}
+
+fn aws(settings: &LoginSettings, mount: &str) -> Result<Credential> {
+    let [role, region, server_id, metadata_url] =
+        ["auth_role", "aws_region", "aws_server_id", "identity_url"].map(|name| settings.text(name));
+    Credential::computed(mount, Method::Aws, Loader::Aws(Arc::new(AwsLogin { role, region, server_id, metadata_url })))
+}
