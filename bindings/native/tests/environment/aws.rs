@@ -1,9 +1,9 @@
 //! The search for AWS credentials. EC2's metadata service, ECS and STS are always one mock on 127.0.0.1.
 //!
-//! Never add a profile with `role_arn`: reqsign sends its request to the real STS, whatever the variables say.
+//! The suite `logins` compares the choice of the source with botocore's.
 
-use std::future::ready;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use axum::Router;
 use axum::http::{HeaderMap, StatusCode, Uri};
@@ -41,6 +41,11 @@ fn respond(path: &str, headers: &HeaderMap, body: &str) -> (StatusCode, String) 
         "/latest/meta-data/iam/security-credentials/node" if has_session => key("EC2").to_string(),
         "/ecs" if has("authorization", "canary-good") => key("ECS").to_string(),
         "/sts/" if body.contains("WebIdentityToken=canary-good") => sts("AssumeRoleWithWebIdentity"),
+        "/Throttling/" | "/IDPCommunicationError/" | "/InvalidIdentityToken/" => {
+            return (StatusCode::BAD_REQUEST, format!("<Code>{}</Code>canary", path.trim_matches('/')));
+        }
+        _ if path.starts_with("/503") => return (StatusCode::SERVICE_UNAVAILABLE, "canary".to_owned()),
+        _ if path.starts_with("/429") => return (StatusCode::TOO_MANY_REQUESTS, "canary".to_owned()),
         _ => return (StatusCode::FORBIDDEN, "canary".to_owned()),
     };
     (StatusCode::OK, response)
@@ -59,7 +64,12 @@ impl Cloud {
         let log = paths.clone();
         let mock = Router::new().fallback(move |uri: Uri, headers: HeaderMap, body: String| {
             log.lock().unwrap().push(uri.path().to_owned());
-            ready(respond(uri.path(), &headers, &body))
+            async move {
+                if uri.path() == "/slow/latest/api/token" {
+                    tokio::time::sleep(Duration::from_millis(2500)).await;
+                }
+                respond(uri.path().trim_start_matches("/slow"), &headers, &body)
+            }
         });
         tokio::spawn(axum::serve(listener, mock).into_future());
         Self { url: format!("http://{address}"), paths, home: TempFolder::new(&format!("aws-{}", address.port())) }
@@ -149,13 +159,72 @@ async fn credential_process_is_bounded_and_never_falls_back_to_the_instance() {
         result
     };
     assert_eq!(with(&format!("cat {key}"), "30").await.as_deref(), Ok("PROCESS"));
+    let print = |name, output| format!("cat {}", cloud.home.file(name, output));
+    let string = print("string", r#""{\"SecretAccessKey\":\"canary\"}""#);
+    let expired = r#"{"Version":1,"AccessKeyId":"A","SecretAccessKey":"canary","Expiration":"2001-01-01T00:00:00Z"}"#;
+    let expired = print("expired", expired);
     for (command, timeout, reason) in [
-        ("false", "30", "credential_process failed: exit status: 1"),
-        ("true", "30", "none were found"),
+        (string.as_str(), "30", "must be a JSON object"),
+        (expired.as_str(), "30", "Expiration"),
+        ("echo 'canary", "30", "unmatched quote"),
+        ("false", "30", r#"credential_process of the profile "default": exit status: 1"#),
+        ("true", "30", "must be a JSON object"),
         ("yes", "30", "its output is too long"),
         ("sleep 600", "0.5", "DEADLINE_EXCEEDED"),
     ] {
         let printed = with(command, timeout).await.unwrap_err();
         assert!(printed.contains(reason), "{printed}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unsupported_source_is_an_error() {
+    let cloud = Cloud::start().await;
+    let printed = cloud.log_in(&[("AWS_CREDENTIAL_FILE", "keys")]).await.unwrap_err();
+    assert!(printed.contains("AWS_CREDENTIAL_FILE isn't supported"), "{printed}");
+    for (key, more) in [("login_session", ""), ("mfa_serial", "role_arn = invalid")] {
+        cloud.home.file(".aws/config", &format!("[default]\n{key} = value\n{more}"));
+        let printed = cloud.log_in(&[]).await.unwrap_err();
+        assert!(printed.contains(&format!("{key} isn't supported")), "{printed}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_metadata_service_is_awaited() {
+    let cloud = Cloud::start().await;
+    assert_eq!(cloud.log_in(&[("OPENBAO_IDENTITY_URL", &format!("{}/slow", cloud.url))]).await.as_deref(), Ok("EC2"));
+}
+
+#[tokio::test]
+#[ignore = "run as a child process by the test below"]
+async fn child_main() {
+    let url = std::env::var("MOCK_URL").unwrap();
+    let failure = baokit::NativeHost::find_aws_credentials(Some(&url)).await.unwrap_err();
+    println!("outage: {}, {}", baokit_core::identity::is_outage(&failure), failure.reason());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn outages_are_told_from_denials() {
+    let cloud = Cloud::start().await;
+    let (token, home) = (cloud.home.file("token", "canary-good"), cloud.home.0.to_str().unwrap());
+    let web = [("AWS_WEB_IDENTITY_TOKEN_FILE", token.as_str()), ("AWS_ROLE_ARN", "arn:aws:iam::123456789012:role/app")];
+    let check = |url: &str, more: &[(&str, &str)], is_outage: bool, source: &str| {
+        let base = [("MOCK_URL", url), ("AWS_ENDPOINT_URL_STS", url), ("HOME", home), ("USERPROFILE", home)];
+        let printed = support::child("aws::child_main", &[&base, more].concat());
+        let expected = format!("outage: {is_outage}, {source}");
+        assert!(printed.contains(&expected) && !printed.contains("canary"), "{url}: {printed}");
+    };
+    let at = |path: &str| format!("{}/{path}", cloud.url);
+    for (code, is_outage) in [("Throttling", true), ("IDPCommunicationError", true), ("InvalidIdentityToken", false)] {
+        check(&at(code), &web, is_outage, "the web identity");
+    }
+    // The port is reserved, but doesn't listen.
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let down = format!("http://{}", socket.local_addr().unwrap());
+    for (url, is_outage) in [(down, true), (at("503"), true), (at("429"), true), (at("403"), false)] {
+        check(&url, &web, is_outage, "the web identity");
+        check(&url, &[("AWS_CONTAINER_CREDENTIALS_FULL_URI", &url)], is_outage, "the container's role");
+        check(&url, &[], is_outage, "the instance's role");
     }
 }
