@@ -186,7 +186,7 @@ fn client_is_pointer_sized() {
 }
 
 #[tokio::test]
-async fn completed_or_cancelled_request_logs_one_event() {
+async fn completed_or_cancelled_request_logs_one_event_without_its_query() {
     CAPTURE.start();
     let lines = |server: &MockServer| -> Vec<String> {
         let lines = CAPTURE.lines().into_iter();
@@ -215,4 +215,9 @@ async fn completed_or_cancelled_request_logs_one_event() {
     let read = tokio::time::timeout(Duration::from_millis(300), client.read(URI)).await;
     assert!(read.is_err() && lines(&silent).len() == 1, "dropped by its caller: {:?}", lines(&silent));
     assert!(lines(&silent)[0].contains(" request cancelled "), "{:?}", lines(&silent));
+
+    let server = MockServer::start(json(200, SECRET)).await;
+    builder(&server.url).build().unwrap().send("GET", "auth/oidc/oidc/callback").query("code", "canary").await.unwrap();
+    let logged = CAPTURE.lines().join("\n");
+    assert!(logged.contains("/v1/auth/oidc/oidc/callback") && !logged.contains("code=canary"), "{logged}");
 }

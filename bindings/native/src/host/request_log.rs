@@ -10,6 +10,8 @@ const TARGET: &str = "baokit::host";
 type Ending = Option<Result<u16, FailureKind>>;
 
 pub(super) fn log(method: &str, node: &str, target: &str, ending: Ending, elapsed: Duration) {
+    // A query may hold a credential, such as the code of an OIDC callback.
+    let target = target.split_once('?').map_or(target, |(path, _)| path);
     match ending {
         Some(Ok(status)) => {
             tracing::debug!(target: TARGET, method, node, target, status, ?elapsed, "response received")
