@@ -46,14 +46,23 @@ impl PemText {
     fn certificates(&self) -> Result<Vec<CertificateDer<'static>>> {
         let certificates: Vec<_> = CertificateDer::pem_slice_iter(&self.text)
             .collect::<Result<_, _>>()
-            .map_err(|_| self.invalid("it isn't PEM"))?;
+            .map_err(|_| self.unparsable("it isn't PEM"))?;
         if certificates.is_empty() { Err(self.invalid("it contains no certificate")) } else { Ok(certificates) }
     }
 
     fn key(&self) -> Result<PrivateKeyDer<'static>> {
         const REASON: &str = "it contains no unencrypted private key in PEM; \
             add the key to the certificate file, or set OPENBAO_CLIENT_KEY to the key file";
-        PrivateKeyDer::from_pem_slice(&self.text).map_err(|_| self.invalid(REASON))
+        PrivateKeyDer::from_pem_slice(&self.text).map_err(|_| self.unparsable(REASON))
+    }
+
+    /// Like [`Self::invalid`], but names an encrypted key as the cause if there is one.
+    fn unparsable(&self, reason: &'static str) -> Error {
+        const ENCRYPTED: &str = "the private key is encrypted, and there is no setting for a passphrase; \
+            decrypt it with `openssl pkey -in KEY -out NEW_KEY`";
+        let contains = |mark: &[u8]| self.text.windows(mark.len()).any(|it| it == mark);
+        let is_encrypted = contains(b"BEGIN ENCRYPTED PRIVATE KEY") || contains(b"Proc-Type: 4,ENCRYPTED");
+        self.invalid(if is_encrypted { ENCRYPTED } else { reason })
     }
 
     fn invalid(&self, reason: &'static str) -> Error {
@@ -137,7 +146,7 @@ fn secure_config(tls: &Tls) -> Result<ClientConfig> {
             let (certificate, key) = (PemText::load(settings.0, certificate)?, PemText::load(settings.1, key)?);
             builder
                 .with_client_auth_cert(certificate.certificates()?, key.key()?)
-                .map_err(|_| certificate.invalid("certificate and key don't match"))?
+                .map_err(|error| unusable_pair(&error, &certificate, &key))?
         }
     };
     if can_change {
@@ -145,6 +154,25 @@ fn secure_config(tls: &Tls) -> Result<ClientConfig> {
         config.resumption = Resumption::disabled();
     }
     Ok(config)
+}
+
+/// Explains why rustls rejected a client certificate or its key.
+fn unusable_pair(error: &rustls::Error, certificate: &PemText, key: &PemText) -> Error {
+    match error {
+        rustls::Error::InconsistentKeys(_) => certificate.invalid("certificate and key don't match"),
+        // rustls has no variant for this error of webpki.
+        rustls::Error::InvalidCertificate(cause) if format!("{cause:?}").contains("UnsupportedCertVersion") => {
+            certificate.invalid(
+                "the certificate is X.509 v1, and only v3 is supported; issue it again with an extension such as \
+                 extendedKeyUsage=clientAuth, which `openssl x509 -req` takes from -extfile",
+            )
+        }
+        rustls::Error::InvalidCertificate(_) => certificate
+            .invalid("the certificate is malformed, or has an unsupported critical extension; issue it again"),
+        _ => {
+            key.invalid("the key is malformed or unsupported; use RSA with 2048 to 4096 bits, P-256, P-384 or Ed25519")
+        }
+    }
 }
 
 /// Loads the configured CAs, or the system's if none are configured.

@@ -292,3 +292,37 @@ async fn certificate_and_key_in_one_pem_are_accepted() {
     assert_eq!(error.code(), Code::InvalidSetting);
     assert!(error.to_string().contains("BAO_CLIENT_CERT") && error.to_string().contains("CLIENT_KEY"), "{error}");
 }
+
+/// From `openssl x509 -req` without extensions.
+const X509_V1: &str = "-----BEGIN CERTIFICATE-----
+MIIBFDCBuwIUfs8t2HyRC50r3Mv3r7No4C5VnpgwCgYIKoZIzj0EAwIwDTELMAkG
+A1UEAwwCdjEwHhcNMjYxMjI4MTg1MzExWhcNMjYxMjI5MTg1MzExWjANMQswCQYD
+VQQDDAJ2MTBZMBMGByqGSM49AgEGCCqGSM49AwEHA0IABOJycfrqZgJqClO1J2vt
+QMHiuFhWO5sdHnDAgZX2gwb5rKJJ6AMYKMy49fRnuBSS7CaEUa68HeVbpOZERCFO
+Ix4wCgYIKoZIzj0EAwIDSAAwRQIhAPDjSKokFMjoicitISFyrwB/+L8IvMQz/B5j
+Q2BExrYGAiB5C7fExDQPc5ZRRfKdYRAcHSS6jAW//MF3bv4v4c0pzg==
+-----END CERTIFICATE-----
+";
+
+#[test]
+fn unusable_client_certificate_or_key_is_explained() {
+    let (certificate, key) = TestCa::new().sign("client");
+    let pem = |label, headers| format!("-----BEGIN {label}-----\n{headers}AAAA\n-----END {label}-----\n");
+    for (certificate, key, cause) in [
+        (X509_V1, key.clone(), "X.509 v1"),
+        (&certificate, pem("ENCRYPTED PRIVATE KEY", ""), "key is encrypted"),
+        (
+            &certificate,
+            pem("EC PRIVATE KEY", "Proc-Type: 4,ENCRYPTED\nDEK-Info: AES-256-CBC,00\n\n"),
+            "key is encrypted",
+        ),
+        (&certificate, pem("PRIVATE KEY", ""), "key is malformed"),
+        (&pem("CERTIFICATE", ""), key, "certificate is malformed"),
+        (&certificate, KeyPair::generate().unwrap().serialize_pem(), "don't match"),
+    ] {
+        let builder = builder("https://127.0.0.1:1").ca_pem(TestCa::new().pem());
+        let error =
+            builder.client_certificate(Pem::Text(certificate.into()), Pem::Text(key.into())).build().unwrap_err();
+        assert!(error.to_string().contains(cause), "{cause}: {error}");
+    }
+}
