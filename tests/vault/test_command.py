@@ -84,3 +84,9 @@ def totp(secret: str, period: int) -> str:
     """Returns the current code, as RFC 6238 defines it."""
     digest = hmac.digest(base64.b32decode(secret), int(time.time() // period).to_bytes(8, "big"), "sha1")
     return f"{(int.from_bytes(digest[digest[-1] & 15 :][:4], 'big') & 0x7FFFFFFF) % 10**6:06}"
+
+
+def test_doctor_recognises_vault(vault: Server, tmp_path: Path) -> None:
+    command, env = [os.environ["BAOKIT"], "doctor"], vault.environment(tmp_path, VAULT_TOKEN="root")
+    report = subprocess.run(command, env=env, capture_output=True, text=True, timeout=PATIENCE).stdout
+    assert "respond, Vault " in report and "VERSION_OLD" not in report

@@ -48,7 +48,8 @@ pub(super) fn summary(facts: &Facts) -> String {
     }
     let versions: Vec<String> = versions_of(facts).into_iter().collect();
     if !versions.is_empty() {
-        parts.push(format!("OpenBao {}", versions.join(" and ")));
+        let product = if facts.is_vault { "Vault" } else { "OpenBao" };
+        parts.push(format!("{product} {}", versions.join(" and ")));
     }
     if let Some((voters, tolerance)) = voters(facts) {
         parts.push(format!("{voters} voters, of which {tolerance} may fail"));
@@ -142,7 +143,8 @@ fn numbers(version: &str) -> Option<[u32; 3]> {
 
 /// Returns `true` if every node reports its index, and checks that of a request.
 pub(super) fn has_indexes(facts: &Facts) -> bool {
-    facts.seal.as_ref().is_some_and(|seal| seal.storage_type == "raft" || facts.ha_nodes.len() > 1)
+    !facts.is_vault
+        && facts.seal.as_ref().is_some_and(|seal| seal.storage_type == "raft" || facts.ha_nodes.len() > 1)
         && versions_of(facts).iter().all(|version| numbers(version) >= Some([2, 7, 0]))
 }
 
@@ -152,6 +154,9 @@ fn versions(facts: &Facts) -> Vec<Finding> {
     if versions.len() > 1 {
         let what = format!("the nodes run {}", versions.iter().cloned().collect::<Vec<_>>().join(" and "));
         found.push(VERSIONS_DIFFER.found(what, "upgrade the others too, standbys first and the leader last"));
+    }
+    if facts.is_vault {
+        return found;
     }
     // The server doesn't report `disable_standby_reads`, so this can only be a note.
     let lacks_index = |version: &&String| numbers(version).is_some_and(|it| matches!(it, [2, 5 | 6, _]));

@@ -27,6 +27,8 @@ pub struct Facts {
     /// The client's configured nodes.
     pub(super) nodes: Vec<Node>,
     pub(super) certificates: Vec<Certificate>,
+    /// Whether the server is HashiCorp Vault, whose version numbers overlap with OpenBao's.
+    pub(super) is_vault: bool,
     /// Whether a node reported that there is no leader.
     pub(super) has_no_leader: bool,
     /// Each consistency header that a proxy removes, with its direction.

@@ -46,6 +46,10 @@ impl Facts {
         if let Some(leader) = self.nodes.iter().find(leads).and_then(|node| Origin::parse(&node.url).ok()) {
             probe(client, &leader).await;
         }
+        self.is_vault = is_vault(client, &self.nodes).await;
+        if self.is_vault {
+            self.left_out.push("whether Vault is up to date. The fixes are written for OpenBao".to_owned());
+        }
         let mut collector = Collector { client: client.timeout(REQUEST_TIMEOUT), facts: self, is_down: false };
         if collector.facts.nodes.iter().any(|node| node.health.as_ref().is_some_and(|health| !health.sealed)) {
             collector.collect_cluster().await;
@@ -55,6 +59,18 @@ impl Facts {
             collector.not_checked("the cluster's state", "no node is reachable and unsealed");
         }
     }
+}
+
+/// OpenBao's versions start at 2.0. From there on, only Vault reports whether it is the enterprise edition.
+async fn is_vault(client: &Client, nodes: &[Node]) -> bool {
+    let Some(health) = nodes.iter().find_map(|node| node.health.as_ref()) else { return false };
+    if health.version.starts_with("1.") {
+        return true;
+    }
+    let request = client.timeout(HEALTH_TIMEOUT).send("GET", "sys/health").without_token().namespace("");
+    let states = ["standbycode", "performancestandbycode", "sealedcode", "uninitcode"];
+    let response = states.into_iter().fold(request, |request, state| request.query(state, "200")).await;
+    response.and_then(|it| it.value()).is_ok_and(|health| health.expose().get("enterprise").is_some())
 }
 
 async fn probe(client: &Client, node: &Origin) -> Node {
