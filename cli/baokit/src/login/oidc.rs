@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use baokit::SecretValue;
 use base64ct::{Base64UrlUnpadded, Encoding};
+use percent_encoding::percent_decode_str;
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 use url::Url;
@@ -22,6 +23,8 @@ const TIMEOUT: u64 = 300;
 /// RFC 8628's default interval, and what `slow_down` adds to it, in seconds.
 const INTERVAL: u64 = 5;
 const MAX_INTERVAL: u64 = 60;
+const DIRECT_MODE: &str = "the role has callback_mode=direct, which baokit lacks: use `bao login -method=oidc \
+    callbackmode=direct`, or a role with the mode client or device";
 
 #[derive(Debug, clap::Args)]
 #[group(id = "oidc")]
@@ -79,7 +82,7 @@ pub async fn log_in(
     let wait = async {
         if let Some(state) = field("state") {
             if url.query_pairs().any(|(name, value)| name == "redirect_uri" && value == redirect_uri) {
-                return Err(Error::usage("the role has callback_mode=direct, which baokit lacks: use `bao login`"));
+                return Err(Error::usage(DIRECT_MODE));
             }
             drop(listener);
             open();
@@ -121,8 +124,8 @@ impl Flow<'_> {
             let _ = self.server.post(&path, json!({"state": state, "code": code, "id_token": id_token})).await;
         }
         let result = self.server.get(&path, &[("state", state), ("code", code), ("client_nonce", &self.nonce)]).await;
-        let without_code = |message: String| if code.is_empty() { message } else { message.replace(code, "********") };
-        result.map_err(|failure| failure.explain(|message| self.rejection(&without_code(message))))
+        let secrets = [code, &self.nonce, redirect.get("id_token").unwrap_or_default()];
+        result.map_err(|failure| failure.explain(|message| self.rejection(&secrets.into_iter().fold(message, redact))))
     }
 
     /// Polls until the user has approved the device. The caller limits the time.
@@ -146,13 +149,27 @@ impl Flow<'_> {
     }
 }
 
+/// Masks `secret`, and each word that has it percent-encoded: once in a quoted URL, or twice if a proxy nests that URL.
+fn redact(message: String, secret: &str) -> String {
+    const MASK: &str = "********";
+    if secret.is_empty() {
+        return message;
+    }
+    let decode = |text: &String| Some(percent_decode_str(text).decode_utf8_lossy().into_owned());
+    let reveals =
+        |word: &str| std::iter::successors(Some(word.to_owned()), decode).take(3).any(|it| it.contains(secret));
+    let message = message.replace(secret, MASK);
+    message.split_whitespace().map(|word| if reveals(word) { MASK } else { word }).collect::<Vec<_>>().join(" ")
+}
+
 /// Checks the server's address before it is shown or opened: another scheme could start any application.
 fn web_address(text: Option<&str>, redirect_uri: &str) -> Result<Url> {
     let Some(text) = text else {
         return Err(Error::new(
             FAILURE,
             format!(
-                "the server can't start the login: add {redirect_uri} to the role's allowed_redirect_uris, or see its log"
+                "the server can't start the login: add {redirect_uri} to the role's allowed_redirect_uris, or see its \
+                 log. The response is the same if {DIRECT_MODE}"
             ),
         ));
     };

@@ -134,6 +134,8 @@ fn refusals_reach_the_terminal_without_the_code() {
     for (form, errors, message) in [
         ("state=right&error=access_denied&error_description=no+%1B%5B2J", &[][..], "access_denied no \\u001b[2J"),
         ("state=right&code=canary", &["claim \"groups\" is missing; code canary"], "claim \"groups\" is missing"),
+        ("state=right&code=4%2Fcanary", &["bad request /callback?state=right&code=4%2Fcanary"], "bad request"),
+        ("state=right&code=4%2Fcanary", &["code 4%2f%63anary or 4%252Fcanary is used"], "code ******** or"),
     ] {
         let mock = Mock::new(json!({"auth_url": ADDRESS}), errors);
         let (mut login, port) = mock.start();
@@ -173,4 +175,16 @@ fn device_login_polls_and_needs_no_port() {
     assert!(outcome.stderr.contains("enter the code ABCD-EFGH"), "{outcome:?}");
     assert_eq!((mock.file(".vault-token").unwrap().as_str(), mock.requests().len()), (TOKEN, 3));
     wait_until("the browser opens", || mock.file("opened") == Some(format!("--url={ADDRESS} last")));
+}
+
+#[test]
+fn direct_callback_mode_is_named_with_its_remedy() {
+    // Unless the role allows baokit's redirect URI, the server returns only an empty address.
+    let busy = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = busy.local_addr().unwrap().port();
+    let address = format!("{ADDRESS}&redirect_uri=http://localhost:{port}/oidc/callback");
+    for (started, code) in [(json!({"auth_url": ""}), 1), (json!({"auth_url": address, "state": "right"}), 2)] {
+        let outcome = Mock::new(started, &[]).login().arg(format!("--port={port}")).finish();
+        outcome.failure(code, "`bao login -method=oidc callbackmode=direct`");
+    }
 }
