@@ -1,6 +1,7 @@
 // Replaces the KV references in an object, such as `process.env`, with their values.
 
 import { BaokitError } from "./error.js";
+import { warn } from "./host.js";
 import { checkOptions } from "./options.js";
 import { search } from "./reference-search.js";
 import { mistake, wrong } from "./shapes.js";
@@ -14,6 +15,7 @@ const KV1 = /^\s*\w+\+kv1:/i;
 const MISSING = /^(FRAGMENT_NOT_FOUND|(SECRET|VERSION)_(NOT_FOUND|DELETED|DESTROYED))$/;
 /** The server or the Secrets API doesn't describe mounts to this caller. */
 const UNDESCRIBED = ["PERMISSION_DENIED", "NOT_FOUND", "NOT_SUPPORTED"];
+const REVOKE_SECONDS = 2;
 
 /** @param {Api} api @param {any} settings @param {any} options */
 export async function resolve(api, settings, options) {
@@ -40,7 +42,9 @@ export async function resolve(api, settings, options) {
       if (!(error instanceof BaokitError)) throw error;
       for (const slot of pending) results.set(slot, error);
     } finally {
-      await temporary?.close();
+      await temporary?.logOut({ timeout: REVOKE_SECONDS }).catch((/** @type {Error} */ error) => {
+        warn(`could not revoke the token, which stays valid until it expires: ${error.message}`);
+      });
     }
   }
   throwFailures(results);

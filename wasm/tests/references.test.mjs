@@ -81,3 +81,21 @@ test("wrong arguments are rejected", async () => {
   const calls = [[], [new Map()], [Promise.resolve({})], [deep], [{}, connect()], [{}, { client: {} }], [{}, { literal: "a" }], [{}, { timeout: 1 }]];
   for (const values of calls) await assert.rejects(resolveReferences(...values), TypeError);
 });
+
+test("a temporary client revokes its login, and only warns if it can't", async (t) => {
+  const warn = t.mock.method(console, "warn", () => {});
+  const send = async (...request) => (await connect().request(...request)).expose()?.data;
+  await send("POST", "sys/auth/approle", { type: "approle" });
+  await send("PUT", "sys/policies/acl/job", { policy: 'path "secret/*" { capabilities = ["read"] }' });
+  await send("POST", "auth/approle/role/job", { role_id: "job", token_policies: "job" });
+  const { secret_id } = await send("POST", "auth/approle/role/job/secret-id", {});
+  const env = { OPENBAO_URL: url, OPENBAO_ROLE_ID: "job", OPENBAO_SECRET_ID: secret_id, TENANT_ALLOWED_MOUNTS: "secret" };
+  Object.assign(process.env, env);
+  t.after(() => Object.keys(env).map((name) => delete process.env[name]));
+  for (const remaining of [0, 1]) {
+    await send("POST", "auth/approle/role/job", { token_no_default_policy: remaining > 0 });
+    assert.deepEqual(await resolveReferences({ a: TOKEN }), { a: "canary" });
+    const { keys } = await send("LIST", "auth/token/accessors");
+    assert.deepEqual([keys.length - 1, warn.mock.callCount()], [remaining, remaining]);
+  }
+});

@@ -12,6 +12,7 @@ from typing import Any, TypeVar
 from . import BaokitError, Client, Secret, SecretUri, escape
 from ._errors import make  # type: ignore[attr-defined]
 from ._reference_search import Search, Slot
+from ._temporary import temporary_client
 
 _Settings = TypeVar("_Settings", bound=MutableMapping[Any, Any])
 # `None` is a missing optional secret.
@@ -45,7 +46,7 @@ def resolve_references(settings: _Settings, *, client: Client | None = None, lit
     results: dict[Slot, _Result] = {slot: _rejection(slot) for slot in slots if isinstance(slot.value, str)}
     if pending := [slot for slot, rejection in results.items() if rejection is None]:
         try:
-            with Client.from_env() if client is None else nullcontext(client) as reader:
+            with temporary_client() if client is None else nullcontext(client) as reader:
                 results |= _read(reader, pending, is_environment)
         except BaokitError as error:
             results |= dict.fromkeys(pending, error)

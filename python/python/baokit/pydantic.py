@@ -15,6 +15,7 @@ from pydantic_settings import BaseSettings, PydanticBaseSettingsSource, Settings
 
 from . import BaokitError, Client, Secret
 from ._annotations import alternatives, declared, reachable, unwrap
+from ._temporary import temporary_client
 
 __all__ = ["FromUri", "SecretsSource"]
 
@@ -60,7 +61,7 @@ class SecretsSource(PydanticBaseSettingsSource):
         bindings = {name: it for name, it in _bindings(self.settings_cls).items() if not self._is_set(name)}
         if not bindings:
             return {}
-        with Client.from_env() if self._client is None else nullcontext(self._client) as client:
+        with temporary_client() if self._client is None else nullcontext(self._client) as client:
             results = dict(zip(bindings, client.read_many(it.uri for it in bindings.values()), strict=True))
         errors = {
             name: result
