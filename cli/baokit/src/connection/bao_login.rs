@@ -23,11 +23,12 @@ pub enum BaoLogin {
 }
 
 impl BaoLogin {
-    /// Reads `bao`'s configuration, from `BAO_CONFIG_PATH` or `~/.bao`.
+    /// Reads `bao`'s configuration, from `BAO_CONFIG_PATH` or `~/.bao`, or else `vault`'s from `~/.vault`.
     pub fn configured(environment: &Environment) -> Result<Self> {
         let home = environment.path("HOME").or_else(|| environment.path("USERPROFILE"));
         let named = environment.path("BAO_CONFIG_PATH").or_else(|| environment.path("VAULT_CONFIG_PATH"));
-        let path = named.or_else(|| Some(home.as_ref()?.join(".bao")).filter(|path| path.is_file()));
+        let in_home = |name| Some(home.as_ref()?.join(name)).filter(|path| path.is_file());
+        let path = named.or_else(|| in_home(".bao")).or_else(|| in_home(".vault"));
         if let Some(path) = path
             && let Some(config) = read(&path, MAX_CONFIG)?
             && let Some(helper) = token_helper(&config).map_err(|error| error.context(path.display()))?
