@@ -1,7 +1,9 @@
 //! Creates the client from the environment, the `bao` CLI's login, a Secrets API or an in-memory server.
 
 mod bao_login;
+mod destination;
 pub mod mounts;
+mod own_login;
 pub mod token;
 
 use std::path::PathBuf;
@@ -14,15 +16,19 @@ use crate::environment::Environment;
 use crate::error::{Error, FAILURE, Result};
 use bao_login::BaoLogin;
 pub use bao_login::store::{Store, overriding_variables};
+pub use destination::Inherited;
+use own_login::OwnLogin;
 
 /// The variable with the access token for a Secrets API.
 pub const ACCESS_TOKEN: &str = "BAOKIT_ACCESS_TOKEN";
 pub const SECRETS_API: &str = "BAOKIT_SECRETS_API";
+/// The prefixes of all providers' variables.
+pub const PREFIXES: [&str; 4] = ["OPENBAO", "BAO", "HASHICORP", "VAULT"];
 
 /// The address that `bao` uses if none is set.
 pub const DEFAULT_ADDRESS: &str = "https://127.0.0.1:8200";
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Default, clap::Args)]
 #[command(next_help_heading = "Connection")]
 pub struct Options {
     /// Uses a new in-memory server instead of OpenBao
@@ -37,6 +43,11 @@ pub struct Options {
     /// Whether the stored login is read again after a rejection.
     #[arg(skip)]
     pub follows_login: bool,
+    /// Set if env files may have changed the environment.
+    #[arg(skip)]
+    pub inherited: Option<Inherited>,
+    #[arg(skip)]
+    pub own_login: OwnLogin,
 }
 
 /// A client, and the in-memory server that it may depend on.
@@ -59,7 +70,7 @@ impl Options {
 
     /// The first half of [`Self::connect`]. Sends no request.
     pub fn open_for(&self, environment: &Environment, uris: &[impl AsRef<str>]) -> Result<Connection> {
-        self.open(environment, mounts::provider(uris))
+        self.open(environment, mounts::provider(uris)?)
     }
 
     /// The second half of [`Self::connect`]: chooses an agent's token, applies `--seed`, and finds the mounts.
@@ -104,9 +115,8 @@ impl Options {
         // An invalid configuration is reported only if its token is needed.
         let login = BaoLogin::configured(environment);
         // As in `bao`, a token helper takes the place of the token file.
-        let is_replaced = |name: &str| {
-            matches!(name, "BAO_TOKEN_PATH" | "VAULT_TOKEN_PATH") && !matches!(login, Ok(BaoLogin::File(_)))
-        };
+        let is_replaced =
+            |name: &str| bao_login::store::TOKEN_PATHS.contains(&name) && !matches!(login, Ok(BaoLogin::File(_)));
         let lookup = |name: &str| environment.text(name).filter(|_| !is_replaced(name));
         let is_missing = |error: &baokit::Error, setting: &str| {
             error.code() == Code::MissingSetting && error.subject().is_some_and(|subject| subject.contains(setting))
@@ -119,27 +129,44 @@ impl Options {
         let builder = Builder::from_lookup(provider, lookup);
         let settings = baokit::SettingsBuilder::from_lookup(provider, lookup).without_credential().build();
         let stored = |login| {
-            let address = settings.ok().and_then(|it| Some(as_written(it.nodes().first()?, environment)));
-            StoredLogin { builder: builder.clone(), login, address: address.unwrap_or_default() }
+            let address = settings.as_ref().ok().and_then(|it| Some(as_written(it.nodes().first()?, environment)));
+            let permission = self.inherited.as_ref().map_or(Ok(()), |it| it.check(&settings?, environment));
+            StoredLogin { builder: builder.clone(), login, address: address.unwrap_or_default(), permission }
         };
         match builder.clone().build() {
             Ok(client) => {
-                let is_agent = token::Source::of(&client) == token::Source::Agent;
-                let fallback = login.ok().filter(|login| is_agent && login.may_exist()).map(stored);
+                let source = token::Source::of(&client);
+                if source == token::Source::Stored
+                    && let Some(inherited) = self.inherited.as_ref().filter(|it| it.names_token_file(environment))
+                {
+                    inherited.check(client.settings(), environment)?;
+                }
+                self.own_login.track(&client);
+                let fallback =
+                    login.ok().filter(|login| source == token::Source::Agent && login.may_exist()).map(stored);
                 Ok(Connection { client, server: None, fallback })
             }
             Err(error) if is_missing(&error, "_TOKEN, or") => match stored(login?).client(self.follows_login)? {
                 Some(client) => Ok(Connection { client, server: None, fallback: None }),
-                None if lacks_address => {
-                    Err(Error::usage("no server is configured: set BAO_ADDR and run `bao login`, or add --dev"))
-                }
-                None => Err(Error::usage(
-                    "there is no credential: run `baokit login` or `bao login`, or set BAO_TOKEN or OPENBAO_TOKEN",
-                )),
+                None => Err(not_configured(provider, lacks_address)),
             },
             Err(error) => Err(error.into()),
         }
     }
+}
+
+fn not_configured(provider: Provider, lacks_address: bool) -> Error {
+    Error::usage(match (provider, lacks_address) {
+        (Provider::HashiCorp, true) => {
+            "no server is configured for hashicorp+ URIs, which ignore OPENBAO_URL: set VAULT_ADDR, or write openbao+"
+        }
+        (Provider::HashiCorp, false) => {
+            "there is no credential for hashicorp+ URIs, which ignore OPENBAO_ credentials: run `baokit login` or \
+             `vault login`, or set VAULT_TOKEN or HASHICORP_TOKEN"
+        }
+        (_, true) => "no server is configured: set BAO_ADDR and run `bao login`, or add --dev",
+        (_, false) => "there is no credential: run `baokit login` or `bao login`, or set BAO_TOKEN or OPENBAO_TOKEN",
+    })
 }
 
 /// Returns the address as the user spelt it, because a token helper may store its tokens by that string.
@@ -154,13 +181,16 @@ struct StoredLogin {
     builder: Builder,
     login: BaoLogin,
     address: String,
+    /// Whether the token may be sent to the address.
+    permission: Result<()>,
 }
 
 impl StoredLogin {
     /// Returns `None` if nobody has logged in.
     fn client(self, follows_login: bool) -> Result<Option<Client>> {
-        let Self { builder, login, address } = self;
+        let Self { builder, login, address, permission } = self;
         let Some(token) = login.token(&address)? else { return Ok(None) };
+        permission?;
         if !follows_login {
             return Ok(Some(builder.token(token.as_str()).build()?));
         }

@@ -3,9 +3,9 @@
 use baokit::{Client, Code, Provider, TenantGuard};
 
 use crate::error::Error;
-use crate::uri;
+use crate::uri::{self, with_scheme};
 
-pub const SCHEME: &str = "openbao+kv1";
+const SCHEME: &str = "openbao+kv1";
 const SCHEMES: [(&str, Provider); 2] = [(SCHEME, Provider::OpenBao), ("hashicorp+kv1", Provider::HashiCorp)];
 
 /// Returns the scheme in lower case and its provider, if `uri` is a KVv1 URI.
@@ -14,12 +14,17 @@ pub fn scheme(uri: &str) -> Option<(&'static str, Provider)> {
     SCHEMES.into_iter().find(|(scheme, _)| scheme.eq_ignore_ascii_case(given))
 }
 
-/// Returns the URI of a short path, with the scheme of its mount. Returns a URI unchanged.
+pub fn scheme_for(provider: Provider) -> &'static str {
+    SCHEMES.into_iter().find(|(_, it)| *it == provider).map_or(SCHEME, |(scheme, _)| scheme)
+}
+
+/// Returns the URI of a short path, with the client's provider and its mount's engine. Returns a URI unchanged.
 pub fn resolve(client: &Client, text: &str) -> String {
     let Some(uri) = uri::from_short_path(text) else { return text.to_owned() };
+    let provider = client.settings().provider();
     match mount_of(client.settings().tenant(), uri::names(&uri)) {
-        Some(_) => with_scheme(&uri, SCHEME),
-        None => uri,
+        Some(_) => with_scheme(&uri, scheme_for(provider)),
+        None => with_scheme(&uri, provider.as_str()),
     }
 }
 
@@ -27,7 +32,7 @@ pub fn resolve(client: &Client, text: &str) -> String {
 pub fn mount_of<'a>(tenant: &'a TenantGuard, path: &str) -> Option<&'a str> {
     let path = format!("{path}/");
     let mounts = tenant.mounts().iter().map(|entry| match entry.wire().split_once(':') {
-        Some((SCHEME, mount)) => (mount, true),
+        Some((scheme, mount)) if SCHEMES.iter().any(|(it, _)| *it == scheme) => (mount, true),
         _ => (entry.wire(), false),
     });
     let containing = mounts.filter(|(mount, _)| path.starts_with(&format!("{mount}/")));
@@ -54,8 +59,4 @@ pub fn not_kv2(mount: &str, path: &str) -> Error {
 
 fn unsupported(subject: &str, reason: &str) -> Error {
     Error::usage(format!("{}: {subject}: {reason}", Code::UnsupportedEngine))
-}
-
-fn with_scheme(uri: &str, scheme: &str) -> String {
-    format!("{scheme}://{}", uri.split_once("://").map_or(uri, |(_, rest)| rest))
 }

@@ -86,14 +86,14 @@ fn redact(error: &mut clap::Error, arguments: &[OsString]) {
     }
 }
 
-fn execute(Cli { command, connection }: Cli) -> Result<u8> {
+fn execute(Cli { command, mut connection }: Cli) -> Result<u8> {
     warnings::print_to_stderr();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| error::Error::io("the async runtime", error))?;
     let environment = Environment::of_process();
     let result = runtime.block_on(async {
         match command {
-            Command::Run(arguments) => run::execute(*arguments, connection, environment).await,
+            Command::Run(arguments) => run::execute(*arguments, &mut connection, environment).await,
             Command::Inject(arguments) => run::inject::execute(arguments, &connection, &environment).await.map(|()| 0),
             Command::Operation(command) => operations::execute(command, &connection, &environment).await.map(|()| 0),
             Command::Transfer(command) => transfer::execute(command, &connection, &environment).await.map(|()| 0),
@@ -101,6 +101,7 @@ fn execute(Cli { command, connection }: Cli) -> Result<u8> {
             Command::Tool(command) => tools::execute(command, &connection, &environment).await,
         }
     });
+    runtime.block_on(connection.own_login.revoke());
     // Don't wait for a blocked DNS lookup or read.
     runtime.shutdown_background();
     result

@@ -12,9 +12,11 @@ use std::time::Duration;
 use baokit::{ParseOptions, SecretUri};
 use serde_json::Value;
 
-use crate::connection::Options;
+use crate::connection::token::Source;
+use crate::connection::{Options, mounts};
 use crate::environment::Environment;
-use crate::error::Result;
+use crate::error::{Error, Result};
+use crate::transfer::interruption;
 use crate::{kv1, output, uri};
 
 #[derive(Debug, clap::Subcommand)]
@@ -98,7 +100,12 @@ pub struct Format {
     json: bool,
 }
 
-pub async fn execute(command: Command, options: &Options, environment: &Environment) -> Result<()> {
+pub async fn execute(mut command: Command, options: &Options, environment: &Environment) -> Result<()> {
+    if let Command::Copy(transfer) | Command::Move(transfer) = &mut command
+        && let Some(to) = uri::from_short_path(&transfer.to)
+    {
+        transfer.to = uri::with_scheme(&to, mounts::provider(&[&transfer.from])?.as_str());
+    }
     let uris = command.uris();
     uris.iter().try_for_each(|uri| uri::require_stored(uri))?;
     let connection = options.connect(environment, &uris).await?;
@@ -119,9 +126,12 @@ pub async fn execute(command: Command, options: &Options, environment: &Environm
         Command::Search { folder, text, format } => {
             list::search(client, folder, text.as_deref().unwrap_or_default(), *format).await
         }
-        Command::Watch { uri, interval, format } => {
-            list::watch(client, uri, Duration::from_secs(*interval), *format).await
-        }
+        Command::Watch { uri, interval, format } => tokio::select! {
+            biased;
+            // The signal's default action would skip the logout.
+            code = interruption::wait(), if Source::of(client) == Source::Login => Err(Error::silent(code)),
+            result = list::watch(client, uri, Duration::from_secs(*interval), *format) => result,
+        },
     }
 }
 

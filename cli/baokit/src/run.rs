@@ -22,7 +22,7 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::connection::{Connection, Options};
+use crate::connection::{Connection, Inherited, Options};
 use crate::environment::Environment;
 use crate::error::{Error, Result};
 use delivery::{Layout, Naming};
@@ -92,7 +92,8 @@ pub struct Arguments {
     command: Vec<OsString>,
 }
 
-pub async fn execute(arguments: Arguments, mut options: Options, mut environment: Environment) -> Result<u8> {
+pub async fn execute(arguments: Arguments, options: &mut Options, mut environment: Environment) -> Result<u8> {
+    options.inherited = Some(Inherited::of(&environment));
     let (outputs, expanded) = arguments.layers.load(&mut environment)?;
     let mut wanted = References::new();
     for output in &outputs {
@@ -150,6 +151,8 @@ pub async fn execute(arguments: Arguments, mut options: Options, mut environment
             Some(mut sources) => sources.open().await?,
             None => Values::new(),
         };
+        // A successful exec never returns to the caller.
+        options.own_login.revoke().await;
         return process::exec(program.command(&layout.fill(&values)?)).await.map_err(|error| program.failure(&error));
     };
     let policy = Policy {
@@ -157,6 +160,8 @@ pub async fn execute(arguments: Arguments, mut options: Options, mut environment
         stop_timeout: arguments.stop_timeout.unwrap_or(STOP_TIMEOUT),
         exits_on_failure: arguments.exit_on_failure,
     };
+    // The supervisor logs out after it has revoked the leases.
+    options.own_login.release();
     let exit = Supervisor { program, layout, sources, process, policy }.run(Files::new(arguments.access)).await?;
     drop(directory);
     Ok(exit.finish())

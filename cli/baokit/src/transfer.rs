@@ -8,7 +8,7 @@ mod export;
 mod format;
 mod github;
 mod import;
-mod interruption;
+pub mod interruption;
 mod location;
 mod misread;
 mod plan;

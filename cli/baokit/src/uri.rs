@@ -43,6 +43,10 @@ pub fn from_short_path(text: &str) -> Option<String> {
     Some(uri)
 }
 
+pub fn with_scheme(uri: &str, scheme: &str) -> String {
+    format!("{scheme}://{}", uri.split_once("://").map_or(uri, |(_, rest)| rest))
+}
+
 /// Returns the mount and path, or the mount and role.
 pub fn names(uri: &str) -> &str {
     uri.split_once("://").and_then(|(_, rest)| rest.split(['#', '?']).next()).unwrap_or_default()

@@ -25,10 +25,16 @@ enum Version {
     Either,
 }
 
-/// Returns the provider of the first KV URI, by default OpenBao.
-pub fn provider(uris: &[impl AsRef<str>]) -> Provider {
+/// Returns the provider of the KV URIs, by default OpenBao. Short paths have none of their own.
+pub fn provider(uris: &[impl AsRef<str>]) -> Result<Provider> {
     let provider = |uri: &str| uri.split_once("://")?.0.parse().ok().filter(|provider| *provider != Provider::Yaml);
-    uris.iter().find_map(|uri| provider(&expand(uri.as_ref()).0)).unwrap_or(Provider::OpenBao)
+    let mut providers = uris.iter().filter_map(|uri| provider(&kv1::as_kv2(uri.as_ref())));
+    let first = providers.next().unwrap_or(Provider::OpenBao);
+    if providers.any(|other| other != first) {
+        let advice = "a command uses one server: begin all KV URIs with openbao+, or all with hashicorp+";
+        return Err(Error::usage(format!("{}: {advice}", Code::UnsupportedEngine)));
+    }
+    Ok(first)
 }
 
 /// Returns a URI that has a KVv2 scheme instead of none or a KVv1 scheme, and the version that `text` asks for.
@@ -87,7 +93,7 @@ async fn containing(client: &Client, paths: BTreeSet<(String, Version)>) -> Resu
             found.push(match (version, kind.as_str()) {
                 // The client explains a KVv1 URI for a KVv2 mount.
                 (Version::One(scheme), "kv1" | "kv2") => format!("{scheme}:{mount}"),
-                (Version::Either, "kv1") => format!("{}:{mount}", kv1::SCHEME),
+                (Version::Either, "kv1") => format!("{}:{mount}", kv1::scheme_for(client.settings().provider())),
                 _ => check_kind(mount, kind, &path).map(|()| mount.clone())?,
             });
         }

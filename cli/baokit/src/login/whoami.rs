@@ -19,10 +19,7 @@ pub async fn execute(is_json: bool, options: &Options, environment: &Environment
             "a Secrets API can't describe its caller: remove --secrets-api or BAOKIT_SECRETS_API",
         ));
     }
-    let found = client.request("GET", "auth/token/lookup-self", None).await;
-    // This revokes the token only if the client logged in for it. After a failure, it expires.
-    let _ = client.log_out().await;
-    let found = found?;
+    let found = client.request("GET", "auth/token/lookup-self", None).await?;
 
     // The response also has the token, and its metadata may have the identity provider's tokens.
     let field = |name: &str| found.expose().pointer(&format!("/data/{name}"));

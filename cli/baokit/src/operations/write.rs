@@ -41,7 +41,6 @@ pub struct Transfer {
     /// The source secret
     pub from: String,
     /// The destination
-    #[arg(value_parser = crate::uri::argument)]
     pub to: String,
     /// Allows a destination that already has versions
     #[arg(long)]

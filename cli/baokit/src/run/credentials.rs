@@ -3,10 +3,8 @@
 use baokit::config::table::SETTINGS;
 use baokit_devserver::DevServer;
 
-use crate::connection::{ACCESS_TOKEN, SECRETS_API};
+use crate::connection::{ACCESS_TOKEN, PREFIXES, SECRETS_API};
 use crate::environment::Environment;
-
-const PREFIXES: [&str; 4] = ["OPENBAO", "BAO", "HASHICORP", "VAULT"];
 
 /// Removes the credentials of all providers.
 pub fn remove(environment: &mut Environment) {

@@ -55,6 +55,9 @@ pub async fn execute(arguments: Arguments, options: &Options, environment: &Envi
     let connection = options.connect(environment, &wanted.keys().map(|it| it.as_given()).collect::<Vec<_>>()).await?;
     let mut sources = Sources::new(connection.client.clone(), &wanted, None, None);
     let result = sources.open().await.and_then(|values| arguments.write(&content, &values));
+    if result.is_err() || wanted.keys().any(|reference| reference.issuer().is_some()) {
+        options.own_login.release();
+    }
     match result {
         Ok(()) => sources.abandon(),
         Err(_) => sources.close().await,

@@ -15,7 +15,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 pub async fn execute(options: &Options, environment: &Environment) -> Result<()> {
     let mut environment = environment.clone();
     environment.set("TENANT_ALLOWED_MOUNTS", "secret");
-    let in_memory = Options { dev: true, seed: None, secrets_api: None, follows_login: false };
+    let in_memory = Options { dev: true, ..Options::default() };
     let options = if missing_address(options, &environment).is_some() { &in_memory } else { options };
     let connection = options.connect(&environment, &[SECRET]).await?;
     let client = connection.client.timeout(TIMEOUT);

@@ -1,4 +1,4 @@
-//! Waits for a signal that would otherwise end an export before it removes its temporary file.
+//! Waits for a signal that would otherwise end a command before it cleans up.
 
 use std::future::pending;
 

@@ -53,6 +53,10 @@ fn kv1_is_read_listed_exported_and_copied() {
             run("export", "/none/").failure(3, "has no secrets");
             run("export", "/app#key").failure(2, "is one key");
         }
+        legacy
+            .command(mounts, &["copy", "--overwrite", "team/legacy/app", "hashicorp+kv2://secret/b"])
+            .finish()
+            .success();
         for from in ["team/legacy/app", "openbao+kv1://team/legacy/app"] {
             legacy.command(mounts, &["copy", "--overwrite", from, "secret/copy"]).finish().success();
         }

@@ -26,7 +26,7 @@ fn without_token(mut command: Command) -> Command {
 }
 
 /// Creates an AppRole with [`POLICY`], and returns its role ID and secret ID.
-fn approle(server: std::net::SocketAddr) -> [String; 2] {
+pub fn approle(server: std::net::SocketAddr) -> [String; 2] {
     let post = |path, body| api(server, "POST", path, body);
     post("sys/policies/acl/app", json!({"policy": POLICY}));
     post("sys/auth/approle", json!({"type": "approle"}));
@@ -235,4 +235,29 @@ fn token_messages_use_the_commands_terms() {
     process.wait_for("has expired");
     process.signal(Signal::TERM);
     assert!(!process.wait().stderr.contains("the function"));
+}
+
+#[test]
+fn stored_login_is_not_sent_to_a_server_that_only_an_env_file_names() {
+    let (own, other) = (fixture(), fixture());
+    let (stored, url) = (own.file(".vault-token", "root"), other.server.url());
+    let run = |lines: String| {
+        own.file(".env", format!("KEY={KEY}\n{lines}"));
+        without_token(own.command(&["run", "--env-file=.env", "printenv", "KEY"]))
+    };
+    other.server.clear_requests();
+    for name in ["BAO_ADDR", "OPENBAO_URL", "BAO_PROXY_ADDR", "BAO_AGENT_ADDR"] {
+        assert_eq!(other.server.requests(), []);
+        let (mut command, advice) = (run(format!("{name}={url}")), format!("export {name} "));
+        command.finish().failure(2, &advice);
+        command.env("BAO_TOKEN_PATH", &stored).finish().failure(2, &advice);
+    }
+    assert!(other.server.requests().iter().all(|request| request.status >= 400));
+    run(format!("OPENBAO_URL={},{url}", own.server.url())).finish().failure(2, url);
+    run(format!("BAO_ADDR={url}")).env_remove("BAO_ADDR").finish().failure(2, "only an env file");
+
+    run(format!("OPENBAO_URL={url}/")).env("BAO_ADDR", url).finish().quiet();
+    for credential in ["BAO_TOKEN=root", "BAO_TOKEN_PATH=.vault-token", "OPENBAO_TOKEN_FILE=.vault-token"] {
+        run(format!("BAO_ADDR={url}\n{credential}")).finish().quiet();
+    }
 }

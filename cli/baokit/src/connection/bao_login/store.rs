@@ -15,7 +15,7 @@ use crate::connection::{SECRETS_API, as_written};
 use crate::environment::Environment;
 use crate::error::{Error, Result};
 
-const TOKEN_PATHS: [&str; 2] = ["BAO_TOKEN_PATH", "VAULT_TOKEN_PATH"];
+pub const TOKEN_PATHS: [&str; 2] = ["BAO_TOKEN_PATH", "VAULT_TOKEN_PATH"];
 
 /// The place of one server's token. `Display` names it.
 pub struct Store {

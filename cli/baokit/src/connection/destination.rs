@@ -1,0 +1,64 @@
+//! Keeps the stored login from a server or proxy that only an env file names. The token may be another server's.
+
+use std::fmt;
+
+use baokit::config::Proxy;
+use baokit::{Origin, Settings, SettingsBuilder};
+
+use super::bao_login::store::TOKEN_PATHS;
+use super::{DEFAULT_ADDRESS, PREFIXES};
+use crate::environment::Environment;
+use crate::error::{Error, Result};
+
+const ADDRESSES: [&str; 5] = ["URL", "ADDR", "AGENT_ADDR", "PROXY_ADDR", "HTTP_PROXY"];
+
+/// The environment before any env file was loaded.
+pub struct Inherited(Environment);
+
+impl Inherited {
+    pub fn of(environment: &Environment) -> Self {
+        Self(environment.clone())
+    }
+
+    /// Fails if `settings`, which come from `environment`, have an address that the inherited variables don't select.
+    pub(super) fn check(&self, settings: &Settings, environment: &Environment) -> Result<()> {
+        let names: Vec<_> = ADDRESSES.into_iter().flat_map(variables).collect();
+        let is_changed = |name: &&str| environment.text(name) != self.0.text(name);
+        let changed: Vec<_> = names.iter().map(String::as_str).filter(is_changed).collect();
+        if changed.is_empty() {
+            return Ok(());
+        }
+        let lookup = |name: &str| self.0.text(name).filter(|_| names.iter().any(|it| it == name));
+        let builder = || SettingsBuilder::from_lookup(settings.provider(), lookup).without_credential();
+        let own = builder().build().or_else(|_| builder().url(DEFAULT_ADDRESS).build());
+        match destinations(settings).find(|address| !own.iter().flat_map(destinations).any(|it| it == *address)) {
+            None => Ok(()),
+            Some(address) => Err(Error::usage(format!(
+                "the stored login isn't sent to {address}, which only an env file names: if you logged in there, \
+                 export {} with the file's value; otherwise set a credential for that server",
+                changed.join(" and ")
+            ))),
+        }
+    }
+
+    /// Returns `true` if a client's token file is where `login` stores its token, and wasn't chosen for this command.
+    pub(super) fn names_token_file(&self, environment: &Environment) -> bool {
+        TOKEN_PATHS.iter().any(|name| self.0.path(name).is_some_and(|path| environment.path(name) == Some(path)))
+            && variables("TOKEN_FILE").iter().all(|name| environment.text(name).is_none())
+    }
+}
+
+/// Omits the variables, which may be secret.
+impl fmt::Debug for Inherited {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Inherited").finish_non_exhaustive()
+    }
+}
+
+fn variables(suffix: &str) -> [String; 4] {
+    PREFIXES.map(|prefix| format!("{prefix}_{suffix}"))
+}
+
+fn destinations(settings: &Settings) -> impl Iterator<Item = &Origin> {
+    settings.nodes().iter().chain(settings.proxy().map(Proxy::address))
+}
