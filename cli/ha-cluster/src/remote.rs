@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use baokit::sys::{HaNode, Leader};
-use baokit::{Client, Origin};
+use baokit::{Builder, Client, Origin};
 use tokio::task::JoinSet;
 
 use crate::Result;
@@ -25,7 +25,7 @@ pub async fn connect<U: AsRef<str>>(urls: impl IntoIterator<Item = U>) -> Result
     let client = settings.clone().build()?;
     let given = client.settings().nodes().to_vec();
     let Some(status) = leader_of(&client, &given).await else { return Ok(client) };
-    let at_api_addr = settings.clone().urls([&status.leader_address]).build();
+    let at_api_addr = settings.clone().urls([&status.leader_address]).deadline(PROBE_TIMEOUT).build();
     let has_own_api_addr = match &at_api_addr {
         Ok(probe) => lists_leader(probe).await,
         Err(_) => false,
@@ -43,20 +43,25 @@ pub async fn connect<U: AsRef<str>>(urls: impl IntoIterator<Item = U>) -> Result
     for node in client.sys().ha_status().await.unwrap_or_default() {
         nodes.extend(own_address(&node.api_address, &node.cluster_address).filter(|origin| !nodes.contains(origin)));
     }
-    // Never send the token over plain HTTP just because a node advertises such an address.
-    nodes.retain(|node| given.iter().any(|given| given.scheme() == node.scheme()));
-    // Keep only nodes that report the same cluster ID. A misconfigured `api_addr`, such as `https://127.0.0.1:8200`,
-    // may lead to a different server from this host.
-    let cluster = clusters(&client.timeout(PROBE_TIMEOUT)).await;
-    let Ok(probe) = settings.clone().urls(nodes.iter().map(Origin::as_str)).deadline(PROBE_TIMEOUT).build() else {
-        return Ok(client);
-    };
-    let found = clusters(&probe).await;
-    nodes.retain(|node| found.get(node.as_str()).is_some_and(|id| cluster.values().any(|known| known == id)));
+    let mut nodes = confirmed(&client, &settings, nodes).await;
     if !nodes.contains(&leader) {
-        return Ok(client);
+        // The load balancer reaches the leader at least some of the time.
+        nodes = confirmed(&client, &settings, Vec::from_iter(Origin::parse(&status.leader_address))).await;
     }
-    Ok(settings.urls(nodes.iter().map(Origin::as_str)).build()?)
+    if nodes.is_empty() { Ok(client) } else { Ok(settings.urls(nodes.iter().map(Origin::as_str)).build()?) }
+}
+
+/// Returns those of the advertised `nodes` that belong to the client's cluster. A misconfigured `api_addr`, such as
+/// `https://127.0.0.1:8200`, may lead to a different server from this host.
+async fn confirmed(client: &Client, settings: &Builder, mut nodes: Vec<Origin>) -> Vec<Origin> {
+    // Never send the token over plain HTTP just because a node advertises such an address.
+    nodes.retain(|node| client.settings().nodes().iter().any(|given| given.scheme() == node.scheme()));
+    let Ok(probe) = settings.clone().urls(nodes.iter().map(Origin::as_str)).deadline(PROBE_TIMEOUT).build() else {
+        return Vec::new();
+    };
+    let (cluster, found) = (clusters(&client.timeout(PROBE_TIMEOUT)).await, clusters(&probe).await);
+    nodes.retain(|node| found.get(node.as_str()).is_some_and(|id| cluster.values().any(|known| known == id)));
+    nodes
 }
 
 /// Returns the status of the first node that knows the leader.

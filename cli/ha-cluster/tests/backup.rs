@@ -357,7 +357,7 @@ async fn snapshot_and_restore_work_if_api_addr_is_the_load_balancer() {
 
     for mode in ["mode tcp", "mode http"] {
         let _proxy = Proxy::haproxy(address, &[&standby, &leader], mode).unwrap();
-        for url in [&nodes, &balancer].repeat(3) {
+        for url in [&nodes, &balancer, standby.url()].repeat(2) {
             root.sys().put_policy("saved", "# none").await.unwrap();
             let index = root.sys().leader().await.unwrap().raft_applied_index;
             run(url, "snapshot").ok();

@@ -138,6 +138,10 @@ impl ErrorResponse {
         let error = |code| Error::new(code).about(spec.path().to_owned());
         let (code, reason) = match (self, status) {
             (_, 412) => (Code::StaleRead, "the node lags behind what this client has seen".to_owned()),
+            (Self::Nothing, 429) => {
+                let error = error(Code::RateLimited).because("the server returned 429");
+                return error.with_hint("a standby does that if a proxy removes X-Vault-Inconsistent");
+            }
             (_, 429) => (Code::RateLimited, "the server returned 429".to_owned()),
             (Self::Phrase { phrase, .. }, _) => return error(phrase.code).with_reason(phrase.reason.clone()),
             (Self::TokenDead, _) => {
@@ -349,7 +353,10 @@ pub(crate) fn parse<T: DeserializeOwned>(spec: &RequestSpec, response: &Response
     if !response.is_json() {
         return Err(malformed(spec, format!("the response ({}) isn't JSON", response.status())));
     }
-    read_json(response.body()).map_err(|error| invalid_json(spec, response, error))
+    read_json(response.body()).map_err(|error| {
+        let dropped = response.value().ok().and_then(|it| approval::check_dropped(spec, it.expose()).err());
+        dropped.unwrap_or_else(|| invalid_json(spec, response, error))
+    })
 }
 
 /// Parses the body as an object. Returns `None` for other JSON values, and an error for invalid JSON.

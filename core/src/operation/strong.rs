@@ -153,7 +153,8 @@ impl<'a, H: Host> StrongRead<'a, H> {
                         operation.limited(Some(node), PROBED_READ_LIMIT).send_request(spec.clone(), to_leader).await
                     }
                     Ok((_, run)) => {
-                        *last = operation.with_node(&run, no_leader_read(spec).with_reason(Reason::ProbeDenied));
+                        let denied = no_leader_read(spec).with_reason(Reason::ProbeDenied);
+                        *last = operation.with_node(&run, denied.with_advice("grant update on that path"));
                         self.probes.denials += 1;
                         continue;
                     }

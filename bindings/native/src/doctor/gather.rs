@@ -184,7 +184,7 @@ impl Collector<'_> {
         let given = |node: &str| Origin::parse(node).is_ok_and(|node| client.settings().nodes().contains(&node));
         let others: Vec<_> = self.facts.ha_nodes.iter().filter(|it| !given(&it.api_address)).collect();
         if !others.is_empty() {
-            let others: Vec<_> = others.iter().map(|node| node.api_address.as_str()).collect();
+            let others = Vec::from_iter(BTreeSet::from_iter(others.iter().map(|node| node.api_address.as_str())));
             let text = format!("certificate and clock of {}: add these nodes to the address list", others.join(", "));
             self.facts.left_out.push(text);
         }

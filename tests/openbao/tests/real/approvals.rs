@@ -98,6 +98,9 @@ async fn control_group_affects_only_its_capability_and_never_looks_like_success(
     assert_error(client.list(folder).unwrap().next().await, Code::ApprovalRequired, &["without a ttl"]);
     assert_error(client.search(folder, "app").await, Code::ApprovalRequired, &["without a ttl"]);
 
+    let client = controlled(&server, "update", false).await;
+    assert_error(client.write(APP, json!({"key": "new"})).await, Code::ApprovalRequired, &["without a ttl"]);
+
     let client = controlled(&server, "read", false).await;
     assert_error(client.read(APP).await, Code::ApprovalRequired, &["without a ttl"]);
 }
