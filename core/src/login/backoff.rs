@@ -39,7 +39,7 @@ pub(crate) struct Attempt {
 #[derive(Debug, Default)]
 pub(crate) struct LoginBackoff {
     /// Whether the auth method is known to have a lockout.
-    pub can_lock: bool,
+    can_lock: bool,
     refusal: Option<Refusal>,
     /// The failures that the server has counted, or may have.
     counted: u32,
@@ -86,6 +86,11 @@ impl LoginBackoff {
     /// Returns `true` if another attempt would bring a lockout closer.
     pub fn risks_lockout(&self) -> bool {
         self.refusal.as_ref().is_some_and(|refusal| refusal.is_counted)
+    }
+
+    /// Returns `true` if a refused credential must not be sent to another node, which might count it.
+    pub fn forbids_failover(&self) -> bool {
+        self.can_lock && self.refusal.is_some()
     }
 
     fn pending(&self, now: Duration) -> Option<&Refusal> {

@@ -50,7 +50,7 @@ impl LoginAttempts {
         let progress = request.step(session, now, input);
         // The query for the leader that may follow a redirect has another target, and no credential.
         if matches!(&progress, Progress::Next(Step::Send(sent, _)) if sent.target == request.spec.target) {
-            if let Some(error) = blocked.filter(|_| session.tokens.backoff.can_lock) {
+            if let Some(error) = blocked.filter(|_| session.tokens.backoff.forbids_failover()) {
                 request.take_back();
                 return Progress::TokenDead(error);
             }

@@ -23,7 +23,7 @@ impl RetriedRequest {
     /// Returns `true` if this is the first rejection and a trusted node is available to confirm it. A rejected
     /// credential isn't sent again if that could cause a lockout.
     pub(super) fn awaits_confirmation(&self, session: &Session) -> bool {
-        let risks_lockout = session.tokens.backoff.risks_lockout() && self.carries_credential();
+        let risks_lockout = session.tokens.backoff.forbids_failover() && self.carries_credential();
         !risks_lockout
             && self.reflects_health()
             && self.refusal.is_none()
