@@ -236,6 +236,13 @@ pub enum Notice<'a> {
     },
     /// Reads may be stale although the leader is available, because they don't reach it. It is reported once.
     LeaderBypassed,
+    /// An optional reference found nothing, probably because of a mistake in its URI.
+    OptionalSecretMissing {
+        /// The URI.
+        uri: &'a str,
+        /// The likely mistake.
+        hint: &'a str,
+    },
 }
 
 impl fmt::Display for Notice<'_> {
@@ -276,6 +283,9 @@ impl fmt::Display for Notice<'_> {
                  value, because a policy, a proxy or an old standby blocks strong reads; allow response wrapping and \
                  sys/wrapping/",
             ),
+            Self::OptionalSecretMissing { uri, hint } => {
+                write!(f, "OPTIONAL_SECRET_MISSING: {uri} is left unset: {hint}")
+            }
             Self::LeaderBypassed => f.write_str(
                 "LEADER_BYPASSED: reads through this address may not reach the leader, and miss recent changes by \
                  other clients; unless a leader was just deposed, let proxies pass X-Vault-Index, and on OpenBao 2.5 \

@@ -12,6 +12,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | [`uri`] | secret URIs and pointers, their canonical form, and the tenant guard |
+//! | [`reference`](mod@reference) | recognises the settings and placeholders that name a secret |
 //! | [`config`] | settings, from any key-value source |
 //! | [`http`] | requests, responses and failures as plain data |
 //! | `call` | API calls as data: a request and its response parser |
@@ -35,6 +36,7 @@ pub mod error;
 pub mod http;
 pub mod identity;
 pub mod observe;
+pub mod reference;
 pub mod uri;
 
 mod call;

@@ -28,6 +28,7 @@ mod observed;
 mod patch;
 mod read;
 mod read_many;
+mod references;
 mod rotation;
 mod rounds;
 mod route;

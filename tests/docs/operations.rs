@@ -59,8 +59,8 @@ const LACKING: [(&str, &str, &str); 2] = [
     ("Python, JavaScript, Kotlin, Swift", "delete_copied", "`move`, or `delete` with `?version=`, does the same"),
 ];
 
-/// Methods that only hosts, the Secrets API and ha-cluster call.
-const FOR_HOSTS: [&str; 4] = ["call_engine", "check_login", "keep_token_alive", "leader_and_close"];
+/// Methods that only hosts, the Secrets API and ha-cluster call, and the one behind each language's resolver.
+const FOR_HOSTS: [&str; 5] = ["call_engine", "check_login", "keep_token_alive", "leader_and_close", "read_references"];
 
 /// Client methods that send no request.
 const LOCAL_METHODS: &[&str] = &[

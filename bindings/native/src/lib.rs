@@ -213,7 +213,7 @@ pub use baokit_core::{
     Metadata, MetadataChange, OperationStats, Partition, Plaintext, ReadOptions, Redacted, Renewal, Reply, Rotated,
     Rotation, Scan, Search, Secret, SecretValue, Stats, TokenInfo, Version, Versions, Watched, Written, to_json,
 };
-pub use baokit_core::{config, http, identity, sys, uri};
+pub use baokit_core::{config, http, identity, reference, sys, uri};
 pub use client::{Builder, Client, Request, Sys, Transit};
 pub use host::NativeHost;
 pub use keep::{CertificateFile, CertificateResolver, Kept};

@@ -31,6 +31,7 @@ mod races_cache;
 mod randomness;
 mod recovery;
 mod redirects;
+mod references;
 mod renewal;
 mod request_loop;
 mod results;

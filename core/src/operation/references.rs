@@ -1,0 +1,107 @@
+//! Reads [references](mod@crate::reference), and decides when an optional one counts as missing.
+
+use super::Client;
+use crate::call::kv2::Address;
+use crate::error::{Code, Error, Result};
+use crate::host::{Host, Notice};
+use crate::reference::Reference;
+use crate::secret::Secret;
+
+/// The codes of a missing, deleted or destroyed secret, version or key. A missing mount is a mistake instead.
+const ABSENT: [Code; 7] = [
+    Code::SecretNotFound,
+    Code::SecretDeleted,
+    Code::SecretDestroyed,
+    Code::VersionNotFound,
+    Code::VersionDeleted,
+    Code::VersionDestroyed,
+    Code::FragmentNotFound,
+];
+
+/// The result of checking each mount that has a missing secret.
+type CheckedMounts = Vec<(String, Result<()>)>;
+
+impl<H: Host> Client<H> {
+    /// Reads references with one [`read_many`](Self::read_many), and returns one result for each, in order.
+    ///
+    /// After `optional:`, the result is `None` if the secret, version or key is missing, deleted or null.
+    ///
+    /// ```
+    /// # use baokit_core_testing::{run, server};
+    /// # run(async {
+    /// # let client = server();
+    /// let results = client.read_references(&["optional:openbao+kv2://secret/a#b", "openbao+kv2://secret/a#b"]).await?;
+    /// assert!(matches!(&results[..], [Ok(None), Err(_)]));
+    /// # Ok(())
+    /// # });
+    /// ```
+    ///
+    /// # Errors
+    /// Those of `read_many`. A result is [`FragmentNotFound`](Code::FragmentNotFound) for a null value, and
+    /// [`UnsupportedEngine`](Code::UnsupportedEngine) for a credential that expires, or for an optional KVv2 URI whose
+    /// mount has another engine.
+    pub async fn read_references(&self, references: &[impl AsRef<str>]) -> Result<Vec<Result<Option<Secret>>>> {
+        let references: Vec<_> = references.iter().map(|text| Reference::split(text.as_ref())).collect();
+        let uris: Vec<_> = references.iter().map(|reference| reference.uri.to_owned()).collect();
+        let (mut results, mut mounts) = (Vec::new(), CheckedMounts::new());
+        for (reference, read) in references.iter().zip(self.read_many(&uris).await?) {
+            results.push(match require_value(reference, read) {
+                Err(error) if reference.is_optional && ABSENT.contains(&error.code()) => {
+                    self.confirm_absence(reference.uri, error.code(), &mut mounts).await.map(|()| None)
+                }
+                read => read.map(Some),
+            });
+        }
+        Ok(results)
+    }
+
+    /// Warns if a URI that found nothing looks mistaken. Fails if its mount isn't KVv2, which a read can't tell.
+    async fn confirm_absence(&self, uri: &str, code: Code, mounts: &mut CheckedMounts) -> Result<()> {
+        let warn = |hint: &str| self.host.notice(&Notice::OptionalSecretMissing { uri: self.shared.name(uri), hint });
+        if uri.contains("${") {
+            warn("its variable wasn't expanded");
+        }
+        // The read of a KVv1 URI has confirmed its mount.
+        let (Code::SecretNotFound | Code::VersionNotFound, Ok(admitted)) = (code, self.admit(uri)) else {
+            return Ok(());
+        };
+        let at = Address::of(admitted.uri());
+        at.hint().inspect(|hint| warn(hint));
+        let (mount, _) = at.parts();
+        if let Some((_, result)) = mounts.iter().find(|(known, _)| known == mount) {
+            return result.clone();
+        }
+        let result = if self.settings.is_via_secrets_api() { Ok(()) } else { self.reject_other_engine(at).await };
+        mounts.push((mount.to_owned(), result.clone()));
+        result
+    }
+
+    async fn reject_other_engine(&self, at: Address<'_>) -> Result<()> {
+        match self.begin().is_kv2(at).await {
+            Err(error) if error.code() == Code::UnsupportedEngine => {
+                let error = error.about(at.parts().0.to_owned()).because("the mount isn't KVv2");
+                Err(error.with_advice("for KVv1, write openbao+kv1://"))
+            }
+            // A proxy may deny the lookup.
+            Err(error) if !matches!(error.code(), Code::PermissionDenied | Code::MountNotFound) => Err(error),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Returns the secret if it is a value that stays valid.
+fn require_value(reference: &Reference<'_>, read: Result<Secret>) -> Result<Secret> {
+    if reference.issuer().is_some() {
+        let error = Error::new(Code::UnsupportedEngine).because("a lease or certificate expires");
+        return Err(error.with_advice("use `keep` or `baokit run`, which renew it"));
+    }
+    match read? {
+        secret if secret.expose().is_null() => {
+            let error = Error::new(Code::FragmentNotFound).about(reference.uri.to_owned());
+            Err(error
+                .because("the key's value is null")
+                .with_advice("store a value, or write optional: before the URI"))
+        }
+        secret => Ok(secret),
+    }
+}

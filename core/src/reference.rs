@@ -1,0 +1,125 @@
+//! References: strings in settings and templates that name a secret, such as `optional:openbao+kv2://secret/app#key`.
+//!
+//! [`classify`] recognises them, and [`Client::read_references`](crate::Client::read_references) reads them.
+//!
+//! ```
+//! # use baokit_core as baokit;
+//! use baokit::reference::{Kind, classify};
+//!
+//! assert!(matches!(classify("openbao+kv2://secret/db#password"), Kind::Reference(_)));
+//! assert!(matches!(classify("postgres://app:{{ openbao+kv2://secret/db#password }}@db"), Kind::Placeholder));
+//! assert!(matches!(classify("vault+kv2://secret/db#password"), Kind::Mistake(_)));
+//! assert!(matches!(classify("https://example.com"), Kind::Text));
+//! ```
+
+mod mistake;
+
+pub use self::mistake::{Mistake, find_mistake};
+use crate::uri::{Engine, MAX_LENGTH};
+
+const OPTIONAL: &str = "optional:";
+const BYTE_ORDER_MARK: char = '\u{feff}';
+const MAX_SCHEME: usize = "hashicorp+database".len();
+
+/// What a string is.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Kind<'a> {
+    /// The whole string is a reference.
+    Reference(Reference<'a>),
+    /// It contains a reference between `{{` and `}}`.
+    Placeholder,
+    /// It is plain text, but probably means a secret.
+    Mistake(Mistake),
+    /// Plain text.
+    Text,
+}
+
+/// A string that is meant as a secret's URI. It may still be an invalid one, which reading it reports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Reference<'a> {
+    /// The string without `optional:`.
+    pub uri: &'a str,
+    /// Whether the secret may be missing.
+    pub is_optional: bool,
+}
+
+/// Classifies a string, in linear time.
+#[must_use]
+pub fn classify(text: &str) -> Kind<'_> {
+    match Reference::parse(text) {
+        Some(reference) => Kind::Reference(reference),
+        None if placeholders(text).next().is_some() => Kind::Placeholder,
+        None => find_mistake(text).map_or(Kind::Text, Kind::Mistake),
+    }
+}
+
+/// Returns `true` if the variable `name` is one of baokit's own, whose value is a URI that must not be resolved.
+#[must_use]
+pub fn is_own_setting(name: &str) -> bool {
+    matches!(name, "SECRETS_STORE" | "TENANT_ALLOWED_MOUNTS")
+}
+
+/// Returns the offset of each `{{` that opens a placeholder, and the rest of the text from its reference.
+pub fn placeholders(text: &str) -> impl Iterator<Item = (usize, &str)> {
+    openings(text).filter(|(_, inside)| Reference::parse(inside).is_some())
+}
+
+/// Returns the offset of each `{{`, and the text from its first word. In `{{{`, the last two braces count.
+fn openings(text: &str) -> impl Iterator<Item = (usize, &str)> {
+    text.match_indices('{').filter_map(|(open, _)| Some((open, text.get(open..)?.strip_prefix("{{")?.trim_start())))
+}
+
+impl<'a> Reference<'a> {
+    /// Returns `None` unless `text` starts like a reference.
+    #[must_use]
+    pub fn parse(text: &'a str) -> Option<Self> {
+        let reference = Self::split(text);
+        let uri = reference.uri.trim_start();
+        // An allowed mount looks like `openbao+database:database`.
+        let is_mount = |(_, rest): (&str, &str)| {
+            let mut word = rest.bytes().take(MAX_LENGTH).take_while(|byte| *byte != b'{');
+            !rest.starts_with('/') && !word.any(|byte| byte == b'#')
+        };
+        // A transit URI names a key that never leaves the server.
+        let is_other = || split_scheme(uri).is_some_and(is_mount) || starts_with(uri, Engine::Transit.scheme());
+        (has_provider(uri) && !is_other()).then_some(reference)
+    }
+
+    /// Splits `optional:` from any string, and ignores a byte-order mark.
+    #[must_use]
+    pub fn split(text: &'a str) -> Self {
+        let text = text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text);
+        let uri = text.strip_prefix(OPTIONAL);
+        Self { uri: uri.unwrap_or(text), is_optional: uri.is_some() }
+    }
+
+    /// Returns the engine if it issues credentials that expire, whichever provider the URI names.
+    #[must_use]
+    pub fn issuer(&self) -> Option<Engine> {
+        let (_, name) = split_scheme(self.uri.trim_start())?.0.split_once('+')?;
+        let is_named =
+            |engine: &Engine| engine.scheme().split_once('+').is_some_and(|it| it.1.eq_ignore_ascii_case(name));
+        [Engine::Database, Engine::Pki, Engine::Lease].into_iter().find(is_named)
+    }
+}
+
+/// Returns `true` if `text` starts like one of baokit's URIs.
+#[must_use]
+pub fn has_provider(text: &str) -> bool {
+    starts_with(text, "openbao+") || starts_with(text, "hashicorp+")
+}
+
+fn starts_with(text: &str, prefix: &str) -> bool {
+    text.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix))
+}
+
+fn is_in_scheme(character: char) -> bool {
+    character.is_ascii_alphanumeric() || matches!(character, '+' | '-')
+}
+
+/// Returns the scheme that `text` starts with, and the text after its colon.
+fn split_scheme(text: &str) -> Option<(&str, &str)> {
+    let length = text.chars().take(MAX_SCHEME).take_while(|character| is_in_scheme(*character)).count();
+    let (scheme, rest) = text.split_at_checked(length)?;
+    Some((scheme, rest.strip_prefix(':')?))
+}

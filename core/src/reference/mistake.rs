@@ -1,0 +1,92 @@
+//! Finds text that probably means a secret, but that no resolver replaces.
+
+use super::{BYTE_ORDER_MARK, MAX_SCHEME, OPTIONAL, Reference, has_provider, openings, split_scheme};
+
+const FORM: &str = "openbao+kv2://MOUNT/PATH#KEY";
+const QUOTES: [char; 5] = ['"', '\'', '`', '“', '‘'];
+
+/// Text that would reach the application as it is, although it probably means a secret.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Mistake {
+    /// Its position in bytes.
+    pub offset: usize,
+    /// What to do, such as "write the reference without the quotes". It quotes only a scheme, or a path in braces.
+    pub advice: String,
+    /// Whether it is a correct URI that only lacks braces, as in a setting that was derived from a reference.
+    pub is_bare: bool,
+}
+
+/// Returns a mistake in `text`, which is read as a template: any reference outside a placeholder is one.
+#[must_use]
+pub fn find_mistake(text: &str) -> Option<Mistake> {
+    let whole = in_word(text.trim_start_matches(BYTE_ORDER_MARK)).map(|advice| (0, advice));
+    match whole.or_else(|| openings(text).find_map(|(offset, inside)| Some((offset, in_braces(inside)?)))) {
+        Some((offset, advice)) => Some(Mistake { offset, advice, is_bare: false }),
+        None => text.match_indices("://").find_map(|(end, _)| embedded(text, end)),
+    }
+}
+
+/// Checks the start of a value, or the only word between braces.
+fn in_word(text: &str) -> Option<String> {
+    let unquoted = text.trim_start_matches(QUOTES);
+    if Reference::parse(unquoted).is_some() {
+        return (unquoted.len() < text.len()).then(|| "write the reference without the quotes".to_owned());
+    }
+    let (scheme, rest) = split_scheme(Reference::split(unquoted).uri)?;
+    let (lower, is_uri) = (scheme.to_ascii_lowercase(), rest.starts_with("//"));
+    match lower.split_once(['+', '-']).unwrap_or((&lower, "kv")) {
+        _ if has_provider(scheme) => None,
+        // 1Password and vals.
+        ("op", "kv") | ("ref", "vault" | "openbao") if is_uri => Some(format!("write {FORM} instead of {scheme}://…")),
+        // Bank-Vaults. Neither a ciphertext nor a host with its port has a `#`.
+        ("vault" | "bao", "kv") if is_short_path(rest) => {
+            Some(format!("write {FORM}, without data/, instead of {scheme}:…"))
+        }
+        ("openbao" | "bao" | "vault" | "hashicorp", engine @ ("kv" | "kv1" | "kv2" | "database" | "pki" | "lease"))
+            if is_uri =>
+        {
+            Some(format!("write openbao+{}://… instead of {scheme}://…", if engine == "kv" { "kv2" } else { engine }))
+        }
+        _ => None,
+    }
+}
+
+/// Checks the text after `{{`.
+fn in_braces(inside: &str) -> Option<String> {
+    let trimmed = inside.strip_prefix(['-', '~']);
+    if trimmed.and_then(Reference::parse).is_some() {
+        return Some("remove the - or ~ beside the braces".to_owned());
+    }
+    let body = trimmed.unwrap_or(inside).split('{').next()?.split_once(['}', '|'])?.0.trim();
+    let words = || body.split([' ', '\t', '\n', '(']).filter(|word| !word.is_empty());
+    let is_call = |(name, argument): (&str, &str)| {
+        matches!(name, "secret" | "secrets" | "pkiCert")
+            && (argument.starts_with(['"', '`', '$']) || argument == "printf")
+    };
+    if words().zip(words().skip(1)).any(is_call) {
+        return Some(format!("write {{{{ {FORM} }}}} instead of an Agent template"));
+    }
+    let is_path = is_short_path(body) && !body.contains(char::is_whitespace);
+    in_word(body).or_else(|| is_path.then(|| format!("write {{{{ openbao+kv2://{body} }}}}")))
+}
+
+fn is_short_path(text: &str) -> bool {
+    text.split_once('#').is_some_and(|(path, key)| {
+        path.starts_with(char::is_alphanumeric) && path.contains('/') && !path.contains(':') && !key.is_empty()
+    })
+}
+
+/// Checks the URI whose scheme ends at `end`, unless it is a placeholder's.
+fn embedded(text: &str, end: usize) -> Option<Mistake> {
+    (end.saturating_sub(MAX_SCHEME)..end).find_map(|offset| {
+        let (before, uri) = text.split_at_checked(offset)?;
+        if (uri.starts_with("op://") || uri.starts_with("ref+vault://")) && !before.ends_with(super::is_in_scheme) {
+            return Some(Mistake { offset, advice: format!("write {{{{ {FORM} }}}} instead"), is_bare: false });
+        }
+        Reference::parse(Some(uri).filter(|uri| has_provider(uri))?)?;
+        let before = before.trim_end().trim_end_matches(OPTIONAL).trim_end();
+        let advice = || "put the reference between {{ and }}".to_owned();
+        (!before.ends_with("{{")).then(|| Mistake { offset, advice: advice(), is_bare: true })
+    })
+}

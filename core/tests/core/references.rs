@@ -1,0 +1,67 @@
+//! The classification of strings. tests/vectors/resolvers.json covers reading them.
+
+#![allow(clippy::panic)]
+
+use baokit_core::reference::{Kind, Reference, classify, find_mistake};
+
+const URI: &str = "openbao+kv2://secret/app#key";
+
+#[test]
+fn reference_is_recognised_even_if_its_uri_is_invalid() {
+    for uri in [URI, "HashiCorp+kv1://old/app", " openbao+kv2://a/b", "openbao+kv2:secret/app#key", "openbao+x"] {
+        for (prefix, is_optional) in [("", false), ("optional:", true), ("\u{feff}optional:", true)] {
+            assert_eq!(classify(&format!("{prefix}{uri}")), Kind::Reference(Reference { uri, is_optional }));
+        }
+    }
+}
+
+#[test]
+fn placeholder_is_no_mistake() {
+    for text in ["a {{URI}} b", "{{{ optional:URI | json }}}", "{{ name }}{{\n URI }}", "{{ openbao+x }}\nport: 1"] {
+        let text = text.replace("URI", URI);
+        assert_eq!((classify(&text), find_mistake(&text)), (Kind::Placeholder, None), "{text}");
+    }
+}
+
+#[test]
+fn mistake_has_advice_that_quotes_no_value() {
+    for (text, offset, advice) in [
+        ("vault+kv2://canary/app", 0, "write openbao+kv2://… instead of vault+kv2://…"),
+        ("optional:bao-pki://canary/web", 0, "openbao+pki://"),
+        ("\"URI\"", 0, "without the quotes"),
+        ("op://canary/item/field", 0, "MOUNT/PATH#KEY"),
+        ("vault:canary/data/app#key", 0, "without data/"),
+        ("ref+vault://canary/app#/key", 0, "MOUNT/PATH#KEY"),
+        ("ü {{ vault+kv2://canary/app }}", 3, "openbao+kv2://"),
+        ("{{ op://canary/My Item/field }}", 0, "MOUNT/PATH#KEY"),
+        ("a: op://canary/item/field", 3, "MOUNT/PATH#KEY"),
+        ("{{- with secret \"canary/data/app\" -}}", 0, "Agent template"),
+        ("{{ with $a := secret (printf \"canary\") }}", 0, "Agent template"),
+        ("{{- URI }}", 0, "remove the -"),
+        ("{{ secret/app#key }}", 0, "{{ openbao+kv2://secret/app#key }}"),
+        ("amqp://canary:URI@mq/", 14, "between {{ and }}"),
+        ("canaryURI", 6, "between {{ and }}"),
+    ] {
+        let Kind::Mistake(found) = classify(&text.replace("URI", URI)) else { panic!("{text}") };
+        assert!(found.advice.contains(advice) && !found.advice.contains("canary"), "{text}: {found:?}");
+        assert_eq!((found.offset, found.is_bare), (offset, advice.starts_with("between")), "{text}");
+    }
+}
+
+#[test]
+fn similar_text_is_plain() {
+    let others = ["vault:8200", "vault:v1:ab/c=", "http://vault:8200/ui#a", "shop://cart", "{{ secret | upper }}"];
+    let own = ["openbao+database:database,secret", "openbao+transit://transit/key", "a openbao+transit://transit/key"];
+    for text in others.into_iter().chain(own).chain(["", "optional:text", "{{", "ü://"]) {
+        assert_eq!(classify(text), Kind::Text, "{text}");
+    }
+}
+
+#[test]
+fn long_repetitive_text_is_searched_to_its_end() {
+    for unit in ["{{ openbao+x }}\n", "{{ openbao+x:y ", "{", "{{ a ", " ://", "{{ openbao+kv2://a }}"] {
+        let text = unit.repeat(300_000 / unit.len());
+        let found = find_mistake(&format!("{text}port: {URI}")).map(|mistake| mistake.offset);
+        assert_eq!(found, Some(text.len() + "port: ".len()), "{unit}");
+    }
+}
