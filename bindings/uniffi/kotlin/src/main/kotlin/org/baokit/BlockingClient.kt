@@ -44,6 +44,10 @@ public class BlockingClient private constructor(@get:JvmSynthetic internal val c
     @Throws(BaokitException::class, InterruptedException::class)
     public fun readMany(uris: List<String>): List<ItemResult<Secret>> = blockingBatch { client.readMany(uris, timeout) }
 
+    /** Reads a URI from a setting. After `optional:`, returns null if the secret, version or key is missing, deleted or null. */
+    @Throws(BaokitException::class, InterruptedException::class)
+    public fun readReference(reference: String): Secret? = blocking { client.readReference(reference, timeout) }
+
     /** Writes a new version. With a fragment, [value] replaces that key; without one, it is the whole secret, a map. */
     @Throws(BaokitException::class, InterruptedException::class)
     public fun write(uri: String, value: Any?): Results.Change =

@@ -311,6 +311,10 @@ public class Client private constructor(private val native: NativeClient, privat
     public suspend fun readMany(uris: List<String>, timeout: Duration? = null): List<Result<Secret>> =
         native.readMany(uris.map(::uriText), timeout).map { it.toResult() }
 
+    @JvmSynthetic
+    internal suspend fun readReference(reference: String, timeout: Duration?): Secret? =
+        org.baokit.ffi.readReference(native, uriText(reference), timeout)?.let { Secret(it) }
+
     /** Writes a new version. With a fragment, [value] replaces that key; without one, it is the whole secret, a map. */
     public suspend fun write(uri: String, value: Any?, timeout: Duration? = null): Change =
         native.write(uriText(uri), toValue(value), timeout)
