@@ -2,7 +2,6 @@ package org.baokit.spring;
 
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import org.baokit.BaokitException;
 import org.baokit.BlockingClient;
 import org.baokit.Secret;
@@ -19,9 +18,6 @@ import org.springframework.core.env.ConfigurableEnvironment;
 
 /** Reads the imports once all configuration files are loaded. Its client later becomes the bean. */
 final class ImportListener implements ApplicationListener<SpringApplicationEvent>, Ordered {
-  private static final Set<String> MISSING =
-      Set.of("SECRET_NOT_FOUND", "SECRET_DELETED", "SECRET_DESTROYED");
-
   private final EarlyWarnings warnings = new EarlyWarnings();
   private SpringApplication application;
   private BlockingClient client;
@@ -72,16 +68,22 @@ final class ImportListener implements ApplicationListener<SpringApplicationEvent
   }
 
   private Object read(SecretLocation location, String provider) {
-    try (Secret secret = client.read(location.uri(provider))) {
-      return secret.expose();
+    String reference = (location.mayBeMissing ? "optional:" : "") + location.uri(provider);
+    try (Secret secret = client.readReference(reference)) {
+      return secret == null ? Map.of() : secret.expose();
     } catch (BaokitException error) {
-      if (location.mayBeMissing && MISSING.contains(error.getCode())) {
-        return Map.of();
-      }
-      throw new StartupException("import " + location, error);
+      throw new StartupException("import " + location, error, advice(error, provider));
     } catch (InterruptedException error) {
       throw StartupException.interrupted("import " + location);
     }
+  }
+
+  /** Returns the error's advice, in the syntax of an import. */
+  private static String advice(BaokitException error, String provider) {
+    return error.getCode().equals("UNSUPPORTED_ENGINE")
+        ? "import KVv1 as baokit:%s://MOUNT/PATH, and KVv2 as baokit:MOUNT/PATH"
+            .formatted(provider.replace("+kv2", "+kv1"))
+        : error.getAdvice();
   }
 
   /**

@@ -20,9 +20,13 @@ final class StartupException extends RuntimeException {
   }
 
   StartupException(String task, BaokitException cause) {
+    this(task, cause, cause.getAdvice());
+  }
+
+  StartupException(String task, BaokitException cause, String advice) {
     super("could not " + task + ": " + cause.getMessage(), cause);
     this.description = getMessage().replace("; " + cause.getAdvice(), "");
-    this.advice = cause.getAdvice();
+    this.advice = advice;
   }
 
   /** Restores the thread's interrupt status, and returns the exception to throw. */

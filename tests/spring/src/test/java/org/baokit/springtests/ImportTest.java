@@ -121,6 +121,21 @@ class ImportTest extends ApplicationFixture {
   }
 
   @Test
+  void kv1MountFailsWithAdviceThatWorks() throws Exception {
+    Servers.request("POST", "sys/mounts/unversioned", Map.of("type", "kv"));
+    Servers.request("POST", "unversioned/app/prod", Map.of("a", "prod"));
+    String optional = "spring.profiles.active=prod\n" + IMPORT + "optional:";
+    assertThat(failure(optional + "baokit:unversioned/app"))
+        .containsSubsequence(
+            "unversioned/app/prod",
+            "UNSUPPORTED_ENGINE",
+            "Action:",
+            "baokit:openbao+kv1://MOUNT/PATH");
+    var context = start(optional + "baokit:openbao+kv1://unversioned/app");
+    assertThat(context.getEnvironment().getProperty("a")).isEqualTo("prod");
+  }
+
+  @Test
   void failedImportGivesShortAnalysisAndClosesClient() throws Exception {
     String login =
         Servers.singleUseLogin("failing", "path \"secret/*\" { capabilities = [\"read\"] }");
