@@ -54,7 +54,7 @@ macro_rules! client {
 
         impl $client {
             /// Runs a call with its own timeout, if it has one.
-            fn run<T: IntoPython, F: Future<Output = baokit::Result<T>> + Send + 'static>(
+            pub fn run<T: IntoPython, F: Future<Output = baokit::Result<T>> + Send + 'static>(
                 &self,
                 py: Python<'_>,
                 timeout: Option<Timeout>,

@@ -4,7 +4,7 @@
 //! need Rust, such as the exception and result classes, is in the package's Python files.
 //!
 //! - Classes: `client`, `kv2`, `sys`, `watch`, `keep`, `transit`, `rotation` and `send` (raw requests).
-//! - Conversions: `arguments`, `durations`, `certificate`, `settings`, `results`, `values`, `uris` and
+//! - Conversions: `arguments`, `durations`, `certificate`, `settings`, `results`, `values`, `uris`, `references` and
 //!   `errors`.
 //! - Runtime: `run`, `blocked` (threads), `inbox` (event loops), `process` (forks), `token` and `login` (the callbacks),
 //!   `steps` (a rotation's steps) and `observe` (the observer).
@@ -25,6 +25,7 @@ mod kv2;
 mod login;
 mod observe;
 mod process;
+mod references;
 mod results;
 mod rotation;
 mod run;
@@ -57,6 +58,8 @@ mod _baokit {
     use crate::keep::{AsyncKept, AsyncKeptChanges, Kept, KeptChanges};
     #[pymodule_export]
     use crate::kv2::{AsyncKv2, Kv2};
+    #[pymodule_export]
+    use crate::references::{_classify, _is_own_setting, _read_references};
     #[pymodule_export]
     use crate::rotation::Rotation;
     #[pymodule_export]

@@ -5,10 +5,10 @@ from __future__ import annotations
 import json
 import sys
 from dataclasses import dataclass
-from typing import Annotated, Generic, NamedTuple, NewType, TypeVar
+from typing import Annotated, Any, Generic, NamedTuple, NewType, TypeVar
 
 import pytest
-from pydantic import BaseModel, BeforeValidator, Json, ValidationError, create_model, field_validator
+from pydantic import BaseModel, BeforeValidator, Json, JsonValue, ValidationError, create_model, field_validator
 from pydantic_settings import BaseSettings, PydanticBaseSettingsSource, SettingsError
 from typing_extensions import TypeAliasType, TypedDict
 
@@ -131,6 +131,18 @@ def test_optional_secret_may_be_missing_but_not_unreadable(server: DevServer, cl
     assert Settings().model_dump() == {"present": "canary", "no_key": None, "no_secret": "default", "deleted": "default"}
     with Client.from_env(server.env, token="wrong") as denied, pytest.raises(SettingsError, match=r"Settings\.no_secret"):
         SecretsSource(Settings, denied)()
+
+
+@pytest.mark.usefixtures("server")
+@pytest.mark.parametrize("optional", [False, True])
+def test_null_fills_a_field_that_accepts_none(optional: bool, client: Client) -> None:
+    client.write(DB, {"password": None})
+    uri = FromUri(f"{DB}#password", optional=optional)
+    for kind in (str | None, Any, JsonValue, TypeAliasType("Maybe", int | None)):
+        assert load(Annotated[kind, uri]) is None
+    assert load(Annotated[str, BeforeValidator(lambda it: it or ""), uri]) == ""
+    with pytest.raises(ValidationError if optional else SettingsError):
+        load(Annotated[str | None, FromUri(f"{DB}#other", optional=optional)])
 
 
 @pytest.mark.usefixtures("server")

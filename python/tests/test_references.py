@@ -1,4 +1,7 @@
-"""`resolve_references`: the cases shared with JavaScript, on a real server, and what only Python has."""
+"""`resolve_references`: the cases shared with JavaScript, on a real server, and what only Python has.
+
+The cases for all resolvers also run in pydantic's source.
+"""
 
 from __future__ import annotations
 
@@ -9,19 +12,25 @@ import os
 import re
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections import deque, namedtuple
+from collections.abc import Callable, Iterator
 from pathlib import Path
-from types import MappingProxyType
-from typing import Any
+from types import MappingProxyType, SimpleNamespace
+from typing import Annotated, Any
 from unittest import mock
 
 import pytest
 from conftest import _started
+from pydantic import create_model
+from pydantic_settings import BaseSettings, SettingsError
 
 from baokit import BaokitError, Client, resolve_references
+from baokit.pydantic import FromUri, SecretsSource
 from baokit.testing import DevServer
 
-SHARED = json.loads((Path(__file__).parents[2] / "tests/vectors/references.json").read_text(encoding="utf-8"))
+VECTORS = Path(__file__).parents[2] / "tests/vectors"
+SHARED = json.loads((VECTORS / "references.json").read_bytes())
+RESOLVERS = json.loads((VECTORS / "resolvers.json").read_bytes())
 TOKEN = "openbao+kv2://secret/app#token"
 
 
@@ -61,14 +70,73 @@ def test_shared_case(case: dict[str, Any], url: str, caplog: pytest.LogCaptureFi
         after = {key: settings[key] for key in case["settings"] if key in settings}
     assert json.dumps(after) == json.dumps(case.get("resolved", case["settings"]))
     assert [it.getMessage().split()[0] for it in caplog.records if it.levelno > logging.DEBUG] == case.get("warnings", [])
+    assert "canary" not in caplog.text
     if "requests" in case:
         assert len(re.findall(r'target="/v1/(?!auth/token|sys/health)', caplog.text)) == case["requests"]
 
 
-def test_all_references_share_one_read_many(client: Client) -> None:
-    with mock.patch.object(client, "read_many", wraps=client.read_many) as read_many:
-        resolve_references({"A": TOKEN, "B": ["openbao+kv1://old/app#token", "openbao+kv2://secret/twice"]}, client=client)
-    read_many.assert_called_once()
+def from_dict(client: Client, uri: str, optional: bool) -> object:
+    return resolve_references({"key": f"optional:{uri}" if optional else uri}, client=client)
+
+
+def from_pydantic(client: Client, uri: str, optional: bool) -> object:
+    class Base(BaseSettings, hide_input_in_errors=True):
+        pass
+
+    field = Annotated[str, FromUri(uri, optional=optional)]
+    return SecretsSource(create_model("Settings", __base__=Base, key=(field, "default")), client)()
+
+
+@pytest.mark.parametrize("resolve", [from_dict, from_pydantic])
+@pytest.mark.parametrize("case", RESOLVERS["cases"], ids=lambda case: case["name"])
+def test_resolver_case(
+    case: dict[str, Any], resolve: Callable[..., object], client: Client, caplog: pytest.LogCaptureFixture
+) -> None:
+    arguments = client, case["uri"], case.get("optional", False)
+    if "code" in case:
+        with pytest.raises((BaokitError, SettingsError)) as caught:
+            resolve(*arguments)
+        assert caught.value.__cause__.code == case["code"] and case.get("says", "") in str(caught.value)
+    else:
+        assert resolve(*arguments) == ({"key": case["value"]} if "value" in case else {})
+    assert len(caplog.messages) == ("warns" in case) and case.get("warns", "") in caplog.text
+
+
+DERIVED = [
+    f"amqp://user:{TOKEN}@mq/",
+    TOKEN.encode(),
+    bytearray(b"\xff" + TOKEN.encode()),
+    {TOKEN, f"{TOKEN}2"},
+    frozenset([("user", TOKEN)]),
+    namedtuple("Login", "password")({"key": TOKEN}),
+    deque([TOKEN]),
+    MappingProxyType({"key": TOKEN}),
+    SimpleNamespace(key=TOKEN),
+]
+
+
+@pytest.mark.parametrize("value", DERIVED, ids=lambda value: type(value).__name__)
+def test_derived_setting_warns_without_its_value(value: object, caplog: pytest.LogCaptureFixture) -> None:
+    assert resolve_references({"A": {"B": value}, "C": value}, literal=["C"])["A"]["B"] is value
+    (message,) = caplog.messages
+    assert message.startswith("A.B ") and "derive it afterwards" in message and "secret/app" not in message
+
+
+def test_other_values_do_not_warn(client: Client, caplog: pytest.LogCaptureFixture) -> None:
+    resolved, cycle = {"key": TOKEN}, deque([b"\xff"])
+    cycle.append(cycle)
+    settings = {"__doc__": f"See {TOKEN}", "VIEW": deque([resolved]), "A": resolved, "B": cycle, "\udcff": "%20\udcff"}
+    assert resolve_references(settings, client=client)["VIEW"][0] == {"key": "canary"}
+    assert caplog.messages == []
+
+
+def test_credential_of_a_backend_subclass_passes(client: Client) -> None:
+    databases = {
+        "dynamic": {"ENGINE": "mysite.backend", "CREDENTIAL": "openbao+database://database/app"},
+        "stored": {"ENGINE": "mysite.backend", "CREDENTIAL": "openbao+kv2://secret/app", "OWNER_ROLE": None},
+    }
+    assert resolve_references(copy.deepcopy(databases), client=client) == databases
+    assert resolve_references({"ENGINE": "other.backend", "CREDENTIAL": TOKEN}, client=client)["CREDENTIAL"] == "canary"
 
 
 def test_tuples_are_rebuilt_and_cycles_end(client: Client) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from types import UnionType
-from typing import Annotated, Union, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, Literal, Union, get_args, get_origin, get_type_hints
 
 # A bound for recursive aliases, such as `type A = A | None`.
 _MAX_DEPTH = 16
@@ -32,6 +32,14 @@ def alternatives(annotation: object, depth: int = 0) -> Iterator[object]:
             yield from alternatives(member, depth + 1)
     elif kind is not type(None):
         yield get_origin(kind) or kind
+
+
+def accepts_none(annotation: object, depth: int = 0) -> bool:
+    """Returns whether `None` is a value of the type."""
+    kind, _ = unwrap(annotation)
+    if get_origin(kind) in (Union, UnionType, Literal) and depth < _MAX_DEPTH:
+        return any(accepts_none(member, depth + 1) for member in get_args(kind))
+    return kind in (None, type(None), Any, object)
 
 
 def reachable(annotation: object, fields_of: Callable[[type], list[object]]) -> Iterator[object]:

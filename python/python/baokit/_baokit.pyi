@@ -24,7 +24,7 @@ from os import PathLike
 from typing import Any, Final, IO, NoReturn, SupportsFloat, SupportsIndex, final
 from typing_extensions import disjoint_base
 
-__all__ = ["__version__", "ApiResponse", "AppRole", "AsyncAppRole", "AsyncClient", "AsyncKept", "AsyncKeptChanges", "AsyncKv2", "AsyncRaft", "AsyncSys", "AsyncTransit", "AsyncWatch", "Client", "Kept", "KeptChanges", "Kv2", "Plaintext", "Raft", "Rotation", "Secret", "SecretValue", "Sys", "Transit", "Watch", "_Enforcer", "_Exchange", "_SecretsApi", "_command", "_error_codes", "_parse_pointer", "_parse_prefix", "_parse_ref", "_parse_uri", "escape"]
+__all__ = ["__version__", "ApiResponse", "AppRole", "AsyncAppRole", "AsyncClient", "AsyncKept", "AsyncKeptChanges", "AsyncKv2", "AsyncRaft", "AsyncSys", "AsyncTransit", "AsyncWatch", "Client", "Kept", "KeptChanges", "Kv2", "Plaintext", "Raft", "Rotation", "Secret", "SecretValue", "Sys", "Transit", "Watch", "_Enforcer", "_Exchange", "_SecretsApi", "_classify", "_command", "_error_codes", "_is_own_setting", "_parse_pointer", "_parse_prefix", "_parse_ref", "_parse_uri", "_read_references", "escape"]
 
 __version__: Final[str]
 
@@ -1605,6 +1605,11 @@ class _SecretsApi:
         Waits for all requests to finish, including those whose clients have disconnected.
         """
 
+def _classify(text: str) -> tuple[str, str | None]:
+    """
+    Returns the kind of a string, and the advice for a mistake.
+    """
+
 def _command(arguments: SupportsGetItem[int, str]) -> int:
     """
     Runs the baokit command, which may replace the process or handle its signals. Returns the exit code.
@@ -1613,6 +1618,11 @@ def _command(arguments: SupportsGetItem[int, str]) -> int:
 def _error_codes() -> list[tuple[str, str, int, bool, str]]:
     """
     Returns each error code with its family, HTTP status, retryability and advice.
+    """
+
+def _is_own_setting(name: str) -> bool:
+    """
+    Returns whether a variable is one of baokit's own, whose value must not be resolved.
     """
 
 def _parse_pointer(text: str) -> tuple[str, tuple[str, str] | None, str | None]:
@@ -1633,6 +1643,11 @@ def _parse_ref(text: str) -> tuple[bool, str]:
 def _parse_uri(text: str, legacy: bool, mount: str | None, mounts: Iterable[str] | None) -> tuple[str, str, str, str, str | None, int | None]:
     """
     Parses a `SecretUri`. Returns its canonical form and its components.
+    """
+
+def _read_references(client: Client, references: Iterable[str]) -> builtins.list[Secret | None | BaokitError]:
+    """
+    Returns one result for each reference. None is a missing optional secret.
     """
 
 def escape(name: str) -> str:

@@ -1,21 +1,21 @@
-"""Finds the references in a settings dictionary. docs/command.md defines them, and the npm package has the same rules."""
+"""Finds the references in settings, and warns about those that can't be replaced. Core classifies each string."""
 
 from __future__ import annotations
 
 import logging
-import re
+from collections import deque
 from collections.abc import MutableMapping
 from dataclasses import dataclass
+from types import MappingProxyType, SimpleNamespace
 from typing import Any
+from urllib.parse import unquote
 
-# Neither a transit URI nor an allowed mount, such as `openbao+database:database`.
-_START = r"(?:optional:)?\s*(?i:(?!openbao\+transit://)(?:openbao|hashicorp)\+(?!\w+:[^/#][^#]*$))"
-_REFERENCE = re.compile(_START)
-_PLACEHOLDER = re.compile(r"\{\{(?:\s*optional:)?\s*(?i:(?!openbao\+transit://)(?:openbao|hashicorp)\+)")
-_QUOTES = "[\"'`\u201c\u2018]"
-_MISSPELT = r"(?:optional:)?(?i:(?:openbao|bao|vault|hashicorp)(?:[+-](?:kv[12]?|database|pki|lease))?://)"
-_NEAR_MISS = re.compile(f"{_QUOTES}+{_START}|{_QUOTES}*{_MISSPELT}")
+from ._baokit import _classify, _is_own_setting
+
+_LOG = logging.getLogger("baokit")
 _MAX_DEPTH, _MAX_VALUES = 64, 1_000_000
+# How much of a `bytes` value is searched.
+_MAX_BYTES = 65_536
 
 
 @dataclass(eq=False)
@@ -27,18 +27,7 @@ class Slot:
     name: str
     # A reference or a string with a placeholder; or the items of a tuple that contains one, since it must be replaced.
     value: str | list[object]
-
-    @property
-    def is_reference(self) -> bool:
-        return isinstance(self.value, str) and bool(_REFERENCE.match(self.value))
-
-    @property
-    def uri(self) -> str:
-        return str(self.value).removeprefix("optional:")
-
-    @property
-    def is_optional(self) -> bool:
-        return self.uri != self.value
+    is_placeholder: bool = False
 
 
 class Search:
@@ -50,7 +39,13 @@ class Search:
         # It holds the containers, so that their IDs aren't reused.
         self._seen: dict[int, object] = {}
         self._count = 0
+        self._others: list[tuple[str, object]] = []
         self._visit(settings, "", 0)
+        for name, value in self._others:
+            # A module's docstring may mention a reference.
+            if name != "__doc__" and self._contains_reference(value):
+                advice = "call resolve_references first and derive it afterwards, or list it in literal"
+                _LOG.warning("%s contains a reference that stays unresolved: %s", name, advice)
 
     def _visit(self, container: MutableMapping[Any, Any] | list[Any], prefix: str, depth: int) -> None:
         if id(container) in self._seen:
@@ -59,10 +54,10 @@ class Search:
         self._count += len(container)
         if depth > _MAX_DEPTH or self._count > _MAX_VALUES:
             raise ValueError(f"the settings have more than {_MAX_DEPTH} levels or {_MAX_VALUES} values: pass a part of them")
-        is_database = isinstance(container, dict) and _is_backend(container.get("ENGINE"))
+        is_database = isinstance(container, dict) and _is_backend(container)
         for key, value in list(enumerate(container) if isinstance(container, list) else container.items()):
             name = f"{prefix}{key}"
-            if name in self._literal or (is_database and key == "CREDENTIAL"):
+            if name in self._literal or _is_own_setting(f"{key}") or (is_database and key == "CREDENTIAL"):
                 continue
             # Not `isinstance`, which would evaluate Django's lazy objects.
             kind = type(value)
@@ -74,12 +69,47 @@ class Search:
                 if len(self.slots) > start:
                     self.slots.insert(start, Slot(container, key, name, items))
             elif issubclass(kind, str):
-                if _REFERENCE.match(value) or _PLACEHOLDER.search(value):
-                    self.slots.append(Slot(container, key, name, value))
-                elif _NEAR_MISS.match(value):
-                    advice = "if it means a secret, write openbao+kv2://… without quotes"
-                    logging.getLogger("baokit").warning("%s isn't a reference, and stays as it is: %s", name, advice)
+                self._visit_string(container, key, name, value)
+            else:
+                self._others.append((name, value))
+
+    def _visit_string(self, container: object, key: object, name: str, text: str) -> None:
+        kind, advice = _classify(text)
+        if kind in ("reference", "lease", "placeholder"):
+            self.slots.append(Slot(container, key, name, text, kind == "placeholder"))
+        elif advice:
+            _LOG.warning("%s isn't a reference, and stays as it is: if it means a secret, %s", name, advice)
+        else:
+            self._others.append((name, text))
+
+    def _contains_reference(self, root: object) -> bool:
+        """Returns whether there is a reference anywhere in `root`, except in the containers whose references are replaced."""
+        pending: list[Any] = [root]
+        seen: dict[int, object] = {}
+        while pending and len(seen) < _MAX_VALUES:
+            value = pending.pop()
+            if id(value) in seen or id(value) in self._seen:
+                continue
+            seen[id(value)], kind = value, type(value)
+            # A password in a URL is percent-encoded.
+            if issubclass(kind, str) and _classify(unquote(value))[0] not in ("text", "mistake"):
+                return True
+            if issubclass(kind, bytes | bytearray):
+                pending.append(value[:_MAX_BYTES].decode(errors="replace"))
+            elif issubclass(kind, list | tuple | set | frozenset | deque):
+                pending += value
+            elif issubclass(kind, dict | MappingProxyType):
+                pending += value.values()
+            elif kind is SimpleNamespace:
+                pending.append(vars(value))
+        return False
 
 
-def _is_backend(engine: object) -> bool:
-    return type(engine) is str and engine == "baokit.django"
+def _is_backend(database: dict[Any, Any]) -> bool:
+    """Returns whether this is an entry of `DATABASES` for `baokit.django` or a subclass."""
+    engine, credential = database.get("ENGINE"), database.get("CREDENTIAL")
+    if type(engine) is not str or engine.startswith("django."):
+        return False
+    # A backend can't be imported while the settings load, so a subclass is recognised by its keys.
+    is_lease = type(credential) is str and _classify(credential)[0] == "lease"
+    return engine == "baokit.django" or "OWNER_ROLE" in database or is_lease

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import json
 import os
-import re
 from collections.abc import Iterable, MutableMapping
 from contextlib import nullcontext
 from typing import Any, TypeVar
 
-from . import BaokitError, Client, Secret, SecretUri, escape
+from . import BaokitError, Client, Secret
+from ._baokit import _read_references
 from ._errors import make  # type: ignore[attr-defined]
 from ._reference_search import Search, Slot
 from ._temporary import temporary_client
@@ -18,18 +18,13 @@ _Settings = TypeVar("_Settings", bound=MutableMapping[Any, Any])
 # `None` is a missing optional secret.
 _Result = Secret | BaokitError | None
 
-_LEASE = re.compile(r"\s*\w+\+(database|lease|pki)://", re.IGNORECASE)
-_KV1 = re.compile(r"\s*\w+\+kv1:", re.IGNORECASE)
-_MISSING = re.compile(r"FRAGMENT_NOT_FOUND|(SECRET|VERSION)_(NOT_FOUND|DELETED|DESTROYED)")
-# The server or the Secrets API doesn't describe mounts to this caller.
-_UNDESCRIBED = ("PERMISSION_DENIED", "NOT_FOUND", "NOT_SUPPORTED")
-
 
 def resolve_references(settings: _Settings, *, client: Client | None = None, literal: Iterable[str] = ()) -> _Settings:
     """Replaces each value such as `openbao+kv2://secret/app#key` with its secret, in place, and returns `settings`.
 
     It searches nested dicts, lists and tuples, and reads all references with one `read_many`. After `optional:`, a
     missing or null secret removes its key or item. In `os.environ`, a value that isn't a string becomes JSON.
+    A value that was derived from a reference, such as an f-string, stays as it is and logs a warning.
 
     Without `client`, it uses a temporary `Client.from_env()` if there are references. `literal` names keys to leave
     alone, as in `CACHES.default.LOCATION`. A failure changes nothing, and its `BaokitError` names every failing key.
@@ -47,7 +42,8 @@ def resolve_references(settings: _Settings, *, client: Client | None = None, lit
     if pending := [slot for slot, rejection in results.items() if rejection is None]:
         try:
             with temporary_client() if client is None else nullcontext(client) as reader:
-                results |= _read(reader, pending, is_environment)
+                reads = _read_references(reader, [str(slot.value) for slot in pending])
+            results |= zip(pending, map(_as_variable, reads) if is_environment else reads, strict=True)
         except BaokitError as error:
             results |= dict.fromkeys(pending, error)
     if failures := {slot: result for slot, result in results.items() if isinstance(result, BaokitError)}:
@@ -64,38 +60,16 @@ def resolve_references(settings: _Settings, *, client: Client | None = None, lit
 
 
 def _rejection(slot: Slot) -> BaokitError | None:
-    """Returns the error for a value that isn't a whole KV reference."""
-    if not slot.is_reference:
+    """Returns the error for a placeholder."""
+    if slot.is_placeholder:
         return _error("INVALID_URI", "the value has a placeholder", "fill it with `baokit run`, or list the key in literal")
-    if _LEASE.match(slot.uri):
-        return _error("UNSUPPORTED_ENGINE", "a lease or certificate expires", "use `keep` or `baokit run`, which renew it")
     return None
 
 
-def _read(client: Client, slots: list[Slot], is_environment: bool) -> dict[Slot, _Result]:
-    results: dict[Slot, _Result] = {}
-    mounts: dict[str, BaokitError | None] = {}
-    for slot, read in zip(slots, client.read_many([slot.uri for slot in slots]), strict=True):
-        result = results[slot] = _validate(read, is_environment) if isinstance(read, Secret) else read
-        if not (slot.is_optional and isinstance(result, BaokitError) and _MISSING.fullmatch(result.code)):
-            continue
-        results[slot] = None
-        # A KVv2 read on a KVv1 mount looks like a missing secret. The client itself confirms the mounts of KVv1 URIs.
-        if result.code == "SECRET_NOT_FOUND" and not _KV1.match(slot.uri):
-            allowed = [it for it in client.settings["allowed_mounts"] if ":" not in it]
-            mount = SecretUri.parse(slot.uri, accept_legacy=True, mounts=allowed).mount
-            if mount not in mounts:
-                mounts[mount] = _mount_error(client, mount)
-            results[slot] = mounts[mount]
-    return results
-
-
-def _validate(secret: Secret, is_environment: bool) -> Secret | BaokitError:
-    if secret.expose() is None:
-        return _error("FRAGMENT_NOT_FOUND", "the key's value is null", "store a value, or write optional: before the URI")
-    if is_environment and not _fits_environment(_text(secret)):
+def _as_variable(result: _Result) -> _Result:
+    if isinstance(result, Secret) and not _fits_environment(_text(result)):
         return _error("INVALID_VALUE", "the value has a character that a variable can't hold, such as NUL", "store it as base64")
-    return secret
+    return result
 
 
 def _fits_environment(text: str) -> bool:
@@ -108,20 +82,6 @@ def _fits_environment(text: str) -> bool:
 def _text(secret: Secret) -> str:
     value = secret.expose()
     return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False, separators=(",", ":"))
-
-
-def _mount_error(client: Client, mount: str) -> BaokitError | None:
-    """Returns an error if the server says that the mount isn't KVv2, or fails to respond."""
-    try:
-        response: Any = client.request("GET", "sys/internal/ui/mounts/" + "/".join(map(escape, mount.split("/")))).expose()
-    except BaokitError as error:
-        return None if error.code in _UNDESCRIBED else error
-    match response:
-        case {"data": {"type": "kv", "options": {"version": "2"}}}:
-            return None
-        case {"data": {"type": str()}}:
-            return _error("UNSUPPORTED_ENGINE", f"the mount {mount} isn't KVv2", "for KVv1, write openbao+kv1://")
-    return None
 
 
 def _error(code: str, reason: str, advice: str) -> BaokitError:

@@ -14,19 +14,19 @@ from pydantic.fields import FieldInfo
 from pydantic_settings import BaseSettings, PydanticBaseSettingsSource, SettingsError
 
 from . import BaokitError, Client, Secret
-from ._annotations import alternatives, declared, reachable, unwrap
+from ._annotations import accepts_none, alternatives, declared, reachable, unwrap
+from ._baokit import _read_references
 from ._temporary import temporary_client
 
 __all__ = ["FromUri", "SecretsSource"]
-
-_ABSENT = ("SECRET_NOT_FOUND", "SECRET_DELETED", "SECRET_DESTROYED", "FRAGMENT_NOT_FOUND")
 
 
 @dataclass(frozen=True)
 class FromUri:
     """Binds a field to a secret or one key: `password: Annotated[SecretStr, FromUri("openbao+kv2://secret/db#password")]`.
 
-    With `optional`, a missing or deleted secret or key leaves the field to later sources or its default.
+    With `optional`, a missing or deleted secret, version or key leaves the field to later sources or its default.
+    A null value counts as missing, unless the field accepts `None`.
     """
 
     uri: str
@@ -62,16 +62,22 @@ class SecretsSource(PydanticBaseSettingsSource):
         if not bindings:
             return {}
         with temporary_client() if self._client is None else nullcontext(self._client) as client:
-            results = dict(zip(bindings, client.read_many(it.uri for it in bindings.values()), strict=True))
-        errors = {
-            name: result
-            for name, result in results.items()
-            if isinstance(result, BaokitError) and not (bindings[name].optional and result.code in _ABSENT)
-        }
+            results = self._read(client, bindings)
+        errors = {name: result for name, result in results.items() if isinstance(result, BaokitError)}
         if errors:
             lines = (f"can't read {self.settings_cls.__name__}.{name}: {error}" for name, error in errors.items())
             raise SettingsError("\n".join(lines)) from next(iter(errors.values()))
         return {self._key(name): self._value(name, it) for name, it in results.items() if not isinstance(it, BaokitError)}
+
+    def _read(self, client: Client, bindings: dict[str, FromUri]) -> dict[str, Secret | BaokitError | None]:
+        """Returns the result for each field, except missing optional ones. `None` is a null value that the field accepts."""
+        references = {name: f"optional:{it.uri}" if it.optional else it.uri for name, it in bindings.items()}
+        # Only a required reference tells null from missing. It shares the optional one's request.
+        nullable = {name: it.uri for name, it in bindings.items() if _takes_none(self.settings_cls, name)}
+        texts = list(dict.fromkeys([*references.values(), *nullable.values()]))
+        reads = dict(zip(texts, _read_references(client, texts), strict=True))
+        results = {name: reads[text] for name, text in references.items() if reads[text] is not None}
+        return results | {name: None for name, uri in nullable.items() if _is_null(reads[uri])}
 
     def _is_set(self, name: str) -> bool:
         """Returns whether earlier sources have set the whole field. pydantic merges a dict with those of later sources."""
@@ -85,9 +91,9 @@ class SecretsSource(PydanticBaseSettingsSource):
             return key in self.settings_sources_data.get("InitSettingsSource", {})
         return all(_is_complete(value, kind) for kind in kinds)
 
-    def _value(self, name: str, secret: Secret) -> object:
+    def _value(self, name: str, secret: Secret | None) -> object:
         """Returns the field's input. A string is parsed as JSON if the field is a collection or a model."""
-        value = secret.expose()
+        value = None if secret is None else secret.expose()
         if isinstance(value, str) and _takes_json(self.settings_cls, name):
             # Validation reports a string that isn't JSON, without showing it.
             with suppress(ValueError, RecursionError):
@@ -163,15 +169,25 @@ def _is_complete(value: dict[str, Any], kind: object) -> bool:
     return True
 
 
+def _is_null(result: object) -> bool:
+    return isinstance(result, BaokitError) and "the key's value is null" in str(result)
+
+
+def _takes_none(model: type[BaseModel], name: str) -> bool:
+    return _has_parser(model, name) or accepts_none(model.model_fields[name].annotation)
+
+
 def _takes_json(model: type[BaseModel], name: str) -> bool:
     """Returns whether a field needs a list or an object, and has no validator that may parse a string itself."""
-    field = model.model_fields[name]
+    return not _has_parser(model, name) and all(map(_is_structured, alternatives(model.model_fields[name].annotation)))
+
+
+def _has_parser(model: type[BaseModel], name: str) -> bool:
+    """Returns whether a validator gets the field's input before its type is checked."""
     validators = (it.info for it in model.__pydantic_decorators__.field_validators.values())
-    if any(isinstance(it, (Json, BeforeValidator, PlainValidator, WrapValidator)) for it in _metadata(field)):
-        return False
-    if any(it.mode != "after" and {name, "*"} & set(it.fields) for it in validators):
-        return False
-    return all(_is_structured(kind) for kind in alternatives(field.annotation))
+    if any(isinstance(it, (Json, BeforeValidator, PlainValidator, WrapValidator)) for it in _metadata(model.model_fields[name])):
+        return True
+    return any(it.mode != "after" and {name, "*"} & set(it.fields) for it in validators)
 
 
 def _is_structured(kind: object) -> bool:
