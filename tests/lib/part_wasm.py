@@ -75,7 +75,8 @@ def wasm(part, every_runtime=False):
     with tempfile.TemporaryDirectory() as folder:
         project = Path(folder)
         shutil.copytree(FACE / "tests", project, dirs_exist_ok=True)
-        shutil.copy(ROOT / "tests" / "vectors" / "references.json", project)
+        for name in ("references.json", "resolvers.json"):
+            shutil.copy(ROOT / "tests" / "vectors" / name, project)
         shutil.copy(ROOT / "tests" / "telemetry" / "expected.json", project / "telemetry.json")
         shutil.copytree(ROOT / "examples" / "edge", project / "edge", ignore=shutil.ignore_patterns("node_modules"))
         (project / "package.json").write_text(json.dumps({"private": True, "type": "module"}))

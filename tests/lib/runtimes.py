@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 TESTS = ROOT / "wasm" / "tests"
 LIMIT = 600
 # Matches the tests that run in CI, which are named "RUNTIME, TOOL". The others run nightly.
-REPRESENTATIVE = r"^Node \d+, (import|require|undici)|^(Node \d+|Chromium|workerd), esbuild$"
+REPRESENTATIVE = r"^Node \d+, (import|require|undici)|^(Node \d+|Chromium|workerd), esbuild$|^Deno, references"
 
 
 def runtimes(part: Part, tarball: Path, environment: dict[str, str], *, every: bool) -> None:

@@ -20,11 +20,12 @@ import { withSteps } from "./steps.js";
 import { sys } from "./sys-methods.js";
 import { Plaintext, transit } from "./transit.js";
 import { selectTransport } from "./transport.js";
-import { Client as RawClient, Notation, describeSettings, escape as escaped, parse } from "./wasm/baokit.js";
+import { Client as RawClient, Notation, describeSettings, escape as escaped, parse, readReferences } from "./wasm/baokit.js";
 
 export { ApiResponse, BaokitError, Kept, Plaintext, Secret, SecretValue, Versions };
 
 const INSPECT = Symbol.for("nodejs.util.inspect.custom");
+const READ_REFERENCES = Symbol("readReferences");
 const DISPOSE = Symbol.dispose ?? Symbol.for("Symbol.dispose");
 const ASYNC_DISPOSE = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose");
 
@@ -70,6 +71,10 @@ export class Client {
 
   static describeSettings(env = ownEnvironment(), provider = undefined) {
     return call(() => describeSettings(lookup(object(env, "env", SETTING)), optional(string)(provider, "provider", SETTING)));
+  }
+
+  static [READ_REFERENCES](client, references) {
+    return operate(() => readReferences(client.#raw, references));
   }
 
   get settings() {
@@ -328,7 +333,7 @@ export function escape(name) {
 
 /** Replaces the KV references in an object, such as `process.env`, with their values. */
 export function resolveReferences(settings, options) {
-  return resolve({ Client, SecretUri, escape }, settings, options);
+  return resolve({ Client, readReferences: Client[READ_REFERENCES] }, settings, options);
 }
 
 export { Kv2, SecretPointer, SecretPrefix, SecretRef, SecretUri };

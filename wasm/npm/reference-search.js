@@ -1,31 +1,23 @@
-// Finds the references in an object. docs/command.md defines them, and the Python package has the same rules.
+// Finds the references in an object, and warns about those that can't be replaced. Core classifies each string.
 
 import { warn } from "./host.js";
 import { mistake } from "./shapes.js";
+import { TextDecoder } from "./text.js";
+import { classify, isOwnSetting } from "./wasm/baokit.js";
 
-const OPTIONAL = "optional:";
-// Neither a transit URI nor an allowed mount, such as `openbao+database:database`.
-const PROVIDER = /^(?!openbao\+transit:\/\/)(openbao|hashicorp)\+(?!\w+:[^/#][^#]*$)/i;
-const MISSPELT = /^(openbao|bao|vault|hashicorp)([+-](kv[12]?|database|pki|lease))?:\/\//i;
-const QUOTES = /^["'`“‘]+/;
 const MAX_DEPTH = 64;
 const MAX_VALUES = 1_000_000;
+/** How much of a buffer is searched. */
+const MAX_BYTES = 65_536;
 
 /**
  * @typedef {object} Slot A reference, or a string with a placeholder.
  * @property {any} container
  * @property {string} key
  * @property {string} name The keys that lead to it, joined by dots.
- * @property {string | undefined} uri Absent for a placeholder.
+ * @property {string | undefined} reference Absent for a placeholder.
  * @property {boolean} isOptional
  */
-
-/** @param {string} text */
-const withoutOptional = (text) => (text.startsWith(OPTIONAL) ? text.slice(OPTIONAL.length) : text);
-/** @param {string} text */
-const isReference = (text) => PROVIDER.test(withoutOptional(text).trimStart());
-/** @param {string} text */
-const hasPlaceholder = (text) => text.split("{{").some((part, index) => index > 0 && isReference(part.replace(/^\{?\s*/, "")));
 
 /**
  * Returns `true` for an array or a plain object, also from another realm.
@@ -38,12 +30,14 @@ function isContainer(value) {
 }
 
 /**
- * Returns the slots in document order, and warns about near misses.
+ * Returns the slots in document order, and warns about the values that stay.
  * @param {object} settings @param {Set<string>} literal
  */
 export function search(settings, literal) {
   /** @type {Slot[]} */
   const slots = [];
+  /** @type {[string, unknown][]} */
+  const others = [];
   const seen = new Set();
   let count = 0;
 
@@ -58,20 +52,54 @@ export function search(settings, literal) {
     }
     for (const [key, value] of entries) {
       const name = prefix + key;
-      if (literal.has(name) || (key === "CREDENTIAL" && container.ENGINE === "baokit.django")) continue;
-      if (isContainer(value)) visit(value, `${name}.`, depth + 1);
-      if (typeof value !== "string") continue;
-      const unquoted = value.replace(QUOTES, "");
-      if (isReference(value)) {
-        slots.push({ container, key, name, uri: withoutOptional(value), isOptional: value.startsWith(OPTIONAL) });
-      } else if (hasPlaceholder(value)) {
-        slots.push({ container, key, name, uri: undefined, isOptional: false });
-      } else if (isReference(unquoted) || MISSPELT.test(withoutOptional(unquoted))) {
-        warn(`${name} isn't a reference, and stays as it is: if it means a secret, write openbao+kv2://… without quotes`);
+      if (literal.has(name) || isOwnSetting(key) || (key === "CREDENTIAL" && container.ENGINE === "baokit.django")) continue;
+      const { kind, advice } = typeof value === "string" ? classify(value) : { kind: undefined, advice: undefined };
+      if (isContainer(value)) {
+        visit(value, `${name}.`, depth + 1);
+      } else if (kind === "reference" || kind === "optional" || kind === "placeholder") {
+        slots.push({ container, key, name, reference: kind === "placeholder" ? undefined : value, isOptional: kind === "optional" });
+      } else if (advice) {
+        warn(`${name} isn't a reference, and stays as it is: if it means a secret, ${advice}`);
+      } else {
+        others.push([name, value]);
       }
     }
   }
 
   visit(settings, "", 0);
+  for (const [name] of others.filter(([, value]) => containsReference(value, seen))) {
+    warn(`${name} contains a reference that stays unresolved: call resolveReferences first and derive it afterwards, or list it in literal`);
+  }
   return slots;
+}
+
+/**
+ * Returns `true` if there is a reference anywhere in `root`.
+ * @param {unknown} root @param {Set<unknown>} searched The containers whose references are replaced.
+ */
+function containsReference(root, searched) {
+  // Iteration includes the values that are added meanwhile, each once.
+  const values = new Set([root]);
+  for (const value of values) {
+    if (typeof value === "string") {
+      // A password in a URL is percent-encoded.
+      const { kind } = classify(value.replace(/%[2-7][\da-f]/gi, decodeURIComponent));
+      if (kind !== "text" && kind !== "mistake") return true;
+    } else if (!searched.has(value) && values.size < MAX_VALUES) {
+      for (const part of parts(value)) values.add(part);
+    }
+  }
+  return false;
+}
+
+/**
+ * Returns the contents of a built-in type, also from another realm. Runs no getter of a plain object.
+ * @param {any} value @returns {Iterable<unknown>}
+ */
+function parts(value) {
+  if (isContainer(value)) return Object.values(Object.getOwnPropertyDescriptors(value)).map((property) => property.value);
+  const type = Object.prototype.toString.call(value).slice("[object ".length, -1);
+  if (["Set", "Map", "Headers", "URLSearchParams"].includes(type)) return value;
+  if (type === "Uint8Array" || type === "ArrayBuffer") return [new TextDecoder().decode(value.slice(0, MAX_BYTES))];
+  return type === "URL" ? [value.href] : [];
 }

@@ -10,6 +10,7 @@
 //! | `engines`, `transit` | database leases, certificates and encryption |
 //! | `keep` | credentials that stay valid |
 //! | `observe` | the observer and the counters |
+//! | `references` | the rules behind `resolveReferences` |
 //! | `steps` | the application's steps of a rotation |
 //! | `sys` | the operator API |
 //! | `client` | the client that runs the operations |
@@ -24,6 +25,7 @@ mod engines;
 mod keep;
 mod observe;
 mod operations;
+mod references;
 mod results;
 mod shapes;
 mod steps;
@@ -33,6 +35,7 @@ mod values;
 
 pub use client::{Client, Kv2, describe_settings};
 pub use keep::{RawKept, closed_handle};
+pub use references::{classify, is_own_setting, read_references};
 pub use sys::{AppRole, Raft, Sys};
 pub use transit::Transit;
 pub use values::{Notation, escape, parse};

@@ -36,19 +36,49 @@ for (const shared of cases) {
       assert.equal(await resolveReferences(settings, options), settings);
     }
     assert.deepEqual(Object.fromEntries(Object.entries(settings).filter(([key]) => keys.includes(key))), shared.resolved ?? shared.settings);
-    assert.deepEqual(warn.mock.calls.map((it) => it.arguments[0].match(/(\S+) isn't a reference/)?.[1]), shared.warnings ?? []);
+    assert.deepEqual(warn.mock.calls.map((it) => it.arguments[0].split(" ")[1]), shared.warnings ?? []);
+    assert.ok(warn.mock.calls.every((it) => !it.arguments[0].includes("canary")));
     const requests = fetch.mock.calls.filter((it) => !/auth\/token|sys\/health/.test(it.arguments[0]));
     if ("requests" in shared) assert.equal(requests.length, shared.requests);
   });
 }
 
-test("all references share one readMany, and cycles end", async (t) => {
-  const client = connect();
-  const readMany = t.mock.method(client, "readMany");
-  const settings = { a: TOKEN, b: ["openbao+kv1://old/app#token"] };
+for (const { name, uri, optional, value, code, says, warns } of JSON.parse(readFileSync("resolvers.json", "utf8")).cases) {
+  test(`all resolvers: ${name}`, async (t) => {
+    const warn = t.mock.method(console, "warn", () => {});
+    const result = resolveReferences({ key: optional ? `optional:${uri}` : uri }, { client: connect() });
+    if (code) await assert.rejects(result, (error) => error.code === code && error.message.includes(says ?? ""));
+    else assert.deepEqual(await result, value === undefined ? {} : { key: value });
+    assert.deepEqual(warn.mock.calls.map((it) => it.arguments[0].includes(warns)), warns ? [true] : []);
+  });
+}
+
+const DERIVED = [
+  `amqp://user:${TOKEN}@mq/`,
+  Buffer.from(TOKEN),
+  new TextEncoder().encode(TOKEN).buffer,
+  new Set([TOKEN, `${TOKEN}2`]),
+  new Map([["login", { password: TOKEN }]]),
+  Object.assign(new URL("amqp://user@mq/"), { password: TOKEN }),
+  new URLSearchParams({ key: TOKEN }),
+  new Headers({ authorization: `Bearer ${TOKEN}` }),
+];
+for (const value of DERIVED) {
+  test(`a derived ${value.constructor.name} warns without its value`, async (t) => {
+    const warn = t.mock.method(console, "warn", () => {});
+    assert.equal((await resolveReferences({ a: { b: value }, c: value }, { literal: ["c"] })).a.b, value);
+    assert.equal(warn.mock.callCount(), 1);
+    assert.match(warn.mock.calls[0].arguments[0], /^baokit: a\.b [^/]+ derive it afterwards[^/]+$/);
+  });
+}
+
+test("cycles end, and other values don't warn", async (t) => {
+  const warn = t.mock.method(console, "warn", () => {});
+  const settings = { set: new Set(), a: TOKEN, b: ["openbao+kv1://old/app#token"], c: "%ff\ud800", d: Buffer.of(255), e: undefined };
   settings.self = settings;
-  await resolveReferences(settings, { client });
-  assert.deepEqual([settings.a, settings.b, readMany.mock.callCount()], ["canary", ["canary-1"], 1]);
+  settings.set.add(settings.set).add(settings.b);
+  await resolveReferences(settings, { client: connect() });
+  assert.deepEqual([settings.a, settings.b, warn.mock.callCount()], ["canary", ["canary-1"], 0]);
 });
 
 test("dotenv supplies the references and the client's settings", async () => {

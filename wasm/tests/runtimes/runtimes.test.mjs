@@ -174,6 +174,7 @@ for (const [name, [program, ...args]] of Object.entries(RUNTIMES)) row(name, "im
 // keep.test.mjs covers this Node.
 for (const [name, [program, ...args]] of Object.entries(RUNTIMES).slice(1)) row(name, "exit despite upkeep", () => run(program, ...args, "idle.mjs"));
 for (const [name, command] of Object.entries(RUNTIMES)) {
+  row(name, "references in process.env", () => run(...command, ...(name === "Deno" ? ["--allow-env"] : []), "environment.mjs"));
   row(name, "identity token despite a proxy", async () => {
     const proxy = await serve((_, response) => response.end("from.the.proxy"));
     const metadata = await serve((_, response) => response.end("from.the.mock"));

@@ -1,0 +1,39 @@
+//! Core's rules for references, for `npm/references.js`.
+
+use baokit_core::reference::{self, Kind};
+use baokit_wasm_host::Promise;
+use wasm_bindgen::prelude::*;
+use zeroize::Zeroizing;
+
+use crate::client::Client;
+use crate::results::{js_result, record};
+use crate::shapes::Uris;
+
+/// Returns the `kind` of a string, and the `advice` for a mistake.
+#[wasm_bindgen]
+pub fn classify(text: String) -> Result<JsValue, JsValue> {
+    // Any setting may be a secret, so the module's copy is wiped.
+    let text = Zeroizing::new(text);
+    let (kind, advice) = match reference::classify(&text) {
+        Kind::Reference(reference) if reference.is_optional => ("optional", None),
+        Kind::Reference(_) => ("reference", None),
+        Kind::Placeholder => ("placeholder", None),
+        Kind::Mistake(mistake) if mistake.is_bare => ("embedded", None),
+        Kind::Mistake(mistake) => ("mistake", Some(mistake.advice)),
+        Kind::Text => ("text", None),
+    };
+    record(&[("kind", &kind), ("advice", &advice)])
+}
+
+/// Returns `true` if a variable is one of baokit's own, whose value must not be resolved.
+#[wasm_bindgen(js_name = isOwnSetting)]
+pub fn is_own_setting(name: &str) -> bool {
+    reference::is_own_setting(name)
+}
+
+/// Returns one settled result for each reference. The value `null` is a missing optional secret.
+#[wasm_bindgen(js_name = readReferences)]
+pub fn read_references(client: &Client, references: &Uris) -> Promise {
+    let references = references.list()?;
+    client.run(JsValue::UNDEFINED, |core| async move { js_result(core.read_references(&references).await) })
+}
