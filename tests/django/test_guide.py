@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import re
+import shutil
 import signal
 import socket
 import subprocess
@@ -21,7 +22,7 @@ from openbao_server import OpenBao
 from postgres_server import Postgres
 
 ROOT = Path(__file__).resolve().parents[2]
-(COMMANDS,) = re.findall(r"^```sh\n(.*?)^```", (ROOT / "docs/guide/django.md").read_text(), re.MULTILINE | re.DOTALL)
+COMMANDS, OFFLINE = re.findall(r"^```sh\n(.*?)^```", (ROOT / "docs/guide/django.md").read_text(), re.MULTILINE | re.DOTALL)
 # A replacement starts when a third of the TTL is left, so a busy machine has 4 s for it.
 TTL = 12
 # With two workers, one of them has then had three replacements.
@@ -92,3 +93,13 @@ def test_example_survives_replacements_and_leaves_no_user(openbao: OpenBao, post
         for run in runs:
             run.result()
     assert postgres.sql("SELECT rolname FROM pg_roles WHERE rolname LIKE 'v-%-app-%'") == []
+
+
+def test_checks_static_files_and_tests_need_no_server(tmp_path: Path) -> None:
+    project = shutil.copytree(ROOT / "examples/django", tmp_path / "project")
+    (project / "mysite/static").mkdir()
+    (project / "mysite/static/site.css").touch()
+    env = {name: os.environ[name] for name in ("PATH", "PYTHONPATH")}
+    script = OFFLINE.replace("python ", f'"{sys.executable}" -B ')
+    output = subprocess.check_output(["sh", "-ec", script], cwd=project, env=env, text=True, timeout=LIMIT)
+    assert all(text in output for text in ("no issues", "1 static file copied", "1 passed")), output

@@ -24,7 +24,9 @@ HARNESS = ROOT / "tests" / "pools" / "harness"
 def django(part: Part) -> None:
     """the Django backend, and its guide's commands under gunicorn across three replacements"""
     if env := _environment(part):
-        part.pytest("Django", [sys.executable, "-B", "-m", "pytest", "-q", "-p", "no:cacheprovider", TESTS], env=env)
+        # pytest-django is only for the guide's commands. Here it would block access to the database.
+        plugins = ["-p", "no:cacheprovider", "-p", "no:django"]
+        part.pytest("Django", [sys.executable, "-B", "-m", "pytest", "-q", *plugins, TESTS], env=env)
 
 
 def django_pool(part: Part) -> None:

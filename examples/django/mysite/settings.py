@@ -6,10 +6,12 @@ from baokit import resolve_references
 
 ALLOWED_HOSTS = ["localhost", "127.0.0.1"]
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
-INSTALLED_APPS = ["mysite"]
+INSTALLED_APPS = ["django.contrib.staticfiles", "mysite"]
 ROOT_URLCONF = "mysite.urls"
+STATIC_ROOT = "static"
+STATIC_URL = "static/"
 
-SECRET_KEY = "openbao+kv2://secret/django#secret_key"
+SECRET_KEY = os.environ.get("SECRET_KEY", "openbao+kv2://secret/django#secret_key")
 DATABASES = {
     "default": {
         "ENGINE": "baokit.django",
