@@ -14,9 +14,9 @@
 //!                       └─ Unknown ──────► any node; if that may have been a standby, find the way and repeat
 //! ```
 //!
-//! One read that gives up makes the leader unavailable for all reads. Then one read per second tries it, until it
-//! responds to any request, or no read has given up for 3 s. [`leader`] has that state, [`routing`] follows the
-//! attempts of one request, and [`search`] finds the leader among the nodes.
+//! A read gives up after 1 s with a list of nodes, or 4 s behind one address, which makes the leader unavailable for all
+//! reads. Then one read per second tries it, until it responds to any request, or no read has given up for 3 s.
+//! [`leader`] has that state, [`routing`] follows one request's attempts, and [`search`] finds the leader among the nodes.
 //!
 //! No way excludes a deposed leader that still responds. Only a strong read does, because it writes to the log.
 

@@ -33,18 +33,15 @@ impl NodeStatus {
         self.replication_performance_mode != "disabled"
     }
 
-    /// Returns `true` for Vault and for OpenBao before 2.5, whose mode says nothing about their storage.
+    /// Returns `true` for a standby, and for Vault and OpenBao before 2.5, whose mode says nothing about their storage.
     pub fn may_have_standbys(&self) -> bool {
-        self.enterprise.is_some() || self.version().is_some_and(|version| version < (2, 5))
+        self.standby || self.enterprise.is_some() || self.version().is_some_and(|version| version < [2, 5, 0])
     }
 
-    pub fn has_control_groups(&self) -> bool {
-        self.enterprise.is_none() && self.version() >= Some((2, 7))
-    }
-
-    fn version(&self) -> Option<(u32, u32)> {
-        let mut numbers = self.version.split('.').map(str::parse);
-        Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
+    /// Returns OpenBao's version, or `None` for Vault.
+    pub fn version(&self) -> Option<[u32; 3]> {
+        let mut numbers = self.version.split(['.', '-', '+']).map_while(|number| number.parse().ok());
+        Some([numbers.next()?, numbers.next()?, numbers.next()?]).filter(|_| self.enterprise.is_none())
     }
 }
 

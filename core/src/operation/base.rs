@@ -62,8 +62,11 @@ impl<H: Host> Operation<'_, H> {
         if is_safe(&plain) || blocked_until.is_some_and(|until| now < until) {
             return Ok(plain);
         }
-        // If a node that acts as the leader can't write, wait for its successor instead of accepting a standby.
-        let options = ReadOptions { strong: plain.1.served_by == ServedBy::Leader, ..options };
+        // A node that can't wrap the read is deposed, so wait for its successor. Before 2.6.2, it may be a standby.
+        let standbys_wrap = self.session(|session| session.leader.version) >= Some([2, 6, 2]);
+        let has_data = matches!(plain.0, ReadResponse::Version(VersionState::Data(_)));
+        let strong = plain.1.served_by == ServedBy::Leader || (standbys_wrap && has_data && options.is_carried);
+        let options = ReadOptions { strong, ..options };
         let is_blocked =
             |error: &Error| error.has_reason(&Reason::NotWrapped) || error.has_reason(&Reason::UnwrapBlocked);
         let (read, pause) = match self.read_confirmed(at, pin, call, options, None).await {

@@ -298,13 +298,15 @@ impl<H: Host> Operation<'_, H> {
     /// Fails if a control group without a TTL drops lists of `folder`, which then look empty. An executed request for
     /// the page after the last possible name returns 200; see [`PageSize::Allowed`].
     async fn check_dropped(&self, folder: &Folder, part: Part) -> Result<()> {
-        if folder.is_kv1 || (self.survey().await != Way::Forwarded && !self.session(|it| it.leader.has_control_groups))
+        if folder.is_kv1
+            || (self.survey().await != Way::Forwarded && self.session(|it| it.leader.version) < Some([2, 7, 0]))
         {
             return Ok(());
         }
         let call = list::list(folder, part, Some("\u{10FFFF}"), PageSize::Allowed);
         match self.send(&call, Route::Any).await {
             Ok((None, run)) => Err(self.with_node(&run, approval::dropped(&call.spec))),
+            Err(error) if error.is_retryable() => Err(error),
             _ => Ok(()),
         }
     }

@@ -108,7 +108,12 @@ impl<H: Host> Operation<'_, H> {
             self.session(|session| session.leader.note_status(status.as_ref().ok()));
         }
         if known() == (Way::Unknown, Standbys::Serve) {
-            operation.query(status::with_index()).await;
+            let spec = status::with_index().spec;
+            let sent = operation.send_request(spec.clone(), Routing::default()).await;
+            if sent.is_err_and(|error| error.code() == Code::RateLimited) {
+                // Waiting for `Retry-After` doesn't count against the leader.
+                drop(self.send_request(spec, Routing::default()).await);
+            }
         }
         known().0
     }

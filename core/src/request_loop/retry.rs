@@ -519,7 +519,8 @@ impl RetriedRequest {
             if self.is_probe {
                 session.breaker.redirected();
             }
-            return Some(self.send_attempt(session, now, node));
+            let send = if self.routing.wants_leader { Self::send_within_budget } else { Self::send_attempt };
+            return Some(send(self, session, now, node));
         }
         // A standby that waits for a silent leader isn't at fault.
         if !timed_out || leader == Some(node) {

@@ -38,8 +38,8 @@ pub(crate) enum Standbys {
 pub(crate) struct Leader {
     pub(super) consistency: Consistency,
     pub standbys: Standbys,
-    /// Whether `sys/health` reported OpenBao 2.7 or later.
-    pub has_control_groups: bool,
+    /// The OpenBao version that `sys/health` last reported.
+    pub version: Option<[u32; 3]>,
     pub search: HealthSearch,
     /// When a read may query `sys/health` just to warn about stale reads.
     pub survey_due: Option<Duration>,
@@ -64,7 +64,7 @@ impl Leader {
         Self {
             consistency: settings.consistency(),
             standbys: if settings.provider() == Provider::HashiCorp { Standbys::Forward } else { Standbys::Unknown },
-            has_control_groups: false,
+            version: None,
             search: HealthSearch::default(),
             survey_due: None,
             last_response: Duration::ZERO,
@@ -87,7 +87,7 @@ impl Leader {
             None if self.standbys == Standbys::Unknown => Standbys::Hidden,
             None => self.standbys,
         };
-        self.has_control_groups |= status.is_some_and(NodeStatus::has_control_groups);
+        self.version = status.map_or(self.version, NodeStatus::version);
     }
 
     pub(super) fn is_unavailable(&self, now: Duration) -> bool {

@@ -55,6 +55,8 @@ struct State {
     intercepted: VecDeque<Reply>,
     /// How many more requests node 3 serves from the standbys' data, as a deposed leader.
     deposed_requests: usize,
+    /// Whether a load balancer sends all those requests to node 3.
+    is_sticky: bool,
 }
 
 pub struct Cluster {
@@ -94,7 +96,7 @@ impl State {
         }
         let seen = &seen;
         let leads = self.leader == Leader::At(seen.node_index());
-        if self.deposed_requests > 0 && (seen.node_index() == 3 || is_forwarded(seen)) {
+        if self.deposed_requests > 0 && (seen.node_index() == 3 || is_forwarded(seen) || self.is_sticky) {
             self.deposed_requests -= 1;
             return self.at_deposed(seen);
         }
@@ -195,6 +197,7 @@ impl Cluster {
             removes_index: false,
             intercepted: VecDeque::new(),
             deposed_requests: 0,
+            is_sticky: false,
         }));
         let served = state.clone();
         Self { world: World::new(move |seen| served.borrow_mut().serve(seen)).with_health(), state }
@@ -281,6 +284,10 @@ impl Cluster {
     pub fn depose_leader(&self, requests: usize) {
         self.set_leader(Leader::At(2));
         self.state.borrow_mut().deposed_requests = requests;
+    }
+
+    pub fn stick_to_deposed_leader(&self) {
+        self.state.borrow_mut().is_sticky = true;
     }
 
     pub fn hang(&self, node: usize) {

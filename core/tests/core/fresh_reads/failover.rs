@@ -140,3 +140,20 @@ fn reads_that_fall_back_do_not_delay_the_recovery_of_writes() {
     cluster.set_leader(Leader::At(2));
     cluster.world.run(client.timeout(3 * SECOND).destroy(URI, &[1])).unwrap();
 }
+
+#[test]
+fn key_write_waits_while_a_balancer_stays_at_a_deposed_leader() {
+    let (cluster, client) = deposed(Server::V2_6, 1, 40, None);
+    cluster.stick_to_deposed_leader();
+    cluster.set_leader(Leader::At(1));
+    cluster.world.run(client.write(format!("{URI}#new"), "1")).unwrap();
+    assert_eq!(cluster.stored(), json!({"new": "1"}));
+}
+
+#[test]
+fn throttled_first_read_of_a_new_secret_waits_for_the_leader() {
+    let cluster = Cluster::new(Server::V2_7);
+    cluster.write(json!({"a": "1"}));
+    cluster.intercept([crate::scenario::nothing(), retry_after(errors(429, "rate limit quota exceeded"), "2")]);
+    assert_eq!(version(&cluster, &cluster.client(1, Consistency::Leader)), 1);
+}
