@@ -21,6 +21,7 @@ mod keep;
 mod kv1;
 mod kv2;
 mod list;
+mod login_check;
 mod manage;
 mod metadata;
 mod mount;
@@ -304,22 +305,6 @@ impl<H: Host> Client<H> {
         }
         self.close();
         Ok(())
-    }
-
-    /// Fails if the last login did, and an attempt within `limit` fails too. Otherwise sends nothing. It is public for
-    /// the Secrets API's readiness check, and isn't part of the stable API.
-    #[doc(hidden)]
-    pub async fn check_login(&self, limit: Duration) -> Result<()> {
-        // An inline login has no token to look up.
-        let is_failing = || self.shared.with(|session| session.tokens.is_failing && !session.tokens.is_inline());
-        if !is_failing() {
-            return Ok(());
-        }
-        match self.begin_without_slot().limited(None, limit).run(self.about_token(call::auth::lookup_self())).await {
-            // A login that is merely slow can succeed for a caller with more time.
-            Err(error) if is_failing() && error.code() != Code::DeadlineExceeded => Err(error),
-            _ => Ok(()),
-        }
     }
 
     /// Directs a call about the client's own token to the namespace that issued the token.

@@ -311,7 +311,7 @@ impl CallRun {
             (None, _) => {}
             // A request that waits for a leader must not hold up reads, unless the credential is known to be at risk.
             (Some(trial), Progress::Next(step))
-                if matches!(step, Step::Send(..)) || session.tokens.backoff.risks_lockout() =>
+                if matches!(step, Step::Send(..) | Step::Sleep(_)) || session.tokens.backoff.forbids_failover() =>
             {
                 let pause = if let Step::Sleep(time) | Step::Wait(_, time) = step { *time } else { Duration::ZERO };
                 session.tokens.extend(&trial, now.saturating_add(pause));
@@ -369,6 +369,7 @@ impl CallRun {
                 let until =
                     if login.has_expired(now) { self.request.deadline.saturating_add(grace) } else { Duration::MAX };
                 session.tokens.failed(&login.requester, error.clone(), until);
+                session.tokens.failure = Some((error.clone(), now));
                 failure = Some(error);
             }
             (purpose, result) => {
@@ -407,7 +408,7 @@ impl CallRun {
             }
             Progress::Done(result) => {
                 let is_authenticated = self.generation.is_some() && !self.request.spec.is_node_status;
-                session.tokens.is_failing &= !(is_authenticated && result.is_ok());
+                session.tokens.failure.take_if(|_| is_authenticated && result.is_ok());
                 session.tokens.was_accepted |=
                     is_authenticated && result.as_ref().is_ok_and(|response| response.response.status() != 403);
                 self.done(session, result)
@@ -417,7 +418,12 @@ impl CallRun {
                 let is_replaceable = self.generation.is_some_and(|generation| session.tokens.evict(generation, rules));
                 // Replace the token only once. If the new one is rejected too, return the error.
                 if !is_replaceable || std::mem::replace(&mut self.request.has_new_token, true) {
-                    session.tokens.is_failing |= self.generation.is_some();
+                    // Some endpoints deny a valid inline login.
+                    if self.generation.is_some()
+                        && (!session.tokens.is_inline() || session.tokens.backoff.blocks(now).is_some())
+                    {
+                        session.tokens.failure = Some((error.clone(), now));
+                    }
                     let error = session.tokens.backoff.explain(now, error);
                     return self.done(session, Err(session.tokens.explain(error)));
                 }

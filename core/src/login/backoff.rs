@@ -69,13 +69,9 @@ impl LoginBackoff {
     pub fn loaded(&mut self, loader: &Loader, value: &str) {
         let hash = fnv1a(EMPTY, value.as_bytes());
         if std::mem::replace(&mut self.loaded, hash) != hash && self.awaits_replacement(loader) {
-            self.reset();
-            self.was_replaced = true;
+            // The server's counter stays, so a second mistake must not start the schedule again.
+            (self.refusal, self.uncounted, self.was_replaced) = (None, 0, true);
         }
-    }
-
-    fn reset(&mut self) {
-        (self.refusal, self.counted, self.uncounted, self.was_replaced) = (None, 0, 0, false);
     }
 
     /// Returns `true` if one inline request must test the credential before others send it.
@@ -122,7 +118,7 @@ impl LoginBackoff {
         self.until = attempt.due.unwrap_or(self.until);
         match outcome {
             Outcome::Accepted if is_newest => {
-                self.reset();
+                (self.refusal, self.counted, self.uncounted, self.was_replaced) = (None, 0, 0, false);
                 self.trusted_until = now.saturating_add(TRUST);
             }
             Outcome::Refused(refusal) if is_newest || refusal.is_counted => {

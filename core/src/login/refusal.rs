@@ -27,6 +27,7 @@ const CAUSES: &[(&str, Cause)] = &[
     ("invalid secret id", Counted),
     ("invalid username or password", Counted),
     ("invalid credentials", Counted),
+    ("failed to connect to LDAP server", NO_LDAP),
     ("ldap operation failed", Counted),
     ("Okta auth failed", Counted),
     ("access denied by the authentication server", Counted),
@@ -90,5 +91,7 @@ pub(crate) fn of_login(spec: &RequestSpec, response: &Response, failure: Option<
         // Each auth method has its own message. The request is well-formed, so blame the credential.
         _ => refused().because("the login was refused: the server doesn't accept the role or its credential"),
     };
-    Some(Refusal { error, is_counted: matches!(cause, Some(Counted)), is_forbidden: response.status() == 403 })
+    // The response to an inline `HEAD` request has no message.
+    let is_counted = matches!(cause, Some(Counted)) || (response.status() == 400 && response.body().is_empty());
+    Some(Refusal { error, is_counted, is_forbidden: response.status() == 403 })
 }

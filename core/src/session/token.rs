@@ -117,8 +117,8 @@ pub(crate) struct Tokens {
     pub lost_unwraps: u32,
     /// Whether a server has accepted any token of this client.
     pub was_accepted: bool,
-    /// Whether the last login failed, or the server rejected a token that has no replacement.
-    pub is_failing: bool,
+    /// Why and when the last login failed, or the server rejected a token that has no replacement.
+    pub failure: Option<(Error, Duration)>,
 }
 
 impl Tokens {
@@ -139,7 +139,7 @@ impl Tokens {
             dead: None,
             lost_unwraps: 0,
             was_accepted: false,
-            is_failing: false,
+            failure: None,
         };
         if let Some(token) = given {
             tokens.put(Proof::Token(token), None, None);
@@ -157,7 +157,7 @@ impl Tokens {
             is_due: false,
             reported_expiry: None,
         });
-        (self.dead, self.is_failing) = (None, false);
+        (self.dead, self.failure) = (None, None);
     }
 
     /// Decides how a request gets its token. A supplied token is used immediately, and only looked up seconds later.
@@ -331,7 +331,7 @@ impl Tokens {
 
     /// Fails a login, and passes the error to all waiters with deadlines up to `until`.
     pub fn failed(&mut self, requester: &Requester, error: Error, until: Duration) {
-        self.is_failing |= self.request.finish(requester, Some(Err((error, until))));
+        self.request.finish(requester, Some(Err((error, until))));
     }
 
     /// Completes a renewal, or a failed replacement, of the token `generation`. If there was no response, it is retried
@@ -398,6 +398,14 @@ impl Tokens {
     /// Returns `true` if the credential is sent with every request instead of a token.
     pub fn is_inline(&self) -> bool {
         self.login.is_inline
+    }
+
+    /// Returns `true` if a login may be tested with little time. The server would count a slow attempt with a wrong
+    /// password unnoticed, a wrapped secret ID could be lost, and an inline login has no token to look up.
+    pub fn may_cancel_login(&self) -> bool {
+        let is_fragile = matches!(self.login.method, Method::Password { .. } | Method::Request)
+            || matches!(self.login.source, Source::Wrapped { .. });
+        !is_fragile && !self.is_inline() && !self.backoff.risks_lockout()
     }
 
     /// Returns `true` if an Agent or Proxy adds its own token.

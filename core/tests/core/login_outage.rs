@@ -17,7 +17,8 @@ type Refusal = (u16, &'static str);
 
 const NO_MOUNT: Refusal = (403, "permission denied");
 const WRONG_PASSWORD: Refusal = (400, "ldap operation failed: failed to bind as user");
-const OUTAGES: [Refusal; 6] = [
+const OUTAGES: [Refusal; 7] = [
+    (400, "ldap operation failed: failed to connect to LDAP server"),
     (400, "1 error occurred: * error connecting to host ldap://canary: LDAP Result Code 200: connection refused"),
     (400, "error validating token: error verifying token signature: fetching keys oidc: get keys failed: 503 canary"),
     (400, "error configuring token validator: keyset configuration error: Get canary: connection refused"),
@@ -85,4 +86,28 @@ fn other_failures_between_wrong_passwords_do_not_reset_the_count() {
         counted += if failure == WRONG_PASSWORD { world.seen().len() } else { 0 };
     }
     assert_eq!(counted, 3);
+}
+
+#[test]
+fn readiness_check_never_sends_a_password_and_lets_a_request_retry() {
+    let (world, client, refusal) = set_up();
+    refusal.set(Some(NO_MOUNT));
+    world.run(client.read(URI)).unwrap_err();
+    let results = [0, 29, 1].map(|seconds| {
+        world.pass(seconds);
+        world.run(client.check_login(SECOND)).is_ok()
+    });
+    assert_eq!((results, world.seen().len()), ([false, false, true], 1));
+}
+
+#[test]
+fn second_wrong_password_in_a_file_gets_one_attempt() {
+    let world = World::new(|_| errors(WRONG_PASSWORD.0, WRONG_PASSWORD.1));
+    let client = world.client(World::settings(1).option("username", "ann").option("password_file", "/password"));
+    for second in 0..900 {
+        world.put_file("/password", if second < 200 { "one" } else { "two" });
+        world.run(client.read(URI)).unwrap_err();
+        world.pass(1);
+    }
+    assert_eq!(world.seen().len(), 4);
 }
