@@ -68,6 +68,7 @@ SETUPS = {
     "instance disabled": Setup(None, {"AWS_EC2_METADATA_DISABLED": "true"}, error="AWS_EC2_METADATA_DISABLED"),
     "container": Setup("ECS", ECS),
     "container's token file wins": Setup("ECS", ECS | ECS_TOKENS),
+    "empty paths": Setup("ECS", ECS | {"AWS_CONFIG_FILE": "", "AWS_SHARED_CREDENTIALS_FILE": ""}, A, B),
     "variables win": Setup("VARIABLE", KEYS | WEB | ECS | {"AWS_PROFILE": "b"}, "", PROFILES),
     "only the key ID": Setup(None, {"AWS_ACCESS_KEY_ID": "VARIABLE"}, A, error="AWS_SECRET_ACCESS_KEY"),
     "misspelt profile": Setup(None, ECS | {"AWS_PROFILE": "typo"}, A, error='"typo"'),

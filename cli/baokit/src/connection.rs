@@ -137,7 +137,8 @@ impl Options {
             Ok(client) => {
                 let source = token::Source::of(&client);
                 if source == token::Source::Stored
-                    && let Some(inherited) = self.inherited.as_ref().filter(|it| it.names_token_file(environment))
+                    && let Some(inherited) =
+                        self.inherited.as_ref().filter(|it| it.names_token_file(provider, environment))
                 {
                     inherited.check(client.settings(), environment)?;
                 }

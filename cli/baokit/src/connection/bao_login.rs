@@ -112,8 +112,8 @@ fn run(helper: &Path, command: Command) -> Result<Zeroizing<String>> {
     let (status, stdout) = get(command).map_err(|error| Error::io(&subject, error))?;
     match (std::str::from_utf8(&stdout), status.filter(|status| !status.success())) {
         (Ok(token), None) => Ok(Zeroizing::new(token.to_owned())),
-        (Ok(_), Some(status)) => Err(Error::new(FAILURE, format!("{subject} failed ({status}): run `bao login`"))),
-        (Err(_), _) => Err(Error::new(FAILURE, format!("{subject} didn't print a token: run `bao login`"))),
+        (Ok(_), Some(status)) => Err(Error::new(FAILURE, format!("{subject} failed ({status}): run `baokit login`"))),
+        (Err(_), _) => Err(Error::new(FAILURE, format!("{subject} didn't print a token: run `baokit login`"))),
     }
 }
 

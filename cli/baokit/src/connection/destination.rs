@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use baokit::config::Proxy;
-use baokit::{Origin, Settings, SettingsBuilder};
+use baokit::config::{Credential, Proxy};
+use baokit::{Origin, Provider, Settings, SettingsBuilder};
 
 use super::bao_login::store::TOKEN_PATHS;
 use super::{DEFAULT_ADDRESS, PREFIXES};
@@ -41,10 +41,14 @@ impl Inherited {
         }
     }
 
-    /// Returns `true` if a client's token file is where `login` stores its token, and wasn't chosen for this command.
-    pub(super) fn names_token_file(&self, environment: &Environment) -> bool {
-        TOKEN_PATHS.iter().any(|name| self.0.path(name).is_some_and(|path| environment.path(name) == Some(path)))
-            && variables("TOKEN_FILE").iter().all(|name| environment.text(name).is_none())
+    /// Returns `true` if a client's token file is where `login` stores its token.
+    pub(super) fn names_token_file(&self, provider: Provider, environment: &Environment) -> bool {
+        let settings =
+            SettingsBuilder::from_lookup(provider, |name| environment.text(name)).url(DEFAULT_ADDRESS).build();
+        let Some(Credential::TokenFile(file, _)) = settings.as_ref().ok().and_then(Settings::credential) else {
+            return false;
+        };
+        TOKEN_PATHS.iter().any(|name| self.0.text(name).is_some_and(|path| path == **file))
     }
 }
 

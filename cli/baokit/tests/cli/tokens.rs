@@ -251,6 +251,7 @@ fn stored_login_is_not_sent_to_a_server_that_only_an_env_file_names() {
         let (mut command, advice) = (run(format!("{name}={url}")), format!("export {name} "));
         command.finish().failure(2, &advice);
         command.env("BAO_TOKEN_PATH", &stored).finish().failure(2, &advice);
+        command.env("HASHICORP_TOKEN_FILE", "unused").finish().failure(2, &advice);
     }
     assert!(other.server.requests().iter().all(|request| request.status >= 400));
     run(format!("OPENBAO_URL={},{url}", own.server.url())).finish().failure(2, url);

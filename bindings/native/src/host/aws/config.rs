@@ -107,7 +107,9 @@ fn variables() -> Result<Section, Failure> {
     for (name, value) in std::env::vars_os() {
         let name = if cfg!(windows) { name.to_ascii_uppercase() } else { name };
         let (name, value) = (name.to_string_lossy(), Zeroizing::new(value.into_encoded_bytes()));
-        if (name.starts_with("AWS_") || name == "BOTO_CONFIG") && !value.is_empty() {
+        // For botocore, an empty path turns the file off.
+        let is_set = !value.is_empty() || matches!(&*name, "AWS_CONFIG_FILE" | "AWS_SHARED_CREDENTIALS_FILE");
+        if (name.starts_with("AWS_") || name == "BOTO_CONFIG") && is_set {
             let value = str::from_utf8(&value).map_err(|_| permanent(format!("{name} isn't UTF-8")))?;
             variables.insert(name.into_owned(), Zeroizing::new(value.to_owned()));
         }
