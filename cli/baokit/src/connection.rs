@@ -6,11 +6,12 @@ pub mod mounts;
 mod own_login;
 pub mod token;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use baokit::{Builder, Client, Code, Family, Origin, Provider, Settings};
 use baokit_devserver::DevServer;
+use futures_util::future::LocalBoxFuture;
 
 use crate::environment::Environment;
 use crate::error::{Error, FAILURE, Result};
@@ -28,6 +29,8 @@ pub const PREFIXES: [&str; 4] = ["OPENBAO", "BAO", "HASHICORP", "VAULT"];
 /// The address that `bao` uses if none is set.
 pub const DEFAULT_ADDRESS: &str = "https://127.0.0.1:8200";
 
+type Seeder = for<'a> fn(&'a Client, &'a Path) -> LocalBoxFuture<'a, Result<()>>;
+
 #[derive(Debug, Default, clap::Args)]
 #[command(next_help_heading = "Connection")]
 pub struct Options {
@@ -40,6 +43,9 @@ pub struct Options {
     /// Goes through a Secrets API, with the access token in BAOKIT_ACCESS_TOKEN [env: BAOKIT_SECRETS_API]
     #[arg(long, global = true, value_name = "URL")]
     pub secrets_api: Option<String>,
+    /// Imports the file of `--seed`. The caller supplies it, because the importer depends on this module.
+    #[arg(skip)]
+    pub seeder: Option<Seeder>,
     /// Whether the stored login is read again after a rejection.
     #[arg(skip)]
     pub follows_login: bool,
@@ -81,8 +87,8 @@ impl Options {
         {
             client = login.client(self.follows_login)?.unwrap_or(client);
         }
-        if let Some(file) = &self.seed {
-            crate::transfer::seed(&client, file).await?;
+        if let (Some(file), Some(seed)) = (&self.seed, self.seeder) {
+            seed(&client, file).await?;
         }
         let settings = client.settings();
         match settings.tenant() {

@@ -8,6 +8,7 @@ mod login;
 mod operations;
 mod output;
 mod run;
+mod shell;
 #[cfg(unix)]
 mod signals;
 mod tools;
@@ -88,6 +89,7 @@ fn redact(error: &mut clap::Error, arguments: &[OsString]) {
 
 fn execute(Cli { command, mut connection }: Cli) -> Result<u8> {
     warnings::print_to_stderr();
+    connection.seeder = Some(|client, file| Box::pin(transfer::seed(client, file)));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| error::Error::io("the async runtime", error))?;
     let environment = Environment::of_process();

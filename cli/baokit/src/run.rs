@@ -177,11 +177,6 @@ pub async fn supervise(command: Vec<OsString>, environment: Environment) -> Resu
     Ok(Supervisor { program, layout, sources: None, process, policy }.run(Files::default()).await?.finish())
 }
 
-/// Returns `true` if `run` would resolve `value` in an env file.
-pub fn is_resolved(value: &str) -> bool {
-    reference::is_reference(value) || template::has_placeholder(value)
-}
-
 /// Parses seconds, or a duration such as `1h30m`.
 fn parse_duration(text: &str) -> Option<Duration> {
     text.parse().map(Duration::from_secs).or_else(|_| humantime::parse_duration(text)).ok()

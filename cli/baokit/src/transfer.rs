@@ -12,7 +12,6 @@ pub mod interruption;
 mod location;
 mod misread;
 mod plan;
-mod shell;
 
 use std::fmt::Display;
 use std::io::{self, Write};
@@ -24,7 +23,6 @@ pub use self::encode::{inline as inline_json, members, qualified, text};
 pub use self::import::seed;
 pub use self::location::{Entry, Location};
 pub use self::misread::{require_exact_integers, without_envelope};
-pub use self::shell::quote as shell_quote;
 use crate::connection;
 use crate::environment::Environment;
 use crate::error::Result;

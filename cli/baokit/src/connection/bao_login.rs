@@ -99,7 +99,7 @@ fn command(helper: &Path, shell: Option<&Path>, operation: &str, address: &str) 
         command.arg(operation);
     } else {
         let mut script = String::new();
-        crate::transfer::shell_quote(&mut script, &helper.to_string_lossy());
+        crate::shell::quote(&mut script, &helper.to_string_lossy());
         command = Command::new(shell.unwrap_or(Path::new("/bin/sh")));
         command.arg("-c").arg(format!("{script} {operation}"));
     }

@@ -7,8 +7,8 @@ use serde_json::Value;
 use zeroize::Zeroizing;
 
 use crate::error::{Error, Result};
-use crate::transfer::{inline_json, shell_quote, text};
-use crate::uri;
+use crate::transfer::{inline_json, text};
+use crate::{shell, uri};
 
 const OPTIONAL: &str = "optional:";
 /// Each filter can multiply a value's size.
@@ -158,7 +158,7 @@ impl Filter {
                     return Err(Error::usage("the value contains a NUL byte, which a shell can't hold: use base64"));
                 }
                 let mut text = buffer(r"'\''".len());
-                shell_quote(&mut text, str::from_utf8(bytes).map_err(binary)?);
+                shell::quote(&mut text, str::from_utf8(bytes).map_err(binary)?);
                 text
             }
             Self::Base64 => Base64::encode_string(bytes).into(),

@@ -12,9 +12,9 @@ use serde::de::{self, Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use zeroize::Zeroizing;
 
 use super::format::Format;
-use super::shell::{self, Variable};
 use super::{MAX_DOCUMENT, misread};
 use crate::error::{Error, Result};
+use crate::shell::{self, Variable};
 
 pub type Variables = BTreeMap<String, Zeroizing<String>>;
 

@@ -1,13 +1,15 @@
 //! Converts secrets to text, one secret at a time.
 
+use baokit::reference::{Kind, classify, is_own_setting};
 use baokit::uri::unescape;
 use serde_json::Value;
 use zeroize::Zeroizing;
 
 use super::format::{Format, Options};
-use super::{github, shell};
+use super::github;
 use crate::error::{Error, Result};
 use crate::output::printable;
+use crate::shell;
 use crate::variables::{self, Names};
 
 /// YAML limits a key without the `?` indicator to 1024 characters, and an escape takes up to six for each byte.
@@ -135,7 +137,7 @@ pub fn members(data: &Value) -> impl Iterator<Item = (&String, &Value)> {
 
 /// Uses the simplest quoting that fits, because other dotenv parsers disagree about escapes.
 fn dotenv(out: &mut String, name: &str, value: &str) {
-    if crate::run::is_resolved(value) {
+    if !is_own_setting(name) && matches!(classify(value), Kind::Reference(_) | Kind::Placeholder) {
         log::warn!("{name} holds a reference, which `baokit run --env-file` resolves unless you add --literal {name}");
     }
     out.extend([name, "="]);
