@@ -55,6 +55,10 @@ impl Error {
         Self::new(self.exit_code, format!("{self}\nbaokit: {other}"))
     }
 
+    pub fn is_outage(&self) -> bool {
+        self.exit_code == UNAVAILABLE
+    }
+
     /// Prints the message, and returns the exit code.
     pub fn report(&self) -> u8 {
         if !self.message.is_empty() {

@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 
 use baokit::Provider;
+use baokit::reference::has_provider;
 use baokit::uri::Engine;
 use baokit::uri::path::SecretPath;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
@@ -17,12 +18,6 @@ const ISSUERS: [Engine; 3] = [Engine::Database, Engine::Pki, Engine::Lease];
 /// The value parser of arguments that take a URI or a short path.
 pub fn argument(text: &str) -> Result<String, Infallible> {
     Ok(from_short_path(text).unwrap_or_else(|| text.to_owned()))
-}
-
-/// Returns `true` if `text` starts like one of our URIs. The client reports any mistake after the provider's name.
-pub fn has_provider(text: &str) -> bool {
-    let starts_with = |prefix: &str| text.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix));
-    starts_with("openbao+") || starts_with("hashicorp+")
 }
 
 /// Returns the URI of a short path, whose names are written as `list` prints them. Returns `None` for a URI.
@@ -75,17 +70,4 @@ pub fn not_stored(engine: Engine, role: &str) -> Error {
             "{role} issues credentials, and isn't a stored secret: use `baokit run --from DB_={uri} -- COMMAND`"
         ),
     })
-}
-
-/// Returns the right scheme if `text` looks like a misspelt URI, together with the scheme that it has.
-pub fn misspelt_scheme(text: &str) -> Option<(String, &str)> {
-    const LONGEST: usize = "hashicorp+database".len();
-    let scheme = text.get(..text.bytes().take(LONGEST + 1).position(|byte| byte == b':')?)?;
-    let lower = scheme.to_ascii_lowercase();
-    let (provider, engine) = lower.split_once(['+', '-']).unwrap_or((&lower, "kv2"));
-    let is_ours = matches!(provider, "openbao" | "bao" | "vault" | "hashicorp") && !has_provider(text);
-    let engine = if engine == "kv" { "kv2" } else { engine };
-    let is_uri = text.get(scheme.len()..)?.starts_with("://");
-    let is_engine = matches!(engine, "kv1" | "kv2" | "database" | "pki" | "lease");
-    (is_ours && is_uri && is_engine).then(|| (format!("openbao+{engine}"), scheme))
 }

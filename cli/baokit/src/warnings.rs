@@ -1,5 +1,6 @@
 //! Prints the client's warnings.
 
+use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -7,6 +8,10 @@ use log::{Level, LevelFilter, Log, Metadata, Record};
 
 use crate::output::printable;
 
+/// The log target of a warning that is printed only once, although every read of `--watch` causes it.
+pub const ONCE: &str = "baokit::once";
+
+static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 static HELD: Mutex<Option<Vec<String>>> = Mutex::new(None);
 
 /// The logger that prints warnings to standard error.
@@ -20,6 +25,10 @@ impl Log for Warnings {
     fn log(&self, record: &Record<'_>) {
         if self.enabled(record.metadata()) {
             let message = crate::error::reword(&record.args().to_string());
+            let is_once = record.target() == ONCE || message.starts_with("OPTIONAL_SECRET_MISSING");
+            if is_once && !PRINTED.lock().unwrap_or_else(PoisonError::into_inner).insert(message.clone()) {
+                return;
+            }
             match &mut *held() {
                 Some(held) => held.push(message),
                 None => print(&message),

@@ -108,14 +108,6 @@ pub async fn list(client: &Client) -> Result<Option<Mounts>> {
     Ok(Some(mounts.filter_map(|(path, mount)| describe(path, mount)).collect()))
 }
 
-/// Fails if the server says that `path` isn't in a KVv2 mount. A read can't tell that from a missing secret.
-pub async fn require_kv2(client: &Client, path: &str) -> Result<()> {
-    if client.settings().is_via_secrets_api() {
-        return Ok(());
-    }
-    look_up(client, path).await?.map_or(Ok(()), |(mount, kind)| check_kind(&mount, &kind, path))
-}
-
 /// Explains a path such as `database/creds/app` that is outside the allowed KV mounts.
 pub fn reject_roles(tenant: &TenantGuard, uris: &[impl AsRef<str>]) -> Result<()> {
     let is_kv = |uri: &str| uri.split_once("://").is_some_and(|(scheme, _)| scheme.parse::<Provider>().is_ok());

@@ -5,6 +5,8 @@ use std::ffi::OsString;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use baokit::reference::{find_mistake, is_own_setting};
+
 use super::reference::{self, Placeholder, Reference};
 use super::template::{self, Content, verbatim};
 use crate::environment::{Environment, identity};
@@ -111,7 +113,7 @@ impl Treatment {
     }
 
     pub fn is_literal(&self, name: &str) -> bool {
-        self.literal.contains(&identity(name))
+        is_own_setting(name) || self.literal.contains(&identity(name))
     }
 
     /// Returns `true` if an inherited variable is resolved. Placeholders need `--render`, because a variable may hold
@@ -137,8 +139,9 @@ impl Treatment {
                 log::warn!(
                     "{name} keeps its placeholder: add --render {name} if you trust its text, or else --literal"
                 );
-            } else {
-                template::warn_if_misspelt(value, name);
+            } else if let Some(mistake) = find_mistake(value).filter(|mistake| mistake.offset == 0) {
+                // A later URI is no mistake in a command line or a commit message.
+                template::warn_about_variable(name, &mistake);
             }
         }
         outputs.iter().for_each(|(name, _)| environment.remove(name));

@@ -1,6 +1,7 @@
 //! A reference to a secret, and the filters that encode its value.
 
-use baokit::uri::{Engine, MAX_LENGTH};
+use baokit::reference::Reference as Parsed;
+use baokit::uri::Engine;
 use base64ct::{Base64, Base64Unpadded, Encoding};
 use percent_encoding::percent_encode;
 use serde_json::Value;
@@ -10,7 +11,6 @@ use crate::error::{Error, Result};
 use crate::transfer::{inline_json, text};
 use crate::{shell, uri};
 
-const OPTIONAL: &str = "optional:";
 /// Each filter can multiply a value's size.
 const MAX_FILTERS: usize = 3;
 
@@ -29,13 +29,13 @@ pub struct Reference {
 impl Reference {
     /// Returns `None` if `text` isn't meant as a reference.
     pub fn parse(text: &str) -> Option<Self> {
-        let (uri, is_optional) = split_optional(text);
-        is_reference(text).then(|| Self { uri: uri.to_owned(), is_optional, is_folder: false, is_short: false })
+        let Parsed { uri, is_optional } = Parsed::parse(text)?;
+        Some(Self { uri: uri.to_owned(), is_optional, is_folder: false, is_short: false })
     }
 
     /// Like [`Self::parse`], but also accepts a short path.
     pub fn parse_argument(text: &str) -> Option<Self> {
-        let (path, is_optional) = split_optional(text);
+        let Parsed { uri: path, is_optional } = Parsed::split(text);
         let short = || uri::from_short_path(path).filter(|_| path.contains('/'));
         Self::parse(text).or_else(|| Some(Self { uri: short()?, is_optional, is_folder: false, is_short: true }))
     }
@@ -46,6 +46,11 @@ impl Reference {
         self.uri.split_once(":/").filter(|_| self.is_short).map_or(&self.uri, |(_, path)| path)
     }
 
+    /// Identifies the secret and its version, or the role. References that share it must change together.
+    pub fn source(&self) -> (&str, Option<&str>) {
+        (uri::names(&self.uri), self.uri.split_once("?version=").and_then(|(_, rest)| rest.split('#').next()))
+    }
+
     pub fn issuer(&self) -> Option<Engine> {
         uri::issuer(&self.uri)
     }
@@ -53,23 +58,7 @@ impl Reference {
 
 /// Returns `true` if `text` starts like a reference.
 pub fn is_reference(text: &str) -> bool {
-    let (uri, transit) = (split_optional(text).0.trim_start(), Engine::Transit.scheme());
-    // `TENANT_ALLOWED_MOUNTS` may start with an entry such as `openbao+database:database`.
-    let is_mount =
-        |(_, mount): (&str, &str)| !mount.starts_with('/') && !mount.bytes().take(MAX_LENGTH).any(|it| it == b'#');
-    // A transit URI names a key that never leaves the server.
-    uri::has_provider(uri)
-        && !uri.split_once(':').is_some_and(is_mount)
-        && !uri.get(..transit.len()).is_some_and(|start| start.eq_ignore_ascii_case(transit))
-}
-
-/// Returns the correction if `text` looks like a misspelt reference. It quotes only the scheme.
-pub fn correction(text: &str) -> Option<String> {
-    let unquoted = text.trim_start_matches(['"', '\'', '`', '“', '‘']);
-    match uri::misspelt_scheme(split_optional(unquoted).0) {
-        Some((right, wrong)) => Some(format!("write {right}://… instead of {wrong}://…")),
-        None => is_reference(unquoted).then(|| "write the reference without the quotes".to_owned()),
-    }
+    Parsed::parse(text).is_some()
 }
 
 /// Splits a reference without braces from its filters. A name may contain `|`, so a space or a filter must be next to it.
@@ -79,10 +68,6 @@ pub fn split_filters(text: &str) -> (&str, Option<&str>) {
     splits
         .find(|(uri, rest)| uri.ends_with(' ') || is_filter(rest))
         .map_or((text, None), |(uri, rest)| (uri.trim_end(), Some(rest)))
-}
-
-fn split_optional(text: &str) -> (&str, bool) {
-    text.strip_prefix(OPTIONAL).map_or((text, false), |uri| (uri, true))
 }
 
 /// `URI | filter | …`.
@@ -103,7 +88,7 @@ enum Filter {
 impl Placeholder {
     /// `filters` is what follows the first `|`.
     pub fn new(reference: Reference, filters: Option<&str>) -> Result<Self> {
-        if let Some(engine) = uri::issuer(&reference.uri.replacen("hashicorp+", "openbao+", 1))
+        if let Some(engine) = Parsed::split(&reference.uri).issuer()
             && reference.issuer().is_none()
         {
             return Err(Error::usage(format!("write {}://…, also for Vault", engine.scheme())));

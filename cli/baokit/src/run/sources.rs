@@ -55,7 +55,6 @@ impl<'a> Sources<'a> {
         let _waiting = self.waiting.take();
         // Read first, so that a missing secret doesn't cost a database user.
         let mut values = read::all(&self.client, self.wanted).await?;
-        read::confirm_missing(&self.client, self.wanted, &values).await?;
         let mut roles = BTreeMap::<_, Vec<_>>::new();
         for (reference, name) in self.wanted.iter().filter(|(reference, _)| reference.issuer().is_some()) {
             roles.entry(reference.uri.split('#').next().unwrap_or_default()).or_default().push((reference, &**name));

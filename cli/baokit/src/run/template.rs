@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use baokit::doctor::dotenv;
+use baokit::reference::{Mistake, find_mistake, placeholders};
 use serde_json::Value;
 use zeroize::Zeroizing;
 
@@ -40,7 +41,9 @@ impl Content {
     /// Parses a variable's value: a reference, or else a template.
     pub fn of_variable(text: &str, subject: impl Display, expand: Expand<'_>) -> Result<Self> {
         if !reference::is_reference(text) {
-            warn_if_misspelt(text, &subject);
+            if let Some(mistake) = find_mistake(text) {
+                warn_about_variable(&subject, &mistake);
+            }
             return Self::of_template(text, &subject, expand);
         }
         let (uri, filters) = reference::split_filters(text);
@@ -56,23 +59,18 @@ impl Content {
             None => ("standard input".to_owned(), dotenv::decode_from(io::stdin(), MAX_TEMPLATE)),
         };
         let text = text.map_err(|error| Error::usage(error).context(&name))?;
+        if let Some(Mistake { offset, advice, .. }) = find_mistake(&text) {
+            log::warn!("{}: this text stays as it is; if it means a secret, {advice}", locate(&name, &text, offset));
+        } else if !has_placeholder(&text) {
+            log::warn!("{name} has no placeholder: for a secret, write {{{{ openbao+kv2://MOUNT/PATH#KEY }}}}");
+        }
         Self::of_template(&text, &name, &mut verbatim(&text))
     }
 
     fn of_template(text: &str, subject: &dyn Display, expand: Expand<'_>) -> Result<Self> {
-        let (mut parts, mut done, mut has_warned) = (Vec::new(), 0, false);
-        let at = |offset| match text.contains('\n') {
-            true => format!("{subject}: line {}", text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1),
-            false => subject.to_string(),
-        };
-        for (open, inside) in openings(text) {
-            if !reference::is_reference(inside) {
-                if let Some(advice) = correction(inside).filter(|_| !has_warned) {
-                    log::warn!("{}: these braces stay as they are; if they mean a secret, {advice}", at(open));
-                    has_warned = true;
-                }
-                continue;
-            }
+        let (mut parts, mut done) = (Vec::new(), 0);
+        let at = |offset| locate(subject, text, offset);
+        for (open, inside) in placeholders(text) {
             let unclosed = || Error::usage("the placeholder isn't closed: add }}").context(at(open));
             let (body, after) = split_at_closing(inside).ok_or_else(unclosed)?;
             let (uri, filters) = body.split_once('|').map_or((body, None), |(uri, filters)| (uri, Some(filters)));
@@ -134,18 +132,19 @@ pub fn verbatim(text: &str) -> impl FnMut(Range<usize>, Position) -> Result<Zero
 }
 
 pub fn has_placeholder(text: &str) -> bool {
-    openings(text).any(|(_, inside)| reference::is_reference(inside))
+    placeholders(text).next().is_some()
 }
 
-pub fn warn_if_misspelt(text: &str, subject: impl Display) {
-    if let Some(advice) = reference::correction(text) {
-        log::warn!("{subject} is passed on as it is: if it means a secret, {advice}; otherwise add --literal");
+pub fn warn_about_variable(subject: impl Display, Mistake { advice, .. }: &Mistake) {
+    log::warn!("{subject} is passed on as it is: if it means a secret, {advice}; otherwise add --literal");
+}
+
+/// Adds the line of `offset` to `subject`, if the text has several.
+fn locate(subject: &dyn Display, text: &str, offset: usize) -> String {
+    match text.contains('\n') {
+        true => format!("{subject}: line {}", text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1),
+        false => subject.to_string(),
     }
-}
-
-/// Returns the offset of each `{{`, and the text from its first word. In `{{{`, the last two braces count.
-fn openings(text: &str) -> impl Iterator<Item = (usize, &str)> {
-    text.match_indices('{').filter_map(|(open, _)| Some((open, text.get(open..)?.strip_prefix("{{")?.trim_start())))
 }
 
 /// Returns the text before and after the `}}`. In `${NAME}}}`, the first brace closes the variable.
@@ -161,21 +160,4 @@ fn split_at_closing(inside: &str) -> Option<(&str, &str)> {
 fn placeholder(uri: Range<usize>, filters: Option<&str>, expand: Expand<'_>) -> Result<Placeholder> {
     let invalid = || Error::usage("this isn't the URI of a secret: write openbao+kv2://MOUNT/PATH#KEY");
     Placeholder::new(Reference::parse(&expand(uri, Position::Uri)?).ok_or_else(invalid)?, filters)
-}
-
-/// Returns the correction if the text after `{{` looks like a misspelt placeholder.
-fn correction(inside: &str) -> Option<String> {
-    if inside.strip_prefix(['-', '~']).is_some_and(reference::is_reference) {
-        return Some("remove the - or ~ beside them".to_owned());
-    }
-    let end = inside.find(|c: char| c.is_whitespace() || "{}|".contains(c))?;
-    let (word, rest) = inside.split_at_checked(end)?;
-    if !rest.trim_start().starts_with(['}', '|']) {
-        return None;
-    }
-    let is_path = |(path, key): (&str, &str)| {
-        path.starts_with(char::is_alphanumeric) && path.contains('/') && !path.contains(':') && !key.is_empty()
-    };
-    let short = || word.split_once('#').is_some_and(is_path).then(|| format!("write {{{{ openbao+kv2://{word} }}}}"));
-    reference::correction(word).or_else(short)
 }

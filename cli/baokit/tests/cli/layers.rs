@@ -18,7 +18,7 @@ fn from_takes_a_folder() {
         fixture.put(path, json!({"pass-word": path}));
     }
     fixture.api("DELETE", "secret/data/app/deleted", Value::Null);
-    let output = fixture.run(&["run", "--from=X_=secret/app/", "env"]).quiet();
+    let output = fixture.run(&["run", "--from=X_=secret/app/", "env"]).warning("secret/app/deleted");
     let variables: Vec<_> = output.lines().filter(|line| line.starts_with("X_")).collect();
     assert_eq!(variables, ["X_API_PASS_WORD=app/api", "X_DB_MAIN_PASS_WORD=app/db/main"]);
 

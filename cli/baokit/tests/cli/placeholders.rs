@@ -134,7 +134,7 @@ fn invalid_placeholder_names_its_line_and_no_value() {
 fn other_braces_stay() {
     let fixture = fixture();
     let foreign = "{{ .Name }} ${{ secrets.A }} {{#if a}}{{/if}} {{ a/b }} {{ https://a.test/b#c }} {{}} {{ }} }} {{";
-    assert_eq!(inject(&fixture, foreign).quiet(), foreign);
+    assert_eq!(inject(&fixture, foreign).warning("has no placeholder"), foreign);
     for (text, advice) in [
         ("{{ secret/db#key }}", "write {{ openbao+kv2://secret/db#key }}"),
         ("{{secret/db#key|url}}", "write {{ openbao+kv2://secret/db#key }}"),
@@ -151,7 +151,7 @@ fn value_is_never_expanded_again() {
     let (fixture, nested) = (fixture(), format!("{URL} ${{HOME}}"));
     fixture.put("app", json!({"text": nested, "uri": "openbao+kv2://secret/db#password", "open": "{{"}));
     assert_eq!(inject(&fixture, "{{ @app#text }}").quiet(), nested);
-    assert_eq!(inject(&fixture, "{{ @app#open }} @db#port }}").quiet(), "{{ openbao+kv2://secret/db#port }}");
+    assert_eq!(inject(&fixture, "{{ @app#open }} @db#port }}").success(), "{{ openbao+kv2://secret/db#port }}");
     fixture.file(".env", "A={{ openbao+kv2://secret/app#text }}\nB={{ openbao+kv2://secret/app#uri }}");
     let output =
         fixture.run(&["run", "--env-file=.env", "--expand", "--from=secret/app", "printenv", "A", "TEXT", "B"]);

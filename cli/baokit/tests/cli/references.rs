@@ -1,8 +1,8 @@
 //! References that must not silently become a wrong value, or none.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
-use crate::support::{Fixture, Launch, Real};
+use crate::support::{Fixture, Launch, Real, api};
 
 #[test]
 fn only_a_missing_secret_or_key_is_optional() {
@@ -81,4 +81,82 @@ fn allowed_mounts_are_not_a_reference() {
     command.env("KEY", "openbao+kv2://secret/app#key").env("TENANT_ALLOWED_MOUNTS", mounts);
     assert_eq!(command.finish().success(), format!("value\n{mounts}\n"));
     command.env("KEY", "openbao+kv2:secret/app#key").finish().failure(2, "KEY");
+}
+
+#[test]
+fn shared_vectors_hold() {
+    let shared: Value = serde_json::from_str(include_str!("../../../../tests/vectors/references.json")).unwrap();
+    let vectors: Value = serde_json::from_str(include_str!("../../../../tests/vectors/resolvers.json")).unwrap();
+    let real = Real::new();
+    real.write("secret/ready", json!({"key": "value"}));
+    for step in shared["setup"].as_array().unwrap() {
+        api(real.server.address(), step[0].as_str().unwrap(), step[1].as_str().unwrap(), step[2].clone());
+    }
+    real.write("team/kv/ready", json!({"key": "value"}));
+    let allowed: Vec<_> = shared["mounts"].as_array().unwrap().iter().filter_map(Value::as_str).collect();
+    for case in vectors["cases"].as_array().unwrap() {
+        let text = |name: &str| case[name].as_str().unwrap_or_default();
+        let reference = format!("{}{}", if case["optional"] == true { "optional:" } else { "" }, text("uri"));
+        for mounts in [allowed.join(","), String::new()] {
+            let mut command = real.command(&["run", "sh", "-c", r#"printf %s "${A-unset}""#]);
+            let outcome = command.env("A", &reference).env("TENANT_ALLOWED_MOUNTS", mounts).finish();
+            let messages = ["code", "says", "warns"].map(text);
+            assert!(messages.iter().all(|it| outcome.stderr.contains(it)), "{case}: {outcome:?}");
+            assert_eq!(outcome.stderr.is_empty(), messages == [""; 3], "{case}: {outcome:?}");
+            assert_eq!(outcome.status.success(), case["code"].is_null(), "{case}: {outcome:?}");
+            if outcome.status.success() {
+                assert_eq!(outcome.stdout, case["value"].as_str().unwrap_or("unset"), "{case}");
+            }
+        }
+    }
+}
+
+#[test]
+fn own_settings_are_left_alone() {
+    let (fixture, store) = (Fixture::new(), "openbao+kv2://secret/store");
+    fixture.file(".env", format!("SECRETS_STORE={store}"));
+    let inherited = fixture.command(&["run", "printenv", "SECRETS_STORE"]).env("SECRETS_STORE", store).finish();
+    for outcome in [inherited, fixture.run(&["run", "--env-file=.env", "printenv", "SECRETS_STORE"])] {
+        assert_eq!(outcome.quiet().trim(), store);
+    }
+}
+
+#[test]
+fn template_that_misses_its_secret_causes_one_warning() {
+    let fixture = Fixture::new();
+    for (text, advice) in [
+        (r#"{{ with secret "secret/data/db" }}{{ .Data.data.key }}{{ end }}"#, "instead of an Agent template"),
+        ("{{ op://vault/db/key }}", "write openbao+kv2://MOUNT/PATH#KEY"),
+        ("openbao+kv2://secret/db#key", "line 2"),
+        ("plain", "has no placeholder"),
+        ("{{ optional:openbao+kv2://secret/${STAGE}/db#key }}", "wasn't expanded"),
+    ] {
+        fixture.file("app.tpl", format!("user: hunter2\nkey: {text}\n"));
+        for outcome in [fixture.run(&["inject", "app.tpl"]), fixture.run(&["run", "--template=app.tpl=out", "true"])] {
+            assert!(outcome.stderr.lines().count() == 1 && !outcome.stderr.contains("hunter2"), "{outcome:?}");
+            outcome.warning(advice);
+        }
+    }
+}
+
+#[test]
+fn foreign_or_embedded_reference_in_an_env_file_causes_a_warning() {
+    let fixture = Fixture::new();
+    for (value, advice) in [
+        ("op://vault/db/key", "openbao+kv2://MOUNT/PATH#KEY"),
+        ("vault:secret/data/db#key", "openbao+kv2://MOUNT/PATH#KEY"),
+        ("ref+vault://secret/db#/key", "openbao+kv2://MOUNT/PATH#KEY"),
+        ("amqp://app:openbao+kv2://secret/db#key@mq", "between {{ and }}"),
+    ] {
+        fixture.file(".env", format!("A='{value}'"));
+        assert_eq!(fixture.run(&["run", "--env-file=.env", "printenv", "A"]).warning(advice).trim(), value);
+        fixture.command(&["run", "true"]).env("SUDO_COMMAND", format!("/bin/echo {value}")).finish().quiet();
+    }
+}
+
+#[test]
+fn later_colon_does_not_hide_invalid_placeholders() {
+    let template = "{{ openbao+x }}\n".repeat(8_000) + "port: 1";
+    let outcome = Fixture::new().command(&["inject"]).feed(template);
+    assert!(!outcome.status.success() && outcome.stdout.is_empty(), "{}", outcome.stderr);
 }
