@@ -11,6 +11,7 @@ mod run;
 mod shell;
 #[cfg(unix)]
 mod signals;
+mod streams;
 mod tools;
 mod transfer;
 mod uri;

@@ -1,7 +1,6 @@
 //! Reads a value from standard input, a file or a hidden prompt.
 
 use std::ffi::OsString;
-use std::fs::File;
 use std::io::{self, IsTerminal, Read};
 use std::path::PathBuf;
 
@@ -11,6 +10,7 @@ use zeroize::Zeroizing;
 
 use super::{parse, prompt};
 use crate::error::{Error, Result};
+use crate::streams;
 use crate::transfer::{require_exact_integers, without_envelope};
 
 const BOM: char = '\u{feff}';
@@ -49,11 +49,13 @@ impl Input {
         if self.trim && key.is_none() {
             return Err(Error::usage("--trim only applies to one key's value: remove it, or add a #key"));
         }
-        let bytes = match (&self.file, &key) {
+        let bytes = match (self.file.as_deref().and_then(streams::file), &key) {
             (Some(path), _) => {
-                File::open(path).and_then(read).map_err(|error| Error::usage(error).context(path.display()))?
+                streams::open(Some(path)).and_then(read).map_err(|error| Error::usage(error).context(path.display()))?
             }
-            _ if !io::stdin().is_terminal() => read(io::stdin()).map_err(|error| Error::io("standard input", error))?,
+            _ if !io::stdin().is_terminal() => {
+                streams::open(None).and_then(read).map_err(|error| Error::io("standard input", error))?
+            }
             (None, Some(key)) => prompt::hidden(&format!("Value of {key} (hidden): "))?,
             (None, None) => return Err(Error::usage("a whole secret is JSON: pipe it, use --file, or add a #key")),
         };

@@ -14,8 +14,9 @@ use super::reference::is_reference;
 use super::template::{Content, Position};
 use crate::environment::{Environment, identity};
 use crate::error::{Error, Result};
-use crate::uri;
+use crate::{streams, uri};
 
+const MAX_FILE: usize = 1024 * 1024;
 /// The limit for the values that replace a `${NAME}`, in total. Each line could double it.
 const MAX_EXPANSION: usize = 16 * 1024 * 1024;
 /// In a URI, a variable can supply several segments or names, but no key or parameter.
@@ -50,7 +51,8 @@ impl<'a> EnvFiles<'a> {
 
     /// Adds a file's variables, replacing those that are set.
     pub fn load(&mut self, position: usize, path: &Path) -> Result<()> {
-        let text = dotenv::read(path).map_err(|error| Error::usage(error).context(path.display()))?;
+        let text = streams::open(streams::file(path)).and_then(|input| dotenv::read_from(input, MAX_FILE));
+        let text = text.map_err(|error| Error::usage(error).context(path.display()))?;
         let lines: Result<Vec<_>, _> = dotenv::parse_lines(&text).into_iter().collect();
         let lines = lines.map_err(|problem| Error::usage(problem).context(path.display()))?;
         let assigned = lines.iter().filter_map(|line| if let Line::Assignment(it) = line { Some(it) } else { None });

@@ -9,7 +9,7 @@ use super::template::Content;
 use crate::connection::Options;
 use crate::environment::Environment;
 use crate::error::{Error, Result};
-use crate::output;
+use crate::streams::{self, Target};
 use crate::transfer::Replacement;
 
 const AFTER_HELP: &str = "\
@@ -30,31 +30,32 @@ pub struct Arguments {
     #[command(flatten)]
     access: Access,
     /// Prints the result on a terminal
-    #[arg(long, conflicts_with = "output")]
+    #[arg(long)]
     reveal: bool,
 }
 
 pub async fn execute(arguments: Arguments, options: &Options, environment: &Environment) -> Result<()> {
-    let template = arguments.template.as_deref().filter(|path| *path != Path::new("-"));
+    let template = arguments.template.as_deref().and_then(streams::file);
     if template.is_none() && io::stdin().is_terminal() {
         return Err(Error::usage("there is no template: name a file, or use a pipe"));
     }
-    if arguments.output.is_none() && io::stdout().is_terminal() && !arguments.reveal {
-        return Err(Error::usage("this would show secrets on the terminal: add --output FILE, a pipe or --reveal"));
+    let target = Target::open(arguments.output.as_deref(), arguments.reveal)?;
+    if target.file().is_none() && arguments.access != Access::default() {
+        return Err(Error::usage("--file-mode and --file-owner don't apply to a stream: name a file, or remove them"));
     }
     let resolved = |path: Option<&Path>| path?.canonicalize().ok();
-    if resolved(template).is_some_and(|template| Some(template) == resolved(arguments.output.as_deref())) {
+    if resolved(template).is_some_and(|template| Some(template) == resolved(target.file())) {
         return Err(Error::usage("--output would replace the template: choose another path"));
     }
     let content = Content::read(template)?;
-    let name = template.map_or_else(|| "standard input".to_owned(), |path| path.display().to_string());
+    let name = streams::name(template);
     let wanted: References = content.references().into_iter().map(|it| (it.clone(), name.clone())).collect();
     if wanted.is_empty() {
-        return arguments.write(&content, &Values::new());
+        return arguments.write(target, &content, &Values::new());
     }
     let connection = options.connect(environment, &wanted.keys().map(|it| it.as_given()).collect::<Vec<_>>()).await?;
     let mut sources = Sources::new(connection.client.clone(), &wanted, None, None);
-    let result = sources.open().await.and_then(|values| arguments.write(&content, &values));
+    let result = sources.open().await.and_then(|values| arguments.write(target, &content, &values));
     if result.is_err() || wanted.keys().any(|reference| reference.issuer().is_some()) {
         options.own_login.release();
     }
@@ -66,20 +67,24 @@ pub async fn execute(arguments: Arguments, options: &Options, environment: &Envi
 }
 
 impl Arguments {
-    fn write(&self, content: &Content, values: &Values) -> Result<()> {
+    fn write(&self, target: Target<'_>, content: &Content, values: &Values) -> Result<()> {
         let bytes = content.render(values, true)?.unwrap_or_default();
-        let Some(path) = &self.output else { return output::print(&*bytes) };
-        let write = || {
-            let mut replacement = Replacement::new(path)?;
-            replacement.write(&bytes)?;
-            self.access.apply(replacement.file())?;
-            if let Ok(old) = path.metadata()
-                && let Err(error) = self.access.keep(&old, replacement.file())
-            {
-                log::warn!("{} can't keep its owner and mode: {error}; see --file-mode", path.display());
-            }
-            replacement.commit()
+        let written = match target {
+            Target::Stream { mut writer, .. } => writer.write_all(&bytes).and_then(|()| writer.flush()),
+            Target::File(path) => self.replace(path, &bytes),
         };
-        write().map_err(|error| Error::io(path.display(), error))
+        written.map_err(|error| streams::write_failure(self.output.as_deref(), error))
+    }
+
+    fn replace(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
+        let mut replacement = Replacement::new(path)?;
+        replacement.write(bytes)?;
+        self.access.apply(replacement.file())?;
+        if let Ok(old) = path.metadata()
+            && let Err(error) = self.access.keep(&old, replacement.file())
+        {
+            log::warn!("{} can't keep its owner and mode: {error}; see --file-mode", path.display());
+        }
+        replacement.commit()
     }
 }

@@ -25,7 +25,7 @@ struct Flags {
     #[arg(long, value_name = "NAME=URI", group = "files")]
     file: Vec<String>,
     /// Fills the placeholders of IN, and writes OUT, which is removed on exit
-    #[arg(long, value_name = "IN=OUT", group = "files")]
+    #[arg(long, value_name = "IN=OUT", group = "files", allow_hyphen_values = true)]
     template: Vec<String>,
     /// Fills the placeholders in this inherited variable
     #[arg(long, value_name = "NAME")]

@@ -11,7 +11,7 @@ use super::reference::{self, Placeholder, Reference};
 use super::template::{self, Content, verbatim};
 use crate::environment::{Environment, identity};
 use crate::error::{Error, Result};
-use crate::variables;
+use crate::{streams, variables};
 
 pub enum Output {
     /// A variable that this env file sets to a literal value, which is already in the environment.
@@ -51,7 +51,7 @@ impl Output {
             Content::Whole(Placeholder::new(Reference::parse_argument(uri).ok_or_else(usage)?, filters)?)
         };
         if name.contains(std::path::is_separator) {
-            return Ok(Self::File(name.into(), content, "--file"));
+            return Ok(Self::File(own_file(name)?, content, "--file"));
         }
         variables::check_name(name).map_err(|_| usage())?;
         Ok(Self::TemporaryFile(name.to_owned(), content))
@@ -61,7 +61,7 @@ impl Output {
     pub fn parse_template(argument: &str) -> Result<Self> {
         let paths = argument.split_once('=').filter(|(input, output)| !input.is_empty() && !output.is_empty());
         let (input, output) = paths.ok_or_else(|| Error::usage("--template takes IN=OUT, such as app.tpl=app.conf"))?;
-        Ok(Self::File(output.into(), Content::read(Some(Path::new(input)))?, "--template"))
+        Ok(Self::File(own_file(output)?, Content::read(streams::file(Path::new(input)))?, "--template"))
     }
 
     pub fn references(&self) -> Vec<&Reference> {
@@ -90,6 +90,14 @@ impl fmt::Display for Output {
             Self::File(path, _, flag) => write!(f, "{flag} {}", path.display()),
         }
     }
+}
+
+/// Rejects a stream, which can't be replaced or removed.
+fn own_file(path: &str) -> Result<PathBuf> {
+    let file = streams::file(Path::new(path)).filter(|path| streams::descriptor(path).is_none());
+    let stream =
+        || Error::usage(format!("{path} is a stream, and run writes only files: name one, or use `baokit inject`"));
+    file.map(Path::to_owned).ok_or_else(stream)
 }
 
 /// Splits at an `=` before the URI, which may contain one too.

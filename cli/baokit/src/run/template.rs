@@ -1,8 +1,6 @@
 //! Text with `{{ URI | filter }}` placeholders. It is parsed once, so a value is never searched for more of them.
 
 use std::fmt::Display;
-use std::fs::File;
-use std::io;
 use std::ops::Range;
 use std::path::Path;
 
@@ -14,6 +12,7 @@ use zeroize::Zeroizing;
 use super::reference::{self, Bytes, Placeholder, Reference};
 use super::sources::Values;
 use crate::error::{Error, Result};
+use crate::streams;
 
 const MAX_TEMPLATE: usize = 64 * 1024 * 1024;
 const MAX_PLACEHOLDERS: usize = 100_000;
@@ -52,12 +51,8 @@ impl Content {
 
     /// Reads a template from a file, or from standard input.
     pub fn read(file: Option<&Path>) -> Result<Self> {
-        let (name, text) = match file {
-            Some(path) => {
-                (path.display().to_string(), File::open(path).and_then(|it| dotenv::decode_from(it, MAX_TEMPLATE)))
-            }
-            None => ("standard input".to_owned(), dotenv::decode_from(io::stdin(), MAX_TEMPLATE)),
-        };
+        let name = streams::name(file);
+        let text = streams::open(file).and_then(|input| dotenv::decode_from(input, MAX_TEMPLATE));
         let text = text.map_err(|error| Error::usage(error).context(&name))?;
         if let Some(Mistake { offset, advice, .. }) = find_mistake(&text) {
             log::warn!("{}: this text stays as it is; if it means a secret, {advice}", locate(&name, &text, offset));

@@ -1,6 +1,6 @@
 //! `baokit doctor`: checks a cluster, an env file and a snapshot folder.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use baokit::doctor::Facts;
 
@@ -8,6 +8,7 @@ use super::{missing_address, open, print};
 use crate::connection::Options;
 use crate::environment::Environment;
 use crate::error::{Error, Result};
+use crate::streams;
 
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
@@ -37,6 +38,7 @@ pub async fn execute(arguments: Arguments, options: &Options, environment: &Envi
     }
     let mut facts = Facts::new();
     if let Some(path) = &env_file {
+        let path = streams::file(path).unwrap_or(Path::new("/dev/stdin"));
         facts.add_env_file(path).map_err(|error| Error::io(path.display(), error))?;
     }
     if let Some(path) = &snapshots {

@@ -2,8 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::fs::File;
-use std::io;
 use std::path::Path;
 
 use baokit::SecretValue;
@@ -15,6 +13,7 @@ use super::format::Format;
 use super::{MAX_DOCUMENT, misread};
 use crate::error::{Error, Result};
 use crate::shell::{self, Variable};
+use crate::streams;
 
 pub type Variables = BTreeMap<String, Zeroizing<String>>;
 
@@ -26,13 +25,8 @@ pub enum Input {
 
 /// Reads `file`, or standard input.
 pub fn read(file: Option<&Path>, format: Format) -> Result<Input> {
-    let (name, text) = match file {
-        Some(path) => {
-            (path.display().to_string(), File::open(path).and_then(|file| dotenv::read_from(file, MAX_DOCUMENT)))
-        }
-        None => ("standard input".to_owned(), dotenv::read_from(io::stdin(), MAX_DOCUMENT)),
-    };
-    text.map_err(Error::usage).and_then(|text| parse(&text, format)).map_err(|error| error.context(name))
+    let text = streams::open(file).and_then(|input| dotenv::read_from(input, MAX_DOCUMENT));
+    text.map_err(Error::usage).and_then(|text| parse(&text, format)).map_err(|error| error.context(streams::name(file)))
 }
 
 fn parse(text: &str, format: Format) -> Result<Input> {

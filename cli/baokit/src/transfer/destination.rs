@@ -10,8 +10,8 @@ use zeroize::Zeroizing;
 use super::MAX_DOCUMENT;
 
 pub enum Destination {
-    /// Standard output, written as the secrets arrive.
-    Stream(BufWriter<io::Stdout>),
+    /// Written as the secrets arrive.
+    Stream(BufWriter<Box<dyn Write>>),
     /// Written only after the whole export has succeeded.
     Held {
         parts: Vec<Zeroizing<String>>,
@@ -22,8 +22,8 @@ pub enum Destination {
 }
 
 impl Destination {
-    pub fn stdout(is_held: bool) -> Self {
-        if is_held { Self::held(io::stdout()) } else { Self::Stream(BufWriter::new(io::stdout())) }
+    pub fn stream(writer: Box<dyn Write>, is_held: bool) -> Self {
+        if is_held { Self::held(writer) } else { Self::Stream(BufWriter::new(writer)) }
     }
 
     pub fn held(target: impl Write + 'static) -> Self {
@@ -32,7 +32,7 @@ impl Destination {
 
     pub fn write(&mut self, text: &str) -> io::Result<()> {
         match self {
-            Self::Stream(stdout) => stdout.write_all(text.as_bytes()),
+            Self::Stream(writer) => writer.write_all(text.as_bytes()),
             Self::File(replacement) => replacement.write(text.as_bytes()),
             Self::Held { parts, size, .. } => {
                 *size += text.len();
@@ -47,7 +47,7 @@ impl Destination {
 
     pub fn commit(self) -> io::Result<()> {
         match self {
-            Self::Stream(mut stdout) => stdout.flush(),
+            Self::Stream(mut writer) => writer.flush(),
             Self::Held { parts, mut target, .. } => parts.iter().try_for_each(|part| target.write_all(part.as_bytes())),
             Self::File(replacement) => replacement.commit(),
         }

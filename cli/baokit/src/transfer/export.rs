@@ -1,6 +1,6 @@
 //! `baokit export`.
 
-use std::io::{self, ErrorKind, IsTerminal, Write};
+use std::io::{self, Write};
 use std::path::PathBuf;
 use std::pin::pin;
 
@@ -16,6 +16,7 @@ use super::{github, interruption, note, progress_bar};
 use crate::connection;
 use crate::environment::Environment;
 use crate::error::{Error, Result};
+use crate::streams::{self, Target};
 
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
@@ -33,7 +34,7 @@ pub struct Arguments {
     #[arg(long, value_name = "NAME")]
     allow: Vec<String>,
     /// Prints the values on a terminal
-    #[arg(long, conflicts_with = "output")]
+    #[arg(long)]
     reveal: bool,
 }
 
@@ -44,7 +45,8 @@ enum Failure {
 
 pub async fn execute(arguments: Arguments, options: &connection::Options, environment: &Environment) -> Result<()> {
     let Arguments { uri, output, format, naming, allow, reveal } = arguments;
-    let format = naming.format(format.or(output.is_none().then_some(Format::Json)), output.as_deref())?;
+    let target = Target::open(output.as_deref(), reveal)?;
+    let format = naming.format(format.or(target.file().is_none().then_some(Format::Json)), target.file())?;
     if !allow.is_empty() && !format.has_variables() {
         return Err(Error::usage("--allow only applies to variables, not to JSON or YAML"));
     }
@@ -52,10 +54,7 @@ pub async fn execute(arguments: Arguments, options: &connection::Options, enviro
         return Err(Error::usage("--format github writes to $GITHUB_ENV: remove --output"));
     }
     let github_env = (format == Format::Github).then(|| github::open(environment)).transpose()?;
-    let is_terminal = output.is_none() && io::stdout().is_terminal();
-    if is_terminal && !reveal {
-        return Err(Error::usage("this would show secrets on the terminal: add --output FILE, a pipe or --reveal"));
-    }
+    let is_terminal = matches!(target, Target::Stream { is_terminal: true, .. });
     crate::uri::require_stored(&uri)?;
     let connection = options.connect(environment, &[&uri]).await?;
     let client = &connection.client;
@@ -63,13 +62,14 @@ pub async fn execute(arguments: Arguments, options: &connection::Options, enviro
     let encoder = Encoder::new(format, location.is_folder(), &naming, &allow);
     let bar = if is_terminal || !location.is_folder() { ProgressBar::hidden() } else { progress_bar("Exporting", 0) };
 
-    let result = match &output {
+    let result = match target {
         // `eval` would run half a script, whatever the exit code.
-        None => {
-            let destination = github_env.map_or_else(|| Destination::stdout(format.has_variables()), Destination::held);
+        Target::Stream { writer, .. } => {
+            let destination =
+                github_env.map_or_else(|| Destination::stream(writer, format.has_variables()), Destination::held);
             export(client, &location, encoder, destination, &bar).await
         }
-        Some(path) => {
+        Target::File(path) => {
             let file = async {
                 let file = Replacement::new(path).map_err(Failure::Destination)?;
                 export(client, &location, encoder, Destination::File(file), &bar).await
@@ -92,12 +92,10 @@ pub async fn execute(arguments: Arguments, options: &connection::Options, enviro
             Ok(())
         }
         Err(Failure::Source(error)) => Err(error),
-        Err(Failure::Destination(error)) => match output {
-            Some(path) => Err(Error::io(path.display(), error)),
-            None if format == Format::Github => Err(Error::io("$GITHUB_ENV or standard output", error)),
-            None if error.kind() == ErrorKind::BrokenPipe => Ok(()),
-            None => Err(Error::io("standard output", error)),
-        },
+        Err(Failure::Destination(error)) if format == Format::Github => {
+            Err(Error::io("$GITHUB_ENV or standard output", error))
+        }
+        Err(Failure::Destination(error)) => Err(streams::write_failure(output.as_deref(), error)),
     }
 }
 

@@ -14,7 +14,7 @@ use super::plan::{Difference, Step};
 use super::{CONCURRENCY, assign, decode, note, progress_bar};
 use crate::environment::Environment;
 use crate::error::{Error, Result};
-use crate::{connection, output};
+use crate::{connection, output, streams};
 
 const SEED_MOUNT: &str = "secret";
 
@@ -42,7 +42,7 @@ pub struct Arguments {
 }
 
 pub async fn execute(arguments: Arguments, options: &connection::Options, environment: &Environment) -> Result<()> {
-    let file = arguments.file.as_deref().filter(|file| *file != Path::new("-"));
+    let file = arguments.file.as_deref().and_then(streams::file);
     if file.is_none() && io::stdin().is_terminal() {
         return Err(Error::usage("there is no input: name a file, or use a pipe"));
     }
@@ -78,15 +78,17 @@ pub async fn execute(arguments: Arguments, options: &connection::Options, enviro
 
 /// Imports a folder's JSON or YAML export into the in-memory server.
 pub async fn seed(client: &Client, file: &Path) -> Result<()> {
-    let format = Format::of_file(file).filter(|format| !format.has_variables());
+    let file = streams::file(file);
+    // YAML includes JSON.
+    let format = file.map_or(Some(Format::Yaml), Format::of_file).filter(|format| !format.has_variables());
     let format = format.ok_or_else(|| Error::usage("--seed needs a .json, .yaml or .yml file"))?;
-    let input = decode::read(Some(file), format)?;
+    let input = decode::read(file, format)?;
     let settings = client.settings();
     let client = client.with_tenant(TenantGuard::new(settings.tenant().tenant(), [SEED_MOUNT])?);
     let location = Location::parse(&client, &format!("{}://{SEED_MOUNT}/", settings.provider().as_str()))?;
     let secrets = assign::secrets(&client, &location, input, &format::Options::default())
         .await
-        .map_err(|error| error.context(file.display()))?;
+        .map_err(|error| error.context(streams::name(file)))?;
     apply(&client, plan(&client, secrets, false).await?).await
 }
 

@@ -3,7 +3,7 @@
 use std::fs::{File, Metadata};
 use std::io;
 
-#[derive(Clone, Copy, Debug, Default, clap::Args)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::Args)]
 pub struct Access {
     /// The mode of the files, in octal [default: 600]
     #[arg(long, value_name = "MODE", value_parser = mode, requires = "files")]
