@@ -3,8 +3,10 @@
 //! baokit replaces itself with the command, unless there is work left for a [`Supervisor`].
 
 mod credentials;
+mod current;
 mod delivery;
 mod env_files;
+mod failures;
 mod files;
 pub mod inject;
 mod layers;

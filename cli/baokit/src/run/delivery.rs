@@ -12,7 +12,7 @@ use super::reference::{Bytes, Reference};
 use super::sources::Values;
 use crate::environment::identity;
 use crate::error::{Error, Result};
-use crate::transfer::{members, qualified, require_folder, text};
+use crate::transfer::{members, qualified, text};
 use crate::variables::{self, Names};
 
 /// Linux's limit for `NAME=value` and its terminator. Other systems limit only the whole environment.
@@ -90,7 +90,6 @@ impl Layout<'_> {
                 }
                 Output::File(path, content, _) => {
                     let Some(bytes) = render(content)? else { continue };
-                    require_folder(path).map_err(|error| Error::io(output, error))?;
                     if delivery.files.insert(path.clone(), bytes).is_some() && !self.naming.overrides {
                         return Err(Error::usage(format!("{output} is given twice")));
                     }

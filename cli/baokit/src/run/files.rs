@@ -11,11 +11,12 @@ use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use tempfile::{Builder, TempDir};
+use tempfile::{Builder, NamedTempFile, TempDir};
 
 use super::reference::Bytes;
 use crate::environment::Environment;
 use crate::error::{Error, Result};
+use crate::transfer::require_folder;
 pub use access::Access;
 
 const RETRIES: u32 = 20;
@@ -59,33 +60,56 @@ impl Files {
         self.written != *wanted
     }
 
+    /// Fails if [`Self::update`] couldn't write the new content.
+    pub fn check(&self, wanted: &BTreeMap<PathBuf, Bytes>) -> Result<()> {
+        self.stage(wanted).map(drop)
+    }
+
     /// Writes and removes files so that exactly `wanted` exist. Returns `true` if anything changed.
+    ///
+    /// All content is on the disk before any file is replaced, so a full disk can't separate a key from its certificate.
     pub fn update(&mut self, wanted: &BTreeMap<PathBuf, Bytes>) -> Result<bool> {
         let has_changed = self.differ_from(wanted);
+        let mut staged = self.stage(wanted)?;
+        // A new file can still fail, because its path may be taken and its lock needs space.
+        staged.sort_by_key(|(path, ..)| self.written.contains_key(*path));
+        for (path, content, file) in staged {
+            self.rename(file, path).map_err(|error| failure(error).context(path.display()))?;
+            self.written.insert(path.to_owned(), content.clone());
+        }
         self.written.keys().filter(|path| !wanted.contains_key(*path)).for_each(|path| remove(path));
         self.written.retain(|path, _| wanted.contains_key(path));
-        for (path, content) in wanted {
-            if self.written.get(path) != Some(content) {
-                let written = retry_while_open(|| self.write(path, content));
-                written.map_err(|error| failure(error).context(path.display()))?;
-                self.written.insert(path.clone(), content.clone());
-            }
-        }
         Ok(has_changed)
     }
 
-    /// Writes a file beside `path` and renames it, so that a reader never sees part of a value.
-    fn write(&mut self, path: &Path, content: &[u8]) -> io::Result<()> {
-        let mut file = Builder::new().prefix(".baokit-").tempfile_in(path.parent().unwrap_or(path))?;
-        file.write_all(content)?;
-        self.access.apply(file.as_file())?;
+    /// Writes a temporary file beside each file that changes.
+    fn stage<'a>(&self, wanted: &'a BTreeMap<PathBuf, Bytes>) -> Result<Vec<(&'a Path, &'a Bytes, NamedTempFile)>> {
+        let write = |path: &'a Path, content: &'a Bytes| {
+            require_folder(path)?;
+            let mut file = Builder::new().prefix(".baokit-").tempfile_in(path.parent().unwrap_or(path))?;
+            file.write_all(content)?;
+            self.access.apply(file.as_file()).map(|()| (path, content, file))
+        };
+        let changed = wanted.iter().filter(|(path, content)| self.written.get(*path) != Some(content));
+        changed.map(|(path, content)| write(path, content).map_err(|it| failure(it).context(path.display()))).collect()
+    }
+
+    fn rename(&mut self, file: NamedTempFile, path: &Path) -> io::Result<()> {
         #[cfg(unix)]
         match self.locks.entry(path.to_owned()) {
             Entry::Occupied(entry) => entry.get().record(file.as_file())?,
             Entry::Vacant(entry) => entry.insert(lock::Lock::acquire(path)?).record(file.as_file())?,
         }
-        if self.written.contains_key(path) { file.persist(path) } else { file.persist_noclobber(path) }?;
-        Ok(())
+        let mut pending = Some(file);
+        retry_while_open(|| {
+            let Some(file) = pending.take() else { return Ok(()) };
+            let renamed =
+                if self.written.contains_key(path) { file.persist(path) } else { file.persist_noclobber(path) };
+            renamed.map(drop).map_err(|failed| {
+                pending = Some(failed.file);
+                failed.error
+            })
+        })
     }
 }
 

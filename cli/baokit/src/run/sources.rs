@@ -11,6 +11,7 @@ use baokit::{Client, SecretValue};
 use futures_util::future::{join_all, select_all};
 use tokio::time::{Instant, sleep_until, timeout};
 
+use super::failures::Failures;
 use super::reference::Reference;
 use super::waiting::Waiting;
 use crate::connection::token;
@@ -28,7 +29,7 @@ pub type Values = BTreeMap<Reference, Option<SecretValue>>;
 pub type References = BTreeMap<Reference, String>;
 
 pub enum Update {
-    /// The values may be unchanged.
+    /// The values may be unchanged, and omit the secrets that couldn't be read.
     Values(Result<Values>),
     /// A credential has expired, and has no replacement yet.
     Expired(Error),
@@ -41,13 +42,22 @@ pub struct Sources<'a> {
     /// The interval of `--watch`.
     interval: Option<Duration>,
     last_read: Instant,
+    failures: Failures,
     /// Cancelled when [`Self::open`] ends.
     waiting: Option<Waiting>,
 }
 
 impl<'a> Sources<'a> {
     pub fn new(client: Client, wanted: &'a References, interval: Option<Duration>, waiting: Option<Waiting>) -> Self {
-        Self { client, wanted, leases: Vec::new(), interval, last_read: Instant::now(), waiting }
+        Self {
+            client,
+            wanted,
+            leases: Vec::new(),
+            interval,
+            last_read: Instant::now(),
+            failures: Failures::default(),
+            waiting,
+        }
     }
 
     /// Obtains all values. Call [`Self::close`] even if this fails.
@@ -90,7 +100,7 @@ impl<'a> Sources<'a> {
                 None => pending().await,
             }
             // Watching the metadata instead would need another permission.
-            read::all(&self.client, self.wanted).await
+            read::available(&self.client, self.wanted).await
         };
         let change = async {
             match &mut *self.leases {
@@ -98,12 +108,13 @@ impl<'a> Sources<'a> {
                 leases => select_all(leases.iter_mut().map(|lease| Box::pin(lease.change()))).await.0,
             }
         };
-        let values = tokio::select! {
+        let (values, errors) = tokio::select! {
             change = change => return change.map_or_else(Update::Expired, |()| Update::Values(self.replaced())),
-            values = poll => values,
+            read = poll => read,
         };
         self.last_read = Instant::now();
-        Update::Values(values)
+        self.failures.report(&errors);
+        Update::Values(Ok(values))
     }
 
     /// Returns the credentials that were replaced since the last call.
@@ -111,6 +122,16 @@ impl<'a> Sources<'a> {
         let mut values = Values::new();
         self.leases.iter_mut().filter(|lease| lease.is_replaced()).try_for_each(|lease| lease.take(&mut values))?;
         Ok(values)
+    }
+
+    /// Records that the command has the newest credentials.
+    pub fn mark_delivered(&mut self) {
+        self.leases.iter_mut().for_each(Lease::mark_delivered);
+    }
+
+    /// Fails if a credential has expired while its replacement wasn't delivered.
+    pub fn check_delivered(&self) -> Result<()> {
+        self.leases.iter().try_for_each(Lease::check_delivered)
     }
 
     /// Leaves the credentials valid until they expire, and says when that is.

@@ -4,12 +4,15 @@ use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
 
-use super::delivery::{Delivery, Layout};
+use super::current::Current;
+use super::delivery::Layout;
 use super::files::Files;
 use super::process::{Event, Exit, Process};
 use super::program::Program;
 use super::sources::{Sources, Update, Values};
 use crate::error::Result;
+
+const WRITE_RETRY: Duration = Duration::from_secs(1);
 
 /// What happens if only files changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -42,15 +45,6 @@ pub struct Policy {
     pub exits_on_failure: bool,
 }
 
-/// The last values that were usable.
-#[derive(Default)]
-struct Current {
-    values: Values,
-    delivery: Delivery,
-    /// The last failure, so that it is reported once.
-    warning: Option<String>,
-}
-
 impl Supervisor<'_> {
     /// Returns how the command ended, after stopping its descendants, removing its files and revoking its leases.
     pub async fn run(mut self, mut files: Files) -> Result<Exit> {
@@ -65,15 +59,15 @@ impl Supervisor<'_> {
 
     async fn supervise(&mut self, files: &mut Files) -> Result<Exit> {
         // Dropping the set stops its task.
-        let (mut current, mut upkeep) = (Current::default(), JoinSet::new());
+        let (mut current, mut values, mut upkeep) = (Current::default(), Values::new(), JoinSet::new());
         if let Some(sources) = &mut self.sources {
-            current.values = tokio::select! {
+            values = tokio::select! {
                 values = sources.open() => values?,
                 exit = self.process.interruption() => return Ok(exit),
             };
             sources.token_upkeep().map(|task| upkeep.spawn(task));
         }
-        current.delivery = self.layout.fill(&current.values)?;
+        current.apply(values, &self.layout)?;
         loop {
             files.update(&current.delivery.files)?;
             let command = self.program.child(&current.delivery);
@@ -95,8 +89,11 @@ impl Supervisor<'_> {
 
     /// Waits until the command has to be stopped. Returns `true` if it must then be started again.
     async fn wait(&mut self, current: &mut Current, files: &mut Files) -> Result<bool> {
-        let mut reloaded = Instant::now();
+        let (variables, mut reloaded, mut is_unwritten) = (current.delivery.variables.clone(), Instant::now(), false);
         loop {
+            if !is_unwritten && let Some(sources) = &mut self.sources {
+                sources.mark_delivered();
+            }
             let update = async {
                 match &mut self.sources {
                     Some(sources) => sources.next().await,
@@ -109,56 +106,36 @@ impl Supervisor<'_> {
                 event = self.process.wait() => {
                     return Ok(event == Event::KilledByReload && reloaded.elapsed() <= self.policy.stop_timeout);
                 }
-                update = update => update,
+                update = update => Some(update),
+                () = tokio::time::sleep(WRITE_RETRY), if is_unwritten => None,
             };
-            let update = match update {
-                Update::Values(values) => values,
-                Update::Expired(error) if self.policy.exits_on_failure => return Err(error),
+            match update {
+                Some(Update::Values(values)) => current.update(values, &self.layout),
+                Some(Update::Expired(error)) if self.policy.exits_on_failure => return Err(error),
                 // It couldn't be restarted, and may work without the credential.
-                Update::Expired(error) => {
-                    log::warn!("the command keeps running until there is a replacement: {error}");
-                    continue;
+                Some(Update::Expired(error)) => {
+                    log::warn!("the command keeps running until there is a replacement: {error}")
                 }
-            };
-            if current.update(update, &self.layout) {
-                return Ok(true);
+                None => {}
             }
-            let reload = self.policy.reload;
+            let (reload, wanted) = (self.policy.reload, &current.delivery.files);
             // Windows can't replace a file that the command has open, so the restart writes the files.
-            if cfg!(windows) && reload != Reload::Nothing && files.differ_from(&current.delivery.files) {
-                return Ok(true);
-            }
-            match files.update(&current.delivery.files) {
-                Ok(true) if reload != Reload::Nothing && !self.process.reload(reload) => return Ok(true),
+            let restarts = current.delivery.variables != variables
+                || (cfg!(windows) && reload != Reload::Nothing && files.differ_from(wanted));
+            // Don't stop a command that couldn't be started again.
+            let written = if restarts { files.check(wanted).map(|()| true) } else { files.update(wanted) };
+            let was_unwritten = std::mem::replace(&mut is_unwritten, written.is_err());
+            match written {
+                Ok(true) if restarts || (reload != Reload::Nothing && !self.process.reload(reload)) => return Ok(true),
                 Ok(true) => reloaded = Instant::now(),
                 Ok(false) => {}
-                Err(error) => log::warn!("{error}; it keeps its previous content"),
-            }
-        }
-    }
-}
-
-impl Current {
-    /// Applies new values, unless they are unusable. Returns `true` if a variable changed.
-    fn update(&mut self, update: Result<Values>, layout: &Layout<'_>) -> bool {
-        let mut values = self.values.clone();
-        let delivery = update.and_then(|update| {
-            values.extend(update);
-            layout.fill(&values)
-        });
-        match delivery {
-            Ok(delivery) => {
-                let has_changed = delivery.variables != self.delivery.variables;
-                *self = Self { values, delivery, warning: None };
-                has_changed
-            }
-            Err(error) => {
-                let warning = error.to_string();
-                if self.warning.as_ref() != Some(&warning) {
-                    log::warn!("the command keeps its previous values: {warning}");
+                Err(error) if !was_unwritten => {
+                    log::warn!("{error}; it keeps its previous content until a retry succeeds")
                 }
-                self.warning = Some(warning);
-                false
+                Err(error) if self.policy.exits_on_failure => {
+                    self.sources.iter().try_for_each(Sources::check_delivered).map_err(|expired| expired.and(error))?;
+                }
+                Err(_) => {}
             }
         }
     }

@@ -40,8 +40,10 @@ impl Lock {
 
     /// Records the complete file that is about to be renamed to the target.
     pub fn record(&self, file: &File) -> io::Result<()> {
-        self.file.set_len(0)?;
-        self.file.write_all_at(stamp(&file.metadata()?).as_bytes(), 0)
+        // Overwrite before truncating, because a full disk may not return a freed block.
+        let stamp = stamp(&file.metadata()?);
+        self.file.write_all_at(stamp.as_bytes(), 0)?;
+        self.file.set_len(stamp.len() as u64)
     }
 }
 

@@ -23,6 +23,10 @@ pub struct Lease<'a> {
     fields: Vec<(&'a Reference, &'a str)>,
     /// The last generation that was returned.
     generation: u64,
+    /// When that generation expires, in seconds since the Unix epoch.
+    expires_at: Option<u64>,
+    /// When an earlier generation expires, if the command still has it.
+    previous_expires_at: Option<u64>,
     invalid_since: Option<Instant>,
     has_expired: bool,
 }
@@ -31,7 +35,15 @@ impl<'a> Lease<'a> {
     /// `uri` has no `#key`.
     pub async fn open(client: &Client, uri: &str, fields: Vec<(&'a Reference, &'a str)>) -> Result<Self> {
         let kept = keep(client, uri).await.map_err(|error| explain_api_path(error, uri).context(name(&fields)))?;
-        Ok(Self { kept, fields, generation: 0, invalid_since: None, has_expired: false })
+        Ok(Self {
+            kept,
+            fields,
+            generation: 0,
+            expires_at: None,
+            previous_expires_at: None,
+            invalid_since: None,
+            has_expired: false,
+        })
     }
 
     pub fn is_replaced(&self) -> bool {
@@ -47,9 +59,24 @@ impl<'a> Lease<'a> {
     /// Adds the current credential's fields to `values`.
     pub fn take(&mut self, values: &mut Values) -> Result<()> {
         let credential = self.kept.current()?;
-        self.generation = credential.generation;
+        self.previous_expires_at = self.previous_expires_at.or(self.expires_at);
+        (self.generation, self.expires_at) = (credential.generation, credential.expires_at);
         for (reference, name) in &self.fields {
             values.insert((*reference).clone(), select(&credential.value, reference).map_err(|it| it.context(name))?);
+        }
+        Ok(())
+    }
+
+    pub fn mark_delivered(&mut self) {
+        self.previous_expires_at = None;
+    }
+
+    /// Fails if the command still has an earlier generation, and that has expired.
+    pub fn check_delivered(&self) -> Result<()> {
+        let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+        if self.previous_expires_at.is_some_and(|expiry| expiry <= now) {
+            let message = format!("{} has expired, and its replacement can't be written", name(&self.fields));
+            return Err(Error::new(error::UNAVAILABLE, message));
         }
         Ok(())
     }
@@ -59,7 +86,9 @@ impl<'a> Lease<'a> {
         loop {
             match self.kept.current() {
                 Ok(credential) if credential.generation > self.generation => return Ok(()),
-                Ok(_) => (self.invalid_since, self.has_expired) = (None, false),
+                Ok(credential) => {
+                    (self.expires_at, self.invalid_since, self.has_expired) = (credential.expires_at, None, false);
+                }
                 Err(error) => {
                     let is_overdue = self.invalid_since.get_or_insert_with(Instant::now).elapsed() >= GRACE;
                     if is_overdue && !std::mem::replace(&mut self.has_expired, true) {

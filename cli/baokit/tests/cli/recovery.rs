@@ -1,0 +1,98 @@
+//! The supervisor while a secret, the server or the disk fails.
+
+use std::fs;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use baokit_devserver::model::Model;
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use crate::support::{Fixture, Launch, Process, mock, wait_until};
+
+const WATCH: [&str; 3] = ["run", "--watch", "--interval=1s"];
+
+/// Writes one lease to `a/user` and `b/user`. The command moves `b` to `away`, so that writes fail even for root.
+fn with_unwritable_file(fixture: &Fixture, options: &[&str]) -> Process {
+    fixture.add_database("3s");
+    let mut command = fixture.command(&["run", "--signal=none"]);
+    for folder in ["a", "b"] {
+        fs::create_dir(fixture.home().join(folder)).unwrap();
+        command.arg(format!("--file={folder}/user=openbao+database://database/app#username"));
+    }
+    command.args(options).args(["sh", "-c", "mv b away; touch b; exec sleep 120"]).start()
+}
+
+#[test]
+fn failed_write_changes_no_file_and_is_retried() {
+    let fixture = Fixture::new();
+    let mut process = with_unwritable_file(&fixture, &[]);
+    process.wait_for("can't write the file");
+    // Another lease would cause a write without any retry.
+    fixture.server.with_model(Model::seal);
+    let path = |name| fixture.home().join(name);
+    let read = |name| fs::read_to_string(path(name)).unwrap();
+    let old = read("away/user");
+    assert_eq!(read("a/user"), old);
+    fs::remove_file(path("b")).unwrap();
+    fs::rename(path("away"), path("b")).unwrap();
+    wait_until("both files are replaced", || read("b/user") != old && read("a/user") == read("b/user"));
+    fixture.server.with_model(Model::unseal);
+    process.signal(Signal::TERM);
+    assert_eq!(process.wait().stderr.matches("can't write the file").count(), 1);
+}
+
+#[test]
+fn exit_on_failure_applies_to_an_expired_file() {
+    with_unwritable_file(&Fixture::new(), &["--exit-on-failure"]).wait().failure(5, "has expired");
+}
+
+#[test]
+fn each_output_follows_its_own_secret_and_warns_once() {
+    let fixture = Fixture::new();
+    for path in ["deleted", "unusable", "rotated", "folder/kept", "folder/gone"] {
+        fixture.put(path, json!({"key": "one"}));
+    }
+    fixture.put("pair", json!({"user": "one", "password": "one"}));
+    fixture.api("DELETE", "secret/data/folder/gone", Value::Null);
+    let mut command = fixture.command(&WATCH);
+    command.args(["--from=secret/unusable", "--from=secret/folder/", "--from=optional:secret/data/x"]);
+    for (name, path) in [("A", "deleted#key"), ("B", "pair#user"), ("C", "pair#password"), ("D", "rotated#key")] {
+        command.env(name, format!("openbao+kv2://secret/{path}"));
+    }
+    let mut process = command.args(["sh", "-c", "echo $KEY $A $B $C $D; exec sleep 120"]).start();
+    process.wait_for("one one one one one");
+    fixture.api("DELETE", "secret/data/deleted", Value::Null);
+    fixture.put("unusable", json!({"key": "two", "ld_preload": "library.so"}));
+    fixture.put("pair", json!({"user": "two"}));
+    for value in ["two", "three"] {
+        fixture.put("rotated", json!({"key": value}));
+        process.wait_for(&format!("one one one one {value}"));
+    }
+    process.signal(Signal::TERM);
+    let warnings = process.wait().stderr;
+    for warning in ["A: SECRET_DELETED", "C: FRAGMENT", "would set LD_", "folder/gone", "OPTIONAL_SECRET_MISSING"] {
+        assert_eq!(warnings.matches(warning).count(), 1, "{warning}: {warnings}");
+    }
+}
+
+#[test]
+fn outage_causes_one_warning() {
+    let (fixture, reads) = (Fixture::new(), AtomicUsize::new(0));
+    let [old, new] = ["one", "two"].map(|value| {
+        fixture.put("app", json!({"key": value}));
+        fixture.api("GET", "secret/data/app", Value::Null)
+    });
+    let url = mock(move |head| match head.contains("secret/data").then(|| reads.fetch_add(1, Ordering::Relaxed)) {
+        None => Some((404, json!({"errors": []}))),
+        Some(0) => Some((200, old.clone())),
+        Some(1) => Some((503, json!({"errors": ["Vault is sealed"]}))),
+        Some(2) => None,
+        Some(_) => Some((200, new.clone())),
+    });
+    let mut command = fixture.command(&WATCH);
+    command.args(["--from=secret/app", "sh", "-c", "test $KEY = two || exec sleep 120"]);
+    command.env("BAO_ADDR", url).env("BAO_MAX_RETRIES", "0").env("TENANT_ALLOWED_MOUNTS", "secret");
+    let outcome = command.finish();
+    assert_eq!(outcome.stderr.matches("previous values").count(), 1, "{outcome:?}");
+    outcome.success();
+}
