@@ -86,7 +86,7 @@ pub struct Arguments {
     /// Stops the command if a lease or a certificate has expired and can't be replaced
     #[arg(long)]
     exit_on_failure: bool,
-    /// The time between SIGTERM and SIGKILL. Implies a supervisor [default: 10s]
+    /// The time between SIGTERM and SIGKILL. Implies a supervisor [default: 10s, or no limit for a forwarded SIGTERM]
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     stop_timeout: Option<Duration>,
     /// The command and its arguments
@@ -160,6 +160,7 @@ pub async fn execute(arguments: Arguments, options: &mut Options, mut environmen
     let policy = Policy {
         reload: arguments.signal.unwrap_or(Reload::Hup),
         stop_timeout: arguments.stop_timeout.unwrap_or(STOP_TIMEOUT),
+        limits_termination: arguments.stop_timeout.is_some(),
         exits_on_failure: arguments.exit_on_failure,
     };
     // The supervisor logs out after it has revoked the leases.
@@ -175,7 +176,12 @@ pub async fn supervise(command: Vec<OsString>, environment: Environment) -> Resu
     let layout =
         Layout { outputs: &[], expanded: &BTreeSet::new(), naming: &Naming::default(), directory: Path::new("") };
     let program = Program::new(command, environment);
-    let policy = Policy { reload: Reload::Nothing, stop_timeout: STOP_TIMEOUT, exits_on_failure: false };
+    let policy = Policy {
+        reload: Reload::Nothing,
+        stop_timeout: STOP_TIMEOUT,
+        limits_termination: false,
+        exits_on_failure: false,
+    };
     Ok(Supervisor { program, layout, sources: None, process, policy }.run(Files::default()).await?.finish())
 }
 

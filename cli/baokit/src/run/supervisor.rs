@@ -42,6 +42,8 @@ pub struct Supervisor<'a> {
 pub struct Policy {
     pub reload: Reload,
     pub stop_timeout: Duration,
+    /// Whether `stop_timeout` also applies to a forwarded `SIGTERM`.
+    pub limits_termination: bool,
     pub exits_on_failure: bool,
 }
 
@@ -49,7 +51,7 @@ impl Supervisor<'_> {
     /// Returns how the command ended, after stopping its descendants, removing its files and revoking its leases.
     pub async fn run(mut self, mut files: Files) -> Result<Exit> {
         let result = self.supervise(&mut files).await;
-        self.process.stop(self.policy.stop_timeout).await;
+        self.process.stop(self.policy.stop_timeout, true).await;
         drop(files);
         if let Some(sources) = &self.sources {
             sources.close().await;
@@ -76,7 +78,8 @@ impl Supervisor<'_> {
             if needs_restart {
                 log::warn!("a secret changed: restarting {}", self.program.name.display());
             }
-            let stopped = self.process.stop(self.policy.stop_timeout).await;
+            let limits_command = needs_restart || self.policy.limits_termination;
+            let stopped = self.process.stop(self.policy.stop_timeout, limits_command).await;
             if !needs_restart || stopped.was_interrupted {
                 return Ok(stopped.exit);
             }

@@ -157,3 +157,11 @@ fn supervisor_works_without_a_subreaper() {
     assert_eq!(process.wait().status.code(), Some(143));
     assert!(!fixture.home().join("key").exists());
 }
+
+#[test]
+fn forwarded_sigterm_has_no_time_limit() {
+    // A restart's limit is 10 s.
+    let script = "trap 'sleep 10.5; exit 7' TERM; sleep 120 & kill -TERM $PPID; wait";
+    let outcome = fixture().run(&["run", FILE, "sh", "-c", script]);
+    assert_eq!((outcome.status.code(), outcome.stderr.as_str()), (Some(7), ""));
+}

@@ -93,10 +93,15 @@ impl Process {
     }
 
     /// Sends `SIGTERM` to the command, and once it has exited, to the processes that it left. After `limit`, kills all.
-    pub async fn stop(&mut self, limit: Duration) -> Stopped {
-        let (start, mut known, mut terminated) = (Instant::now(), Vec::new(), Vec::new());
+    ///
+    /// Without `limits_command`, the limit starts when the command has exited.
+    pub async fn stop(&mut self, limit: Duration, limits_command: bool) -> Stopped {
+        let (mut start, mut known, mut terminated) = (Instant::now(), Vec::new(), Vec::new());
         let (mut received, mut has_killed, was_running) = (Vec::new(), false, self.child.is_some());
         while self.child.is_some() || self.status.is_some() {
+            if !limits_command && self.child.is_some() {
+                start = Instant::now();
+            }
             known = descendants::find(&self.inherited, &known);
             let mut remaining = known.clone();
             remaining.extend(self.child.filter(|child| !remaining.contains(child)));

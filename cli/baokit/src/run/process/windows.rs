@@ -20,7 +20,7 @@ pub async fn exec(command: Command) -> io::Result<u8> {
     let mut process = Process::new()?;
     process.spawn(command)?;
     process.wait().await;
-    Ok(process.stop(STOP_TIMEOUT).await.exit.finish())
+    Ok(process.stop(STOP_TIMEOUT, true).await.exit.finish())
 }
 
 pub struct Process {
@@ -63,7 +63,7 @@ impl Process {
     }
 
     /// Terminates the command and its descendants, and waits up to `limit` until they have ended.
-    pub async fn stop(&mut self, limit: Duration) -> Stopped {
+    pub async fn stop(&mut self, limit: Duration, _limits_command: bool) -> Stopped {
         let mut status = None;
         if let Some(mut child) = self.child.take() {
             // If it fails, dropping the child closes the job.
