@@ -14,7 +14,7 @@ use baokit_devserver::DevServer;
 use futures_util::future::LocalBoxFuture;
 
 use crate::environment::Environment;
-use crate::error::{Error, FAILURE, Result};
+use crate::error::{Error, FAILURE, Result, TOKEN_VARIABLE};
 use bao_login::BaoLogin;
 pub use bao_login::store::{Store, overriding_variables};
 pub use destination::Inherited;
@@ -147,6 +147,11 @@ impl Options {
                         self.inherited.as_ref().filter(|it| it.names_token_file(provider, environment))
                 {
                     inherited.check(client.settings(), environment)?;
+                }
+                if source == token::Source::Given
+                    && let Some(name) = token::variable(provider, environment)
+                {
+                    TOKEN_VARIABLE.get_or_init(|| name);
                 }
                 self.own_login.track(&client);
                 let fallback =

@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 use std::io::{self, Write};
+use std::sync::OnceLock;
 
 use baokit::{Code, Family};
 
@@ -14,6 +15,9 @@ pub const DENIED: u8 = 4;
 pub const UNAVAILABLE: u8 = 5;
 const INDETERMINATE: u8 = 6;
 pub const INTERRUPTED: u8 = 130;
+
+/// The variable that supplied the token, if any. It is named when the server rejects the token.
+pub static TOKEN_VARIABLE: OnceLock<&str> = OnceLock::new();
 
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -108,8 +112,13 @@ fn rejected_token(error: &baokit::Error) -> Option<String> {
         return None;
     }
     let (code, server) = (error.code(), error.node().unwrap_or("the server"));
+    let (place, remedy) = match TOKEN_VARIABLE.get() {
+        Some(name) => (format!(" in {name}"), format!("unset {name} and run")),
+        None => (String::new(), "run".to_owned()),
+    };
     Some(format!(
-        "{code}: {server} rejected the token, which may have expired: run `baokit login` or `bao login`, or set a new token"
+        "{code}: {server} rejected the token{place}, which may have expired: {remedy} `baokit login` or `bao login`, \
+         or set a new token"
     ))
 }
 

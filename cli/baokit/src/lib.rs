@@ -15,12 +15,12 @@ mod streams;
 mod tools;
 mod transfer;
 mod uri;
+mod usage;
 mod variables;
 mod warnings;
 
 use std::ffi::OsString;
 
-use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Parser, Subcommand};
 
 use crate::environment::Environment;
@@ -68,24 +68,14 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> u8 {
     let result = match Cli::try_parse_from(&arguments) {
         Ok(cli) => execute(cli),
         Err(mut error) => {
-            redact(&mut error, &arguments);
+            usage::add_hint(&mut error, &arguments);
+            usage::redact(&mut error, &arguments);
             // A failure to print has nowhere to be reported.
             let _ = error.print();
             return if error.use_stderr() { error::USAGE } else { 0 };
         }
     };
     result.unwrap_or_else(|error| error.report())
-}
-
-/// Hides an unknown argument of a command that takes secrets, because it may be a misplaced value.
-fn redact(error: &mut clap::Error, arguments: &[OsString]) {
-    let stores_values =
-        |argument: &OsString| matches!(argument.to_str(), Some("write" | "patch" | "rotate" | "import" | "login"));
-    if error.kind() == ErrorKind::UnknownArgument && arguments.iter().any(stores_values) {
-        error.insert(ContextKind::InvalidArg, ContextValue::String("********".to_owned()));
-        let tip = "it is hidden because it may be a secret; pass values in a pipe or a file";
-        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
-    }
 }
 
 fn execute(Cli { command, mut connection }: Cli) -> Result<u8> {

@@ -9,12 +9,24 @@ use crate::error::{Error, FAILURE, Result};
 
 #[derive(Debug, clap::Args)]
 pub struct Selection {
-    /// A secret
+    /// A secret; ?version=N selects one version
     #[arg(value_parser = crate::uri::argument)]
     pub uri: String,
     /// Version numbers, as `versions` lists them
-    #[arg(required = true, value_name = "VERSION", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(value_name = "VERSION", value_parser = clap::value_parser!(u64).range(1..))]
     versions: Vec<u64>,
+}
+
+impl Selection {
+    /// Returns the URI without a version, and the versions.
+    fn split(&self) -> Result<(String, Vec<u64>)> {
+        let uri = parse(&self.uri)?;
+        match (uri.version(), self.versions.is_empty()) {
+            (Some(version), true) => Ok((uri.with_version(None)?.to_string(), vec![version.into()])),
+            (None, false) => Ok((self.uri.clone(), self.versions.clone())),
+            _ => Err(Error::usage("name the versions either with ?version=N, or as numbers after the path")),
+        }
+    }
 }
 
 pub async fn delete(client: &Client, uri: &str) -> Result<()> {
@@ -23,14 +35,16 @@ pub async fn delete(client: &Client, uri: &str) -> Result<()> {
     Ok(client.delete(uri).await?)
 }
 
-pub async fn undelete(client: &Client, Selection { uri, versions }: &Selection) -> Result<()> {
+pub async fn undelete(client: &Client, selection: &Selection) -> Result<()> {
+    let (uri, versions) = &selection.split()?;
     if let Some(destroyed) = find(client, uri, versions).await?.iter().find(|version| version.is_destroyed()) {
         return Err(version_error(Code::VersionDestroyed, uri, destroyed.version()));
     }
     Ok(client.undelete(uri, versions).await?)
 }
 
-pub async fn destroy(client: &Client, Selection { uri, versions }: &Selection, is_confirmed: bool) -> Result<()> {
+pub async fn destroy(client: &Client, selection: &Selection, is_confirmed: bool) -> Result<()> {
+    let (uri, versions) = &selection.split()?;
     find(client, uri, versions).await?;
     if !is_confirmed && io::stdin().is_terminal() {
         let numbers: Vec<_> = versions.iter().map(u64::to_string).collect();
