@@ -12,6 +12,8 @@ use crate::error::Result;
 #[derive(Default)]
 pub struct Current {
     values: Values,
+    /// The newest values of all updates, including unusable ones.
+    newest: Values,
     pub delivery: Delivery,
     failures: Failures,
 }
@@ -27,19 +29,19 @@ impl Current {
 
     /// Applies the secrets that are usable, and warns about the others.
     pub fn update(&mut self, update: Result<Values>, layout: &Layout<'_>) {
-        let errors = match update {
+        let errors = match update.map(|update| self.newest.extend(update)) {
             // A key that moves between two secrets needs both changes at the same time.
-            Ok(update) if self.apply(update.clone(), layout).is_ok() => Vec::new(),
-            Ok(update) => self.changes(&update).into_iter().filter_map(|it| self.apply(it, layout).err()).collect(),
+            Ok(()) if self.apply(self.newest.clone(), layout).is_ok() => Vec::new(),
+            Ok(()) => self.changes().into_iter().filter_map(|it| self.apply(it, layout).err()).collect(),
             Err(error) => vec![error],
         };
         self.failures.report(&errors);
     }
 
     /// Returns the changed values of each secret.
-    fn changes(&self, update: &Values) -> Vec<Values> {
+    fn changes(&self) -> Vec<Values> {
         let mut changes = BTreeMap::<_, Values>::new();
-        for (reference, value) in update {
+        for (reference, value) in &self.newest {
             let old = self.values.get(reference).and_then(Option::as_ref);
             if old.map(SecretValue::expose) != value.as_ref().map(SecretValue::expose) {
                 changes.entry(reference.source()).or_default().insert(reference.clone(), value.clone());

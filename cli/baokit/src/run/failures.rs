@@ -13,7 +13,8 @@ impl Failures {
     pub fn report(&mut self, errors: &[Error]) {
         let previous = std::mem::take(&mut self.0);
         for error in errors {
-            let key = (!error.is_outage()).then(|| error.to_string());
+            // The node and the number of attempts vary too.
+            let key = error.to_string().split(" (node ").next().filter(|_| !error.is_outage()).map(str::to_owned);
             if self.0.insert(key.clone()) && !previous.contains(&key) {
                 log::warn!("the command keeps its previous values: {error}");
             }

@@ -1,7 +1,8 @@
 //! The supervisor while a secret, the server or the disk fails.
 
 use std::fs;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use baokit_devserver::model::Model;
 use rustix::process::Signal;
@@ -77,22 +78,29 @@ fn each_output_follows_its_own_secret_and_warns_once() {
 
 #[test]
 fn outage_causes_one_warning() {
-    let (fixture, reads) = (Fixture::new(), AtomicUsize::new(0));
+    let fixture = Fixture::new();
     let [old, new] = ["one", "two"].map(|value| {
         fixture.put("app", json!({"key": value}));
-        fixture.api("GET", "secret/data/app", Value::Null)
+        Some((200, fixture.api("GET", "secret/data/app", Value::Null)))
     });
-    let url = mock(move |head| match head.contains("secret/data").then(|| reads.fetch_add(1, Ordering::Relaxed)) {
-        None => Some((404, json!({"errors": []}))),
-        Some(0) => Some((200, old.clone())),
-        Some(1) => Some((503, json!({"errors": ["Vault is sealed"]}))),
-        Some(2) => None,
-        Some(_) => Some((200, new.clone())),
+    let response = Arc::new(Mutex::new(old));
+    let (shared, respond) = (Arc::clone(&response), |next| *response.lock().unwrap() = next);
+    let url = mock(move |head| match head.contains("secret/data") {
+        true => shared.lock().unwrap().clone(),
+        false => Some((404, json!({"errors": []}))),
     });
     let mut command = fixture.command(&WATCH);
-    command.args(["--from=secret/app", "sh", "-c", "test $KEY = two || exec sleep 120"]);
-    command.env("BAO_ADDR", url).env("BAO_MAX_RETRIES", "0").env("TENANT_ALLOWED_MOUNTS", "secret");
-    let outcome = command.finish();
+    command.args(["--from=secret/app", "sh", "-c", "echo got $KEY; test $KEY = two || exec sleep 120"]);
+    let mut process =
+        command.env("BAO_ADDR", url).env("OPENBAO_TIMEOUT", "2").env("TENANT_ALLOWED_MOUNTS", "secret").start();
+    process.wait_for("got one");
+    respond(Some((503, json!({"errors": ["Vault is sealed"]}))));
+    process.wait_for("previous values");
+    // Let another read fail, with another message.
+    respond(None);
+    std::thread::sleep(Duration::from_millis(3200));
+    respond(new);
+    let outcome = process.wait();
     assert_eq!(outcome.stderr.matches("previous values").count(), 1, "{outcome:?}");
     outcome.success();
 }
