@@ -113,13 +113,10 @@ fn rejected_token(error: &baokit::Error) -> Option<String> {
     }
     let (code, server) = (error.code(), error.node().unwrap_or("the server"));
     let (place, remedy) = match TOKEN_VARIABLE.get() {
-        Some(name) => (format!(" in {name}"), format!("unset {name} and run")),
-        None => (String::new(), "run".to_owned()),
+        Some(name) => (format!(" in {name}"), "replace it, or unset it and run `baokit login` or `bao login`"),
+        None => (String::new(), "run `baokit login` or `bao login`, or set a new token"),
     };
-    Some(format!(
-        "{code}: {server} rejected the token{place}, which may have expired: {remedy} `baokit login` or `bao login`, \
-         or set a new token"
-    ))
+    Some(format!("{code}: {server} rejected the token{place}, which may have expired: {remedy}"))
 }
 
 /// Returns `true` if the error means that a secret, key or version doesn't exist.
