@@ -47,8 +47,8 @@ fn dash_is_standard_input() {
     feed("write secret/app#key --file -", "two").success();
     assert_eq!(fixture.get("app"), json!({"key": "two"}));
     let mut doctor = fixture.command(&["doctor", "--env-file", "-"]);
-    let report = doctor.env_remove("BAO_ADDR").feed("OPENBAO_VERIFY_SSL=false\n");
-    assert!(report.stdout.contains("OPENBAO_VERIFY_SSL"), "{report:?}");
+    let report = doctor.env_remove("BAO_ADDR").feed("SECRETS_API_REQUIRE_AUTH=true\n");
+    assert!(report.stdout.contains("/dev/stdin") && !report.stdout.contains("AUTH_OFF"), "{report:?}");
 }
 
 #[test]
