@@ -38,6 +38,8 @@ const CAUSES: &[(&str, Cause)] = &[
     ("upstream request: error making request", NO_STS),
     ("upstream request: received error code 5", NO_STS),
     ("Throttling", NO_STS),
+    ("token is expired", Rejected("the JWT has expired")),
+    ("(nbf) claim", Rejected("the JWT isn't valid yet; check the clocks")),
     ("audience", Rejected("the JWT's audience isn't in the role's bound_audiences")),
     ("error validating claims", Rejected("the JWT's claims don't match the role's bound_claims")),
     ("invalid subject", Rejected("the JWT's subject isn't the role's bound_subject")),

@@ -57,7 +57,7 @@ impl RetriedRequest {
     }
 
     /// Handles the `sys/leader` response. If it has the leader's cluster address, forwarding is enabled, so the
-    /// redirect is reported as `NoLeader`. Otherwise the original error stands.
+    /// redirect is reported as `NoLeader`, as it is if the leader has gone since. Otherwise the original error stands.
     pub(super) fn on_leader(
         &mut self,
         session: &mut Session,
@@ -65,7 +65,12 @@ impl RetriedRequest {
         mut refused: AttemptError,
         input: Input,
     ) -> Progress {
-        if matches!(input, Input::Response(response) if response.body_contains(r#""leader_cluster_address":"http"#)) {
+        let lacks_leader = |response: &Response| {
+            response.body_contains(r#""leader_cluster_address":"http"#)
+                || (response.body_contains(r#""ha_enabled":true"#)
+                    && !response.body_contains(r#""leader_address":"http"#))
+        };
+        if matches!(&input, Input::Response(response) if lacks_leader(response)) {
             refused.scope = Scope::Node;
             refused.error = self.error(Code::NoLeader, LEADER_UNREACHABLE);
         }

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use baokit_core::config::{CacheConfig, Credential};
 use baokit_core::{Client, Code};
 
-use crate::scenario::{SECOND, World, errors, logged_in, secret};
+use crate::scenario::{SECOND, World, errors, json, logged_in, redirect, secret};
 
 const URI: &str = "openbao+kv2://secret/app#token";
 
@@ -110,4 +110,20 @@ fn second_wrong_password_in_a_file_gets_one_attempt() {
         world.pass(1);
     }
     assert_eq!(world.seen().len(), 4);
+}
+
+#[test]
+fn login_that_is_redirected_to_a_leader_that_has_gone_is_an_outage() {
+    let world = World::new(|seen| match seen.target.as_str() {
+        "/v1/sys/leader" => json(200, r#"{"ha_enabled":true,"is_self":false}"#),
+        target => redirect(&format!("http://127.0.0.1:9{target}")),
+    });
+    assert_eq!(world.run(world.client(World::app_role(1)).read(URI)).unwrap_err().code(), Code::NoLeader);
+}
+
+#[test]
+fn expired_jwt_is_named_as_the_cause() {
+    let (world, client, refusal) = set_up();
+    refusal.set(Some((400, "error validating token: invalid expiration time (exp) claim: token is expired")));
+    assert!(world.run(client.read(URI)).unwrap_err().to_string().contains("the JWT has expired"));
 }

@@ -48,7 +48,9 @@ impl Inherited {
         let Some(Credential::TokenFile(file, _)) = settings.as_ref().ok().and_then(Settings::credential) else {
             return false;
         };
-        TOKEN_PATHS.iter().any(|name| self.0.text(name).is_some_and(|path| path == **file))
+        let is_inherited = |name: &str| self.0.text(name).is_some_and(|path| path == **file);
+        TOKEN_PATHS.into_iter().any(is_inherited)
+            || (file.ends_with(".vault-token") && variables("TOKEN_FILE").iter().any(|name| is_inherited(name)))
     }
 }
 

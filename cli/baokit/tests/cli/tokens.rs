@@ -252,6 +252,7 @@ fn stored_login_is_not_sent_to_a_server_that_only_an_env_file_names() {
         command.finish().failure(2, &advice);
         command.env("BAO_TOKEN_PATH", &stored).finish().failure(2, &advice);
         command.env("HASHICORP_TOKEN_FILE", "unused").finish().failure(2, &advice);
+        command.env_remove("BAO_TOKEN_PATH").env("OPENBAO_TOKEN_FILE", &stored).finish().failure(2, &advice);
     }
     assert!(other.server.requests().iter().all(|request| request.status >= 400));
     run(format!("OPENBAO_URL={},{url}", own.server.url())).finish().failure(2, url);
