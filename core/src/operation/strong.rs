@@ -86,7 +86,9 @@ impl<'a, H: Host> StrongRead<'a, H> {
                     SearchOutcome::Read(found) => {
                         is_found |= !found.0.is_not_found();
                         let met_other_node = repeats == 0 && (self.probes.rounds > 1 || matches!(read, Some(Err(_))));
-                        if !can_wrap || !self.is_balanced || repeats >= CONFIRMATIONS || !(is_found || met_other_node) {
+                        // "Not found" has no index, so nothing else would reveal that a deposed leader served it.
+                        let limit = if found.0.is_not_found() { 2 * CONFIRMATIONS } else { CONFIRMATIONS };
+                        if !can_wrap || !self.is_balanced || repeats >= limit || !(is_found || met_other_node) {
                             return Ok(Some(found));
                         }
                         repeats += 1;

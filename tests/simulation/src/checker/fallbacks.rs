@@ -66,7 +66,9 @@ impl<'a> Reader<'a> {
         let fallbacks = reader.requests.iter().filter(|(sent, op)| {
             sent.is_plain_read() && !sent.is_forwarded && (case.era == Era::Indexed || !reader.seeks_leader(sent, op))
         });
-        let unserved = reader.requests.iter().filter(|(sent, _)| sent.ending != Ending::Served && sent.is_plain_read());
+        let unserved = reader.requests.iter().filter(|(sent, _)| {
+            !matches!(sent.ending, Ending::Served | Ending::Leads) && (sent.is_plain_read() || sent.is_status())
+        });
         // It may also give up while it waits for an outage to end, without sending anything.
         let ends = unserved.flat_map(|(sent, op)| {
             let waited = sent.at.saturating_add(reader.patience().min(timeout / 2));
