@@ -59,12 +59,12 @@ impl<H: Host> Operation<'_, H> {
             true => !(options.is_carried && carries_over(read, replaced) && self.may_be_outdated(run)),
             false => options.route == Route::LeaderIfFound && read.is_missing(),
         };
-        if is_safe(&plain) || blocked_until.is_some_and(|until| now < until) {
+        let has_data = matches!(plain.0, ReadResponse::Version(VersionState::Data(_)));
+        if is_safe(&plain) || (has_data && options.or_caught_up) || blocked_until.is_some_and(|until| now < until) {
             return Ok(plain);
         }
         // A node that can't wrap the read is deposed, so wait for its successor. Before 2.6.2, it may be a standby.
         let standbys_wrap = self.session(|session| session.leader.version) >= Some([2, 6, 2]);
-        let has_data = matches!(plain.0, ReadResponse::Version(VersionState::Data(_)));
         let strong = plain.1.served_by == ServedBy::Leader || (standbys_wrap && has_data && options.is_carried);
         let options = ReadOptions { strong, ..options };
         let is_blocked =

@@ -70,7 +70,11 @@ impl<H: Host> Operation<'_, H> {
                 Ok(written) => {
                     return Ok(Change { old_version: base.version, new_version: written.version(), created });
                 }
-                Err(error) if purpose == Purpose::Write => rounds.retry_on_conflict(error)?,
+                Err(error) if purpose == Purpose::Write => {
+                    rounds.retry_on_conflict(error)?;
+                    // A strong read has confirmed the conflict. Another would give the other writers time to win again.
+                    options.or_caught_up = true;
+                }
                 // The secret existed before the call, but the node that was read didn't have it yet.
                 Err(error)
                     if error.code() == Code::CasConflict

@@ -37,7 +37,7 @@ use crate::uri::SecretUri;
 pub struct ReadOptions {
     pub(super) min_version: u64,
     pub(super) strong: bool,
-    /// If no leader is available, accept a standby that has everything this client has seen and written.
+    /// Whether a node that has everything this client has seen and written may stand in for a confirmed leader.
     pub(super) or_caught_up: bool,
     /// [`Route::Read`], unless a change builds on the result.
     pub(super) route: Route,

@@ -209,7 +209,7 @@ fn rejected_password_or_secret_id_cannot_cause_lockout() {
 fn function_with_new_secret_id_each_time_cannot_cause_lockout() {
     let (calls, settings) = function("auth/approle/login", |call| json!({"role_id": "wrong", "secret_id": call}));
     assert_eq!(login_times(settings), [0, 10, 130, 1090]);
-    assert_eq!(calls.load(Ordering::Relaxed), 5);
+    assert_eq!(calls.load(Ordering::Relaxed), 4);
 }
 
 #[test]

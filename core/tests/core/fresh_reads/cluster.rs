@@ -57,6 +57,8 @@ struct State {
     deposed_requests: usize,
     /// Whether a load balancer sends all those requests to node 3.
     is_sticky: bool,
+    /// What another client writes just before the next write arrives.
+    rival: Option<Value>,
 }
 
 pub struct Cluster {
@@ -87,6 +89,9 @@ impl State {
             && let Some(reply) = self.intercepted.pop_front()
         {
             return reply;
+        }
+        if let Some(data) = self.rival.take_if(|_| seen.body.contains("cas")) {
+            modelled(&mut self.current, &Seen { body: value!({"data": data}).to_string(), ..seen.clone() });
         }
         let mut seen = seen.clone();
         seen.headers.retain(|(name, _)| !self.removes_index || *name != "x-vault-index");
@@ -198,6 +203,7 @@ impl Cluster {
             intercepted: VecDeque::new(),
             deposed_requests: 0,
             is_sticky: false,
+            rival: None,
         }));
         let served = state.clone();
         Self { world: World::new(move |seen| served.borrow_mut().serve(seen)).with_health(), state }
@@ -288,6 +294,10 @@ impl Cluster {
 
     pub fn stick_to_deposed_leader(&self) {
         self.state.borrow_mut().is_sticky = true;
+    }
+
+    pub fn conflict_with_next_write(&self, data: Value) {
+        self.state.borrow_mut().rival = Some(data);
     }
 
     pub fn hang(&self, node: usize) {

@@ -157,3 +157,12 @@ fn throttled_first_read_of_a_new_secret_waits_for_the_leader() {
     cluster.intercept([crate::scenario::nothing(), retry_after(errors(429, "rate limit quota exceeded"), "2")]);
     assert_eq!(version(&cluster, &cluster.client(1, Consistency::Leader)), 1);
 }
+
+#[test]
+fn key_write_needs_no_further_strong_read_after_a_confirmed_conflict() {
+    let (cluster, client) = lagging(Server::V2_7, 1);
+    cluster.conflict_with_next_write(json!({"a": "3"}));
+    cluster.world.run(client.write(format!("{URI}#b"), "1")).unwrap();
+    let strong_reads = cluster.world.seen().iter().filter(|seen| seen.is_wrapped()).count();
+    assert_eq!((cluster.stored(), strong_reads), (json!({"a": "3", "b": "1"}), 2));
+}
