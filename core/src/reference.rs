@@ -77,8 +77,8 @@ impl<'a> Reference<'a> {
         let uri = reference.uri.trim_start();
         // An allowed mount looks like `openbao+database:database`.
         let is_mount = |(_, rest): (&str, &str)| {
-            let mut word = rest.bytes().take(MAX_LENGTH).take_while(|byte| *byte != b'{');
-            !rest.starts_with('/') && !word.any(|byte| byte == b'#')
+            let mut pairs = rest.as_bytes().windows(2).take(MAX_LENGTH).take_while(|pair| pair != b"{{");
+            !rest.starts_with('/') && !pairs.any(|pair| pair.contains(&b'#'))
         };
         // A transit URI names a key that never leaves the server.
         let is_other = || split_scheme(uri).is_some_and(is_mount) || starts_with(uri, Engine::Transit.scheme());

@@ -56,6 +56,7 @@ export function search(settings, literal) {
       const { kind, advice } = typeof value === "string" ? classify(value) : { kind: undefined, advice: undefined };
       if (isContainer(value)) {
         visit(value, `${name}.`, depth + 1);
+        if (!Array.isArray(value)) others.push([name, Object.keys(value)]);
       } else if (kind === "reference" || kind === "optional" || kind === "placeholder") {
         slots.push({ container, key, name, reference: kind === "placeholder" ? undefined : value, isOptional: kind === "optional" });
       } else if (advice) {

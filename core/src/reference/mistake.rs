@@ -1,6 +1,6 @@
 //! Finds text that probably means a secret, but that no resolver replaces.
 
-use super::{BYTE_ORDER_MARK, MAX_SCHEME, OPTIONAL, Reference, has_provider, openings, split_scheme};
+use super::{BYTE_ORDER_MARK, MAX_SCHEME, OPTIONAL, Reference, has_provider, is_in_scheme, openings, split_scheme};
 
 const FORM: &str = "openbao+kv2://MOUNT/PATH#KEY";
 const QUOTES: [char; 5] = ['"', '\'', '`', '“', '‘'];
@@ -11,7 +11,7 @@ const QUOTES: [char; 5] = ['"', '\'', '`', '“', '‘'];
 pub struct Mistake {
     /// Its position in bytes.
     pub offset: usize,
-    /// What to do, such as "write the reference without the quotes". It quotes only a scheme, or a path in braces.
+    /// What to do, such as "write the reference without the quotes". It quotes only a scheme.
     pub advice: String,
     /// Whether it is a correct URI that only lacks braces, as in a setting that was derived from a reference.
     pub is_bare: bool,
@@ -21,10 +21,19 @@ pub struct Mistake {
 #[must_use]
 pub fn find_mistake(text: &str) -> Option<Mistake> {
     let whole = in_word(text.trim_start_matches(BYTE_ORDER_MARK)).map(|advice| (0, advice));
-    match whole.or_else(|| openings(text).find_map(|(offset, inside)| Some((offset, in_braces(inside)?)))) {
+    let braces = || openings(text).find_map(|(offset, inside)| Some((offset, in_braces(inside)?)));
+    match whole.or_else(braces).or_else(|| text.match_indices(':').find_map(|(end, _)| in_text(text, end))) {
         Some((offset, advice)) => Some(Mistake { offset, advice, is_bare: false }),
-        None => text.match_indices("://").find_map(|(end, _)| embedded(text, end)),
+        None => text.match_indices("://").find_map(|(end, _)| bare(text, end)),
     }
+}
+
+/// Checks the word whose scheme ends at `end`.
+fn in_text(text: &str, end: usize) -> Option<(usize, String)> {
+    let before = text.get(..end)?.trim_end_matches(is_in_scheme);
+    // After a slash, it is a host with its port.
+    let word = text.get(before.len()..).filter(|word| !before.ends_with('/') && !has_provider(word))?;
+    Some((before.len(), in_word(word)?))
 }
 
 /// Checks the start of a value, or the only word between braces.
@@ -68,22 +77,19 @@ fn in_braces(inside: &str) -> Option<String> {
         return Some(format!("write {{{{ {FORM} }}}} instead of an Agent template"));
     }
     let is_path = is_short_path(body) && !body.contains(char::is_whitespace);
-    in_word(body).or_else(|| is_path.then(|| format!("write {{{{ openbao+kv2://{body} }}}}")))
+    in_word(body).or_else(|| is_path.then(|| format!("write {{{{ {FORM} }}}}")))
 }
 
 fn is_short_path(text: &str) -> bool {
-    text.split_once('#').is_some_and(|(path, key)| {
-        path.starts_with(char::is_alphanumeric) && path.contains('/') && !path.contains(':') && !key.is_empty()
-    })
+    let word = text.split(|it: char| it == ':' || it.is_whitespace()).next().unwrap_or_default();
+    let is_path = |path: &str| path.starts_with(char::is_alphanumeric) && path.contains('/');
+    word.split_once('#').is_some_and(|(path, key)| is_path(path) && !key.is_empty())
 }
 
 /// Checks the URI whose scheme ends at `end`, unless it is a placeholder's.
-fn embedded(text: &str, end: usize) -> Option<Mistake> {
+fn bare(text: &str, end: usize) -> Option<Mistake> {
     (end.saturating_sub(MAX_SCHEME)..end).find_map(|offset| {
         let (before, uri) = text.split_at_checked(offset)?;
-        if (uri.starts_with("op://") || uri.starts_with("ref+vault://")) && !before.ends_with(super::is_in_scheme) {
-            return Some(Mistake { offset, advice: format!("write {{{{ {FORM} }}}} instead"), is_bare: false });
-        }
         Reference::parse(Some(uri).filter(|uri| has_provider(uri))?)?;
         let before = before.trim_end().trim_end_matches(OPTIONAL).trim_end();
         let advice = || "put the reference between {{ and }}".to_owned();

@@ -8,7 +8,7 @@ const URI: &str = "openbao+kv2://secret/app#key";
 
 #[test]
 fn reference_is_recognised_even_if_its_uri_is_invalid() {
-    for uri in [URI, "HashiCorp+kv1://old/app", " openbao+kv2://a/b", "openbao+kv2:secret/app#key", "openbao+x"] {
+    for uri in [URI, "HashiCorp+kv1://old/app", " openbao+kv2://a/b", "openbao+kv2:secret/${A}#key", "openbao+x"] {
         for (prefix, is_optional) in [("", false), ("optional:", true), ("\u{feff}optional:", true)] {
             assert_eq!(classify(&format!("{prefix}{uri}")), Kind::Reference(Reference { uri, is_optional }));
         }
@@ -38,7 +38,9 @@ fn mistake_has_advice_that_quotes_no_value() {
         ("{{- with secret \"canary/data/app\" -}}", 0, "Agent template"),
         ("{{ with $a := secret (printf \"canary\") }}", 0, "Agent template"),
         ("{{- URI }}", 0, "remove the -"),
-        ("{{ secret/app#key }}", 0, "{{ openbao+kv2://secret/app#key }}"),
+        ("{{ canary/app#key }}", 0, "MOUNT/PATH#KEY"),
+        ("a: vault:canary/data/db#key", 3, "without data/"),
+        ("# URI\na: vault+kv2://canary/db", 34, "instead of vault+kv2"),
         ("amqp://canary:URI@mq/", 14, "between {{ and }}"),
         ("canaryURI", 6, "between {{ and }}"),
     ] {
@@ -59,7 +61,7 @@ fn similar_text_is_plain() {
 
 #[test]
 fn long_repetitive_text_is_searched_to_its_end() {
-    for unit in ["{{ openbao+x }}\n", "{{ openbao+x:y ", "{", "{{ a ", " ://", "{{ openbao+kv2://a }}"] {
+    for unit in ["{{ openbao+x }}\n", "{{ openbao+x:y ", "{", "{{ a ", " ://", " vault:a", "{{ openbao+kv2://a }}"] {
         let text = unit.repeat(300_000 / unit.len());
         let found = find_mistake(&format!("{text}port: {URI}")).map(|mistake| mistake.offset);
         assert_eq!(found, Some(text.len() + "port: ".len()), "{unit}");

@@ -63,6 +63,8 @@ class Search:
             kind = type(value)
             if issubclass(kind, dict | list):
                 self._visit(value, f"{name}.", depth + 1)
+                if issubclass(kind, dict):
+                    self._others.append((name, list(value)))
             elif kind is tuple:
                 items, start = list(value), len(self.slots)
                 self._visit(items, f"{name}.", depth + 1)

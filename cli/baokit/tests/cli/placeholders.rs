@@ -136,8 +136,8 @@ fn other_braces_stay() {
     let foreign = "{{ .Name }} ${{ secrets.A }} {{#if a}}{{/if}} {{ a/b }} {{ https://a.test/b#c }} {{}} {{ }} }} {{";
     assert_eq!(inject(&fixture, foreign).warning("has no placeholder"), foreign);
     for (text, advice) in [
-        ("{{ secret/db#key }}", "write {{ openbao+kv2://secret/db#key }}"),
-        ("{{secret/db#key|url}}", "write {{ openbao+kv2://secret/db#key }}"),
+        ("{{ secret/db#key }}", "write {{ openbao+kv2://MOUNT/PATH#KEY }}"),
+        ("{{secret/db#key|url}}", "write {{ openbao+kv2://MOUNT/PATH#KEY }}"),
         ("{{- openbao+kv2://secret/db#key -}}", "remove the -"),
         ("{{ vault+kv2://secret/db#key }}", "write openbao+kv2://"),
         ("{{ \"openbao+kv2://secret/db#key\" }}", "without the quotes"),

@@ -160,3 +160,11 @@ fn later_colon_does_not_hide_invalid_placeholders() {
     let outcome = Fixture::new().command(&["inject"]).feed(template);
     assert!(!outcome.status.success() && outcome.stdout.is_empty(), "{}", outcome.stderr);
 }
+
+#[test]
+fn optional_folder_with_a_mistaken_path_causes_a_warning() {
+    let fixture = Fixture::new();
+    for folder in ["optional:secret/data/folder/", "optional:secret/${STAGE}/"] {
+        fixture.run(&["run", "--from", folder, "true"]).warning("OPTIONAL_SECRET_MISSING");
+    }
+}

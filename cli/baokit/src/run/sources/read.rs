@@ -90,7 +90,11 @@ async fn folder(client: &Client, reference: &Reference) -> Result<Option<SecretV
     }
     match secrets.expose().as_object().is_some_and(Map::is_empty) {
         false => Ok(Some(secrets)),
-        true if reference.is_optional => Ok(None),
+        true if reference.is_optional => {
+            // As a secret's URI, it gets the warnings about a mistaken path.
+            client.read_references(&[format!("optional:{}", uri.trim_end_matches(['/', '*']))]).await?;
+            Ok(None)
+        }
         true => Err(baokit::Error::new(Code::SecretNotFound).about(uri).because("the folder has no secrets").into()),
     }
 }
