@@ -82,10 +82,10 @@ impl<'a, H: Host> StrongRead<'a, H> {
                 // Either there was nothing to wrap, so a stale node may have responded, or no node could wrap the read.
                 read => match self.search(&mut last).await? {
                     // Behind a load balancer, the read may have missed the node that passed the probe. So repeat the
-                    // wrapped read if any node has found the data, and once if a node that can't write has responded.
+                    // wrapped read if any node has found the data or failed to wrap it, and once if a probe has failed.
                     SearchOutcome::Read(found) => {
                         is_found |= !found.0.is_not_found();
-                        let met_other_node = repeats == 0 && (self.probes.rounds > 1 || matches!(read, Some(Err(_))));
+                        let met_other_node = matches!(read, Some(Err(_))) || (repeats == 0 && self.probes.rounds > 1);
                         // "Not found" has no index, so nothing else would reveal that a deposed leader served it.
                         let limit = if found.0.is_not_found() { 2 * CONFIRMATIONS } else { CONFIRMATIONS };
                         if !can_wrap || !self.is_balanced || repeats >= limit || !(is_found || met_other_node) {

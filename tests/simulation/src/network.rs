@@ -281,6 +281,8 @@ fn ending(target: &str, outcome: &Result<model::Response, Failure>) -> Ending {
         }
         _ if target.starts_with("/v1/sys/health") => Ending::Failed,
         200 if target == "/v1/sys/wrapping/wrap" => Ending::Leads,
+        // Another node may overrule it, because a deposed leader doesn't know new tokens.
+        403 if response.body.starts_with(INVALID_TOKEN) => Ending::Failed,
         200 | 204 | 400 | 403 | 404 => Ending::Served,
         429 => Ending::Throttled,
         503 if response.headers.iter().any(|(name, _)| name == "Retry-After") => Ending::Throttled,

@@ -183,10 +183,13 @@ impl<'c, 'a> CheckedOp<'c, 'a> {
     /// Returns `true` if the client had received a response before the operation ended.
     fn has_verified_address(&self) -> bool {
         let history = self.case.history;
-        history.sent.iter().any(|sent| {
-            !matches!(sent.ending, Ending::Silent | Ending::Unreachable | Ending::Failed)
-                && sent.ended < self.op.end
-                && sent.op.and_then(|op| history.get(op)).is_some_and(|op| op.client == self.op.client)
+        let is_own =
+            |sent: &&Sent| sent.op.and_then(|op| history.get(op)).is_some_and(|op| op.client == self.op.client);
+        let ended = || history.sent.iter().filter(is_own).filter(|sent| sent.ended <= self.op.end);
+        // A watch may report a failure long after it happened.
+        let failed = ended().filter(|sent| sent.ending == Ending::Unreachable).filter_map(|sent| sent.ended).max();
+        ended().any(|sent| {
+            !matches!(sent.ending, Ending::Silent | Ending::Unreachable | Ending::Failed) && sent.ended < failed
         })
     }
 

@@ -138,8 +138,11 @@ fn newer<'c>(it: &CheckedOp<'c, '_>) -> Option<&'c Observation<'c>> {
 /// Returns `true` if the client can detect that the result is older than the entry `seen`: the result is from the
 /// same epoch, or from one that the client knows has ended.
 fn can_detect(it: &CheckedOp<'_, '_>, seen: usize) -> bool {
-    // A not-found result has no entry of its own, so use the last earlier state that matches it, if any.
-    let origin = source(it).or_else(|| (0..seen).rev().find(|pos| it.matches_at(*pos)));
+    // A not-found result has no entry of its own, so use the state that served it, or the last one that matches.
+    let served = it.requests().filter_map(|sent| sent.source?.length.checked_sub(1)).last();
+    let served =
+        served.filter(|pos| matches!(it.op.code(), Some("SECRET_DELETED" | "SECRET_DESTROYED")) && it.matches_at(*pos));
+    let origin = source(it).or(served).or_else(|| (0..seen).rev().find(|pos| it.matches_at(*pos)));
     let Some(origin) = origin.filter(|origin| it.epoch(*origin) != it.epoch(seen)) else { return true };
     // A pinned read reveals nothing about the latest version, and its number could exist in any epoch.
     if matches!(it.op.kind, Kind::ReadPinned(_)) {
