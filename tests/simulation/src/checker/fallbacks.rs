@@ -73,7 +73,8 @@ impl<'a> Reader<'a> {
         let ends = unserved.flat_map(|(sent, op)| {
             let waited = sent.at.saturating_add(reader.patience().min(timeout / 2));
             let is_waiting = op.end.is_none_or(|end| waited < end);
-            op.end.into_iter().chain(is_waiting.then_some(waited)).map(|at| (at, *op))
+            let searched = sent.ended.filter(|_| sent.is_status());
+            [op.end, is_waiting.then_some(waited), searched].into_iter().flatten().map(|at| (at, *op))
         });
         let mut moments: Vec<_> = fallbacks.map(|(sent, op)| (sent.at, *op)).chain(ends).collect();
         moments.sort_by_key(|(at, _)| *at);
