@@ -79,6 +79,11 @@ def test_secret_is_merged_with_a_nested_variable(monkeypatch: pytest.MonkeyPatch
         load(Annotated[Database, FromUri(f"{DB}#password")])
 
 
+def test_reference_that_overrides_a_binding_causes_a_warning(caplog: pytest.LogCaptureFixture) -> None:
+    load(Annotated[str, FromUri(DB)], db=f"{DB}#password")
+    assert "db is overridden with a reference" in caplog.text
+
+
 def test_complete_overrides_need_no_client(monkeypatch: pytest.MonkeyPatch) -> None:
     assert load(Annotated[Database, FromUri(DB)], db=Database()) == Database()
     assert load(Annotated[dict[str, str], FromUri(DB)], db={"a": "b"}) == {"a": "b"}

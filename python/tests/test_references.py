@@ -125,7 +125,7 @@ def test_derived_setting_warns_without_its_value(value: object, caplog: pytest.L
 def test_other_values_do_not_warn(client: Client, caplog: pytest.LogCaptureFixture) -> None:
     resolved, cycle = {"key": TOKEN}, deque([b"\xff"])
     cycle.append(cycle)
-    settings = {"__doc__": f"See {TOKEN}", "VIEW": deque([resolved]), "A": resolved, "B": cycle, "\udcff": "%20\udcff"}
+    settings = {"__doc__": "{{" + TOKEN, "VIEW": deque([resolved]), "A": resolved, "B": cycle, "\udcff": "%20\udcff"}
     assert resolve_references(settings, client=client)["VIEW"][0] == {"key": "canary"}
     assert caplog.messages == []
 

@@ -58,8 +58,10 @@ impl<H: Host> Client<H> {
     /// Warns if a URI that found nothing looks mistaken. Fails if its mount isn't KVv2, which a read can't tell.
     async fn confirm_absence(&self, uri: &str, code: Code, mounts: &mut CheckedMounts) -> Result<()> {
         let warn = |hint: &str| self.host.notice(&Notice::OptionalSecretMissing { uri: self.shared.name(uri), hint });
-        if uri.contains("${") {
+        if uri.contains(['$', '{']) {
             warn("its variable wasn't expanded");
+        } else if uri.contains('|') {
+            warn("only the `baokit` command applies filters");
         }
         // The read of a KVv1 URI has confirmed its mount.
         let (Code::SecretNotFound | Code::VersionNotFound, Ok(admitted)) = (code, self.admit(uri)) else {

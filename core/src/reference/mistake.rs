@@ -42,12 +42,18 @@ fn in_word(text: &str) -> Option<String> {
     if Reference::parse(unquoted).is_some() {
         return (unquoted.len() < text.len()).then(|| "write the reference without the quotes".to_owned());
     }
-    let (scheme, rest) = split_scheme(Reference::split(unquoted).uri)?;
+    let Reference { uri, is_optional } = Reference::split(unquoted);
+    if is_optional && is_short_path(uri) {
+        return Some(format!("write {OPTIONAL}{FORM}"));
+    }
+    let (scheme, rest) = split_scheme(uri)?;
     let (lower, is_uri) = (scheme.to_ascii_lowercase(), rest.starts_with("//"));
     match lower.split_once(['+', '-']).unwrap_or((&lower, "kv")) {
         _ if has_provider(scheme) => None,
         // 1Password and vals.
-        ("op", "kv") | ("ref", "vault" | "openbao") if is_uri => Some(format!("write {FORM} instead of {scheme}://…")),
+        ("op", "kv") | ("ref" | "secretref", "vault" | "openbao") if is_uri => {
+            Some(format!("write {FORM} instead of {scheme}://…"))
+        }
         // Bank-Vaults. Neither a ciphertext nor a host with its port has a `#`.
         ("vault" | "bao", "kv") if is_short_path(rest) => {
             Some(format!("write {FORM}, without data/, instead of {scheme}:…"))

@@ -35,15 +35,15 @@ class Search:
 
     def __init__(self, settings: MutableMapping[Any, Any], literal: set[str]) -> None:
         self.slots: list[Slot] = []
-        self._literal = literal
+        # A module's docstring may mention a reference.
+        self._literal = literal | {"__doc__"}
         # It holds the containers, so that their IDs aren't reused.
         self._seen: dict[int, object] = {}
         self._count = 0
         self._others: list[tuple[str, object]] = []
         self._visit(settings, "", 0)
         for name, value in self._others:
-            # A module's docstring may mention a reference.
-            if name != "__doc__" and self._contains_reference(value):
+            if self._contains_reference(value):
                 advice = "call resolve_references first and derive it afterwards, or list it in literal"
                 _LOG.warning("%s contains a reference that stays unresolved: %s", name, advice)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import logging
 from collections.abc import Collection, Mapping
 from contextlib import nullcontext, suppress
 from dataclasses import KW_ONLY, dataclass, is_dataclass
@@ -15,7 +16,7 @@ from pydantic_settings import BaseSettings, PydanticBaseSettingsSource, Settings
 
 from . import BaokitError, Client, Secret
 from ._annotations import accepts_none, alternatives, declared, reachable, unwrap
-from ._baokit import _read_references
+from ._baokit import _classify, _read_references
 from ._temporary import temporary_client
 
 __all__ = ["FromUri", "SecretsSource"]
@@ -58,7 +59,12 @@ class SecretsSource(PydanticBaseSettingsSource):
         return None, field_name, False
 
     def __call__(self) -> dict[str, Any]:
-        bindings = {name: it for name, it in _bindings(self.settings_cls).items() if not self._is_set(name)}
+        declared_bindings = _bindings(self.settings_cls)
+        for key in map(self._key, declared_bindings):
+            if isinstance(value := self.current_state.get(key), str) and _classify(value)[0] != "text":
+                advice = "unset it, or call resolve_references(os.environ) first"
+                logging.getLogger("baokit").warning("%s is overridden with a reference that stays unresolved: %s", key, advice)
+        bindings = {name: it for name, it in declared_bindings.items() if not self._is_set(name)}
         if not bindings:
             return {}
         with temporary_client() if self._client is None else nullcontext(self._client) as client:
