@@ -77,11 +77,12 @@ class TelemetryTest extends ApplicationFixture {
     assertThat(read.getAttributes().get(AttributeKey.stringKey("baokit.uri"))).isEqualTo(URI);
 
     MeterRegistry meters = context.getBean(MeterRegistry.class);
+    client.readReference(URI).close();
     // The import's read counts too.
     assertThat(
             meters
                 .get("baokit.operation.duration")
-                .tags("baokit.operation", "read", "error.type", "none")
+                .tags("baokit.operation", "read_many", "error.type", "none")
                 .functionTimer()
                 .count())
         .isEqualTo(2);
