@@ -4,13 +4,13 @@ use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
-/// Shows baokit's form of `bao kv get` and its `-field`.
+/// Shows baokit's form of `kv get` and its `-field`.
 pub fn add_hint(error: &mut clap::Error, arguments: &[OsString]) {
     let is_field =
         |argument: &OsString| matches!(argument.to_string_lossy().split('=').next(), Some("-field" | "--field"));
     let tip = match error.get(ContextKind::InvalidSubcommand) {
         Some(ContextValue::String(name)) if matches!(name.as_str(), "kv" | "get" | "put") => {
-            "`bao kv get` is `baokit read MOUNT/PATH#KEY`, and `bao kv put` is `baokit write`; for the others, omit `kv`"
+            "`kv get` is `baokit read MOUNT/PATH#KEY`, and `kv put` is `baokit write`; for the others, omit `kv`"
         }
         _ if error.kind() == ErrorKind::UnknownArgument && arguments.iter().any(is_field) => {
             "a field follows the path: `baokit read MOUNT/PATH#KEY`"

@@ -15,11 +15,14 @@ class Shell:
         self.home = home
         self.path = f"secret/e79e3c5a/command/{home.name}"
         self.uri = f"openbao+kv2://{self.path}"
-        self.env = {"PATH": os.environ["PATH"], "HOME": str(home), "BAO_ADDR": os.environ["RELEASED_DEV_URL"], "BAO_TOKEN": "root"}
+        self.env = {"PATH": os.environ["PATH"], "HOME": str(home)}
+        self.env |= {"BAO_ADDR": os.environ["RELEASED_DEV_URL"], "BAO_TOKEN": "root"}
 
     def __call__(self, *words: str, feed: str = "", **variables: str) -> str:
         command, env = [os.environ["RELEASED_COMMAND"], *words], self.env | variables
-        done = subprocess.run(command, input=feed.encode(), stdout=subprocess.PIPE, env=env, cwd=self.home, timeout=120, check=True)
+        done = subprocess.run(
+            command, input=feed.encode(), stdout=subprocess.PIPE, env=env, cwd=self.home, timeout=120, check=True
+        )
         return done.stdout.decode()
 
 

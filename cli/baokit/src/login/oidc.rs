@@ -23,8 +23,8 @@ const TIMEOUT: u64 = 300;
 /// RFC 8628's default interval, and what `slow_down` adds to it, in seconds.
 const INTERVAL: u64 = 5;
 const MAX_INTERVAL: u64 = 60;
-const DIRECT_MODE: &str = "the role has callback_mode=direct, which baokit lacks: use `bao login -method=oidc \
-    callbackmode=direct`, or a role with the mode client or device";
+const DIRECT_MODE: &str =
+    "the role has callback_mode=direct, which baokit lacks: use a role with the mode client or device";
 
 #[derive(Debug, clap::Args)]
 #[group(id = "oidc")]

@@ -185,6 +185,6 @@ fn direct_callback_mode_is_named_with_its_remedy() {
     let address = format!("{ADDRESS}&redirect_uri=http://localhost:{port}/oidc/callback");
     for (started, code) in [(json!({"auth_url": ""}), 1), (json!({"auth_url": address, "state": "right"}), 2)] {
         let outcome = Mock::new(started, &[]).login().arg(format!("--port={port}")).finish();
-        outcome.failure(code, "`bao login -method=oidc callbackmode=direct`");
+        outcome.failure(code, "callback_mode=direct, which baokit lacks: use a role");
     }
 }

@@ -21,7 +21,8 @@ import kotlin.time.Duration.Companion.minutes
 
 private const val SECRET = "openbao+kv2://secret/e79e3c5a/kotlin"
 private const val ORDERS = "openbao+transit://transit/orders"
-private val MOUNTS = listOf("secret", "openbao+lease:database", "openbao+transit:transit", "openbao+pki:pki", "openbao+kv1:legacy")
+private val MOUNTS =
+    listOf("secret", "openbao+lease:database", "openbao+transit:transit", "openbao+pki:pki", "openbao+kv1:legacy")
 private val DATA = byteArrayOf(0, -1, 42)
 
 fun main() = runBlocking {
@@ -35,7 +36,8 @@ fun main() = runBlocking {
         dataKeysAndHmacs(it)
     }
     builder("REAL").set("auth_role", "app").jwtFrom { "jwt" }.build().close()
-    builder("REAL").loginFrom { LoginRequest("auth/userpass/login/app", mapOf("password" to "password")) }.build().use { approval(it) }
+    val login = LoginRequest("auth/userpass/login/app", mapOf("password" to "password"))
+    builder("REAL").loginFrom { login }.build().use { approval(it) }
     ReleasedJavaE79e3c5a.run()
     println("released e79e3c5a: ok")
 }
@@ -53,7 +55,9 @@ private class Operations : ClientObserver {
     override fun onStart(span: ObservedSpan) = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 
     override fun onEnd(span: ObservedSpan, outcome: SpanOutcome) {
-        if (span.kind == "operation" && !span.isBackground) ended.add(listOf(span.name, span.attributes["baokit.uri"], outcome.error))
+        if (span.kind == "operation" && !span.isBackground) {
+            ended.add(listOf(span.name, span.attributes["baokit.uri"], outcome.error))
+        }
     }
 }
 
@@ -63,7 +67,8 @@ private suspend fun observerAndStats(client: Client) {
     val observer = Operations().also(client::observe)
     repeat(2) { client.read(uri).close() }
     runCatching { client.read(missing) }
-    assertEqual(observer.ended, List(2) { listOf("baokit.read", uri, null) } + listOf(listOf("baokit.read", missing, "SECRET_NOT_FOUND")))
+    val failed = listOf("baokit.read", missing, "SECRET_NOT_FOUND")
+    assertEqual(observer.ended, List(2) { listOf("baokit.read", uri, null) } + listOf(failed))
 
     val stats: Stats = client.stats()
     val (operations, attempts, failovers, cacheHits, tokenTtl, credentialTtls) = stats
