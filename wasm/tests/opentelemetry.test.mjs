@@ -92,17 +92,16 @@ test("fallback reads and stale cache hits are counted", async () => {
     return Response.json(await (await server.fetch(url, init)).json(), { headers: { "x-vault-index": index } });
   };
   const client = instrumented(telemetry, {}, { fetch: standby, cacheTtl: 1, cacheStaleIfError: 600 });
-  const counts = async () => {
-    const [found, { fallbackReads, staleCacheHits }] = [await telemetry.metrics(), client.stats()];
-    assert.deepEqual([values(found["baokit.fallback.reads"]), values(found["baokit.cache.stale_hits"])], [[fallbackReads], [staleCacheHits]]);
-    return [fallbackReads, staleCacheHits];
-  };
+  const counts = () => [client.stats().fallbackReads, client.stats().staleCacheHits];
   await client.read(URI);
-  assert.deepEqual(await counts(), [1, 0]);
+  assert.deepEqual(counts(), [1, 0]);
   isDown = true;
   await sleep(1100);
   await client.read(URI);
-  assert.deepEqual(await counts(), [1, 1]);
+  await client.read(URI);
+  assert.deepEqual(counts(), [1, 2]);
+  const found = await telemetry.metrics();
+  assert.deepEqual([values(found["baokit.fallback.reads"]), values(found["baokit.cache.stale_hits"])], [[1], [2]]);
 });
 
 test("gauges have the minimum of the clients in use, and don't keep one alive", async (t) => {
