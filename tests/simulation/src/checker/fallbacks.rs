@@ -107,6 +107,7 @@ impl<'a> Reader<'a> {
         let end = op.end.unwrap_or(Duration::MAX);
         let own = || self.before(end).filter(|(_, of)| std::ptr::eq(*of, op)).map(|(sent, _)| *sent);
         let lacks_way = !self.before(op.start).any(|(sent, _)| sent.is_forwarded)
+            && own().filter(|sent| sent.reads_secret()).last().is_some_and(|first| !first.is_forwarded)
             && own().any(|sent| sent.ending == Ending::Unreachable || self.is_failure(sent, end));
         lacks_way || self.is_in_period(op.start, end)
     }

@@ -63,7 +63,8 @@ const HISTORIES: &str = "
     at the leader, x commits 1 2, a read, a tries*8 unreachable wait=1000, a gets 1, a -> 1 | missed-change
     at the leader, x commits 1 2, a read, a tries*2 throttled node=0, a gets 1 node=1, a -> 1 | missed-change
     // With a list of nodes, it falls back after two misses, or if the leader itself is silent.
-    at the leader, x commits 1 2, a read, a tries lost node=1 wait=1000, a gets 1 node=2, a -> 1 | missed-change
+    at the leader, x commits 1 2, a read, a tries lost node=1 wait=500, a gets 1 node=2, a -> 1 | missed-change
+    at the leader, x commits 1 2, a read, a tries lost node=1 wait=1000, a gets 1 node=2, a -> 1
     at the leader, x commits 1 2, a read, a tries*2 unreachable node=1, a gets 1 node=2, a -> 1
     at the leader, x commits 1 2, a read, a probes leads node=1, a tries lost node=1, a gets 1 node=2, a -> 1
     // Without an index, it relies on the search for the leader, whose result holds for 250 ms.
