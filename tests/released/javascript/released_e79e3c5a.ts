@@ -66,11 +66,11 @@ test("login function and approval", async () => {
   connect("REAL", { authRole: "app", jwt: async () => "jwt" });
   const login = async (): Promise<LoginRequest> => ({ path: "auth/userpass/login/app", body: { password: "password" } });
   const client = connect("REAL", { login });
-  const error: unknown = await client.sys.putPolicy("deferred", "# none").catch((thrown: unknown) => thrown);
+  const error: unknown = await client.sys().putPolicy("deferred", "# none").catch((thrown: unknown) => thrown);
   assert(error instanceof BaokitError && error.code === "APPROVAL_REQUIRED");
   const approval: Wrapped | undefined = error.approval;
   assert(approval?.accessor);
-  await assert.rejects(client.sys.unwrap(approval.token), BaokitError);
+  await assert.rejects(client.sys().unwrap(approval.token), BaokitError);
 });
 
 test("resolveReferences", async () => {
