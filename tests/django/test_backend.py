@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import multiprocessing
 import os
+import threading
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from unittest import mock
 
 import django
@@ -13,11 +16,13 @@ import pytest
 from database_roles import create_role
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
-from django.db import OperationalError, ProgrammingError
+from django.core.management import call_command
+from django.db import OperationalError, ProgrammingError, connections, models, transaction
 from django.db.models.signals import post_migrate, pre_migrate
 from django.db.utils import ConnectionHandler
 from openbao_server import OpenBao
 from postgres_server import Postgres, find_program
+from psycopg.sql import SQL, Identifier
 
 import baokit.django
 from baokit import AsyncClient, Client
@@ -177,6 +182,43 @@ def test_own_client_is_used_and_stays_open(connect: Connect, login: dict[str, st
         client.lookup_self()
 
 
+@every_mode
+def test_concurrent_threads_share_one_client_and_user(connect: Connect, mode: dict[str, object]) -> None:
+    def create() -> Client:
+        time.sleep(0.1)
+        return Client.from_env()
+
+    def first_request(_: int) -> object:
+        wrapper = connect(CLIENT=function, **mode)
+        wrapper.inc_thread_sharing()
+        start.wait(120)
+        return request(wrapper)
+
+    function, start = mock.Mock(side_effect=create), threading.Barrier(16)
+    with ThreadPoolExecutor(16) as threads:
+        users = set(threads.map(first_request, range(16)))
+    assert (function.call_count, len(users)) == (1, 1)
+
+
+def test_wrong_secret_id_does_not_lock_the_role(connect: Connect, openbao: OpenBao) -> None:
+    env = create_role(openbao, "locked", 3600, 3600, 3600)
+    function = mock.Mock(side_effect=lambda: Client.from_env(env, role_id="locked", secret_id="wrong"))
+    wrapper = connect(CLIENT=function)
+    for _ in range(10):
+        with pytest.raises(OperationalError, match="AUTHENTICATION_FAILED"):
+            request(wrapper)
+    with Client.from_env(env) as client:
+        client.lookup_self()
+    assert function.call_count == 1
+
+
+def test_client_function_is_retried_after_an_exception(connect: Connect) -> None:
+    wrapper = connect(CLIENT=mock.Mock(side_effect=[OSError("not yet"), Client.from_env()]))
+    with pytest.raises(OSError, match="not yet"):
+        request(wrapper)
+    assert request(wrapper).startswith("v-")
+
+
 def test_connection_after_close_gets_a_new_user(connect: Connect) -> None:
     wrapper = connect(CONN_MAX_AGE=None)
     user = request(wrapper)
@@ -189,3 +231,104 @@ def test_dbshell_gets_the_credential(connect: Connect, capfd: pytest.CaptureFixt
     with mock.patch.object(wrapper.client.__class__, "executable_name", find_program("psql")):
         wrapper.client.runshell(["-XAtc", "SELECT current_user"])
     assert capfd.readouterr().out.strip() == query(wrapper)
+
+
+@pytest.fixture
+def owners(postgres: Postgres, request: pytest.FixtureRequest) -> Iterator[Callable[[], set[str]]]:
+    """Lets `app` create objects. Returns a function that lists the owners of the new tables, views and indexes."""
+    # The objects are then dropped before the users are revoked, so one failure doesn't cause more.
+    request.getfixturevalue("connect")
+    postgres.sql("CREATE SCHEMA new AUTHORIZATION app")
+    with mock.patch.dict(os.environ, PGOPTIONS="-c search_path=new,public"):
+        yield lambda: set(postgres.sql("SELECT relowner::regrole FROM pg_class WHERE relnamespace = 'new'::regnamespace"))
+    postgres.sql("DROP SCHEMA new CASCADE")
+
+
+@pytest.fixture(params=["persistent", "pooled"])
+def default(connect: Connect, request: pytest.FixtureRequest) -> Iterator[DatabaseWrapper]:
+    """The connection that commands and `atomic` use."""
+    connections["default"] = connect(OWNER_ROLE="app", **MODES[request.param])
+    yield connections["default"]
+    del connections["default"]
+
+
+def execute(wrapper: DatabaseWrapper, sql: object) -> None:
+    with wrapper.cursor() as cursor:
+        cursor.execute(sql)
+
+
+def test_cache_table_belongs_to_the_owner(default: DatabaseWrapper, owners: Callable[[], set[str]]) -> None:
+    call_command("createcachetable", "cache")
+    assert owners() == {"app"}
+    assert query(default).startswith("v-")
+
+
+def test_schema_editor_creates_tables_as_the_owner(default: DatabaseWrapper, owners: Callable[[], set[str]]) -> None:
+    meta = type("Meta", (), {"app_label": f"app{id(default)}"})
+    model = type("Note", (models.Model,), {"__module__": __name__, "Meta": meta, "rank": models.IntegerField(db_index=True)})
+    with default.schema_editor() as editor:
+        editor.create_model(model)
+        assert query(default).startswith("v-")
+    assert owners() == {"app"}
+
+
+def test_raw_sql_creates_objects_as_the_owner(default: DatabaseWrapper, owners: Callable[[], set[str]]) -> None:
+    for sql in (
+        "/* it's new */ create table a (id serial)",
+        "CREATE INDEX CONCURRENTLY ON a (id)",
+        r"SELECT E'\''; CREATE OR REPLACE VIEW b AS SELECT 'b'",
+        "DO $$ BEGIN CREATE SEQUENCE c; END $$",
+        "BEGIN; CREATE MATERIALIZED VIEW d AS SELECT 1; COMMIT",
+        b"CREATE TABLE e ()",
+        SQL("CREATE TABLE {} ()").format(Identifier("f")),
+        "ALTER DEFAULT PRIVILEGES IN SCHEMA new GRANT SELECT ON TABLES TO postgres",
+    ):
+        execute(default, sql)
+        assert owners() == {"app"}, sql
+        assert query(default).startswith("v-"), sql
+
+
+@pytest.mark.usefixtures("owners")
+def test_failed_create_leaves_the_role_unchanged(default: DatabaseWrapper) -> None:
+    user = query(default)
+    with pytest.raises(ProgrammingError, match="does not exist"):
+        execute(default, "CREATE TABLE a (id unknown_type)")
+    assert query(default) == user
+    with transaction.atomic():
+        with suppress(ProgrammingError), transaction.atomic():
+            execute(default, "CREATE TABLE a (id unknown_type)")
+        assert query(default) == user
+
+
+def test_other_statements_need_no_owner_role(connect: Connect) -> None:
+    wrapper = connect(OWNER_ROLE="postgres")
+    for sql in ("CREATE TEMP TABLE a (id int)", "CREATE UNIQUE INDEX ON a (id)", "SELECT 'create' AS \"create\" -- create"):
+        execute(wrapper, sql)
+    with pytest.raises(ProgrammingError, match="permission denied to set role"):
+        execute(wrapper, "CREATE TABLE b ()")
+
+
+@pytest.mark.usefixtures("owners")
+def test_create_keeps_the_applications_own_role(connect: Connect) -> None:
+    wrapper = connect(OWNER_ROLE="postgres")
+    execute(wrapper, "SET ROLE app")
+    execute(wrapper, "CREATE TABLE a ()")
+    assert query(wrapper) == "app"
+
+
+@pytest.mark.usefixtures("owners")
+def test_create_without_owner_role_warns(connect: Connect, caplog: pytest.LogCaptureFixture) -> None:
+    execute(connect(OWNER_ROLE=None), "CREATE TABLE a (); DROP TABLE a")
+    assert not caplog.text
+    execute(connect(), "CREATE TABLE a (); DROP TABLE a")
+    assert "DATABASES['default'] has no OWNER_ROLE" in caplog.text
+
+
+@pytest.mark.parametrize("role", ["app", r"odd \ -c name"])
+def test_dbshell_runs_as_the_owner(connect: Connect, postgres: Postgres, owners: Callable[[], set[str]], role: str) -> None:
+    wrapper = connect(OWNER_ROLE=role)
+    if role != "app":
+        postgres.sql(f'CREATE ROLE "{role}" ROLE app; GRANT ALL ON SCHEMA new TO "{role}"')
+    with mock.patch.object(wrapper.client.__class__, "executable_name", find_program("psql")):
+        wrapper.client.runshell(["-Xc", "CREATE TABLE a ()"])
+    assert {owner.strip('"') for owner in owners()} == {role}

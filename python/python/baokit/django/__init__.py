@@ -9,8 +9,10 @@
         }
     }
 
-`migrate` runs as `OWNER_ROLE`. `CLIENT` may be a function that returns the `Client` to use instead of `Client.from_env()`,
-such as `lambda: instrument(Client.from_env())` for OpenTelemetry.
+`migrate`, `dbshell` and statements that create objects run as `OWNER_ROLE`.
+
+`CLIENT` may be a function that returns the `Client` to use instead of `Client.from_env()`, such as
+`lambda: instrument(Client.from_env())` for OpenTelemetry. Each process calls it once.
 """
 
 from ._process import close

@@ -49,7 +49,10 @@ class Process:
     def __init__(self) -> None:
         self.pools: dict[str, ConnectionPool] = {}
         self.lock = threading.Lock()
-        self._client: Client | None = None
+        # Each `CLIENT` function and its result, by the function's ID, since a callable may be unhashable.
+        self._clients: dict[int, tuple[object, Client]] = {}
+        # Reentrant, because a `CLIENT` function may query another database.
+        self._clients_lock = threading.RLock()
         self._requesters: dict[str, Requester] = {}
         self._connectors: dict[tuple[str, str], AliasConnector] = {}
 
@@ -57,18 +60,24 @@ class Process:
         """Returns the connector of an entry of `DATABASES`. The first call obtains its credential."""
         uri = settings["CREDENTIAL"]
         if (alias, uri) not in self._connectors:
-            client = settings.get("CLIENT") or self._default_client
-            kept = self._requesters.setdefault(uri, Requester(error)).request(lambda: _keep(client(), uri, timeout))
+            create = settings.get("CLIENT") or _default_client
+            requester = self._requesters.setdefault(uri, Requester(error))
+            kept = requester.request(lambda: self._client(create).keep(uri, timeout=timeout))
             # Concurrent callers get handles of one credential, so the surplus ones can be dropped.
             with self.lock:
                 if (alias, uri) not in self._connectors:
                     self._connectors[alias, uri] = AliasConnector(kept, error, lambda: self.pools.get(alias))
         return self._connectors[alias, uri]
 
-    def _default_client(self) -> Client:
-        with self.lock:
-            self._client = self._client or Client.from_env()
-            return self._client
+    def _client(self, create: Callable[[], object]) -> Client:
+        """Returns the first result of `create`. Only calls on one client share a login, its failure and a credential."""
+        with self._clients_lock:
+            if id(create) not in self._clients:
+                client = create()
+                if not isinstance(client, Client):
+                    raise TypeError(f"CLIENT in DATABASES must return a baokit.Client, not {type(client).__name__}")
+                self._clients[id(create)] = (create, client)
+            return self._clients[id(create)][1]
 
     def close(self) -> None:
         connectors = list(self._connectors.values())
@@ -78,14 +87,13 @@ class Process:
             pool.close()
         for connector in connectors:
             connector.kept.close()
-        if self._client:
-            self._client.close()
+        # The application may still use the other clients.
+        if default := self._clients.get(id(_default_client)):
+            default[1].close()
 
 
-def _keep(client: object, uri: str, timeout: float) -> Kept:
-    if not isinstance(client, Client):
-        raise TypeError(f"CLIENT in DATABASES must return a baokit.Client, not {type(client).__name__}")
-    return client.keep(uri, timeout=timeout)
+def _default_client() -> Client:
+    return Client.from_env()
 
 
 def current() -> Process:

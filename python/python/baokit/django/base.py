@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import os
 import time
 from functools import cached_property, partial
@@ -16,7 +17,7 @@ from django.db.utils import DatabaseErrorWrapper
 from django.utils.asyncio import async_unsafe
 
 from .._pool_connector import DEFAULT_TIMEOUT, INSUFFICIENT_PRIVILEGE, MIN_TIMEOUT, Connection, State, no_credential, sqlstate
-from . import _process
+from . import _owner, _process
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -24,19 +25,25 @@ if TYPE_CHECKING:
 
     from psycopg_pool import ConnectionPool
 
-# libpq's status of a session that is outside any transaction.
-_IDLE = 0
 # Each failed checkout drains the pool, so the next one gets a new connection.
 _MAX_CHECKOUTS = 10
+_NO_OWNER = (
+    "DATABASES[%r] has no OWNER_ROLE, and PostgreSQL can't drop a user that owns a table: set it to the role that owns your "
+    "tables, or to None if the user is permanent"
+)
 
 
 class DatabaseClient(client.DatabaseClient):
-    """Passes the credential to `dbshell`."""
+    """Passes the credential and the owner role to `dbshell`."""
 
     def settings_to_cmd_args_env(self, settings_dict: dict[str, Any], parameters: list[str]) -> object:
         login = self.connection.connector().kept.current().value.expose()
         settings_dict = {**settings_dict, "USER": login["username"], "PASSWORD": login["password"]}
-        return super().settings_to_cmd_args_env(settings_dict, parameters)
+        arguments, env = super().settings_to_cmd_args_env(settings_dict, parameters)
+        if role := settings_dict.get("OWNER_ROLE") or settings_dict["OPTIONS"].get("assume_role"):
+            env = {**(env or {}), "PGOPTIONS": f"{os.environ.get('PGOPTIONS', '')} {_owner.role_option(role)}"}
+        self.connection.warn_if_owner_is_unknown()
+        return arguments, env
 
 
 class DatabaseWrapper(base.DatabaseWrapper):
@@ -50,6 +57,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
         self._is_owner = alias == NO_DB_ALIAS
         self.is_migrating = False
         super().__init__(settings_dict, alias)
+        self.execute_wrappers.append(_create_as_owner)
 
     @property
     def connection(self) -> Connection:
@@ -105,7 +113,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
             return self._check_out(pool, partial(connect, conn_params))
         connection, self.state = connector.connect(lambda login: connect({**conn_params, **login}), deadline)
         if self._is_owner and (role := self.settings_dict.get("OWNER_ROLE")):
-            _set_role(connection, role)
+            _owner.set_role(connection, role)
         return connection
 
     def _check_out(self, pool: ConnectionPool, take: Callable[[], Connection]) -> Connection:
@@ -134,7 +142,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
     def close_if_unusable_or_obsolete(self) -> None:
         """Also closes the connection of a retired user, or of a migration. Django calls it before and after each request."""
         connection = self.connection
-        if not self.in_atomic_block and (connection is None or connection.info.transaction_status == _IDLE):
+        if not self.in_atomic_block and (connection is None or connection.info.transaction_status == _owner.IDLE):
             if self._is_owner or (connection is not None and not self._has_valid_user(connection)):
                 self.close()
             # A data migration may call this too.
@@ -143,16 +151,21 @@ class DatabaseWrapper(base.DatabaseWrapper):
 
     def prepare_database(self) -> None:
         """Switches this thread to connections of `OWNER_ROLE`, until its next request. `migrate` calls it first."""
-        if "OWNER_ROLE" not in self.settings_dict and not self.settings_dict["OPTIONS"].get("assume_role"):
-            raise ImproperlyConfigured(
-                f"DATABASES[{self.alias!r}] has no OWNER_ROLE, and PostgreSQL can't drop a user that owns a table: set it to "
-                "the role that owns your tables, or to None if the user is permanent"
-            )
+        if not self._knows_owner:
+            raise ImproperlyConfigured(_NO_OWNER % self.alias)
         if self.settings_dict.get("OWNER_ROLE") and not self._is_owner:
             self.validate_no_atomic_block()
             self.close()
             self._is_owner = True
         super().prepare_database()
+
+    @property
+    def _knows_owner(self) -> bool:
+        return "OWNER_ROLE" in self.settings_dict or bool(self.settings_dict["OPTIONS"].get("assume_role"))
+
+    def warn_if_owner_is_unknown(self) -> None:
+        if not self._knows_owner:
+            logging.getLogger("baokit").warning(_NO_OWNER, self.alias)
 
     @cached_property
     def wrap_database_errors(self) -> DatabaseErrorWrapper:
@@ -180,6 +193,18 @@ class _PoolDriver:
         return connection
 
 
+def _create_as_owner(execute: Callable[..., object], sql: object, params: object, many: bool, context: dict[str, Any]) -> object:
+    """Runs a statement as `OWNER_ROLE` if it creates an object, as `createcachetable` and a schema editor do."""
+    wrapper, connection = context["connection"], context["cursor"].connection
+    if not wrapper._is_owner and _owner.creates_object(sql, connection):
+        if role := wrapper.settings_dict.get("OWNER_ROLE"):
+            wrapper.validate_no_broken_transaction()
+            with wrapper.wrap_database_errors, _owner.local_role(connection, role):
+                return execute(sql, params, many, context)
+        wrapper.warn_if_owner_is_unknown()
+    return execute(sql, params, many, context)
+
+
 def _track_migration(signal: object, using: str, **_: object) -> None:
     if isinstance(wrapper := connections[using], DatabaseWrapper):
         wrapper.is_migrating = signal is pre_migrate
@@ -187,16 +212,6 @@ def _track_migration(signal: object, using: str, **_: object) -> None:
 
 pre_migrate.connect(_track_migration)
 post_migrate.connect(_track_migration)
-
-
-def _set_role(connection: Connection, role: str) -> None:
-    try:
-        with connection.cursor() as cursor:
-            cursor.execute("SELECT set_config('role', %s, false)", [role])
-        connection.commit()
-    except BaseException:
-        connection.close()
-        raise
 
 
 def _problem(settings: dict[str, Any]) -> str | None:
