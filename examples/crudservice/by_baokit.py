@@ -9,6 +9,7 @@ from baokit.crudservice import VaultOperationError as Error
 
 __all__ = ["Error", "read", "rotate", "status", "versions"]
 
+# These objects use `shared_client()`, so they log in once, and follow `set_shared_client` in tests.
 read = VaultService().get_credentials
 rotate = RotationController().rotate_kvv2
 

@@ -77,7 +77,7 @@ def test_crudservice_reports_no_authentication_error(
 ) -> None:
     for name, value in {"VAULT_URL": real_server, "VAULT_TOKEN": tokens.requester, "TENANT_ALLOWED_MOUNTS": "secret"}.items():
         monkeypatch.setenv(name, value)
-    request.addfinalizer(crudservice._shared_client.cache_clear)
+    request.addfinalizer(lambda: crudservice.set_shared_client(None))
     with pytest.raises(BaokitError, match="APPROVAL_REQUIRED") as raised:
         asyncio.run(crudservice.VaultService().get_credentials(URI))
     assert type(raised.value) is crudservice.VaultOperationError

@@ -38,7 +38,7 @@ def environment(any_server: str, monkeypatch: pytest.MonkeyPatch) -> Iterator[No
     for name, value in {"VAULT_URL": any_server, "VAULT_TOKEN": "root", "TENANT_ALLOWED_MOUNTS": "secret"}.items():
         monkeypatch.setenv(name, value)
     yield
-    crudservice._shared_client.cache_clear()
+    crudservice.set_shared_client(None)
 
 
 @pytest.fixture

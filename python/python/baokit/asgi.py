@@ -22,8 +22,9 @@ from collections.abc import Awaitable, Callable, Mapping, MutableMapping
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
-from . import AsyncClient
+from . import AsyncClient, _shared
 from ._baokit import _Enforcer, _Exchange, _SecretsApi
+from ._environment import ClientVariables
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -40,15 +41,27 @@ Send = Callable[[Message], Awaitable[None]]
 class SecretsApi:
     """The Secrets API. Create it with from_env."""
 
-    def __init__(self, factory: Callable[[], _SecretsApi]) -> None:
-        self._factory = factory
-        self._cached = (os.getpid(), factory())
+    def __init__(self, factory: Callable[[], _SecretsApi], *, is_shared: bool = False) -> None:
+        self._factory, self._is_shared = factory, is_shared
+        self._cached = (self._key(), factory())
 
     @classmethod
     def from_env(cls, env: Mapping[str, str] | None = None, **settings: Unpack[Settings]) -> SecretsApi:
-        """Creates the API from the variables in `env` (default: os.environ). Keyword arguments are passed to the client."""
+        """Creates the API from the variables in `env` (default: os.environ). Keyword arguments are passed to the client.
+
+        It uses `baokit.crudservice.shared_client()`, unless there are keyword arguments, or the client's variables in `env`
+        differ from those in os.environ.
+        """
+
+        def is_shared() -> bool:
+            return not settings and (env is None or ClientVariables().match(env))
+
+        def create() -> _SecretsApi:
+            client = _shared.current.client_for_environment() if is_shared() else AsyncClient.from_env(env, **settings)
+            return _SecretsApi(_Enforcer(client, env, []))
+
         try:
-            return cls(lambda: _SecretsApi(_Enforcer(AsyncClient.from_env(env, **settings), env, [])))
+            return cls(create, is_shared=is_shared())
         except Exception as error:
             # Delete the credentials, because tracebacks can show local variables.
             del env, settings
@@ -72,13 +85,18 @@ class SecretsApi:
 
         If you mount the API, call this at the end of your application's lifespan. When served directly, the API calls it itself.
         """
-        await self._api.finished()
+        (process, _), api = self._cached
+        if process == os.getpid():
+            await api.finished()
+
+    def _key(self) -> tuple[int, object]:
+        return os.getpid(), _shared.current if self._is_shared else None
 
     @property
     def _api(self) -> _SecretsApi:
-        # Recreate the API after a fork, because connections can't be shared between processes.
-        if self._cached[0] != os.getpid():
-            self._cached = (os.getpid(), self._factory())
+        # Recreate the API after `set_shared_client`, and after a fork, because processes can't share connections.
+        if self._cached[0] != (key := self._key()):
+            self._cached = (key, self._factory())
         return self._cached[1]
 
     async def _handle(self, scope: Message, receive: Receive, send: Send) -> None:

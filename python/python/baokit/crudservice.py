@@ -5,7 +5,8 @@
     await VaultService().get_credentials("openbao+kv2://secret/app/api#token")
     await RotationController().rotate_kvv2("openbao+kv2://secret/app/api#token", "new-value")
 
-Settings come from the environment, as for every client: OPENBAO_URL, TENANT_ALLOWED_MOUNTS and others.
+Settings come from the environment, as for every client: OPENBAO_URL, TENANT_ALLOWED_MOUNTS and others. All objects
+without a client of their own use `shared_client()`, and so does `baokit.asgi.SecretsApi.from_env()`.
 
 VaultService, RotationController and SecretPolicyService check the caller according to SECRETS_API_REQUIRE_AUTH,
 SECRETS_ENFORCE_SCOPES and ENABLE_AUTHORIZATION, and write audit events to the logger `baokit.audit`. OpenBaoVaultStrategy only
@@ -23,14 +24,15 @@ from __future__ import annotations
 
 import functools
 import math
-import os
 import re
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from datetime import timedelta
 from typing import Any, ParamSpec, Protocol, TypeVar
 
-from . import AsyncClient, BaokitError, Change, SecretUri
+from . import AsyncClient, BaokitError, Change, SecretUri, _shared
 from ._baokit import _Enforcer
+from ._environment import ClientVariables
+from ._shared import set_shared_client, shared_client
 
 __all__ = [
     "OpenBaoVaultStrategy",
@@ -42,6 +44,8 @@ __all__ = [
     "VaultService",
     "VaultTimeoutError",
     "load_provider_config_generic",
+    "set_shared_client",
+    "shared_client",
 ]
 
 P = ParamSpec("P")
@@ -102,20 +106,17 @@ async def load_provider_config_generic(provider: str = "openbao") -> dict[str, A
     """Returns the settings of a provider, `openbao` or `hashicorp`, with its credential.
 
     The keys are url, token, role_id, secret_id, namespace, verify (a bool, or the path of a CA), timeout and pool_size.
+    A token or secret ID that is configured as a file is read from it, at each call.
     """
-    name = provider.partition("+")[0]
-    settings = AsyncClient.describe_settings(provider=f"{name}+kv2")
-    prefixes = ("HASHICORP", "VAULT", "BAO") if name == "hashicorp" else ("OPENBAO", "BAO", "VAULT")
-
-    def credential(key: str) -> str | None:
-        found = (os.environ.get(f"{prefix}_{key}", "").strip("\"' \r\n") for prefix in prefixes)
-        return next(filter(None, found), None)
-
-    # AppRole takes precedence over a token.
-    names = ("token",) if settings["credential"] == "token" else ("role_id", "secret_id")
+    provider = f"{provider.partition('+')[0]}+kv2"
+    settings, variables = AsyncClient.describe_settings(provider=provider), ClientVariables(provider)
+    if settings["credential"] in ("token", "token_file"):
+        login = {"token": variables.credential("TOKEN", "TOKEN_FILE", "TOKEN_PATH")}
+    else:
+        login = {"role_id": variables.credential("ROLE_ID"), "secret_id": variables.credential("SECRET_ID", "SECRET_ID_FILE")}
     return {
         "url": ",".join(settings["nodes"]),
-        **{name: credential(name.upper()) for name in names},
+        **login,
         "namespace": settings["namespace"],
         "verify": settings["verify_tls"] and (settings["ca"] or True),
         "timeout": settings["timeout"],
@@ -123,20 +124,16 @@ async def load_provider_config_generic(provider: str = "openbao") -> dict[str, A
     }
 
 
-@functools.lru_cache(maxsize=1)
-def _shared_client(_process: int) -> AsyncClient:
-    """Returns the process-wide client, with one login and one connection pool. A forked child gets its own."""
-    return AsyncClient.from_env()
-
-
 class _OnClient:
+    _own_client: AsyncClient | None = None
+
     def __init__(self, client: AsyncClient | None = None) -> None:
-        """Uses `client`, or by default a shared client configured from the environment."""
+        """Uses `client`, or by default `shared_client()`."""
         self._own_client = client
 
     @property
     def _client(self) -> AsyncClient:
-        return self._own_client or _shared_client(os.getpid())
+        return self._own_client or shared_client()
 
     def _parse(self, ref: str) -> SecretUri:
         """Parses `ref` with the client's settings."""
@@ -265,16 +262,6 @@ class Strategy(Protocol):
         """Reads a secret. Returns {key: value} if `ref` names a key."""
 
 
-@functools.lru_cache(maxsize=16)
-def _enforcer_of(_process: int, client: AsyncClient, *providers: str) -> _Enforcer:
-    """Returns the cached enforcer for this process, client and providers, so that permit uses are counted across calls."""
-    return _Enforcer(client, None, providers)
-
-
-def _enforcer(client: AsyncClient | None = None, *providers: str) -> _Enforcer:
-    return _enforcer_of(os.getpid(), client or _shared_client(os.getpid()), *providers)
-
-
 def _caller(execution_context: object) -> object:
     return getattr(getattr(execution_context, "request", None), "state", None)
 
@@ -284,6 +271,9 @@ class VaultService:
 
     `strategies` maps provider names (the start of a URI) to strategies; the default is `openbao` only. `ttl` has no effect:
     each call queries the server, so a rotated value is visible immediately.
+
+    A URI's mount must be allowed by its strategy's own client. For a strategy without one, that is the first client among the
+    other strategies that has a mount of the provider, such as `azure:vault`, or else the shared client.
     """
 
     def __init__(self, ttl: float | timedelta = 60, strategies: Mapping[str, Strategy] | None = None) -> None:
@@ -293,13 +283,25 @@ class VaultService:
     async def get_credentials(self, uri: str, execution_context: object = None) -> Any:  # noqa: ANN401
         """Returns the plain value of the URI's key, or the whole secret as a dict if the URI has no key."""
         if self._strategies is None:
-            return (await _enforcer().read(uri, _caller(execution_context))).expose()
+            return (await _shared.current.enforcer().read(uri, _caller(execution_context))).expose()
         provider = re.split(r"\W", uri.strip(), maxsplit=1)[0].lower()
         if provider not in self._strategies:
             raise VaultOperationError(f"there is no strategy for {provider!r}")
-        await SecretPolicyService(self._strategies).authorize_use(uri, execution_context=execution_context)
+        policy = SecretPolicyService(self._strategies, _guarding_client(self._strategies, provider))
+        await policy.authorize_use(uri, execution_context=execution_context)
         found = await self._strategies[provider].get_credentials(uri)
         return next(iter(found.values())) if "#" in uri else found
+
+
+def _guarding_client(strategies: Mapping[str, Strategy], provider: str) -> AsyncClient | None:
+    """Returns the strategies' own client whose tenant guard applies to `provider`, if there is one."""
+    own = {name: it._own_client for name, it in strategies.items() if isinstance(it, _OnClient)}
+    # An enforcer can't use a mock, which passes isinstance().
+    clients = {name: client for name, client in own.items() if type(client) is AsyncClient}
+    if provider in clients:
+        return clients[provider]
+    mounts = ((client, mount) for client in clients.values() for mount in client.settings["allowed_mounts"])
+    return next((client for client, mount in mounts if mount.startswith(f"{provider}:")), None)
 
 
 class RotationController(_OnClient):
@@ -316,18 +318,19 @@ class RotationController(_OnClient):
 
         Returns old_version (None for a new secret), new_version and resource_ref, which identifies the URI in audit events.
         """
-        return await _enforcer(self._own_client).rotate(uri, value, _caller(execution_context))
+        return await _shared.current.enforcer(self._own_client).rotate(uri, value, _caller(execution_context))
 
 
-class SecretPolicyService:
+class SecretPolicyService(_OnClient):
     """Authorizes callers for applications that read or write the secrets themselves.
 
     A decision is a dict: permit, obligations, decision_id and policy_version. The application must enforce the obligations,
     ttl_seconds and max_uses. They are absent if no policy decision point is queried.
     """
 
-    def __init__(self, providers: Iterable[str] = ()) -> None:
-        """`providers` names the providers other than OpenBao, such as azure."""
+    def __init__(self, providers: Iterable[str] = (), client: AsyncClient | None = None) -> None:
+        """`providers` names the providers other than OpenBao, such as azure. `client` defaults to `shared_client()`."""
+        super().__init__(client)
         self._providers = sorted({*providers} - {"openbao", "hashicorp"})
 
     @_operation
@@ -347,7 +350,8 @@ class SecretPolicyService:
         return dict(zip(uris, await self._decide(uris, purpose, execution_context), strict=True))
 
     async def _decide(self, uris: list[str], purpose: str, execution_context: object) -> list[dict[str, Any]]:
-        return await _enforcer(None, *self._providers).authorize(uris, purpose, _caller(execution_context))
+        enforcer = _shared.current.enforcer(self._own_client, self._providers)
+        return await enforcer.authorize(uris, purpose, _caller(execution_context))
 
 
 def _uri(ref: str) -> str:
