@@ -19,6 +19,7 @@ use crate::arguments::{
     Strong, Text, Timeout, ToUri, Token, Ttl, Uri, UriSans, Uris, Versions,
 };
 use crate::certificate::CertificateOptions;
+use crate::closing;
 use crate::errors::{Causes, raise};
 use crate::keep::{AsyncKept, Kept, ProcessKept};
 use crate::kv2::{AsyncKv2, Kv2};
@@ -26,7 +27,7 @@ use crate::observe::{PythonObserver, WithClient};
 use crate::process::{ProcessClient, revoke};
 use crate::results::{Blocking, Coroutine, IntoPython, JsonObject, Names, names};
 use crate::rotation::{Rotation, rotation};
-use crate::run::{Held, background, runtime};
+use crate::run::{Held, runtime};
 use crate::send::with_options;
 use crate::settings;
 use crate::steps::RunningRotation;
@@ -586,14 +587,11 @@ client! {
     }
 
     /// Wipes the token and credential. Later calls fail with CLIENT_CLOSED. With revoke_on_close, first revokes a token
-    /// obtained by logging in, without waiting for the response; `async with` does wait.
+    /// obtained by logging in. It starts immediately; await the result to wait for the revocation, as `async with` does.
     ///
     /// Calls in flight send no further requests. They return their result if the response still arrives. Otherwise they
     /// fail with CLIENT_CLOSED, or with INDETERMINATE if a write may have been applied.
-    fn close(&self, py: Python<'_>) -> PyResult<()> {
-        match self.0.to_revoke() {
-            Some(client) => background(py, revoke(client)),
-            None => self.0.close(py),
-        }
+    fn close(&self, py: Python<'_>) -> PyResult<closing::Awaitable> {
+        closing::start(py, &self.0)
     }
 }

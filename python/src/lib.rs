@@ -7,7 +7,7 @@
 //! - Conversions: `arguments`, `durations`, `certificate`, `settings`, `results`, `values`, `uris`, `references` and
 //!   `errors`.
 //! - Runtime: `run`, `blocked` (threads), `inbox` (event loops), `process` (forks), `token` and `login` (the callbacks),
-//!   `steps` (a rotation's steps) and `observe` (the observer).
+//!   `steps` (a rotation's steps), `observe` (the observer) and `closing` (an awaitable `close`).
 //! - Tools: `enforcer` (policy enforcement), `asgi` (the Secrets API) and `command` (the `baokit` command).
 
 mod arguments;
@@ -15,6 +15,7 @@ mod asgi;
 mod blocked;
 mod certificate;
 mod client;
+mod closing;
 mod command;
 mod durations;
 mod enforcer;

@@ -113,6 +113,28 @@ def test_close_revokes_login_token_but_not_supplied_token(baokit_server: DevServ
     assert alive == [False, False, True, False]
 
 
+@pytest.mark.parametrize("revokes", [False, True])
+def test_awaited_close_waits_for_the_revocation(baokit_server: DevServer, revokes: bool) -> None:
+    async def main() -> None:
+        client = AsyncClient(**app_role(baokit_server.url, revoke_on_close=revokes))
+        token = (await client.send("GET", "auth/token/lookup-self")).expose()["data"]["id"]
+        assert await client.close() is None
+        assert is_alive(baokit_server, token) != revokes
+        await client.close()
+        with pytest.raises(CallerError, match="CLIENT_CLOSED"):
+            await client.lookup_self()
+
+    asyncio.run(main())
+
+
+@pytest.mark.filterwarnings("error")
+def test_close_needs_no_await_or_event_loop(baokit_server: DevServer) -> None:
+    client = AsyncClient.from_env(baokit_server.env)
+    client.close()
+    with pytest.raises(CallerError, match="CLIENT_CLOSED"):
+        asyncio.run(client.lookup_self())
+
+
 def test_failed_revocation_is_logged(baokit_server: DevServer, caplog: pytest.LogCaptureFixture) -> None:
     settings = app_role(baokit_server.url, revoke_on_close=True, timeout=2)
     with caplog.at_level(logging.WARNING, "baokit"), Client(**settings) as client:

@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from test_readme import PROGRAMS as README_PROGRAMS
 
 import baokit
 import baokit.sys
@@ -76,6 +77,8 @@ async def main() -> None:
                 print(version.is_deleted)
         except BaokitError as error:
             print(error.code.lower(), error.tries + 1, error.code == "SECRET_NOT_FOUND")
+    client.close()
+    await client.close()
 '''
 WRONG = '''
 from baokit import Client
@@ -143,11 +146,15 @@ def test_mypy_takes_a_program(tmp_path):
     (tmp_path / "good.py").write_text(PROGRAM)
     (tmp_path / "wrong.py").write_text(WRONG)
 
-    def mypy(name):
-        command = [sys.executable, "-m", "mypy", "--strict", "--no-color-output", "--cache-dir", tmp_path / "c", name]
+    readme = [tmp_path / f"readme_{index}.py" for index in range(len(README_PROGRAMS))]
+    for file, program in zip(readme, README_PROGRAMS):
+        file.write_text(program)
+
+    def mypy(*names):
+        command = [sys.executable, "-m", "mypy", "--strict", "--no-color-output", "--cache-dir", tmp_path / "c", *names]
         return subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=120)
 
-    good, wrong = mypy("good.py"), mypy("wrong.py")
+    good, wrong = mypy("good.py", *readme), mypy("wrong.py")
     assert good.returncode == 0, good.stdout
     assert wrong.stdout.count("error:") == 11, wrong.stdout
 

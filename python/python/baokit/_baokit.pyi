@@ -18,7 +18,7 @@ from baokit._results import Certificate, Copied, Kv2Config, Leased, Metadata, Re
 from baokit._settings import Value
 from baokit._steps import RotationSteps
 from baokit.sys import AuditDevice, AutopilotConfiguration, AutopilotState, EncryptionKey, HaNode, Health, Initialization, InstalledVersion, Leader, Lease, LeaseInfo, Mount, RaftConfiguration, Rekey, Role, SealStatus, SecretId, SecretIdInfo, Token, Wrapped, WrappingInfo
-from collections.abc import Coroutine, Iterable, Mapping
+from collections.abc import Awaitable, Coroutine, Iterable, Mapping
 from datetime import timedelta
 from os import PathLike
 from typing import Any, Final, IO, NoReturn, SupportsFloat, SupportsIndex, final
@@ -160,10 +160,10 @@ class AsyncClient:
         """
         Checks that the tenant may use the prefix's mount, and returns the canonical prefix. Sends no request.
         """
-    def close(self, /) -> None:
+    def close(self, /) -> Awaitable[None]:
         """
         Wipes the token and credential. Later calls fail with CLIENT_CLOSED. With revoke_on_close, first revokes a token
-        obtained by logging in, without waiting for the response; `async with` does wait.
+        obtained by logging in. It starts immediately; await the result to wait for the revocation, as `async with` does.
 
         Calls in flight send no further requests. They return their result if the response still arrives. Otherwise they
         fail with CLIENT_CLOSED, or with INDETERMINATE if a write may have been applied.
