@@ -97,6 +97,9 @@ public class KeptDataSource(config: HikariConfig, private val kept: Kept) : Hika
         }
     }
 
+    /** Returns the handle that the pool was created with, not a copy. */
+    public fun credential(): BlockingKept = BlockingKept(kept)
+
     /** Closes the pool and its connections, but not the kept credential. */
     override fun close() {
         maintenance.cancel()
