@@ -12,8 +12,12 @@
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <maven.compiler.release>17</maven.compiler.release>
     <boot.version>4.2.0</boot.version>
-    <!-- Boot 3 has the configuration of Flyway and of tracing in its core. -->
+    <boot.sources>src/boot4/java</boot.sources>
+    <cloud.version>5.1.1</cloud.version>
+    <!-- Boot 4 split these from Boot 3's larger modules. -->
     <flyway.starter>spring-boot-starter-flyway</flyway.starter>
+    <liquibase.module>spring-boot-liquibase</liquibase.module>
+    <slice.module>spring-boot-data-jpa-test</slice.module>
     <tracing.module>spring-boot-micrometer-tracing-opentelemetry</tracing.module>
   </properties>
 
@@ -22,7 +26,11 @@
       <id>boot3</id>
       <properties>
         <boot.version>3.5.16</boot.version>
+        <boot.sources>src/boot3/java</boot.sources>
+        <cloud.version>4.3.0</cloud.version>
         <flyway.starter>spring-boot-starter</flyway.starter>
+        <liquibase.module>spring-boot-autoconfigure</liquibase.module>
+        <slice.module>spring-boot-test-autoconfigure</slice.module>
         <tracing.module>spring-boot-actuator-autoconfigure</tracing.module>
       </properties>
     </profile>
@@ -46,7 +54,14 @@
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-jdbc</artifactId></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-actuator</artifactId></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>${flyway.starter}</artifactId></dependency>
+    <dependency><groupId>org.springframework.boot</groupId><artifactId>${liquibase.module}</artifactId></dependency>
+    <dependency><groupId>org.springframework.boot</groupId><artifactId>${slice.module}</artifactId></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>${tracing.module}</artifactId></dependency>
+    <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-data-jpa</artifactId></dependency>
+    <dependency><groupId>org.springframework.cloud</groupId><artifactId>spring-cloud-context</artifactId><version>${cloud.version}</version></dependency>
+    <dependency><groupId>org.springframework</groupId><artifactId>spring-test</artifactId></dependency>
+    <dependency><groupId>org.liquibase</groupId><artifactId>liquibase-core</artifactId></dependency>
+    <dependency><groupId>com.h2database</groupId><artifactId>h2</artifactId></dependency>
     <dependency><groupId>io.micrometer</groupId><artifactId>micrometer-tracing-bridge-otel</artifactId></dependency>
     <dependency><groupId>io.opentelemetry</groupId><artifactId>opentelemetry-sdk-testing</artifactId></dependency>
     <dependency><groupId>org.flywaydb</groupId><artifactId>flyway-database-postgresql</artifactId></dependency>
@@ -66,6 +81,17 @@
         <artifactId>maven-compiler-plugin</artifactId>
         <version>3.14.1</version>
         <configuration><parameters>true</parameters></configuration>
+        <executions>
+          <execution>
+            <id>default-testCompile</id>
+            <configuration>
+              <compileSourceRoots>
+                <root>${project.basedir}/src/test/java</root>
+                <root>${project.basedir}/${boot.sources}</root>
+              </compileSourceRoots>
+            </configuration>
+          </execution>
+        </executions>
       </plugin>
       <plugin>
         <artifactId>maven-surefire-plugin</artifactId>

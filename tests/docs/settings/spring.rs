@@ -13,7 +13,7 @@ const BOOLEAN: &str = "java.lang.Boolean";
 const OWN: [(&str, &str, &str); 6] = [
     ("baokit.enabled", BOOLEAN, "Whether to read the imports and create the beans. Default: true."),
     ("baokit.datasource.credential", STRING, "The URI of the pool's user, such as openbao+database://database/app."),
-    ("baokit.datasource.owner-role", STRING, "The PostgreSQL role that Flyway runs as, or none to keep the user's."),
+    ("baokit.datasource.owner-role", STRING, "The PostgreSQL role that migrations run as, or none for the user's."),
     ("baokit.telemetry.enabled", BOOLEAN, "Whether to record traces and metrics. Default: true."),
     ("baokit.telemetry.include-paths", BOOLEAN, "Whether spans name the secret's path. Default: false."),
     ("management.health.baokit.enabled", BOOLEAN, "Whether to report OpenBao's health. Default: true."),

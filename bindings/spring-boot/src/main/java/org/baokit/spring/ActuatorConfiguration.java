@@ -14,13 +14,15 @@ final class ActuatorConfiguration {
 
   @ConditionalOnClass(SanitizingFunction.class)
   static final class Sanitizer {
-    /** Masks imported values, and properties that include one through a placeholder. */
+    /** Masks imported values, the client's credentials, and properties that include either. */
     @Bean
     @Order(Ordered.HIGHEST_PRECEDENCE)
     SanitizingFunction baokitSanitizingFunction(ConfigurableEnvironment environment) {
+      HiddenValues hidden = new HiddenValues(environment);
       return data ->
           data.getPropertySource() instanceof ImportedSecret
-                  || ImportedSecret.isRevealedBy(String.valueOf(data.getValue()), environment)
+                  || HiddenValues.isCredential(data.getKey())
+                  || hidden.areShownBy(String.valueOf(data.getValue()))
               ? data.withSanitizedValue()
               : data;
     }

@@ -36,9 +36,8 @@ public final class BaokitAutoConfiguration {
           "the baokit: imports weren't read",
           "start the context with SpringApplication or @SpringBootTest");
     }
-    return ImportedSecret.all(environment).stream()
-        .findFirst()
-        .map(secret -> secret.client)
+    return ImportedSecret.importer(environment)
+        .map(importer -> importer.client)
         .orElseGet(() -> ClientSettings.createClient(environment));
   }
 }

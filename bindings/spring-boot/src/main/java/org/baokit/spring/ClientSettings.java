@@ -1,9 +1,7 @@
 package org.baokit.spring;
 
-import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
-import java.util.Locale;
 import java.util.Map;
 import java.util.Set;
 import java.util.stream.Stream;
@@ -41,7 +39,7 @@ final class ClientSettings {
         .forEach((name, value) -> variables.put(name, value.toString()));
     Map<String, Object> settings = read(environment);
     if (variables.getOrDefault("TENANT_ALLOWED_MOUNTS", "").isBlank()) {
-      settings.computeIfAbsent(MOUNTS, name -> mountsInUse(environment));
+      settings.computeIfAbsent(MOUNTS, name -> DefaultMounts.of(environment).list());
     }
     try {
       return Client.builder().fromEnv(variables).setAll(settings).buildBlocking();
@@ -104,23 +102,5 @@ final class ClientSettings {
   private static boolean isListItem(ConfigurationPropertyName name) {
     return LISTS.stream()
         .anyMatch(list -> ConfigurationPropertyName.of(property(list)).isParentOf(name));
-  }
-
-  private static List<String> mountsInUse(ConfigurableEnvironment environment) {
-    List<String> uris = new ArrayList<>();
-    PendingImport.all(environment)
-        .forEach(pending -> uris.add(pending.location.uri(provider(environment))));
-    uris.add(environment.getProperty(CREDENTIAL, ""));
-    // The client reports a malformed URI when it is used.
-    return uris.stream()
-        .map(uri -> uri.split("://|/"))
-        .filter(parts -> parts.length > 1 && !parts[1].isEmpty())
-        .map(parts -> mount(parts[0].toLowerCase(Locale.ROOT), parts[1]))
-        .distinct()
-        .toList();
-  }
-
-  private static String mount(String scheme, String name) {
-    return scheme.endsWith("+kv2") ? name : scheme + ":" + name;
   }
 }

@@ -2,9 +2,8 @@ package org.baokit.spring;
 
 import java.util.List;
 import java.util.Map;
-import org.baokit.BaokitException;
 import org.baokit.BlockingClient;
-import org.baokit.Secret;
+import org.springframework.beans.factory.support.DefaultSingletonBeanRegistry;
 import org.springframework.boot.SpringApplication;
 import org.springframework.boot.context.event.ApplicationContextInitializedEvent;
 import org.springframework.boot.context.event.ApplicationEnvironmentPreparedEvent;
@@ -20,7 +19,7 @@ import org.springframework.core.env.ConfigurableEnvironment;
 final class ImportListener implements ApplicationListener<SpringApplicationEvent>, Ordered {
   private final EarlyWarnings warnings = new EarlyWarnings();
   private SpringApplication application;
-  private BlockingClient client;
+  private SecretImporter importer;
 
   /** Runs after the listener that loads the files, and before the one that configures logging. */
   @Override
@@ -32,33 +31,37 @@ final class ImportListener implements ApplicationListener<SpringApplicationEvent
   public void onApplicationEvent(SpringApplicationEvent event) {
     if (event instanceof ApplicationEnvironmentPreparedEvent prepared) {
       application = event.getSpringApplication();
-      warnings.collect(() -> importAll(prepared.getEnvironment()));
-    } else if (client == null || event.getSpringApplication() != application) {
+      warnings.collect(() -> prepare(prepared));
+    } else if (importer == null || event.getSpringApplication() != application) {
       // A child application's events also reach its parent's listeners.
       return;
     } else if (event instanceof ApplicationContextInitializedEvent) {
       warnings.flush();
     } else if (event instanceof ApplicationStartedEvent started) {
-      closeUnlessBean(started.getApplicationContext());
-    } else if (event instanceof ApplicationFailedEvent failed) {
-      closeUnlessBean(failed.getApplicationContext());
+      release(started.getApplicationContext());
+    } else if (event instanceof ApplicationFailedEvent failed
+        && !isBean(failed.getApplicationContext())) {
+      importer.client.close();
+    }
+  }
+
+  private void prepare(ApplicationEnvironmentPreparedEvent event) {
+    ConfigurableEnvironment environment = event.getEnvironment();
+    if (environment.getProperty(ClientSettings.ENABLED, Boolean.class, true)) {
+      importAll(environment);
+      CloudRefresh.prepare(event, importer);
     }
   }
 
   private void importAll(ConfigurableEnvironment environment) {
     List<PendingImport> imports = PendingImport.all(environment);
-    if (imports.isEmpty()
-        || !environment.getProperty(ClientSettings.ENABLED, Boolean.class, true)) {
+    if (imports.isEmpty()) {
       return;
     }
     Map<String, Object> settings = ClientSettings.read(environment);
-    client = ClientSettings.createClient(environment);
-    String provider = ClientSettings.provider(environment);
+    importer = new SecretImporter(environment);
     for (PendingImport pending : imports) {
-      Object data = read(pending.location, provider);
-      environment
-          .getPropertySources()
-          .replace(pending.getName(), new ImportedSecret(pending.location, data, client));
+      environment.getPropertySources().replace(pending.getName(), importer.read(pending.location));
     }
     if (!settings.equals(ClientSettings.read(environment))) {
       throw new StartupException(
@@ -67,34 +70,25 @@ final class ImportListener implements ApplicationListener<SpringApplicationEvent
     }
   }
 
-  private Object read(SecretLocation location, String provider) {
-    String reference = (location.mayBeMissing ? "optional:" : "") + location.uri(provider);
-    try (Secret secret = client.readReference(reference)) {
-      return secret == null ? Map.of() : secret.expose();
-    } catch (BaokitException error) {
-      throw new StartupException("import " + location, error, advice(error, provider));
-    } catch (InterruptedException error) {
-      throw StartupException.interrupted("import " + location);
+  /** Closes the client if its bean is replaced or excluded, once no refresh can need it. */
+  private void release(ConfigurableApplicationContext context) {
+    BlockingClient client = importer.client;
+    if (isBean(context)) {
+      return;
     }
-  }
-
-  /** Returns the error's advice, in the syntax of an import. */
-  private static String advice(BaokitException error, String provider) {
-    return error.getCode().equals("UNSUPPORTED_ENGINE")
-        ? "import KVv1 as baokit:%s://MOUNT/PATH, and KVv2 as baokit:MOUNT/PATH"
-            .formatted(provider.replace("+kv2", "+kv1"))
-        : error.getAdvice();
-  }
-
-  /**
-   * Closes the client if no context will: after a failed start, or if the bean is replaced or
-   * excluded.
-   */
-  private void closeUnlessBean(ConfigurableApplicationContext context) {
-    if (context == null
-        || !context.isActive()
-        || context.getBeanFactory().getSingleton(BaokitAutoConfiguration.CLIENT) != client) {
+    if (context.isActive()
+        && CloudRefresh.isEnabled(context)
+        && context.getBeanFactory() instanceof DefaultSingletonBeanRegistry registry) {
+      registry.registerDisposableBean("baokitImportClient", client::close);
+    } else {
       client.close();
     }
+  }
+
+  /** Returns whether the context will close the client. */
+  private boolean isBean(ConfigurableApplicationContext context) {
+    return context != null
+        && context.isActive()
+        && context.getBeanFactory().getSingleton(BaokitAutoConfiguration.CLIENT) == importer.client;
   }
 }

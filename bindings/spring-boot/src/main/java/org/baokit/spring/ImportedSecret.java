@@ -1,51 +1,34 @@
 package org.baokit.spring;
 
 import java.util.ArrayDeque;
-import java.util.ArrayList;
-import java.util.Arrays;
 import java.util.BitSet;
 import java.util.Deque;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import org.baokit.BlockingClient;
+import java.util.Optional;
 import org.springframework.core.env.ConfigurableEnvironment;
 import org.springframework.core.env.EnumerablePropertySource;
 
 /** The keys of a secret, as properties. Nested objects and arrays are flattened as in YAML. */
 final class ImportedSecret extends EnumerablePropertySource<SecretLocation> {
-  /** The client that read the secret. */
-  final BlockingClient client;
-
+  private final SecretImporter importer;
   private final Map<String, String> escaped = new LinkedHashMap<>();
-  private final List<String> values = new ArrayList<>();
 
-  ImportedSecret(SecretLocation location, Object data, BlockingClient client) {
+  ImportedSecret(SecretLocation location, Object data, SecretImporter importer) {
     super(location.toString(), location);
-    this.client = client;
+    this.importer = importer;
     if (data instanceof Map<?, ?> map) {
       map.forEach((key, value) -> add(location.prefix + key, value));
     }
   }
 
-  static List<ImportedSecret> all(ConfigurableEnvironment environment) {
+  /** Returns the importer that all of the environment's imports share. */
+  static Optional<SecretImporter> importer(ConfigurableEnvironment environment) {
     return environment.getPropertySources().stream()
         .filter(ImportedSecret.class::isInstance)
-        .map(ImportedSecret.class::cast)
-        .toList();
-  }
-
-  /**
-   * Returns whether the text contains an imported value, or is an item of a comma-separated one.
-   */
-  static boolean isRevealedBy(String text, ConfigurableEnvironment environment) {
-    return all(environment).stream()
-        .flatMap(secret -> secret.values.stream())
-        .filter(value -> !value.isBlank())
-        .anyMatch(
-            value ->
-                text.contains(value)
-                    || Arrays.stream(value.split(",")).map(String::trim).anyMatch(text::equals));
+        .map(source -> ((ImportedSecret) source).importer)
+        .findFirst();
   }
 
   @Override
@@ -70,7 +53,7 @@ final class ImportedSecret extends EnumerablePropertySource<SecretLocation> {
         add(name + "[" + index + "]", list.get(index));
       }
     } else if (value != null) {
-      values.add(value.toString());
+      importer.values.add(value.toString());
       escaped.put(name, escapePlaceholders(value.toString()));
     }
   }

@@ -60,10 +60,11 @@ final class ImportedValueFailureAnalyzer extends AbstractFailureAnalyzer<BindExc
 
   private boolean quotesImportedValue(BindException failure) {
     return environment instanceof ConfigurableEnvironment sources
+        && ImportedSecret.importer(sources).isPresent()
         && Stream.iterate(failure.getCause(), Objects::nonNull, Throwable::getCause)
             .limit(MAX_CAUSES)
             .map(Throwable::getMessage)
             .filter(Objects::nonNull)
-            .anyMatch(message -> ImportedSecret.isRevealedBy(message, sources));
+            .anyMatch(new HiddenValues(sources)::areQuotedBy);
   }
 }

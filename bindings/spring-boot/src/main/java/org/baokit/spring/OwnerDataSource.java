@@ -1,15 +1,17 @@
 package org.baokit.spring;
 
-import com.zaxxer.hikari.HikariConfig;
 import com.zaxxer.hikari.util.DriverDataSource;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.SQLException;
 import java.sql.Statement;
+import javax.sql.DataSource;
 import org.baokit.BaokitException;
-import org.baokit.BlockingKept;
+import org.baokit.KeptDataSource;
 import org.baokit.SecretValue;
+import org.springframework.beans.factory.BeanFactory;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
+import org.springframework.jdbc.datasource.SimpleDriverDataSource;
 
 /**
  * Opens connections that have switched to the tables' owner.
@@ -17,22 +19,18 @@ import org.springframework.jdbc.datasource.DelegatingDataSource;
  * <p>They aren't pooled, because such a session keeps its privileges after its user is revoked.
  */
 final class OwnerDataSource extends DelegatingDataSource {
-  private final BlockingKept credential;
+  private final KeptDataSource pool;
   private final String role;
-  private final HikariConfig pool;
 
-  OwnerDataSource(String url, HikariConfig pool, BlockingKept credential, String role) {
-    super(
-        new DriverDataSource(
-            url, pool.getDriverClassName(), pool.getDataSourceProperties(), null, null));
-    this.credential = credential;
+  OwnerDataSource(Target target, String role) {
+    super(target.driver());
+    this.pool = target.pool;
     this.role = role;
-    this.pool = pool;
   }
 
   @Override
   public Connection getConnection() throws SQLException {
-    try (SecretValue login = credential.current().getValue()) {
+    try (SecretValue login = pool.credential().current().getValue()) {
       return getConnection(login.exposeField("username"), login.exposeField("password"));
     } catch (BaokitException error) {
       throw new SQLException("no valid database credential: " + error.getMessage(), error);
@@ -54,7 +52,7 @@ final class OwnerDataSource extends DelegatingDataSource {
       connection.close();
       throw error;
     }
-    if (role.equals("none")) {
+    if (role.equals(OwnerRole.NONE)) {
       return connection;
     }
     try (PreparedStatement statement =
@@ -72,6 +70,40 @@ final class OwnerDataSource extends DelegatingDataSource {
               + "; make the user a member of that role",
           error.getSQLState(),
           error);
+    }
+  }
+
+  /** The pool whose credential and settings a tool uses, and the URL that it connects to. */
+  record Target(KeptDataSource pool, String url) {
+    /** Returns null if the tool doesn't log in with a kept credential. */
+    static Target find(DataSource chosen, BeanFactory beans) {
+      // Boot creates this for a property such as spring.flyway.url, if the tool has no user.
+      if (chosen instanceof SimpleDriverDataSource plain && plain.getUsername() == null) {
+        KeptDataSource pool = unwrap(beans.getBeanProvider(DataSource.class).getIfUnique());
+        return pool == null ? null : new Target(pool, plain.getUrl());
+      }
+      KeptDataSource pool = unwrap(chosen);
+      return pool == null ? null : new Target(pool, pool.getJdbcUrl());
+    }
+
+    private static KeptDataSource unwrap(DataSource source) {
+      try {
+        // Tracing libraries wrap the bean.
+        boolean isKept = source != null && source.isWrapperFor(KeptDataSource.class);
+        return isKept ? source.unwrap(KeptDataSource.class) : null;
+      } catch (SQLException error) {
+        return null;
+      }
+    }
+
+    private DataSource driver() {
+      if (url == null) {
+        throw new StartupException(
+            ClientSettings.OWNER_ROLE + " needs its own connections, but the pool has no jdbcUrl",
+            "set the pool's jdbcUrl");
+      }
+      return new DriverDataSource(
+          url, pool.getDriverClassName(), pool.getDataSourceProperties(), null, null);
     }
   }
 }

@@ -6,7 +6,10 @@ import org.springframework.boot.diagnostics.FailureAnalysis;
 import org.springframework.core.Ordered;
 import org.springframework.core.annotation.Order;
 
-/** A failure that stops the application's start, with advice. It never contains a secret. */
+/**
+ * A failure that stops the application's start or a refresh, with advice. It never contains a
+ * secret.
+ */
 final class StartupException extends RuntimeException {
   private static final long serialVersionUID = 1;
 
@@ -24,8 +27,9 @@ final class StartupException extends RuntimeException {
   }
 
   StartupException(String task, BaokitException cause, String advice) {
-    super("could not " + task + ": " + cause.getMessage(), cause);
-    this.description = getMessage().replace("; " + cause.getAdvice(), "");
+    super(
+        "could not " + task + ": " + cause.getMessage().replace(cause.getAdvice(), advice), cause);
+    this.description = getMessage().replace("; " + advice, "");
     this.advice = advice;
   }
 

@@ -8,10 +8,13 @@ import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
 import java.util.List;
 import java.util.Map;
+import java.util.stream.Stream;
+import org.baokit.KeptDataSource;
 import org.junit.jupiter.api.Test;
 import org.springframework.boot.context.properties.ConfigurationProperties;
 import org.springframework.boot.context.properties.EnableConfigurationProperties;
 import org.springframework.boot.json.JsonParserFactory;
+import org.springframework.context.ConfigurableApplicationContext;
 
 class ActuatorTest extends ApplicationFixture {
   private final HttpClient http = HttpClient.newHttpClient();
@@ -66,6 +69,69 @@ class ActuatorTest extends ApplicationFixture {
   }
 
   @Test
+  void envHidesTheClientsCredentials() throws Exception {
+    String login = Servers.singleUseLogin("masked", "path \"*\" { capabilities = [\"read\"] }");
+    String secretId = login.replaceAll("(?s).*secret-id=(\\S+).*", "$1");
+    variables.putAll(Map.of("INJECTED", secretId, "VAULT_TOKEN", MARKER));
+    serve(
+        login.replace(secretId, "${INJECTED}")
+            + """
+            shop.link=--baokit.secret-id=${INJECTED}
+            management.endpoint.env.show-values=always
+            """);
+    assertThat(get("env")).doesNotContain(secretId, MARKER).contains(Servers.OPENBAO);
+    assertThat(get("env/baokit.secret-id")).doesNotContain(secretId);
+  }
+
+  @Test
+  void shortValueHidesOnlyItselfAndPlaceholdersThatUseIt() throws Exception {
+    Servers.write("short", Map.of("retries", 3, "pin", "x7q"));
+    serve(
+        ROOT
+            + """
+            spring.config.import=baokit:secret/short
+            shop.title=visible-3
+            shop.key=${unset:default-3}
+            base=user:${pin}
+            shop.link=https://${base}@shop.example
+            management.endpoint.env.show-values=always
+            management.endpoint.configprops.show-values=always
+            """);
+    for (String endpoint : List.of("env", "configprops/shop")) {
+      assertThat(get(endpoint)).contains("visible-3", "default-3").doesNotContain("x7q");
+    }
+    assertThat(get("env/retries")).contains("******").doesNotContain("\"3\"");
+  }
+
+  @Test
+  void refreshReadsSecretsAgainAndLeavesPoolsAlone() throws Exception {
+    Servers.write("refreshed", Map.of("token", MARKER + "old", "same", "value"));
+    Servers.pool("migrations");
+    var context =
+        serve(
+            Servers.singleUseLogin("refreshed", "path \"*\" { capabilities = [\"read\"] }")
+                + """
+                spring.config.import=baokit:secret/refreshed
+                spring.datasource.hikari.pool-name=orders
+                migrations.jdbc-url=${spring.datasource.url}
+                shop.link=https://${token}@shop.example
+                management.endpoint.configprops.show-values=always
+                """,
+            SecondPool.class);
+    assertThat(status("health")).isEqualTo("UP");
+    Servers.write("refreshed", Map.of("token", MARKER + "new", "same", "value"));
+
+    assertThat(send("POST", "refresh")).isEqualTo("[\"token\"]");
+    assertThat(context.getEnvironment().getProperty("token")).isEqualTo(MARKER + "new");
+    assertThat(status("health")).isEqualTo("UP");
+    for (KeptDataSource pool : context.getBeansOfType(KeptDataSource.class).values()) {
+      pool.getConnection().close();
+    }
+    // Spring Cloud can't rebind a record, so it still has the old value.
+    assertThat(get("configprops")).contains("orders").doesNotContain(MARKER);
+  }
+
+  @Test
   void outageDegradesIndicatorButNotLiveness() throws Exception {
     try (Forwarder openbao = new Forwarder()) {
       serve(
@@ -89,18 +155,21 @@ class ActuatorTest extends ApplicationFixture {
     }
   }
 
-  private void serve(String properties) throws Exception {
+  private ConfigurableApplicationContext serve(String properties, Class<?>... others)
+      throws Exception {
     String web =
         """
         spring.main.web-application-type=servlet
         server.address=127.0.0.1
         server.port=0
-        management.endpoints.web.exposure.include=env,configprops,health
+        management.endpoints.web.exposure.include=env,configprops,health,refresh
         """;
-    port =
-        start(web + Servers.pool("web") + properties, Full.class, WithShop.class)
-            .getEnvironment()
-            .getProperty("local.server.port");
+    Class<?>[] sources =
+        Stream.concat(Stream.of(Full.class, WithShop.class), Stream.of(others))
+            .toArray(Class[]::new);
+    var context = start(web + Servers.pool("web") + properties, sources);
+    port = context.getEnvironment().getProperty("local.server.port");
+    return context;
   }
 
   private void awaitIndicator(String text) throws Exception {
@@ -117,8 +186,13 @@ class ActuatorTest extends ApplicationFixture {
   }
 
   private String get(String endpoint) throws Exception {
+    return send("GET", endpoint);
+  }
+
+  private String send(String method, String endpoint) throws Exception {
     HttpRequest request =
         HttpRequest.newBuilder(URI.create("http://127.0.0.1:" + port + "/actuator/" + endpoint))
+            .method(method, HttpRequest.BodyPublishers.noBody())
             .build();
     HttpResponse<String> response = http.send(request, HttpResponse.BodyHandlers.ofString());
     assertThat(response.statusCode()).isEqualTo(200);

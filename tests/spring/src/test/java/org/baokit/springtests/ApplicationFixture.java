@@ -48,7 +48,12 @@ abstract class ApplicationFixture {
   })
   static class Minimal {}
 
-  @EnableAutoConfiguration
+  /** Everything but Hibernate, which starts slowly. */
+  @EnableAutoConfiguration(
+      excludeName = {
+        "org.springframework.boot.autoconfigure.orm.jpa.HibernateJpaAutoConfiguration",
+        "org.springframework.boot.hibernate.autoconfigure.HibernateJpaAutoConfiguration"
+      })
   static class Full {}
 
   @BeforeEach
@@ -87,6 +92,8 @@ abstract class ApplicationFixture {
             .properties(
                 "spring.main.web-application-type=none",
                 "spring.main.banner-mode=off",
+                "spring.data.jpa.repositories.enabled=false",
+                "spring.liquibase.enabled=false",
                 "spring.flyway.enabled=false")
             .run("--spring.config.location=" + folder.toUri());
     return context;

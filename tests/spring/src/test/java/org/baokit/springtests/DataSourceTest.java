@@ -2,9 +2,16 @@ package org.baokit.springtests;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import com.zaxxer.hikari.HikariDataSource;
+import java.io.File;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.TimeUnit;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.baokit.BlockingClient;
 import org.baokit.BlockingKept;
@@ -13,11 +20,38 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.beans.factory.config.DestructionAwareBeanPostProcessor;
+import org.springframework.context.ApplicationContext;
 import org.springframework.jdbc.core.JdbcTemplate;
 
 class DataSourceTest extends ApplicationFixture {
-  private static final String FLYWAY =
-      "spring.flyway.enabled=true\nspring.flyway.locations=classpath:migrations\n";
+  static class UrlOnly implements Boot.ConnectionDetails {
+    @Override
+    public String getJdbcUrl() {
+      return Servers.DATABASE;
+    }
+
+    @Override
+    public String getUsername() {
+      return null;
+    }
+
+    @Override
+    public String getPassword() {
+      return null;
+    }
+  }
+
+  static class WithUser extends UrlOnly {
+    @Override
+    public String getUsername() {
+      return "postgres";
+    }
+
+    @Override
+    public String getPassword() {
+      return Servers.PASSWORD;
+    }
+  }
 
   static class ShutdownRecorder implements DestructionAwareBeanPostProcessor {
     final List<Object> closed = new ArrayList<>();
@@ -66,6 +100,14 @@ class DataSourceTest extends ApplicationFixture {
         .contains("could not obtain baokit.datasource.credential");
   }
 
+  @ParameterizedTest
+  @ValueSource(strings = {"division/db/app", "division/db/static-creds/app"})
+  void credentialsNestedMountIsAllowed(String path) {
+    // Only the server knows that nothing is mounted there.
+    assertThat(failure(ROOT + "baokit.datasource.credential=openbao+database://" + path))
+        .contains("MOUNT_NOT_FOUND");
+  }
+
   @Test
   void shutdownClosesPoolThenCredentialThenClient() throws Exception {
     Servers.write("ordered", Map.of("key", MARKER));
@@ -90,74 +132,77 @@ class DataSourceTest extends ApplicationFixture {
   }
 
   @Test
-  void flywayRunsAsOwnerOnItsOwnConnections() throws Exception {
-    var context =
-        start(
-            ROOT
-                + Servers.pool("flyway")
-                + FLYWAY
-                + "baokit.datasource.owner-role=app\nspring.datasource.hikari.maximum-pool-size=1",
-            Full.class);
-    assertThat(
-            Servers.SQL.queryForList(
-                "SELECT tableowner FROM pg_tables WHERE schemaname = 'public'", String.class))
-        .containsExactly("app", "app");
-    JdbcTemplate pool = new JdbcTemplate(context.getBean(DataSource.class));
-    assertThat(
-            pool.queryForObject(
-                "SELECT login = session_user AND current_user = session_user FROM migrated",
-                Boolean.class))
-        .isTrue();
-    context.close();
-    assertThat(Servers.users("flyway")).isEmpty();
+  void connectionDetailsWithoutUserSupplyTheUrl() throws Exception {
+    String properties = Servers.pool("details") + "spring.datasource.url=jdbc:postgresql:unused";
+    var context = start(ROOT + properties, Full.class, UrlOnly.class);
+    assertThat(List.of(sessionUser(context))).isEqualTo(Servers.users("details"));
   }
 
   @Test
-  void flywayNeedsEitherOwnerRoleOrItsOwnUser() throws Exception {
-    String properties = ROOT + Servers.pool("noowner") + FLYWAY;
-    assertThat(failure(properties, Full.class)).contains("set baokit.datasource.owner-role");
-    assertThat(
-            failure(
-                properties + "baokit.datasource.owner-role=app\nspring.flyway.user=x", Full.class))
-        .contains("spring.flyway.user conflicts");
+  void connectionDetailsWithUserReplaceTheCredential() throws Exception {
+    String properties = Servers.pool("container") + "spring.datasource.hikari.pool-name=own";
+    var context = start(ROOT + properties, Full.class, WithUser.class);
+    assertThat(sessionUser(context)).isEqualTo("postgres");
+    assertThat(context.getBean(HikariDataSource.class).getPoolName()).isEqualTo("own");
+    assertThat(Servers.users("container")).isEmpty();
+    assertThat(log()).contains("baokit.datasource.credential is not used");
   }
 
   @Test
-  void flywayMigratesThePoolsSchema() throws Exception {
-    Servers.SQL.execute("CREATE SCHEMA orders AUTHORIZATION app");
+  void emptyCredentialIsUnset() throws Exception {
+    String properties =
+        """
+        baokit.datasource.credential=
+        spring.datasource.username=postgres
+        spring.datasource.password=%s
+        """
+            .formatted(Servers.PASSWORD);
+    var context = start(ROOT + Servers.pool("empty") + properties, Full.class);
+    assertThat(sessionUser(context)).isEqualTo("postgres");
+  }
+
+  @Test
+  void emptyUsernameIsNoConflict() throws Exception {
+    var context = start(ROOT + Servers.pool("cleared") + "spring.datasource.username=");
+    assertThat(List.of(sessionUser(context))).isEqualTo(Servers.users("cleared"));
+  }
+
+  /** Uses another JVM, because a filtering class loader would only affect the conditions. */
+  @Test
+  void missingHikariGivesAnalysis() throws Exception {
+    String classPath =
+        Stream.of(System.getProperty("java.class.path").split(File.pathSeparator))
+            .filter(entry -> !entry.matches(".*(HikariCP|flyway|liquibase|spring-cloud).*\\.jar"))
+            .collect(Collectors.joining(File.pathSeparator));
+    Files.writeString(
+        folder.resolve("application.properties"),
+        ROOT + Servers.pool("nohikari") + "baokit.datasource.owner-role=app");
+    Path output = folder.resolve("output");
+    Process java =
+        new ProcessBuilder(
+                Path.of(System.getProperty("java.home"), "bin", "java").toString(),
+                "-XX:TieredStopAtLevel=1",
+                "-cp",
+                classPath,
+                "org.springframework.boot.SpringApplication",
+                "--spring.main.web-application-type=none",
+                "--spring.main.sources=" + Minimal.class.getName())
+            .directory(folder.toFile())
+            .redirectErrorStream(true)
+            .redirectOutput(output.toFile())
+            .start();
     try {
-      start(
-          ROOT
-              + Servers.pool("schema")
-              + FLYWAY
-              + "baokit.datasource.owner-role=app\nspring.datasource.hikari.schema=orders",
-          Full.class);
-      assertThat(
-              Servers.SQL.queryForList(
-                  "SELECT tableowner FROM pg_tables WHERE schemaname = 'orders'", String.class))
-          .containsExactly("app", "app");
+      assertThat(java.waitFor(3, TimeUnit.MINUTES)).isTrue();
     } finally {
-      Servers.SQL.execute("DROP SCHEMA orders CASCADE");
+      java.destroyForcibly();
     }
+    assertThat(Files.readString(output))
+        .containsSubsequence("needs HikariCP", "Action:", "com.zaxxer:HikariCP")
+        .doesNotContain("NoClassDefFoundError");
   }
 
-  @Test
-  void ownerRoleNoneKeepsUsersRole() throws Exception {
-    Servers.SQL.execute("CREATE SCHEMA own AUTHORIZATION app");
-    try {
-      start(
-          ROOT
-              + Servers.pool("own")
-              + FLYWAY
-              + "baokit.datasource.owner-role=none\nspring.flyway.schemas=own",
-          Full.class);
-      assertThat(
-              Servers.SQL.queryForList(
-                  "SELECT DISTINCT tableowner FROM pg_tables WHERE schemaname = 'own'",
-                  String.class))
-          .isEqualTo(Servers.users("own"));
-    } finally {
-      Servers.SQL.execute("DROP SCHEMA own CASCADE");
-    }
+  private static String sessionUser(ApplicationContext context) {
+    return new JdbcTemplate(context.getBean(DataSource.class))
+        .queryForObject("SELECT session_user", String.class);
   }
 }

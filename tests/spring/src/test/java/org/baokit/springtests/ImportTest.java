@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import java.net.InetAddress;
 import java.net.ServerSocket;
 import java.nio.file.Files;
+import java.nio.file.Path;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -76,6 +77,65 @@ class ImportTest extends ApplicationFixture {
             .getEnvironment();
     assertThat(environment.resolvePlaceholders("${a} ${b} ${c} ${plain.c}"))
         .isEqualTo("base eu prod base");
+  }
+
+  @Test
+  void severalImportsHaveTheOrderOfImportedFiles() throws Exception {
+    List<String> ascending = List.of("shared", "own", "shared/prod", "own/prod");
+    for (int rank = 0; rank < ascending.size(); rank++) {
+      // Each source competes for the keys of those above it.
+      Map<String, String> data = new HashMap<>();
+      StringBuilder file = new StringBuilder();
+      for (int key = rank; key < ascending.size(); key++) {
+        data.put("secret" + key, ascending.get(rank));
+        file.append("file%d=%s\n".formatted(key, ascending.get(rank)));
+      }
+      Servers.write(ascending.get(rank), data);
+      Files.writeString(
+          folder.resolve(ascending.get(rank).replace('/', '-') + ".properties"), file);
+    }
+    Environment environment =
+        start(
+                IMPORT
+                    + """
+                    shared.properties,own.properties,baokit:secret/shared,baokit:secret/own
+                    spring.profiles.active=prod
+                    """)
+            .getEnvironment();
+    for (int key = 0; key < ascending.size(); key++) {
+      assertThat(environment.getProperty("secret" + key))
+          .isEqualTo(environment.getProperty("file" + key))
+          .isEqualTo(ascending.get(key));
+    }
+  }
+
+  @Test
+  void guidesImportsHaveTheOrderOfSpringCloudVault() throws Exception {
+    Servers.write("application", Map.of("a", "1", "b", "1", "c", "1", "d", "1"));
+    Servers.write("application/prod", Map.of("b", "2", "c", "2", "d", "2"));
+    Servers.write("my-app", Map.of("c", "3", "d", "3"));
+    Servers.write("my-app/prod", Map.of("d", "4"));
+    String imports = Files.readString(Path.of("src/test/resources/vault-order.properties"));
+    Environment environment =
+        start(ROOT + imports + "spring.profiles.active=prod").getEnvironment();
+    assertThat(environment.resolvePlaceholders("${a}${b}${c}${d}")).isEqualTo("1234");
+  }
+
+  @Test
+  void nestedMountFailsWithAdviceThatWorks() throws Exception {
+    Servers.request(
+        "POST", "sys/mounts/division/kv", Map.of("type", "kv", "options", Map.of("version", "2")));
+    Servers.writeToNewMount("division/kv/data/app", Map.of("a", "nested"));
+    Servers.write("beside", Map.of("b", "flat"));
+    String imports = "spring.config.import=baokit:secret/beside,baokit:division/kv/app\n";
+    String advice = "baokit.allowed-mounts=division/kv,secret";
+    String narrow =
+        Servers.singleUseLogin("narrow", "path \"division/kv/*\" { capabilities = [\"read\"] }");
+    for (String login : List.of(ROOT, narrow)) {
+      assertThat(failure(login + imports)).containsSubsequence("Action:", advice);
+    }
+    assertThat(start(ROOT + imports + advice).getEnvironment().resolvePlaceholders("${a} ${b}"))
+        .isEqualTo("nested flat");
   }
 
   @Test
@@ -236,6 +296,16 @@ class ImportTest extends ApplicationFixture {
                 Minimal.class,
                 WithMail.class))
         .contains("visible");
+  }
+
+  @Test
+  void bindingFailureHidesShortValueButNotOthersThatContainIt() throws Exception {
+    Servers.write("brief", Map.of("pin", "x7q", "letter", "e"));
+    String imports = IMPORT + "baokit:secret/brief\nmail.port=";
+    for (String value : List.of("${pin}", "a${pin}b")) {
+      assertThat(failure(imports + value, Minimal.class, WithMail.class)).doesNotContain("x7q");
+    }
+    assertThat(failure(imports + "visible", Minimal.class, WithMail.class)).contains("visible");
   }
 
   @Test

@@ -2,6 +2,7 @@ package org.baokit.springtests;
 
 import java.util.List;
 import java.util.Map;
+import org.baokit.BaokitException;
 import org.baokit.BlockingClient;
 import org.baokit.Client;
 import org.springframework.jdbc.core.JdbcTemplate;
@@ -11,9 +12,9 @@ import org.springframework.jdbc.datasource.DriverManagerDataSource;
 final class Servers {
   static final String OPENBAO = System.getenv("TEST_OPENBAO");
   static final String DATABASE = System.getenv("TEST_DATABASE");
+  static final String PASSWORD = System.getenv("TEST_PASSWORD");
   static final JdbcTemplate SQL =
-      new JdbcTemplate(
-          new DriverManagerDataSource(DATABASE, "postgres", System.getenv("TEST_PASSWORD")));
+      new JdbcTemplate(new DriverManagerDataSource(DATABASE, "postgres", PASSWORD));
 
   private Servers() {}
 
@@ -28,6 +29,19 @@ final class Servers {
 
   static void write(String path, Map<String, ?> data) throws Exception {
     request("POST", "secret/data/" + path, Map.of("data", data));
+  }
+
+  /** Retries, because a new KVv2 mount rejects requests while it sets itself up. */
+  static void writeToNewMount(String path, Map<String, ?> data) throws Exception {
+    for (int attempt = 0; attempt < 100; attempt++) {
+      try {
+        request("POST", path, Map.of("data", data));
+        return;
+      } catch (BaokitException error) {
+        Thread.sleep(100);
+      }
+    }
+    request("POST", path, Map.of("data", data));
   }
 
   /**
@@ -70,7 +84,9 @@ final class Servers {
   }
 
   static List<String> users(String role) {
+    // OpenBao shortens the role's name in the user's.
+    String name = role.substring(0, Math.min(8, role.length()));
     return SQL.queryForList(
-        "SELECT rolname FROM pg_roles WHERE rolname LIKE ?", String.class, "v-%-" + role + "-%");
+        "SELECT rolname FROM pg_roles WHERE rolname LIKE ?", String.class, "v-%-" + name + "-%");
   }
 }
