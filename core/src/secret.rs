@@ -57,6 +57,10 @@ impl SecretValue {
 
     /// Deserializes the value into your own type, which may borrow strings instead of copying them.
     ///
+    /// `bao kv put` stores every value as a string, so a string is parsed if the type needs a number or a boolean, also
+    /// in a map key. It must be written as in JSON: `4`, `-0.5` or `true`, but not `04` or `yes`. This doesn't work
+    /// inside `#[serde(flatten)]`, or enums that are untagged or have a `tag`: serde buffers them without their types.
+    ///
     /// ```
     /// # use baokit_core::SecretValue;
     /// #[derive(Debug, serde::Deserialize)]
@@ -66,7 +70,7 @@ impl SecretValue {
     /// }
     ///
     /// # fn main() -> baokit_core::Result<()> {
-    /// let value = SecretValue::from(serde_json::json!({"user": "app", "port": 5432}));
+    /// let value = SecretValue::from(serde_json::json!({"user": "app", "port": "5432"}));
     /// let database: Database<'_> = value.deserialize()?;
     /// assert_eq!((database.user, database.port), ("app", 5432));
     ///

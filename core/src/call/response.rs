@@ -302,10 +302,7 @@ impl ServerResponse {
         if !self.is_success() {
             return Err(self.into_error(spec));
         }
-        self.parse(spec, |mut document| {
-            let mut data = document.object("data")?;
-            data.has(name).then(|| data.take(name))?.deserialize().ok()
-        })
+        self.parse(spec, |mut document| document.object("data")?.get(name))
     }
 
     /// Returns the keys of a list response. OpenBao returns 404 for an empty list.

@@ -1,5 +1,5 @@
-//! Deserializes a secret into the caller's type. serde_json's errors quote the value, so these name only the field and
-//! the expected type.
+//! Deserializes a secret into the caller's type. Unlike serde_json, it parses numbers and booleans from strings, and its
+//! errors name the field and the expected type instead of quoting the value.
 
 use std::iter::Enumerate;
 use std::{fmt, slice};
@@ -15,11 +15,11 @@ use super::pointer_to;
 use crate::error::{Code, Error, Result};
 
 pub(super) fn deserialize<'a, T: Deserialize<'a>>(value: &'a Value) -> Result<T> {
-    T::deserialize(value).map_err(|_| {
-        // Deserialize again to get an error that doesn't quote the value.
-        let mismatch = T::deserialize(Reader(value)).err().unwrap_or_else(Mismatch::rejected);
-        let location = if mismatch.pointer.is_empty() { "".into() } else { format!(" at '{}'", mismatch.pointer) };
-        Error::new(Code::WrongType).because(format!("the value{location} does not fit: {}", mismatch.reason))
+    T::deserialize(Reader(value)).map_err(|Mismatch { pointer, reason, .. }| {
+        let location = if pointer.is_empty() { pointer } else { format!(" at '{pointer}'") };
+        Error::new(Code::WrongType)
+            .because(format!("the value{location} does not fit: {reason}"))
+            .with_advice("correct the stored value, or change the target type")
     })
 }
 
@@ -29,11 +29,16 @@ pub(super) fn deserialize<'a, T: Deserialize<'a>>(value: &'a Value) -> Result<T>
 struct Mismatch {
     pointer: String,
     reason: String,
+    names_key: bool,
 }
 
 impl Mismatch {
     fn new(reason: String) -> Self {
-        Self { pointer: String::new(), reason }
+        Self { pointer: String::new(), reason, names_key: false }
+    }
+
+    fn expected(expected: &dyn Expected) -> Self {
+        Self::new(format!("{expected} is expected"))
     }
 
     fn rejected() -> Self {
@@ -42,6 +47,10 @@ impl Mismatch {
 
     fn inside(self, name: &str) -> Self {
         Self { pointer: pointer_to(name, &self.pointer), ..self }
+    }
+
+    fn in_key(self, name: &str) -> Self {
+        if self.names_key { self } else { Self::new(format!("its key '{name}' is invalid: {}", self.reason)) }
     }
 }
 
@@ -52,7 +61,15 @@ impl de::Error for Mismatch {
     }
 
     fn invalid_type(_: Unexpected<'_>, expected: &dyn Expected) -> Self {
-        Self::new(format!("{expected} is expected"))
+        Self::expected(expected)
+    }
+
+    fn invalid_value(_: Unexpected<'_>, expected: &dyn Expected) -> Self {
+        Self::expected(expected)
+    }
+
+    fn invalid_length(_: usize, expected: &dyn Expected) -> Self {
+        Self::expected(expected)
     }
 
     fn unknown_variant(_: &str, expected: &'static [&'static str]) -> Self {
@@ -60,7 +77,7 @@ impl de::Error for Mismatch {
     }
 
     fn unknown_field(name: &str, _: &'static [&'static str]) -> Self {
-        Self::new(format!("the target type has no field '{name}'"))
+        Self { names_key: true, ..Self::new(format!("the target type has no field '{name}'")) }
     }
 
     fn missing_field(name: &'static str) -> Self {
@@ -68,11 +85,40 @@ impl de::Error for Mismatch {
     }
 }
 
-/// Deserializes as serde_json does, but with errors that don't quote the value.
+/// Implements the methods for booleans and numbers. If `self.text()` returns a string, they parse it as JSON.
+macro_rules! parse_scalars {
+    () => {
+        parse_scalars! {
+            deserialize_bool visit_bool, deserialize_f32 visit_f32, deserialize_f64 visit_f64,
+            deserialize_i8 visit_i8, deserialize_i16 visit_i16, deserialize_i32 visit_i32, deserialize_i64 visit_i64,
+            deserialize_u8 visit_u8, deserialize_u16 visit_u16, deserialize_u32 visit_u32, deserialize_u64 visit_u64,
+            deserialize_i128 visit_i128, deserialize_u128 visit_u128
+        }
+    };
+    ($($method:ident $visit:ident),+) => {$(
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Mismatch> {
+            match self.text().map(serde_json::from_str) {
+                Some(Ok(scalar)) => visitor.$visit(scalar),
+                Some(Err(_)) => Err(Mismatch::expected(&visitor)),
+                None => self.deserialize_any(visitor),
+            }
+        }
+    )+};
+}
+
+/// Deserializes a value.
 struct Reader<'a>(&'a Value);
+
+impl Reader<'_> {
+    fn text(&self) -> Option<&str> {
+        self.0.as_str()
+    }
+}
 
 impl<'de> Deserializer<'de> for Reader<'de> {
     type Error = Mismatch;
+
+    parse_scalars!();
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Mismatch> {
         match self.0 {
@@ -84,13 +130,71 @@ impl<'de> Deserializer<'de> for Reader<'de> {
                 (None, None) => visitor.visit_f64(number.as_f64().unwrap_or_default()),
             },
             Value::String(text) => visitor.visit_borrowed_str(text),
-            Value::Array(items) => visitor.visit_seq(Items(items.iter().enumerate())),
+            Value::Array(items) => {
+                let mut rest = Items(items.iter().enumerate());
+                let value = visitor.visit_seq(&mut rest)?;
+                match rest.0.next() {
+                    Some((length, _)) => Err(Mismatch::new(format!("an array of length {length} is expected"))),
+                    None => Ok(value),
+                }
+            }
             Value::Object(map) => visitor.visit_map(Fields { rest: map.iter(), next: None }),
         }
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Mismatch> {
         if self.0.is_null() { visitor.visit_none() } else { visitor.visit_some(self) }
+    }
+
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Mismatch> {
+        // Only serde_json can create its `RawValue`.
+        if name.starts_with("$serde_json::") {
+            return self.0.deserialize_newtype_struct(name, visitor).map_err(|_| Mismatch::rejected());
+        }
+        visitor.visit_newtype_struct(self)
+    }
+
+    fn deserialize_enum<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        _: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Mismatch> {
+        match self.0 {
+            Value::String(text) => visitor.visit_enum(BorrowedStrDeserializer::new(text)),
+            Value::Object(map) if map.len() != 1 => Err(Mismatch::expected(&"an object with one key")),
+            Value::Object(map) => {
+                visitor.visit_enum(MapAccessDeserializer::new(Fields { rest: map.iter(), next: None }))
+            }
+            _ => self.deserialize_any(visitor),
+        }
+    }
+
+    forward_to_deserialize_any! {
+        char str string bytes byte_buf unit unit_struct seq tuple tuple_struct map struct identifier ignored_any
+    }
+}
+
+/// Deserializes a key of an object.
+struct Key<'a>(&'a str);
+
+impl Key<'_> {
+    fn text(&self) -> Option<&str> {
+        Some(self.0)
+    }
+}
+
+impl<'de> Deserializer<'de> for Key<'de> {
+    type Error = Mismatch;
+
+    parse_scalars!();
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Mismatch> {
+        visitor.visit_borrowed_str(self.0)
+    }
+
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Mismatch> {
+        visitor.visit_some(self)
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &'static str, visitor: V) -> Result<V::Value, Mismatch> {
@@ -103,18 +207,11 @@ impl<'de> Deserializer<'de> for Reader<'de> {
         _: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Mismatch> {
-        match self.0 {
-            Value::String(text) => visitor.visit_enum(BorrowedStrDeserializer::new(text)),
-            Value::Object(map) => {
-                visitor.visit_enum(MapAccessDeserializer::new(Fields { rest: map.iter(), next: None }))
-            }
-            _ => self.deserialize_any(visitor),
-        }
+        visitor.visit_enum(BorrowedStrDeserializer::new(self.0))
     }
 
     forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf unit unit_struct seq tuple
-        tuple_struct map struct identifier ignored_any
+        char str string bytes byte_buf unit unit_struct seq tuple tuple_struct map struct identifier ignored_any
     }
 }
 
@@ -140,7 +237,7 @@ impl<'de> MapAccess<'de> for Fields<'de> {
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Mismatch> {
         self.next = self.rest.next();
         let Some((name, _)) = self.next else { return Ok(None) };
-        seed.deserialize(BorrowedStrDeserializer::new(name)).map(Some)
+        seed.deserialize(Key(name)).map(Some).map_err(|mismatch| mismatch.in_key(name))
     }
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Mismatch> {

@@ -88,7 +88,7 @@ fn type_error_names_field_but_never_value() {
     };
     assert_eq!(with("user", json!(4242)), " at '/user' does not fit: a string is expected");
     assert_eq!(with("ports", json!([1, CANARY])), " at '/ports/1' does not fit: u16 is expected");
-    assert_eq!(with("ports", json!([424242])), " at '/ports/0' does not fit: the target type rejects it");
+    assert_eq!(with("ports", json!([424242])), " at '/ports/0' does not fit: u16 is expected");
     assert_eq!(with("mode", json!(CANARY)), " at '/mode' does not fit: one of plain, tls is expected");
     assert_eq!(with("mode", json!({"tls": {}})), " at '/mode/tls' does not fit: the field 'name' is missing");
     assert_eq!(
@@ -100,11 +100,79 @@ fn type_error_names_field_but_never_value() {
         with("addresses", json!({"a/b": CANARY})),
         " at '/addresses/a~1b' does not fit: the target type rejects it"
     );
-    assert_eq!(with("shape", json!([1, 2, 4242])), " does not fit: the target type rejects it");
+    assert_eq!(with("shape", json!([1, 2, 4242])), " at '/shape' does not fit: an array of length 2 is expected");
+    assert_eq!(with("shape", json!([1])), " at '/shape' does not fit: a tuple of size 2 is expected");
+    assert_eq!(
+        with("mode", json!({"plain": null, "tls": {"name": CANARY}})),
+        " at '/mode' does not fit: an object with one key is expected"
+    );
     assert_eq!(with("pasword", json!(CANARY)), " does not fit: the target type has no field 'pasword'");
     assert_eq!(type_error::<Config>(json!({"password": CANARY})), " does not fit: the field 'user' is missing");
     assert_eq!(type_error::<Config>(json!(CANARY)), " does not fit: struct Config is expected");
     assert_eq!(type_error::<u16>(json!(CANARY)), " does not fit: u16 is expected");
+}
+
+#[test]
+fn numbers_and_booleans_are_parsed_from_strings() {
+    #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+    struct Id(i8);
+
+    #[derive(Debug, PartialEq, Deserialize)]
+    enum Retry {
+        After(f32),
+    }
+
+    #[derive(Debug, PartialEq, Deserialize)]
+    struct Service {
+        workers: u32,
+        debug: bool,
+        ratio: Option<f64>,
+        serial: u128,
+        pin: String,
+        any: Value,
+        retry: Retry,
+        shards: BTreeMap<Id, Vec<(u16, bool)>>,
+    }
+
+    let value = SecretValue::from(json!({
+        "workers": "4", "debug": "true", "ratio": "-0.5", "serial": u128::MAX.to_string(), "pin": "42", "any": "7",
+        "retry": {"After": "2"}, "shards": {"-1": [["80\n", "false"], [443, true]]},
+    }));
+    let expected = Service {
+        workers: 4,
+        debug: true,
+        ratio: Some(-0.5),
+        serial: u128::MAX,
+        pin: "42".to_owned(),
+        any: json!("7"),
+        retry: Retry::After(2.0),
+        shards: BTreeMap::from([(Id(-1), vec![(80, false), (443, true)])]),
+    };
+    assert_eq!(value.deserialize::<Service>().unwrap(), expected);
+    assert_eq!(Secret::new(1, "4").deserialize::<u8>().unwrap(), 4);
+}
+
+#[test]
+fn ambiguous_or_out_of_range_string_is_rejected() {
+    for text in ["", "424242", "-4242", "4242.5", "04242", "0x4242", "4242s", "null", "[4242]", CANARY] {
+        assert_eq!(type_error::<Option<u16>>(json!(text)), " does not fit: u16 is expected", "{text}");
+    }
+    for text in ["1", "yes", "True"] {
+        assert_eq!(type_error::<bool>(json!(text)), " does not fit: a boolean is expected", "{text}");
+    }
+    for text in ["NaN", "inf", "1e4242"] {
+        assert_eq!(type_error::<f64>(json!(text)), " does not fit: f64 is expected", "{text}");
+    }
+    let error = SecretValue::from("four").deserialize::<u8>().unwrap_err();
+    assert_eq!(error.advice(), "correct the stored value, or change the target type");
+}
+
+#[test]
+fn map_with_integer_keys_is_blamed_only_for_its_own_errors() {
+    let error = |value| type_error::<(HashMap<u32, f64>, u16)>(value);
+    assert_eq!(error(json!([{"3": 0.5}, CANARY])), " at '/1' does not fit: u16 is expected");
+    assert_eq!(error(json!([{"3": CANARY}, 1])), " at '/0/3' does not fit: f64 is expected");
+    assert_eq!(error(json!([{"x": 4242}, 1])), " at '/0' does not fit: its key 'x' is invalid: u32 is expected");
 }
 
 #[test]
