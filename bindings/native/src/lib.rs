@@ -146,6 +146,10 @@
 //! # drop(rustls::ServerConfig::builder());
 //! ```
 //!
+//! Cargo unifies features, so baokit also enables rustls in the application's reqwest 0.13. Unless that uses
+//! `native-tls`, `reqwest::Client::new()` then needs the system's CA certificates, even for plain HTTP. With `ring`
+//! alone, it also panics until a provider is installed.
+//!
 //! # Logs
 //!
 //! baokit logs to `tracing`, or to `log` if no subscriber is set: warnings about settings, and one debug event for each

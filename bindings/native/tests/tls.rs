@@ -240,6 +240,13 @@ fn first_client_installs_default_provider() {
     });
 }
 
+/// baokit enables TLS in the application's reqwest too, which then panics unless it has a provider.
+#[cfg(feature = "aws-lc-rs")]
+#[test]
+fn reqwest_works_before_the_first_client() {
+    in_child_process("reqwest_works_before_the_first_client", || drop(reqwest::Client::new()));
+}
+
 /// With both features enabled, the application uses ring and the client uses aws-lc-rs.
 #[test]
 fn preinstalled_provider_is_kept() {
