@@ -35,6 +35,27 @@ impl Client {
     /// # }
     /// ```
     ///
+    /// # Synchronous applications
+    /// The task runs on the current runtime, which must keep running. A current-thread runtime is idle outside
+    /// `block_on`, so create one with a worker thread, and hold it for as long as the handle:
+    ///
+    /// ```
+    /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let server = baokit_devserver::DevServer::start_blocking()?;
+    /// # let builder = baokit::Client::builder().url(server.url()).token(server.root_token());
+    /// # let client = builder.allowed_mounts(["secret"]).build()?;
+    /// let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+    /// # runtime.block_on(client.write("openbao+kv2://secret/db#password", "one"))?;
+    /// let database = runtime.block_on(client.keep("openbao+kv2://secret/db"))?;
+    /// assert_eq!(database.current()?.expose_field("password")?, "one"); // from any thread
+    /// runtime.block_on(database.close());
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// If the runtime is idle or has shut down, [`current`](baokit_core::Kept::current) logs a warning, and later fails
+    /// with [`Code::CredentialExpired`]. Both name the cause.
+    ///
     /// # Errors
     /// Those of [`lease`](baokit_core::Client::lease) or [`read`](baokit_core::Client::read).
     pub async fn keep(&self, uri: impl AsRef<str>) -> Result<Kept> {
@@ -53,7 +74,8 @@ impl Client {
 /// A credential that the client keeps valid. Clones are the same handle: closing one closes all.
 ///
 /// `current`, `refresh` and `close` come from [`baokit_core::Kept`] through `Deref`. Call `close` before the runtime
-/// shuts down: dropping the handle also revokes its leases, but doesn't wait for that.
+/// shuts down. Dropping the last handle leaves the revocation to the background task, so at the end of `main` the
+/// leases usually remain until they expire.
 #[derive(Clone)]
 pub struct Kept(Arc<Shared>);
 

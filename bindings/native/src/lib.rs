@@ -61,6 +61,7 @@
 //! | the full KVv2 API by mount and path: `cas`, subkeys, `metadata_cas`, detailed lists, scans, mount configuration | [`Client::kv2`], [`Kv2`] |
 //! | caching | [`Builder::cache`], [`CacheConfig`], [`Client::cache_metrics`]; per caller: [`Partition`] |
 //! | database credentials that stay valid | [`Client::keep`], [`Kept`]; by hand: [`lease`](baokit_core::Client::lease) |
+//! | … without an async `main` | "Synchronous applications" under [`Client::keep`] |
 //! | certificates that stay valid | [`Client::keep_certificate`], [`Kept::resolver`], [`Kept::write_pem`] |
 //! | encrypt and sign | [`transit`](baokit_core::Client::transit), [`Transit`] |
 //! | other dynamic secrets and their leases | [`Client::request`], [`Reply`]; [`Sys::renew_lease`], [`Sys::revoke_lease`], [`Sys::lookup_lease`] |

@@ -1,5 +1,6 @@
 //! Credentials that stay valid. [`crate::session::kept::upkeep`] decides what to do, and this module runs it.
 
+mod background;
 mod jobs;
 
 use std::fmt;
@@ -75,7 +76,8 @@ impl<H: Host + Clone> Client<H> {
 
 /// A credential that the client keeps valid. See [`Client::keep`].
 ///
-/// Dropping it is like [`Kept::close`], but doesn't wait for the revocation.
+/// Dropping it closes it, but leaves the revocation to the background task. If the process exits first, the leases
+/// remain until they expire, so call [`Kept::close`] on shutdown.
 pub struct Kept<H> {
     task: Task<H>,
     is_closed: AtomicBool,
@@ -89,9 +91,18 @@ impl<H: Host + Clone> Kept<H> {
     /// or after a suspension; the upkeep's last error if retrying can't fix it, such as
     /// [`SecretDeleted`](Code::SecretDeleted); [`ClientClosed`](Code::ClientClosed). The upkeep continues after an
     /// error, and [`Kept::refresh`] waits for it.
+    ///
+    /// If [`Kept::upkeep`] was dropped or is no longer polled, `CredentialExpired` names that cause. A KVv2 secret then
+    /// fails with it too, once its next read is overdue.
     pub fn current(&self) -> Result<Arc<KeptValue>> {
         let now = self.task.now();
-        self.task.entry.with(|state| self.if_closed(&state.upkeep).unwrap_or_else(|| state.upkeep.current(now)))
+        let value = |upkeep: &Upkeep, stall| self.if_closed(upkeep).unwrap_or_else(|| upkeep.current(now, stall));
+        let on_time = self.task.entry.with(|state| (!state.upkeep.is_overdue(now)).then(|| value(&state.upkeep, None)));
+        on_time.unwrap_or_else(|| {
+            // Timers stop while the system sleeps, so the background task may only need a wakeup.
+            let stall = self.task.wake_background(now);
+            self.task.entry.with(|state| value(&state.upkeep, stall))
+        })
     }
 
     /// Makes this handle's calls use the configured timeout instead of that of the call that created it. It is public
@@ -185,16 +196,7 @@ impl<H: Host + Clone> Kept<H> {
     pub fn upkeep(&self) -> impl Future<Output = ()> + use<H> {
         let Task { client, entry } = &self.task;
         // Other handles depend on it, so use the configured deadline instead of this caller's.
-        let task = Task { client: client.timeout(client.settings.deadline()), entry: entry.clone() };
-        async move {
-            if task.entry.with(|state| std::mem::replace(&mut state.has_runner, true)) {
-                return;
-            }
-            let _stop =
-                OnDrop(|| task.entry.with(|state| (state.has_runner, state.upkeep.has_changed) = (false, true)));
-            let is_finished = |upkeep: &mut Upkeep, now| upkeep.is_finished(now).then_some(Ok(()));
-            let _ = task.run_until(Role::Runner, Duration::MAX, is_finished).await;
-        }
+        Task { client: client.timeout(client.settings.deadline()), entry: entry.clone() }.into_background()
     }
 }
 

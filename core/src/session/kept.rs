@@ -3,6 +3,7 @@
 mod orphans;
 pub(crate) mod upkeep;
 mod value;
+pub(crate) mod watchdog;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -17,6 +18,7 @@ use crate::uri::{EngineUri, SecretUri};
 use orphans::OrphanBudgets;
 use upkeep::Upkeep;
 pub use value::{ChangeReason, KeptValue};
+use watchdog::Watchdog;
 
 /// Where a kept value comes from.
 #[derive(Debug)]
@@ -71,6 +73,7 @@ pub(crate) struct State {
     pub upkeep: Upkeep,
     /// Whether a background task runs the jobs. If not, the callers that wait for a value do.
     pub has_runner: bool,
+    pub watchdog: Watchdog,
     /// Whether a lease that closing didn't revoke was reported.
     pub has_warned: bool,
 }
@@ -106,7 +109,7 @@ impl KeptEntries {
     pub fn open(&mut self, source: Source, rules: Rules, now: Duration) -> Arc<Entry> {
         let (entry, handles) = self.open.entry(source.key()).or_insert_with_key(|key| {
             let upkeep = Upkeep::new(source.uri(), source.creates(), rules, self.orphans.of(key, now));
-            let state = State { upkeep, has_runner: false, has_warned: false };
+            let state = State { upkeep, has_runner: false, watchdog: Watchdog::default(), has_warned: false };
             (Arc::new(Entry { source, state: Mutex::new(state), changed: Event::new() }), 0)
         });
         *handles += 1;

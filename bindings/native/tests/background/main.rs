@@ -8,5 +8,6 @@
 mod observe;
 #[path = "../support/mod.rs"]
 mod support;
+mod synchronous;
 #[cfg(feature = "service")]
 mod token_upkeep;

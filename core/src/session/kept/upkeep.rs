@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use super::orphans::OrphanBudget;
 use super::value::{ChangeReason, KeptValue};
+use super::watchdog::Stall;
 use crate::error::{Code, Error, Family, Result};
 use crate::host::Now;
 use crate::rules::{Rule, Rules};
@@ -179,10 +180,22 @@ impl Upkeep {
     }
 
     /// Returns the value if it is valid, or else the reason why there is none.
-    pub fn current(&mut self, now: Duration) -> Result<Arc<KeptValue>> {
-        // Timers stop while the system sleeps, so wake the background task if it is late.
-        self.has_changed |= self.has_work(now.saturating_sub(SECOND));
-        self.valid(now).map(|held| held.value.clone()).ok_or_else(|| self.no_value())
+    pub fn current(&self, now: Duration, stall: Option<Stall>) -> Result<Arc<KeptValue>> {
+        // A deletion or a denial must not turn into an error that pools ignore.
+        let is_final = self.is_closed || self.failure.as_ref().is_some_and(|failure| !is_transient(&failure.error));
+        match (self.valid(now), stall) {
+            (None, _) if is_final => Err(self.no_value()),
+            // Without upkeep, a value that never expires would be served forever.
+            (Some(Held { expires_at: Duration::MAX, .. }), Some(stall @ (Stall::Idle | Stall::Stopped)))
+            | (None, Some(stall)) => Err(stall.error().about(self.name.clone())),
+            (Some(held), _) => Ok(held.value.clone()),
+            (None, None) => Err(self.no_value()),
+        }
+    }
+
+    /// Returns `true` if a job should have started a while ago.
+    pub fn is_overdue(&self, now: Duration) -> bool {
+        !self.is_closed && self.has_work(now.saturating_sub(SECOND))
     }
 
     fn no_value(&self) -> Error {

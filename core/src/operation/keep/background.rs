@@ -1,0 +1,51 @@
+//! The background task of a kept credential, and the check that it still runs.
+
+use std::future::poll_fn;
+use std::pin::pin;
+use std::task::Waker;
+use std::time::Duration;
+
+use super::{OnDrop, Role, Task};
+use crate::host::{Host, Notice};
+use crate::session::kept::upkeep::Upkeep;
+use crate::session::kept::watchdog::Stall;
+
+impl<H: Host + Clone> Task<H> {
+    /// Returns the background task. See [`super::Kept::upkeep`].
+    pub(super) fn into_background(self) -> impl Future<Output = ()> {
+        // Count it now, because an idle runtime may never poll it.
+        self.entry.with(|state| state.watchdog.task_created());
+        let entry = self.entry.clone();
+        let counted = OnDrop(move || entry.with(|state| state.watchdog.task_dropped()));
+        async move {
+            let (_counted, entry) = (counted, &self.entry);
+            if entry.with(|state| std::mem::replace(&mut state.has_runner, true)) {
+                return;
+            }
+            let _stop = OnDrop(|| entry.with(|state| (state.has_runner, state.upkeep.has_changed) = (false, true)));
+            let is_finished = |upkeep: &mut Upkeep, now| upkeep.is_finished(now).then_some(Ok(()));
+            let mut jobs = pin!(self.run_until(Role::Runner, Duration::MAX, is_finished));
+            poll_fn(|context| {
+                entry.with(|state| state.watchdog.task_polled(context.waker()));
+                jobs.as_mut().poll(context).map(drop)
+            })
+            .await;
+        }
+    }
+
+    /// Wakes the background task because work is overdue. If the task has stalled, warns once and returns the stall.
+    pub(super) fn wake_background(&self, now: Duration) -> Option<Stall> {
+        let (stall, waker) = self.entry.with(|state| {
+            state.upkeep.has_changed = true;
+            state.watchdog.overdue(now)
+        });
+        // A task that is in the middle of a request doesn't listen for changes.
+        waker.filter(|_| self.client.host.wakes_across_tasks()).into_iter().for_each(Waker::wake);
+        let stall = stall?;
+        if self.entry.with(|state| state.watchdog.should_warn()) {
+            let (uri, error) = (self.entry.source.uri(), stall.error().to_string());
+            self.client.host.notice(&Notice::UpkeepFailed { name: self.client.shared.name(&uri), error: &error });
+        }
+        Some(stall)
+    }
+}

@@ -1,0 +1,89 @@
+//! Detects that a credential's background task no longer runs, because its runtime has shut down or is idle.
+//!
+//! Overdue work alone proves nothing: after a suspension, the task is late but about to run. So a caller that finds
+//! overdue work wakes the task, and the task counts as idle only if it still isn't polled.
+
+use std::task::Waker;
+use std::time::Duration;
+
+use crate::error::{Code, Error};
+
+/// How long a task may take to react to a wakeup.
+const GRACE: Duration = Duration::from_secs(5);
+
+/// Why overdue work isn't being done.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Stall {
+    /// The task has missed one wakeup. The process may have been suspended again right after it.
+    Suspected,
+    /// The task has missed several wakeups in a row.
+    Idle,
+    /// The task was dropped.
+    Stopped,
+}
+
+impl Stall {
+    /// Returns the error that reports the stall. Pools treat its code as temporary, and keep their last password.
+    pub fn error(self) -> Error {
+        let reason = match self {
+            Self::Suspected | Self::Idle => "its background task isn't being run: the runtime is idle or blocked",
+            Self::Stopped => "its background task has stopped: the runtime has shut down",
+        };
+        Error::new(Code::CredentialExpired).because(reason).with_advice(
+            "call keep on a runtime that keeps running; in synchronous Rust, hold a multi-thread runtime for as long \
+             as the handle",
+        )
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Watchdog {
+    /// The number of background tasks that exist. `None` if there never was one, as on Workers.
+    tasks: Option<usize>,
+    waker: Option<Waker>,
+    /// The last wakeup that the task hasn't reacted to.
+    woken_at: Option<Duration>,
+    missed_wakeups: u8,
+    has_warned: bool,
+}
+
+impl Watchdog {
+    pub fn task_created(&mut self) {
+        *self.tasks.get_or_insert(0) += 1;
+    }
+
+    pub fn task_dropped(&mut self) {
+        self.tasks = self.tasks.map(|tasks| tasks.saturating_sub(1));
+        // The waker may own the task, which owns this state.
+        self.waker.take_if(|_| self.tasks == Some(0));
+    }
+
+    /// Records that the task that runs the jobs is being polled.
+    pub fn task_polled(&mut self, waker: &Waker) {
+        *self = Self { tasks: self.tasks, waker: Some(waker.clone()), ..Self::default() };
+    }
+
+    /// Records that a caller has found overdue work. Returns the stall, if there is one, and a waker that the caller
+    /// must wake after it has released the lock.
+    pub fn overdue(&mut self, now: Duration) -> (Option<Stall>, Option<Waker>) {
+        match self.tasks {
+            None => return (None, None),
+            Some(0) => return (Some(Stall::Stopped), None),
+            Some(_) => {}
+        }
+        if now.saturating_sub(*self.woken_at.get_or_insert(now)) >= GRACE {
+            (self.woken_at, self.missed_wakeups) = (Some(now), self.missed_wakeups.saturating_add(1));
+        }
+        let stall = match self.missed_wakeups {
+            0 => None,
+            1 => Some(Stall::Suspected),
+            _ => Some(Stall::Idle),
+        };
+        (stall, self.waker.take())
+    }
+
+    /// Returns `true` once for each stall.
+    pub fn should_warn(&mut self) -> bool {
+        !std::mem::replace(&mut self.has_warned, true)
+    }
+}
