@@ -41,7 +41,7 @@ groups:
         annotations:
           summary: The cluster loses its quorum if one more node fails
       - alert: OpenBaoAuditFails
-        expr: increase(vault_audit_log_request_failure[5m]) + increase(vault_audit_log_response_failure[5m]) > 0
+        expr: increase(vault_audit_log_request_failure[5m]) > 0 or increase(vault_audit_log_response_failure[5m]) > 0
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} can't write its audit log and is rejecting requests: check the disk"

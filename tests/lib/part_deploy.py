@@ -17,6 +17,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+import alerts
 import built
 import tools
 from children import ROOT, CannotRun, run, server
@@ -31,7 +32,7 @@ LIMIT = 60
 
 
 def deploy(part: Part) -> None:
-    """lints the files in examples/deploy, and starts a real OpenBao with each server configuration"""
+    """lints the files in examples/deploy, tests the alerts, and starts a real OpenBao with each server configuration"""
     folder = tools.python_packages(PINNED / "requirements-lint.txt")
     packages = {"PYTHONPATH": str(folder)}
     # DL3064 mistakes SECRETS_API_REQUIRE_AUTH for a secret.
@@ -39,6 +40,7 @@ def deploy(part: Part) -> None:
     validate = [sys.executable, "-m", "kubernetes_validate", "--strict"]
     part.check("kubernetes-validate", [*validate, DEPLOY / "kubernetes.yaml"], env=packages)
     part.check("compose config", [*_compose(), "--file", DEPLOY / "compose.yaml", "config", "--quiet"])
+    alerts.check(part)
     tools.system_package("openssl", "openssl")
     if not part.check("tests/openbao/fetch", ["tests/openbao/fetch", "2.7.2"]):
         return
