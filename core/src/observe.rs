@@ -4,6 +4,8 @@
 //! [`Outcome::attributes`] follow OpenTelemetry's conventions, so an adapter only passes them on.
 //! [`Client::stats`](crate::Client::stats) returns counters that need no observer.
 
+#[doc(hidden)]
+pub mod metrics;
 mod recorder;
 mod scope;
 mod span;

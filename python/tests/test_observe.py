@@ -155,7 +155,7 @@ def test_exception_of_signal_handler_reaches_caller(silent: Silent) -> None:
             client.lookup_self()
     finally:
         signal.signal(signal.SIGUSR1, previous)
-    assert [outcome.error for _, outcome, _ in recorder.take(2)] == ["CANCELLED"] * 2
+    assert [(outcome.error, outcome.attributes) for _, outcome, _ in recorder.take(2)] == [(None, {"baokit.cancelled": 1})] * 2
 
 
 def with_threads(env: dict[str, str], observer: Recorder) -> None:
@@ -215,8 +215,8 @@ def test_cancelled_call_ends_spans_in_its_context(silent: Silent) -> None:
     client = AsyncClient(url=silent.url, token="t", timeout=LIMIT)
     client.observe(recorder := Recorder())
     asyncio.run(main())
-    ended = [(span.kind, outcome.error, caller) for span, outcome, caller in recorder.take(2)]
-    assert ended == [("attempt", "CANCELLED", "task"), ("operation", "CANCELLED", "task")]
+    ended = [(span.kind, outcome.attributes["baokit.cancelled"], caller) for span, outcome, caller in recorder.take(2)]
+    assert ended == [("attempt", 1, "task"), ("operation", 1, "task")]
 
 
 @pytest.mark.parametrize("cls", [Client, AsyncClient])

@@ -90,6 +90,7 @@ def assert_metric(metric: Metric, expected: dict[str, Any]) -> None:
         {"histogram": Histogram, "counter": Sum, "gauge": Gauge}[expected["type"]],
         expected["unit"],
     )
+    assert metric.description == expected["description"]
     assert len(metric.data.data_points) == len(expected["points"]), metric.name
     for wanted in expected["points"]:
         (point,) = [it for it in metric.data.data_points if dict(it.attributes) == wanted["attributes"]]
@@ -173,7 +174,9 @@ def test_concurrent_calls_have_their_own_parents(cls: type[Client], sdk: Sdk, ba
     for tree in trees:
         (operation,) = tree["children"]
         assert operation["attributes"]["baokit.uri"] == tree["name"]
-        assert operation["children"][-1]["attributes"]["url.path"] == f"/v1/secret/data/{tree['name'].split('/')[-1]}"
+        attempt = operation["children"][-1]["attributes"]
+        assert attempt["url.path"] == f"/v1/secret/data/{tree['name'].split('/')[-1]}"
+        assert attempt["url.full"] == baokit_server.url + attempt["url.path"]
 
 
 @pytest.fixture
@@ -248,7 +251,7 @@ def test_fallback_reads_and_stale_hits_are_counted(sdk: Sdk) -> None:
     assert repr(pickle.loads(pickle.dumps(stats))) == repr(stats._replace(attempts=stats.attempts)) == repr(stats)
 
 
-def test_cancelled_call_ends_its_spans(sdk: Sdk, silent: Silent) -> None:
+def test_cancelled_call_is_no_error(sdk: Sdk, silent: Silent) -> None:
     async def main() -> None:
         task = asyncio.create_task(client.lookup_self())
         assert await asyncio.to_thread(silent.asked.wait, LIMIT)
@@ -257,7 +260,11 @@ def test_cancelled_call_ends_its_spans(sdk: Sdk, silent: Silent) -> None:
     client = sdk.instrument(AsyncClient(url=silent.url, token="t", timeout=LIMIT))
     asyncio.run(main())
     sdk.wait_for("baokit.lookup_self")
-    assert [span.attributes["error.type"] for span in sdk.spans()] == ["CANCELLED"] * 2
+    ended = [(it.status.status_code, *map(it.attributes.get, ("error.type", "baokit.cancelled"))) for it in sdk.spans()]
+    assert ended == [(StatusCode.UNSET, None, 1)] * 2
+    (point,) = sdk.metrics()["baokit.operation.duration"].data.data_points
+    assert point.attributes == {"baokit.operation": "lookup_self", "baokit.cancelled": 1}
+    assert sdk.values("baokit.operation.errors") == []
 
 
 def test_gauges_show_minimum_of_live_clients(

@@ -10,6 +10,7 @@
 )]
 
 mod errors;
+mod metrics;
 mod operations;
 mod secrets_api;
 mod settings;
@@ -65,6 +66,11 @@ fn secrets_api_page_is_up_to_date() {
 #[test]
 fn settings_page_is_up_to_date() {
     check("settings.md", settings::tables());
+}
+
+#[test]
+fn telemetry_page_is_up_to_date() {
+    check("guide/telemetry.md", metrics::tables());
 }
 
 #[test]

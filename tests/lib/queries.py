@@ -1,7 +1,7 @@
 """Checks the queries in examples/deploy/alerts.yaml and dashboard.json: their syntax, and that their metrics exist.
 
-python queries.py FILE, where FILE has OpenBao's metrics in the Prometheus text format. The Secrets API's metrics are read from
-its documentation, which another test compares with the code, and its client's metrics from their source.
+python queries.py FILE, where FILE has OpenBao's metrics in the Prometheus text format. The metrics of the Secrets API and of
+the client are read from their documentation, which is generated from the code.
 """
 
 from __future__ import annotations
@@ -34,8 +34,8 @@ def metrics(openbao: str) -> set[str]:
     kinds = re.findall(r"^# TYPE (\w+) (\w+)$", openbao, re.MULTILINE)
     service = (ROOT / "docs" / "secrets-api.md").read_text()
     kinds += re.findall(r"^\| `(\w+)` \| (counter|histogram) \|", service, re.MULTILINE)
-    client = (ROOT / "core" / "service" / "src" / "audit" / "client_metrics.rs").read_text()
-    kinds += re.findall(r'name: "(\w+)",\s+kind: "(\w+)"', client)
+    client = (ROOT / "docs" / "guide" / "telemetry.md").read_text()
+    kinds += re.findall(r"\| `(baokit_\w+)` \| (\w+) \|", client)
     parts = {"histogram": ["_bucket", "_sum", "_count"], "summary": ["", "_sum", "_count"]}
     return {"up"} | {name + part for name, kind in kinds for part in parts.get(kind, [""])}
 

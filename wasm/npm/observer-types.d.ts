@@ -23,7 +23,7 @@ export interface Span {
 export interface Outcome {
   /** The seconds since the span started. */
   readonly duration: number;
-  /** Null on success. Otherwise `CANCELLED`, an operation's error code, or an attempt's status or kind of failure. */
+  /** If the span failed: an operation's error code, or an attempt's status or kind of failure. Null if cancelled. */
   readonly error: string | null;
   /** The attributes that are known at the end. */
   readonly attributes: Attributes;
@@ -40,6 +40,6 @@ export interface Observer {
   onStart?(span: Span): string | null | void | Promise<void>;
   /** Called once for each started span, also if it is cancelled. A span ends before its parent does. */
   onEnd?(span: Span, outcome: Outcome): void;
-  /** Adds the attributes `baokit.uri` and `url.path`, which name the secret. It is read once. */
+  /** Adds the attributes `baokit.uri`, `url.path` and `url.full`, which name the secret. It is read once. */
   readonly includePaths?: boolean | null;
 }

@@ -1,14 +1,13 @@
 // The metrics of baokit/opentelemetry.
 
 import { metrics } from "@opentelemetry/api";
+import * as table from "./metric-table.js";
 import { VERSION } from "./version.js";
 
 /** @import { BatchObservableResult, MeterProvider } from "@opentelemetry/api" */
 /** @import { Client } from "./index.js" */
 /** @import { Outcome, Span } from "./observer-types.js" */
-
-/** The histogram's boundaries, in seconds. */
-const BUCKETS = [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30];
+/** @typedef {{ name: string, unit: string, description: string }} Metric */
 
 /** @type {WeakMap<MeterProvider, Instruments>} */
 const instrumentsByProvider = new WeakMap();
@@ -55,19 +54,20 @@ class Instruments {
   /** @param {MeterProvider} provider */
   constructor(provider) {
     const meter = provider.getMeter("baokit", VERSION);
-    const advice = { explicitBucketBoundaries: BUCKETS };
-    this.duration = meter.createHistogram("baokit.operation.duration", { unit: "s", description: "The duration of operations", advice });
-    this.errors = meter.createCounter("baokit.operation.errors", { unit: "{error}", description: "Failed operations" });
-    this.attempts = meter.createCounter("baokit.attempts", { unit: "{attempt}", description: "HTTP requests, including retries and logins" });
-    this.failovers = meter.createCounter("baokit.failovers", { unit: "{failover}", description: "Requests served after a node failed" });
-    this.cacheHits = meter.createCounter("baokit.cache.hits", { unit: "{hit}", description: "Reads served by the cache" });
-    this.staleHits = meter.createCounter("baokit.cache.stale_hits", { unit: "{hit}", description: "Cache hits on an expired entry" });
-    this.fallbackReads = meter.createCounter("baokit.fallback.reads", { unit: "{read}", description: "Reads served without the leader" });
-    this.tokenTtl = meter.createObservableGauge("baokit.token.ttl", { unit: "s", description: "The time left on the token" });
-    this.credentialTtl = meter.createObservableGauge("baokit.credential.ttl", { unit: "s", description: "The time left on kept credentials" });
+    const { name, unit, description } = table.OPERATION_DURATION;
+    this.duration = meter.createHistogram(name, { unit, description, advice: { explicitBucketBoundaries: table.BUCKETS } });
+    const counter = (/** @type {Metric} */ { name, unit, description }) => meter.createCounter(name, { unit, description });
+    const gauge = (/** @type {Metric} */ { name, unit, description }) => meter.createObservableGauge(name, { unit, description });
+    this.errors = counter(table.OPERATION_ERRORS);
+    this.attempts = counter(table.ATTEMPTS);
+    const alerted = [table.FAILOVERS, table.CACHE_STALE_HITS, table.FALLBACK_READS];
+    /** The counters that add up the span attribute with their name. */
+    this.sums = new Map([table.CACHE_HITS, ...alerted].map((metric) => [metric.name, counter(metric)]));
+    this.tokenTtl = gauge(table.TOKEN_TTL);
+    this.credentialTtl = gauge(table.CREDENTIAL_TTL);
     meter.addBatchObservableCallback(this.#observeTtls.bind(this), [this.tokenTtl, this.credentialTtl]);
     // Without a first point, an alert would miss the first increase.
-    for (const counter of [this.failovers, this.staleHits, this.fallbackReads]) counter.add(0);
+    for (const metric of alerted) this.sums.get(metric.name)?.add(0);
   }
 
   /** Includes a client in the gauges until it is collected. @param {WeakRef<Client>} reference */
@@ -81,14 +81,10 @@ class Instruments {
 
   /** @param {Span} span @param {Outcome} outcome */
   record(span, { duration, error, attributes }) {
-    const { "baokit.failovers": failovers, "baokit.cache.hits": hits } = attributes;
-    const { "baokit.cache.stale_hits": staleHits, "baokit.fallback.reads": fallbackReads } = attributes;
-    if (failovers) this.failovers.add(Number(failovers));
-    if (hits) this.cacheHits.add(Number(hits));
-    if (staleHits) this.staleHits.add(Number(staleHits));
-    if (fallbackReads) this.fallbackReads.add(Number(fallbackReads));
+    for (const [name, value] of Object.entries(attributes)) this.sums.get(name)?.add(Number(value));
     if (span.kind === "attempt") return this.attempts.add(1);
-    const labels = { "baokit.operation": span.attributes["baokit.operation"], ...(error && { "error.type": error }) };
+    const all = Object.entries({ ...span.attributes, ...attributes });
+    const labels = Object.fromEntries(all.filter(([name]) => table.OPERATION_DURATION.attributes.includes(name)));
     this.duration.record(duration, labels);
     if (error) this.errors.add(1, labels);
   }

@@ -9,7 +9,7 @@ export interface InstrumentOptions {
   tracerProvider?: TracerProvider | null;
   /** The default is the global provider. If it is registered later, the metrics start when the next operation or attempt ends. */
   meterProvider?: MeterProvider | null;
-  /** Adds the span attributes `baokit.uri` and `url.path`, which name the secret. */
+  /** Adds the span attributes `baokit.uri`, `url.path` and `url.full`, which name the secret. */
   includePaths?: boolean | null;
 }
 

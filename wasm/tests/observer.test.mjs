@@ -113,14 +113,14 @@ test("an observer may call the client", async (t) => {
 
 test("an observer may abort its call and close the client", async () => {
   const { client } = await connect();
-  const [controller, errors] = [new AbortController(), []];
+  const [controller, ends] = [new AbortController(), []];
   client.observe({
     onStart: ({ kind }) => void (kind === "attempt" && controller.abort()),
-    onEnd(_, { error }) {
+    onEnd(_, { error, attributes }) {
       client.close();
-      errors.push(error);
+      ends.push([error, attributes["baokit.cancelled"]]);
     },
   });
   await assert.rejects(client.read(URI, { signal: controller.signal }), { name: "AbortError" });
-  assert.deepEqual(errors, ["CANCELLED", "CANCELLED"]);
+  assert.deepEqual(ends, [[null, 1], [null, 1]]);
 });

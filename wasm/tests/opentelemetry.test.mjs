@@ -57,14 +57,20 @@ test("concurrent calls that share a login and two slots have their own parents",
   }
 });
 
-test("an abort ends all spans", async () => {
+test("an abort ends all spans, and is no error", async () => {
   const [telemetry, controller] = [sdk(), new AbortController()];
   const fetch = () => nextTurn().then(() => new Promise(() => controller.abort()));
   const client = instrumented(telemetry, {}, { token: undefined, roleId: "role", secretId: "secret", fetch });
   await assert.rejects(client.read(URI, { signal: controller.signal }), { name: "AbortError" });
   assert.deepEqual(
-    telemetry.started.map(({ name, ended, status, attributes }) => [name, ended, status.code, attributes["error.type"]]),
-    ["baokit.read", "baokit.login", "POST"].map((name) => [name, true, SpanStatusCode.ERROR, "CANCELLED"]),
+    telemetry.started.map(({ name, ended, status, attributes }) => [name, ended, status.code, attributes["error.type"], attributes["baokit.cancelled"]]),
+    ["baokit.read", "baokit.login", "POST"].map((name) => [name, true, SpanStatusCode.UNSET, undefined, 1]),
+  );
+  const found = await telemetry.metrics();
+  assert.deepEqual(values(found["baokit.operation.errors"]), []);
+  assert.deepEqual(
+    found["baokit.operation.duration"].dataPoints.map(({ attributes }) => attributes),
+    ["login", "read"].map((name) => ({ "baokit.operation": name, "baokit.cancelled": 1 })),
   );
 });
 
@@ -73,6 +79,7 @@ test("includePaths names the secret in spans, but not in metrics", async () => {
   await instrumented(telemetry, { includePaths: true }).read(URI);
   const [operation, attempt] = telemetry.started;
   assert.deepEqual([operation.attributes["baokit.uri"], attempt.attributes["url.path"]], [URI, "/v1/secret/data/smoke/api"]);
+  assert.equal(attempt.attributes["url.full"], `${URL}/v1/secret/data/smoke/api`);
   assert.doesNotMatch(JSON.stringify(await telemetry.metrics()), /smoke/);
 });
 

@@ -32,9 +32,10 @@ function checkSpans(telemetry, parent, wanted) {
 
 function checkMetrics(metrics) {
   assert.deepEqual(Object.keys(metrics).sort(), Object.keys(expected.metrics).sort());
-  for (const [name, { type, unit, buckets, points }] of Object.entries(expected.metrics)) {
+  for (const [name, { description, type, unit, buckets, points }] of Object.entries(expected.metrics)) {
     const { scope, descriptor, dataPointType, dataPoints } = metrics[name];
     assert.deepEqual([scope.name, scope.version, descriptor.unit, dataPointType], ["baokit", version, unit, TYPES[type]]);
+    assert.equal(descriptor.description, description);
     assert.equal(dataPoints.length, points.length, name);
     for (const { attributes, value, between: [low, high] = [value, value] } of points) {
       const found = dataPoints.find((point) => inspect(point.attributes, { sorted: true }) === inspect(attributes, { sorted: true }))?.value;

@@ -43,7 +43,7 @@ impl Tracing {
         Self { include_paths: false, trace_parent: Box::new(opentelemetry_trace_parent), open: Mutex::default() }
     }
 
-    /// Adds the fields `baokit.uri` and `url.path`, which name the secret.
+    /// Adds the fields `baokit.uri`, `url.path` and `url.full`, which name the secret.
     #[must_use]
     pub fn include_paths(self) -> Self {
         Self { include_paths: true, ..self }
@@ -92,6 +92,7 @@ impl Tracing {
                         baokit.cache.hits = Empty,
                         baokit.cache.stale_hits = Empty,
                         baokit.fallback.reads = Empty,
+                        baokit.cancelled = Empty,
                         "error.type" = Empty,
                     ),
                     Kind::Attempt(_) => tracing::info_span!(
@@ -105,10 +106,12 @@ impl Tracing {
                         server.address = Empty,
                         server.port = Empty,
                         url.path = Empty,
+                        url.full = Empty,
                         http.request.resend_count = Empty,
                         http.response.status_code = Empty,
                         openbao.request_id = Empty,
                         baokit.failovers = Empty,
+                        baokit.cancelled = Empty,
                         "error.type" = Empty,
                     ),
                 }

@@ -41,7 +41,7 @@ pub struct ObservedSpan {
 pub struct SpanOutcome {
     /// The seconds since the span started.
     pub duration: f64,
-    /// If the span failed: `CANCELLED`, an operation's error code, or an attempt's status or kind of failure.
+    /// If the span failed: an operation's error code, or an attempt's status or kind of failure. Absent if cancelled.
     pub error: Option<String>,
     /// The attributes that are known at the end.
     pub attributes: HashMap<String, ObservedValue>,

@@ -94,7 +94,7 @@ impl Counters {
         self.cache_hits += u64::from(outcome.cache_hits);
         self.stale_cache_hits += u64::from(outcome.stale_cache_hits);
         self.fallback_reads += u64::from(outcome.fallback_reads);
-        let (key, duration) = ((operation.name, outcome.operation_error()), outcome.duration);
+        let (key, duration) = ((operation.name, outcome.stats_code()), outcome.duration);
         match self.operations.iter_mut().find(|counter| counter.key == key) {
             Some(counter) => {
                 counter.calls += 1;

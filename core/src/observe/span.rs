@@ -5,6 +5,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::metrics::{
+    CACHE_HITS, CACHE_STALE_HITS, CANCELLED, CANCELLED_CODE, ERROR_TYPE, FAILOVERS, FALLBACK_READS, OPERATION,
+};
 use crate::config::Origin;
 use crate::error::Code;
 use crate::http::{FailureKind, Method, Response};
@@ -89,6 +92,9 @@ pub enum AttributeValue<'a> {
 
 use AttributeValue::Number;
 
+/// What OpenTelemetry's conventions put in place of a credential in a URL.
+const REDACTED: &str = "REDACTED";
+
 fn text(text: &str) -> AttributeValue<'_> {
     AttributeValue::Text(text.into())
 }
@@ -103,15 +109,15 @@ impl Span<'_> {
         }
     }
 
-    /// Returns the attributes that are known at the start. `include_paths` adds `baokit.uri` or `url.path`, which name
-    /// the secret.
+    /// Returns the attributes that are known at the start. `include_paths` adds `baokit.uri`, or `url.path` and
+    /// `url.full`, which name the secret.
     #[must_use]
     pub fn attributes(&self, include_paths: bool) -> Vec<(&'static str, AttributeValue<'_>)> {
         let mut attributes = Vec::new();
         let mut add = |name, value: Option<_>| attributes.extend(value.map(|value| (name, value)));
         match &self.kind {
             Kind::Operation(operation) => {
-                add("baokit.operation", Some(text(operation.name)));
+                add(OPERATION, Some(text(operation.name)));
                 add("baokit.uri", operation.expose_uri().filter(|_| include_paths).map(text));
             }
             Kind::Attempt(Attempt { method, node, resend_count, target }) => {
@@ -119,12 +125,31 @@ impl Span<'_> {
                 add("server.address", Some(text(node.socket().unwrap_or(node.host().trim_matches(['[', ']'])))));
                 add("server.port", node.socket().is_none().then_some(Number(node.port().into())));
                 add("http.request.resend_count", (*resend_count > 0).then_some(Number(*resend_count)));
-                // The query of a raw request may hold a value.
-                add("url.path", target.split('?').next().filter(|_| include_paths).map(text));
+                if include_paths {
+                    let (path, query) = redact(target);
+                    let full = [node.base(), &path, &query].concat();
+                    add("url.path", Some(AttributeValue::Text(path.into())));
+                    add("url.full", Some(AttributeValue::Text(full.into())));
+                }
             }
         }
         attributes
     }
+}
+
+/// Splits a request's target into its path and its query, and replaces what may be a credential in a raw request: a
+/// token in the path, and every value in the query.
+fn redact(target: &str) -> (String, String) {
+    let (path, query) = target.split_at_checked(target.find('?').unwrap_or(target.len())).unwrap_or_default();
+    let mut segments: Vec<_> = path.split('/').collect();
+    if let [.., "auth", "token", "lookup" | "renew" | "revoke" | "revoke-orphan", token] = segments.as_mut_slice() {
+        *token = REDACTED;
+    }
+    let mut names = String::new();
+    for (name, _) in query.split('&').filter_map(|pair| pair.split_once('=')) {
+        names.extend([if names.is_empty() { "" } else { "&" }, name, "=", REDACTED]);
+    }
+    (segments.join("/"), names)
 }
 
 impl Operation<'_> {
@@ -160,12 +185,12 @@ impl Outcome<'_> {
         std::str::from_utf8(id).ok().filter(|_| is_uuid)
     }
 
-    /// Returns the value of `error.type` if the span failed: `CANCELLED`, an operation's error code, or an attempt's
-    /// status or kind of failure. A 404 is no failure, because the first write of a secret expects one.
+    /// Returns the value of `error.type` if the span failed: an operation's error code, or an attempt's status or kind
+    /// of failure. A cancellation is no failure. Nor is a 404, because the first write of a secret expects one.
     #[must_use]
     pub fn error_type(&self) -> Option<Cow<'static, str>> {
-        match (self.operation_error(), self.failure) {
-            (Some(error), _) => Some(error.into()),
+        match (self.code, self.failure) {
+            (Some(code), _) => Some(code.as_str().into()),
             (None, Some(failure)) => Some(failure_name(failure).into()),
             (None, None) => {
                 self.status().filter(|status| *status >= 400 && *status != 404).map(|status| status.to_string().into())
@@ -173,8 +198,8 @@ impl Outcome<'_> {
         }
     }
 
-    pub(super) fn operation_error(&self) -> Option<&'static str> {
-        if self.is_cancelled { Some("CANCELLED") } else { self.code.map(Code::as_str) }
+    pub(super) fn stats_code(&self) -> Option<&'static str> {
+        if self.is_cancelled { Some(CANCELLED_CODE) } else { self.code.map(Code::as_str) }
     }
 
     /// Returns the attributes that are known at the end.
@@ -182,11 +207,12 @@ impl Outcome<'_> {
     pub fn attributes(&self) -> Vec<(&'static str, AttributeValue<'_>)> {
         let mut attributes = Vec::new();
         let mut add = |name, value: Option<_>| attributes.extend(value.map(|value| (name, value)));
-        add("error.type", self.error_type().map(AttributeValue::Text));
-        add("baokit.cache.hits", (self.cache_hits > 0).then_some(Number(self.cache_hits)));
-        add("baokit.cache.stale_hits", (self.stale_cache_hits > 0).then_some(Number(self.stale_cache_hits)));
-        add("baokit.fallback.reads", (self.fallback_reads > 0).then_some(Number(self.fallback_reads)));
-        add("baokit.failovers", self.is_failover.then_some(Number(1)));
+        add(ERROR_TYPE, self.error_type().map(AttributeValue::Text));
+        add(CANCELLED, self.is_cancelled.then_some(Number(1)));
+        add(CACHE_HITS.name, (self.cache_hits > 0).then_some(Number(self.cache_hits)));
+        add(CACHE_STALE_HITS.name, (self.stale_cache_hits > 0).then_some(Number(self.stale_cache_hits)));
+        add(FALLBACK_READS.name, (self.fallback_reads > 0).then_some(Number(self.fallback_reads)));
+        add(FAILOVERS.name, self.is_failover.then_some(Number(1)));
         add("http.response.status_code", self.status().map(|status| Number(status.into())));
         add("openbao.request_id", self.request_id().map(text));
         attributes

@@ -100,6 +100,11 @@ impl Spans {
 
 /// The setup of tests/telemetry, with a switch that takes the server down.
 fn scenario() -> (World, Client<World>, Rc<Cell<bool>>) {
+    scenario_with(&[])
+}
+
+/// Like [`scenario`], after more writes by the administrator.
+fn scenario_with(writes: &[(&str, Value)]) -> (World, Client<World>, Rc<Cell<bool>>) {
     let expected: Value = serde_json::from_str(include_str!("../../../tests/telemetry/expected.json")).unwrap();
     let mut model = Model::new(1, "root");
     let mut admin = |method, path: &str, body: &Value| -> Value {
@@ -108,6 +113,9 @@ fn scenario() -> (World, Client<World>, Rc<Cell<bool>>) {
     };
     for step in expected["setup"].as_array().unwrap() {
         admin("POST", step["path"].as_str().unwrap(), &step["body"]);
+    }
+    for (path, body) in writes {
+        admin("POST", path, body);
     }
     let role_id = admin("GET", "auth/approle/role/app/role-id", &Value::Null)["data"]["role_id"].take();
     let secret_id = admin("POST", "auth/approle/role/app/secret-id", &json!({}))["data"]["secret_id"].take();
@@ -177,6 +185,28 @@ fn ttls_fall_to_zero_during_an_outage_and_vanish_on_close() {
     assert_eq!(client.stats().failovers, 1, "an outage is not a failover");
     client.close();
     assert_eq!((client.stats().token_ttl, client.stats().credential_ttls.len()), (None, 0));
+}
+
+/// The alert `CredentialAboutToExpire` of docs/guide/telemetry.md relies on this.
+#[test]
+fn healthy_credential_ttl_stays_above_an_eighth_of_its_maximum() {
+    for token_ttl in ["20m", "1h", "4h"] {
+        let (world, client, _) = scenario_with(&[
+            ("database/roles/app", json!({"default_ttl": "1h", "max_ttl": "24h"})),
+            ("auth/approle/role/app", json!({"token_ttl": token_ttl, "token_max_ttl": "4h"})),
+        ]);
+        let kept = world.run(client.keep(ROLE)).unwrap();
+        let (mut lowest, mut highest) = (u64::MAX, 0);
+        // Nine hours, in which the token and the user are replaced twice.
+        for _ in 0..9 * 240 {
+            world.pass(15);
+            let ttl = client.stats().credential_ttls["database"];
+            (lowest, highest) = (lowest.min(ttl), highest.max(ttl));
+            world.run(kept.catch_up()).unwrap();
+        }
+        assert!(kept.current().unwrap().generation > 2);
+        assert!(lowest > highest / 8, "from {lowest} to {highest} s with a token TTL of {token_ttl}");
+    }
 }
 
 #[test]
@@ -272,14 +302,15 @@ fn concurrent_operations_keep_their_own_attempts() {
 }
 
 #[test]
-fn cancellation_ends_every_open_span() {
+fn cancellation_ends_every_open_span_without_an_error() {
     let world = World::new(|_| Reply::Never);
     let client = world.client(World::app_role(1));
     let spans = Spans::of(&client);
     let mut read = Box::pin(client.read(URI));
     world.poll_once(&mut read);
     drop(read);
-    assert_eq!(spans.tree(None), "read!CANCELLED(login!CANCELLED(POST!CANCELLED))");
+    assert_eq!(spans.tree(None), "read(login(POST))");
+    assert!(spans.all().iter().all(|span| span.attributes.last().unwrap() == "baokit.cancelled=1"));
     assert_eq!(calls(&client), ["1 login CANCELLED", "1 read CANCELLED"]);
 }
 
@@ -320,12 +351,41 @@ fn paths_appear_only_on_request_and_without_values() {
         world.run(client.write(mistake, URI)).unwrap_err();
     }
     world.run(client.send(&ApiRequest::new("GET", "plugin/check").query("code", "canary"))).unwrap();
+    world.run(client.request("GET", "auth/token/lookup/canary", None)).unwrap();
     let attributes = spans.all().into_iter().flat_map(|span| span.attributes);
     let paths: Vec<_> = attributes.filter(|it| it.contains('/') || it.contains("canary")).collect();
     assert_eq!(
         paths,
-        [&format!("baokit.uri={URI}"), "url.path=/v1/secret/data/private/api", "url.path=/v1/plugin/check"]
+        [
+            &format!("baokit.uri={URI}"),
+            "url.path=/v1/secret/data/private/api",
+            "url.full=http://127.0.0.1:1/v1/secret/data/private/api",
+            "url.path=/v1/plugin/check",
+            "url.full=http://127.0.0.1:1/v1/plugin/check?code=REDACTED",
+            "url.path=/v1/auth/token/lookup/REDACTED",
+            "url.full=http://127.0.0.1:1/v1/auth/token/lookup/REDACTED",
+        ]
     );
+}
+
+#[test]
+fn full_url_is_the_one_requested_without_its_credentials() {
+    let list = ApiRequest::new("LIST", "secret/metadata/app").query("after", "canary&canary=canary");
+    let revoke = ApiRequest::new("POST", "team/auth/token/revoke-orphan/canary");
+    let role = ApiRequest::new("POST", "auth/token/create/role");
+    for (node, request, expected) in [
+        ("http://[::1]:1/bao", list, "http://[::1]:1/bao/v1/secret/metadata/app?list=REDACTED&after=REDACTED"),
+        ("https://localhost", revoke, "https://localhost:443/v1/team/auth/token/revoke-orphan/REDACTED"),
+        ("unix:///run/agent.sock", role, "http://localhost/v1/auth/token/create/role"),
+    ] {
+        let world = World::new(|_| scenario::secret(1));
+        let client = world.client(World::settings(1).urls([node]));
+        let spans = Spans { includes_paths: true, ..Spans::default() };
+        client.observe(spans.clone()).unwrap();
+        world.run(client.send(&request)).unwrap();
+        let attributes = spans.all().pop().unwrap().attributes;
+        assert!(attributes.contains(&format!("url.full={expected}")), "{attributes:?}");
+    }
 }
 
 #[test]

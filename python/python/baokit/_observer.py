@@ -46,7 +46,7 @@ class Outcome(NamedTuple):
     """The seconds since the span started."""
 
     error: str | None
-    """If the span failed: CANCELLED, an operation's error code, or an attempt's status or kind of failure."""
+    """If the span failed: an operation's error code, or an attempt's status or kind of failure. `None` if cancelled."""
 
     attributes: Mapping[str, str | int]
     """The attributes that are known at the end."""

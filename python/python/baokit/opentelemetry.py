@@ -20,7 +20,7 @@ except ModuleNotFoundError as error:
         "baokit.opentelemetry needs the package opentelemetry-api: run `pip install 'baokit[opentelemetry]'`", name=error.name
     ) from error
 
-from . import AsyncClient, Client, Stats, __version__
+from . import AsyncClient, Client, Stats, __version__, _metrics
 
 if TYPE_CHECKING:
     from ._observer import Outcome, Span
@@ -30,7 +30,6 @@ __all__ = ["instrument"]
 _Client = TypeVar("_Client", bound=Client | AsyncClient)
 
 _SCOPE = "baokit"
-_BUCKETS = (0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30)
 
 # Neither has a lock, which a fork could leave locked. If two threads race to create instruments, both sets work.
 _instruments: weakref.WeakKeyDictionary[metrics.MeterProvider, _Instruments] = weakref.WeakKeyDictionary()
@@ -46,8 +45,8 @@ def instrument(
 ) -> _Client:
     """Becomes the observer of `client`, and returns the client. Its requests then carry a `traceparent` header.
 
-    The providers default to the global ones, which may be set later. `include_paths` adds the span attributes `baokit.uri`
-    and `url.path`, which name the secret. Fails with INVALID_VALUE if the client already has an observer.
+    The providers default to the global ones, which may be set later. `include_paths` adds the span attributes `baokit.uri`,
+    `url.path` and `url.full`, which name the secret. Fails with INVALID_VALUE if the client already has an observer.
     """
     if not isinstance(client, Client | AsyncClient):
         advice = "; for hvac, pass on_client=instrument to hvac.Client" if "hvac" in type(client).__module__ else ""
@@ -96,38 +95,38 @@ class _Instruments:
         # callback counts, so each callback has to find the clients of both.
         self._provider = metrics.get_meter_provider if provider is metrics.get_meter_provider() else weakref.ref(provider)
         meter = provider.get_meter(_SCOPE, __version__)
+        duration, token, credential = _metrics.OPERATION_DURATION, _metrics.TOKEN_TTL, _metrics.CREDENTIAL_TTL
         self._duration = meter.create_histogram(
-            "baokit.operation.duration", "s", "The duration of operations.", explicit_bucket_boundaries_advisory=_BUCKETS
+            duration.name, duration.unit, duration.description, explicit_bucket_boundaries_advisory=_metrics.BUCKETS
         )
-        self._errors = meter.create_counter("baokit.operation.errors", "{error}", "The operations that failed.")
-        self._attempts = meter.create_counter("baokit.attempts", "{attempt}", "The HTTP requests, including retries and logins.")
-        self._failovers = meter.create_counter("baokit.failovers", "{failover}", "The requests served after a node failed.")
-        self._cache_hits = meter.create_counter("baokit.cache.hits", "{hit}", "The reads that the cache served.")
-        self._stale_hits = meter.create_counter("baokit.cache.stale_hits", "{hit}", "The cache hits on an expired entry.")
-        self._fallback_reads = meter.create_counter("baokit.fallback.reads", "{read}", "The reads served without the leader.")
-        meter.create_observable_gauge("baokit.token.ttl", [self._token_ttl], "s", "The time left on the token.")
-        meter.create_observable_gauge("baokit.credential.ttl", [self._credential_ttls], "s", "The time left on kept credentials.")
+        meter.create_observable_gauge(token.name, [self._token_ttl], token.unit, token.description)
+        meter.create_observable_gauge(credential.name, [self._credential_ttls], credential.unit, credential.description)
+
+        def counter(metric: _metrics.Metric) -> metrics.Counter:
+            return meter.create_counter(metric.name, metric.unit, metric.description)
+
+        self._errors, self._attempts = counter(_metrics.OPERATION_ERRORS), counter(_metrics.ATTEMPTS)
+        # Each of these adds up the span attribute with its name.
+        alerted = (_metrics.FAILOVERS, _metrics.CACHE_STALE_HITS, _metrics.FALLBACK_READS)
+        self._sums = {metric.name: counter(metric) for metric in (_metrics.CACHE_HITS, *alerted)}
         # An alert only sees the first increase of a series that already exists.
-        for counter in (self._failovers, self._stale_hits, self._fallback_reads):
-            counter.add(0)
+        for metric in alerted:
+            self._sums[metric.name].add(0)
 
     def record(self, span: Span, outcome: Outcome) -> None:
+        for name, value in outcome.attributes.items():
+            if name in self._sums:
+                self._sums[name].add(int(value))
         if span.kind == "attempt":
             self._attempts.add(1)
-            # Also if it is 0, because an SDK that was set later has missed the first 0.
-            self._failovers.add(int(outcome.attributes.get("baokit.failovers", 0)))
+            # An SDK that was set later has missed the first 0.
+            self._sums[_metrics.FAILOVERS.name].add(0)
             return
-        labels = {"baokit.operation": span.attributes["baokit.operation"]}
-        if outcome.error is not None:
-            labels["error.type"] = outcome.error
-            self._errors.add(1, labels)
+        attributes = {**span.attributes, **outcome.attributes}
+        labels = {name: attributes[name] for name in _metrics.OPERATION_DURATION.attributes if name in attributes}
         self._duration.record(outcome.duration, labels)
-        if hits := outcome.attributes.get("baokit.cache.hits"):
-            self._cache_hits.add(int(hits))
-        if stale_hits := outcome.attributes.get("baokit.cache.stale_hits"):
-            self._stale_hits.add(int(stale_hits))
-        if fallback_reads := outcome.attributes.get("baokit.fallback.reads"):
-            self._fallback_reads.add(int(fallback_reads))
+        if outcome.error is not None:
+            self._errors.add(1, labels)
 
     def _stats(self) -> list[Stats]:
         clients = (client() for client, instruments in _clients.copy().items() if instruments._provider() is self._provider())

@@ -142,6 +142,8 @@ async fn include_paths_adds_uri_and_path() {
     let spans = telemetry.spans();
     assert_eq!(attributes(&spans[1])["baokit.uri"], URI);
     assert_eq!(attributes(&spans[2])["url.path"], "/v1/secret/data/app/api");
+    let port = &attributes(&spans[2])["server.port"];
+    assert_eq!(attributes(&spans[2])["url.full"], format!("http://127.0.0.1:{port}/v1/secret/data/app/api"));
 }
 
 #[tokio::test]
@@ -227,7 +229,9 @@ async fn cancellation_outside_scoped_subscriber_ends_all_spans() {
     let spans = telemetry.spans();
     assert_eq!(names(&spans), ["baokit.read", "GET"]);
     for span in &spans {
-        assert_eq!((&attributes(span)["error.type"], &span.status), (&json!("CANCELLED"), &Status::error("")));
+        let found = attributes(span);
+        assert_eq!((found.get("error.type"), &span.status), (None, &Status::Unset));
+        assert_eq!(found["baokit.cancelled"], 1);
     }
 }
 

@@ -1,87 +1,42 @@
 //! The clients' counters in the Prometheus text format, under the names that an OpenTelemetry exporter gives the
 //! metrics of baokit's adapters. The label `provider` distinguishes the clients.
 
+use baokit_core::observe::metrics::{self, CANCELLED_CODE, Instrument, Metric};
 use baokit_core::uri::Provider;
 use baokit_core::{OperationStats, Stats};
 
 /// A sample's name suffix, its labels after `provider`, and its value.
 type Sample = (&'static str, String, String);
 
-struct Family {
-    name: &'static str,
-    kind: &'static str,
-    help: &'static str,
-    samples: fn(&Stats) -> Vec<Sample>,
-}
+/// A metric, and the function that returns its samples.
+type Family = (Metric, fn(&Stats) -> Vec<Sample>);
 
 /// All metrics, in output order.
-const FAMILIES: [Family; 9] = [
-    // Not a histogram, because `Stats` has no buckets.
-    Family {
-        name: "baokit_operation_duration_seconds",
-        kind: "summary",
-        help: "Duration of the client's operations, in seconds",
-        samples: |stats| stats.operations.iter().flat_map(duration).collect(),
-    },
-    Family {
-        name: "baokit_operation_errors_total",
-        kind: "counter",
-        help: "Operations of the client that failed",
-        samples: |stats| {
-            let failed = stats.operations.iter().filter(|operation| operation.code.is_some());
-            failed.map(|operation| sample(labels(operation), operation.calls)).collect()
-        },
-    },
-    Family {
-        name: "baokit_attempts_total",
-        kind: "counter",
-        help: "HTTP requests of the client, including retries and logins",
-        samples: |stats| vec![sample(String::new(), stats.attempts)],
-    },
-    Family {
-        name: "baokit_failovers_total",
-        kind: "counter",
-        help: "Requests that a node served after another attempt had failed",
-        samples: |stats| vec![sample(String::new(), stats.failovers)],
-    },
-    Family {
-        name: "baokit_cache_hits_total",
-        kind: "counter",
-        help: "Reads that the client's cache served",
-        samples: |stats| vec![sample(String::new(), stats.cache_hits)],
-    },
-    Family {
-        name: "baokit_cache_stale_hits_total",
-        kind: "counter",
-        help: "Cache hits that returned an expired entry",
-        samples: |stats| vec![sample(String::new(), stats.stale_cache_hits)],
-    },
-    Family {
-        name: "baokit_fallback_reads_total",
-        kind: "counter",
-        help: "Reads that went to any node because the leader was unavailable",
-        samples: |stats| vec![sample(String::new(), stats.fallback_reads)],
-    },
-    Family {
-        name: "baokit_token_ttl_seconds",
-        kind: "gauge",
-        help: "Seconds for which the client's token remains usable, if it expires",
-        samples: |stats| stats.token_ttl.iter().map(|ttl| sample(String::new(), *ttl)).collect(),
-    },
-    Family {
-        name: "baokit_credential_ttl_seconds",
-        kind: "gauge",
-        help: "Seconds for which the client's kept credentials remain usable: the minimum for each engine",
-        samples: |stats| {
-            stats.credential_ttls.iter().map(|(engine, ttl)| sample(label("baokit_engine", engine), *ttl)).collect()
-        },
-    },
+const FAMILIES: [Family; metrics::METRICS.len()] = [
+    (metrics::OPERATION_DURATION, |stats| stats.operations.iter().flat_map(duration).collect()),
+    (metrics::OPERATION_ERRORS, |stats| stats.operations.iter().filter_map(errors).collect()),
+    (metrics::ATTEMPTS, |stats| vec![sample(String::new(), stats.attempts)]),
+    (metrics::FAILOVERS, |stats| vec![sample(String::new(), stats.failovers)]),
+    (metrics::CACHE_HITS, |stats| vec![sample(String::new(), stats.cache_hits)]),
+    (metrics::CACHE_STALE_HITS, |stats| vec![sample(String::new(), stats.stale_cache_hits)]),
+    (metrics::FALLBACK_READS, |stats| vec![sample(String::new(), stats.fallback_reads)]),
+    (metrics::TOKEN_TTL, |stats| stats.token_ttl.iter().map(|ttl| sample(String::new(), *ttl)).collect()),
+    (metrics::CREDENTIAL_TTL, |stats| {
+        stats.credential_ttls.iter().map(|(engine, ttl)| sample(label(metrics::ENGINE, engine), *ttl)).collect()
+    }),
 ];
 
 /// Renders the metrics that have samples.
 pub(crate) fn render(clients: &[(Provider, Stats)]) -> String {
     let mut text = String::new();
-    for Family { name, kind, help, samples } in FAMILIES {
+    for (metric, samples) in FAMILIES {
+        let (name, help) = (metric.prometheus_name(), metric.description);
+        let kind = match metric.instrument {
+            Instrument::Counter => "counter",
+            Instrument::Gauge => "gauge",
+            // `Stats` has no buckets.
+            Instrument::Histogram => "summary",
+        };
         let mut lines = String::new();
         for (provider, stats) in clients {
             let scheme = provider.to_string();
@@ -106,14 +61,23 @@ fn duration(operation: &OperationStats) -> [Sample; 2] {
     [("_sum", labels(operation), seconds), ("_count", labels(operation), operation.calls.to_string())]
 }
 
-fn labels(operation: &OperationStats) -> String {
-    let error = operation.code.as_deref().map(|code| label("error_type", code));
-    label("baokit_operation", &operation.operation) + &error.unwrap_or_default()
+fn errors(operation: &OperationStats) -> Option<Sample> {
+    let has_failed = operation.code.as_deref().is_some_and(|code| code != CANCELLED_CODE);
+    has_failed.then(|| sample(labels(operation), operation.calls))
 }
 
-/// Formats a label that follows another. The values are constants of core, so none needs escaping.
-fn label(name: &str, value: &str) -> String {
-    format!(",{name}=\"{value}\"")
+fn labels(operation: &OperationStats) -> String {
+    let result = match operation.code.as_deref() {
+        None => String::new(),
+        Some(CANCELLED_CODE) => label(metrics::CANCELLED, "1"),
+        Some(code) => label(metrics::ERROR_TYPE, code),
+    };
+    label(metrics::OPERATION, &operation.operation) + &result
+}
+
+/// Formats an attribute as a label that follows another. The values are constants of core, so none needs escaping.
+fn label(attribute: &str, value: &str) -> String {
+    format!(",{}=\"{value}\"", attribute.replace('.', "_"))
 }
 
 #[cfg(test)]

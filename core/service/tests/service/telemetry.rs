@@ -13,6 +13,7 @@ use baokit_core::{Client, Settings};
 use baokit_service::purpose::Purpose;
 use baokit_service::{Caller, SecretsApi, Who};
 use serde_json::json;
+use support::scenario::{Reply, World};
 use support::{APP, OPEN, Service, TestRequest, Upstream, client_settings};
 
 const PARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
@@ -145,6 +146,7 @@ fn metrics_include_each_client_without_duplicates_or_paths() {
     let missing = r#"{provider="hashicorp",baokit_operation="read",error_type="SECRET_NOT_FOUND"}"#;
     for line in [
         "# TYPE baokit_operation_duration_seconds summary",
+        &format!("# HELP baokit_attempts_total {}.", baokit_core::observe::metrics::ATTEMPTS.description),
         r#"baokit_operation_duration_seconds_count{provider="openbao",baokit_operation="read"} 1"#,
         &format!("baokit_operation_duration_seconds_count{missing} 1"),
         &format!("baokit_operation_errors_total{missing} 1"),
@@ -161,4 +163,17 @@ fn metrics_include_each_client_without_duplicates_or_paths() {
         let (series, value) = line.rsplit_once(' ').unwrap();
         assert!(seen.insert(series) && (line.starts_with('#') || value.parse::<f64>().is_ok()), "{line}");
     }
+}
+
+#[test]
+fn cancelled_operation_has_a_duration_but_is_no_error() {
+    let silent = World::new(|_| Reply::Never);
+    let settings = client_settings(Settings::builder(Provider::HashiCorp).urls(["http://127.0.0.1:2"]));
+    let client = Arc::new(Client::new(silent.clone(), settings.build().unwrap()));
+    silent.poll_once(&mut Box::pin(client.read("hashicorp+kv2://secret/app")));
+    let service = Service::with(OPEN, |enforcer, _| enforcer.client(client));
+    let body = service.send(&TestRequest::get("/metrics")).ok();
+    let text = body.as_str().unwrap();
+    let count = r#"_duration_seconds_count{provider="hashicorp",baokit_operation="read",baokit_cancelled="1"} 1"#;
+    assert!(text.contains(count) && !text.contains("baokit_operation_errors_total"), "{text}");
 }

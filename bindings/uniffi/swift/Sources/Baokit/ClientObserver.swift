@@ -6,7 +6,7 @@ import BaokitGenerated
 ///
 /// The methods run synchronously and concurrently, so they must not block. An operation starts in its caller's task.
 public protocol ClientObserver: Sendable {
-    /// Whether spans have the attributes `baokit.uri` and `url.path`, which name the secret. It is read once, and is
+    /// Whether spans have `baokit.uri`, `url.path` and `url.full`, which name the secret. It is read once, and is
     /// `false` by default.
     var includePaths: Bool { get }
 

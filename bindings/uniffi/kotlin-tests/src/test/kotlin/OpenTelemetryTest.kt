@@ -157,14 +157,21 @@ class OpenTelemetryTest {
     }
 
     @Test
-    fun `cancellation ends all spans`() = runBlocking {
+    fun `cancellation ends all spans, and is no error`() = runBlocking {
         SilentServer().use { server ->
             val client = Client(url = server.url, token = "root")
             instrument(client, telemetry.sdk)
             val call = launch(Dispatchers.Default) { client.request("GET", "sys/mounts") }
             server.asked.await()
             call.cancelAndJoin()
-            assertEquals(listOf("CANCELLED", "CANCELLED"), telemetry.spans.map { it.attributes.byName()["error.type"] })
+            val ends = telemetry.spans.map { span ->
+                span.attributes.byName().let { listOf(span.status.statusCode.name, it["error.type"], it["baokit.cancelled"]) }
+            }
+            assertEquals(List(2) { listOf("UNSET", null, 1L) }, ends)
+            val metrics = telemetry.metrics()
+            assertEquals(null, metrics["baokit.operation.errors"])
+            val point = metrics.getValue("baokit.operation.duration").data.points.single()
+            assertEquals(mapOf("baokit.operation" to "request", "baokit.cancelled" to 1L), point.attributes.byName())
         }
     }
 

@@ -92,6 +92,7 @@ class TelemetryScenarioTest {
 
     private fun assertMetric(expected: JsonNode, metric: MetricData) {
         assertEquals(TYPES[expected["type"].asText()] to expected["unit"].asText(), metric.type to metric.unit)
+        assertEquals(expected["description"].asText(), metric.description)
         assertEquals(expected["points"].size(), metric.data.points.size) { "$metric" }
         for (node in expected["points"]) {
             val point = metric.data.points.single { matches(node["attributes"], it.attributes) }

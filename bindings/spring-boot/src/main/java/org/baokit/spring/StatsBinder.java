@@ -15,6 +15,7 @@ import java.util.concurrent.ScheduledExecutorService;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
 import java.util.function.Function;
+import java.util.function.ToDoubleFunction;
 import java.util.function.ToLongFunction;
 import java.util.stream.Stream;
 import org.baokit.BlockingClient;
@@ -41,11 +42,11 @@ final class StatsBinder implements MeterBinder, AutoCloseable {
     if (!isNeeded.getAsBoolean()) {
       return;
     }
-    registerCounter(registry, "baokit.attempts", Stats::getAttempts);
-    registerCounter(registry, "baokit.failovers", Stats::getFailovers);
-    registerCounter(registry, "baokit.cache.hits", Stats::getCacheHits);
-    registerCounter(registry, "baokit.cache.stale_hits", Stats::getStaleCacheHits);
-    registerCounter(registry, "baokit.fallback.reads", Stats::getFallbackReads);
+    registerCounter(registry, Metric.ATTEMPTS, Stats::getAttempts);
+    registerCounter(registry, Metric.FAILOVERS, Stats::getFailovers);
+    registerCounter(registry, Metric.CACHE_HITS, Stats::getCacheHits);
+    registerCounter(registry, Metric.CACHE_STALE_HITS, Stats::getStaleCacheHits);
+    registerCounter(registry, Metric.FALLBACK_READS, Stats::getFallbackReads);
     // A meter has fixed tags, and operations, error codes and engines appear over time.
     Set<Tags> known = new HashSet<>();
     registerNew(registry, known);
@@ -61,48 +62,61 @@ final class StatsBinder implements MeterBinder, AutoCloseable {
     for (Stats stats : stats().toList()) {
       for (OperationStats operation : stats.getOperations()) {
         if (known.add(tags(operation))) {
-          registerOperation(registry, tags(operation), operation.getCode() != null);
+          registerOperation(registry, operation);
         }
       }
       if (stats.getTokenTtl() != null && known.add(Tags.empty())) {
-        registerTtl(registry, "baokit.token.ttl", Tags.empty(), Stats::getTokenTtl);
+        registerTtl(registry, Metric.TOKEN_TTL, Tags.empty(), Stats::getTokenTtl);
       }
       for (String engine : stats.getCredentialTtls().keySet()) {
         Tags tags = Tags.of("baokit.engine", engine);
         if (known.add(tags)) {
           registerTtl(
-              registry, "baokit.credential.ttl", tags, it -> it.getCredentialTtls().get(engine));
+              registry, Metric.CREDENTIAL_TTL, tags, it -> it.getCredentialTtls().get(engine));
         }
       }
     }
   }
 
-  private void registerCounter(MeterRegistry registry, String name, ToLongFunction<Stats> value) {
-    FunctionCounter.builder(name, this, it -> it.stats().mapToLong(value).sum()).register(registry);
+  private void registerCounter(MeterRegistry registry, Metric metric, ToLongFunction<Stats> value) {
+    registerCounter(registry, metric, Tags.empty(), it -> it.stats().mapToLong(value).sum());
   }
 
-  private void registerOperation(MeterRegistry registry, Tags tags, boolean isError) {
+  private void registerCounter(
+      MeterRegistry registry, Metric metric, Tags tags, ToDoubleFunction<StatsBinder> value) {
+    FunctionCounter.builder(metric.id, this, value)
+        .tags(tags)
+        .baseUnit(metric.baseUnit)
+        .description(metric.description)
+        .register(registry);
+  }
+
+  private void registerOperation(MeterRegistry registry, OperationStats operation) {
+    Tags tags = tags(operation);
     FunctionTimer.builder(
-            "baokit.operation.duration",
+            Metric.OPERATION_DURATION.id,
             this,
             it -> it.sum(tags, OperationStats::getCalls),
             it -> it.sum(tags, OperationStats::getMicroseconds),
             TimeUnit.MICROSECONDS)
         .tags(tags)
+        .description(Metric.OPERATION_DURATION.description)
         .register(registry);
-    if (isError) {
-      FunctionCounter.builder(
-              "baokit.operation.errors", this, it -> it.sum(tags, OperationStats::getCalls))
-          .tags(tags)
-          .register(registry);
+    if (hasFailed(operation)) {
+      registerCounter(
+          registry,
+          Metric.OPERATION_ERRORS,
+          errorTags(operation),
+          it -> it.sum(tags, OperationStats::getCalls));
     }
   }
 
   private void registerTtl(
-      MeterRegistry registry, String name, Tags tags, Function<Stats, Long> ttl) {
-    Gauge.builder(name, this, it -> it.minimum(ttl))
+      MeterRegistry registry, Metric metric, Tags tags, Function<Stats, Long> ttl) {
+    Gauge.builder(metric.id, this, it -> it.minimum(ttl))
         .tags(tags)
-        .baseUnit("seconds")
+        .baseUnit(metric.baseUnit)
+        .description(metric.description)
         .register(registry);
   }
 
@@ -127,9 +141,21 @@ final class StatsBinder implements MeterBinder, AutoCloseable {
     return clients.stream().map(BlockingClient::stats);
   }
 
-  /** Prometheus requires the same tag names on all meters of one name, hence {@code none}. */
+  /** Prometheus requires the same tag names on all meters of one name, hence 0 and "none". */
   private static Tags tags(OperationStats operation) {
-    String code = Objects.requireNonNullElse(operation.getCode(), "none");
+    return errorTags(operation).and("baokit.cancelled", isCancelled(operation) ? "1" : "0");
+  }
+
+  private static Tags errorTags(OperationStats operation) {
+    String code = hasFailed(operation) ? operation.getCode() : "none";
     return Tags.of("baokit.operation", operation.getOperation(), "error.type", code);
+  }
+
+  private static boolean hasFailed(OperationStats operation) {
+    return operation.getCode() != null && !isCancelled(operation);
+  }
+
+  private static boolean isCancelled(OperationStats operation) {
+    return Metric.CANCELLED_CODE.equals(operation.getCode());
   }
 }

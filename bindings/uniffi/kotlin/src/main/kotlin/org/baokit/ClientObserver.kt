@@ -15,7 +15,7 @@ import org.baokit.ffi.SpanOutcome as NativeOutcome
  * caller's thread, and background work on a daemon thread. An exception doesn't affect the call; the first one is logged.
  */
 public fun interface ClientObserver {
-    /** Whether spans have the attributes `baokit.uri` and `url.path`, which name the secret. It is read once. */
+    /** Whether spans have the attributes `baokit.uri`, `url.path` and `url.full`, which name the secret. It is read once. */
     public val includePaths: Boolean get() = false
 
     /** Called when a span starts. For an attempt, a valid result is sent as the request's `traceparent` header. */
@@ -54,7 +54,7 @@ public class SpanOutcome internal constructor(native: NativeOutcome) {
     /** The seconds since the span started. */
     public val duration: Double = native.duration
 
-    /** If the span failed: `CANCELLED`, an operation's error code, or an attempt's status or kind of failure. */
+    /** If the span failed: an operation's error code, or an attempt's status or kind of failure. Null if cancelled. */
     public val error: String? = native.error
 
     /** The attributes that are known at the end. Each is a `String` or a `Long`. */

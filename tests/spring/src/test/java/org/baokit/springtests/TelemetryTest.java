@@ -3,6 +3,7 @@ package org.baokit.springtests;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import io.micrometer.core.instrument.Meter;
 import io.micrometer.core.instrument.MeterRegistry;
 import io.micrometer.core.instrument.binder.MeterBinder;
 import io.micrometer.core.instrument.search.Search;
@@ -19,7 +20,11 @@ import io.opentelemetry.sdk.testing.exporter.InMemorySpanExporter;
 import io.opentelemetry.sdk.trace.SpanProcessor;
 import io.opentelemetry.sdk.trace.data.SpanData;
 import io.opentelemetry.sdk.trace.export.SimpleSpanProcessor;
+import java.net.InetAddress;
+import java.net.ServerSocket;
+import java.net.Socket;
 import java.util.Map;
+import java.util.concurrent.FutureTask;
 import org.baokit.BaokitException;
 import org.baokit.BlockingClient;
 import org.junit.jupiter.api.Test;
@@ -97,6 +102,37 @@ class TelemetryTest extends ApplicationFixture {
       Thread.sleep(100);
     }
     assertThat(errors.functionCounter().count()).isEqualTo(1);
+
+    // A counter's unit would become part of its name in Prometheus.
+    Meter.Id id = errors.meter().getId();
+    assertThat(id.getBaseUnit()).isNull();
+    assertThat(id.getDescription()).isNotEmpty();
+    assertThat(meters.get("baokit.credential.ttl").gauge().getId().getBaseUnit())
+        .isEqualTo("seconds");
+  }
+
+  @Test
+  void cancelledCallHasADurationButIsNoError() throws Exception {
+    try (ServerSocket silent = new ServerSocket(0, 1, InetAddress.getByName("127.0.0.1"))) {
+      silent.setSoTimeout(60_000);
+      String url = "baokit.url=http://127.0.0.1:" + silent.getLocalPort();
+      ApplicationContext context = start(url + "\nbaokit.token=root\nbaokit.timeout=60\n");
+      BlockingClient client = context.getBean(BlockingClient.class);
+      FutureTask<?> call = new FutureTask<>(client::lookupSelf);
+      new Thread(call).start();
+      Socket connection = silent.accept();
+      call.cancel(true);
+      for (int attempt = 0; attempt < 600 && client.stats().getOperations().isEmpty(); attempt++) {
+        Thread.sleep(100);
+      }
+      connection.close();
+
+      MeterRegistry meters = new SimpleMeterRegistry();
+      context.getBean(MeterBinder.class).bindTo(meters);
+      assertThat(meters.find("baokit.operation.errors").meters()).isEmpty();
+      Search duration = meters.find("baokit.operation.duration").tag("error.type", "none");
+      assertThat(duration.tag("baokit.cancelled", "1").functionTimer().count()).isEqualTo(1);
+    }
   }
 
   @Test

@@ -18,7 +18,7 @@ private const val SCOPE = "baokit"
  * An operation's span is a child of the caller's current span. In a coroutine, set that with `asContextElement()`. Fails with
  * `INVALID_VALUE` if the client already has an observer.
  *
- * @param includePaths whether spans have the attributes `baokit.uri` and `url.path`, which name the secret. Metrics never do
+ * @param includePaths whether spans have `baokit.uri`, `url.path` and `url.full`, which name the secret. Metrics never do
  */
 @JvmOverloads
 @Throws(BaokitException::class)

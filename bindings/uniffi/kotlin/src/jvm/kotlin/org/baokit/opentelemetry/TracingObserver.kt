@@ -41,7 +41,7 @@ internal class TracingObserver(private val tracer: Tracer, private val metrics: 
 
 internal val ObservedSpan.isAttempt: Boolean get() = kind == "attempt"
 
-private fun toAttributes(values: Map<String, Any>): Attributes {
+internal fun toAttributes(values: Map<String, Any>): Attributes {
     val builder = Attributes.builder()
     for ((name, value) in values) {
         if (value is Long) builder.put(name, value) else builder.put(name, value.toString())
