@@ -1,12 +1,12 @@
 //! Builds the npm package `baokit` into a folder:
 //!
 //! ```sh
-//! npm ci --prefix wasm                         # esbuild, and binaryen's wasm-opt
+//! npm ci --prefix wasm                         # Rollup, and binaryen's wasm-opt
 //! cargo run -p baokit-wasm-build               # a quick build, ready for npm pack, in target/npm
 //! cargo run -p baokit-wasm-build -- --release  # the same with fully optimized modules
 //! ```
 //!
-//! cargo compiles the modules, wasm-bindgen generates their glue code, wasm-opt shrinks release builds, and esbuild
+//! cargo compiles the modules, wasm-bindgen generates their glue code, wasm-opt shrinks release builds, and Rollup
 //! converts the JavaScript to CommonJS. The rest is copied from `wasm/npm`, except for the version, the result types
 //! and the error code type, which come from the workspace and from core.
 
@@ -167,26 +167,28 @@ fn as_base64(module: &[u8]) -> String {
     format!("export default \"{}\";\n", Base64::encode_string(module))
 }
 
-/// Writes a CommonJS copy of the package's JavaScript and type declarations to `cjs`.
+/// Writes the CommonJS version of the package: Node's entry points, and the code and type declarations in `cjs`.
 fn write_commonjs(root: &Path, folder: &Path) -> Result<()> {
+    let mut rollup = Command::new("node");
+    rollup.current_dir(folder).arg(tool(root, "@rollup/wasm-node/dist/bin/rollup")?);
+    run(rollup.arg("--config").arg(root.join("wasm/build/rollup.config.mjs")))?;
+    for entry in fs::read_dir(folder.join("entry"))? {
+        let file = entry?.path();
+        // These sources use `require`, so only their CommonJS versions can run.
+        if file.to_string_lossy().ends_with(".node.js") {
+            fs::remove_file(file)?;
+        }
+    }
     let target = folder.join("cjs");
-    let mut esbuild = Command::new("node");
-    esbuild.arg(tool(root, "esbuild/bin/esbuild")?).args(["--format=cjs", "--platform=node", "--log-level=error"]);
-    esbuild.args([format!("--outbase={}", folder.display()), format!("--outdir={}", target.display())]);
-    fs::create_dir_all(target.join("wasm"))?;
     for part in ["", "wasm"] {
         for entry in fs::read_dir(folder.join(part))? {
-            let file = entry?.path();
-            let name = file.file_name().and_then(|name| name.to_str()).ok_or("invalid file name")?;
-            if name.ends_with(".d.ts") {
-                fs::copy(&file, target.join(part).join(name))?;
-            } else if name.ends_with(".js") {
-                esbuild.arg(&file);
+            let entry = entry?;
+            if entry.file_name().to_string_lossy().ends_with(".d.ts") {
+                fs::copy(entry.path(), target.join(part).join(entry.file_name()))?;
             }
         }
     }
-    fs::write(target.join("package.json"), "{ \"type\": \"commonjs\" }\n")?;
-    run(&mut esbuild)
+    Ok(fs::write(target.join("package.json"), "{ \"type\": \"commonjs\" }\n")?)
 }
 
 /// Returns rustc flags that strip the registry folder from source paths.

@@ -2,8 +2,9 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, request } from "node:http";
+import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
@@ -210,6 +211,21 @@ for (const [format, extension] of [["cjs", "cjs"], ["esm", "mjs"]]) {
     return run(process.execPath, outfile);
   });
 }
+row(NODE, "require, bundled beside another module", async () => {
+  // The entry point's relative path leads from the bundle to this file.
+  mkdirSync("dist/beside/wasm", { recursive: true });
+  writeFileSync("dist/beside/wasm/baokit_bg.wasm", "another version");
+  const outfile = "dist/beside/app/main.cjs";
+  await esbuild.build({ entryPoints: ["modules.cjs"], outfile, bundle: true, platform: "node", conditions: ["production"] });
+  return run(process.execPath, outfile);
+});
+row(NODE, "require, traced by nft", async () => {
+  const { nodeFileTrace } = createRequire(import.meta.url)("next/dist/compiled/@vercel/nft");
+  const { fileList } = await nodeFileTrace(["modules.cjs"]);
+  assert.equal([...fileList].filter((file) => file.endsWith(".wasm")).length, 3);
+  for (const file of fileList) cpSync(file, `${HOME}/traced/${file}`);
+  return run(process.execPath, `${HOME}/traced/modules.cjs`);
+});
 row(NODE, "jest, also with jsdom", async () => {
   const config = { rootDir: "jest", testMatch: ["**/*.spec.cjs"], transform: {}, testTimeout: 60_000, cacheDirectory: `${HOME}/jest` };
   // jest exits with a nonzero status if a test fails, which makes `run` throw.
