@@ -24,6 +24,7 @@
 //! | `operation` | the public operations: read, write, patch, rotate, delete, metadata, lists, administration |
 //! | [`sys`] | parameter and result types of the administrative calls |
 //! | `session` | state shared by operations: token, node health, last seen versions, cache |
+//! | [`pool`] | which user a connection pool logs in with, and which connections it may use |
 //! | [`observe`] | spans for an observer, and the counters behind `stats` |
 //! | `shared_request` | coalesces concurrent requests (single flight) |
 //! | `rules` | named safety rules, which the simulator can disable one at a time |
@@ -36,6 +37,7 @@ pub mod error;
 pub mod http;
 pub mod identity;
 pub mod observe;
+pub mod pool;
 pub mod reference;
 pub mod uri;
 

@@ -73,6 +73,18 @@ rules! {
     ExpiryIsChecked = "expiry-is-checked",
     /// Attempts to create a credential are rate-limited while their responses are lost.
     OrphansAreLimited = "orphans-are-limited",
+    /// A pool's previous user serves until the new one can log in.
+    PreviousUserServes = "previous-user-serves",
+    /// A pool waits for a new user to reach a replica instead of replacing it.
+    NewUsersAreAwaited = "new-users-are-awaited",
+    /// A pool closes the connections of a replaced user instead of using them.
+    RetiredUsersAreClosed = "retired-users-are-closed",
+    /// A pool checks the connection of an expired user before each use.
+    ExpiredUsersAreChecked = "expired-users-are-checked",
+    /// A pool checks a connection as soon as it returns from a denied query.
+    DenialsAreChecked = "denials-are-checked",
+    /// After one connection fails its check, a pool checks all the others.
+    FailedChecksSpread = "failed-checks-spread",
 }
 
 /// The active rules. Only the simulator disables any.

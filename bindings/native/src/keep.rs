@@ -71,6 +71,9 @@ impl Client {
     }
 }
 
+/// A kept credential as one connection pool uses it. Created by [`Kept::for_pool`].
+pub type PoolCredential = baokit_core::pool::PoolCredential<NativeHost>;
+
 /// A credential that the client keeps valid. Clones are the same handle: closing one closes all.
 ///
 /// `current`, `refresh` and `close` come from [`baokit_core::Kept`] through `Deref`. Call `close` before the runtime
@@ -80,7 +83,7 @@ impl Client {
 pub struct Kept(Arc<Shared>);
 
 struct Shared {
-    core: baokit_core::Kept<NativeHost>,
+    core: Arc<baokit_core::Kept<NativeHost>>,
     /// For each file of [`Kept::write_pem`], the last generation that it has written or failed to write.
     files: Mutex<Vec<watch::Receiver<u64>>>,
 }
@@ -90,7 +93,7 @@ impl Kept {
     #[doc(hidden)]
     pub fn start(kept: baokit_core::Kept<NativeHost>) -> Result<Self> {
         runtime("keep")?.spawn(kept.upkeep());
-        Ok(Self(Arc::new(Shared { core: kept, files: Mutex::default() })))
+        Ok(Self(Arc::new(Shared { core: Arc::new(kept), files: Mutex::default() })))
     }
 
     /// Waits for a later generation than `seen`, like [`baokit_core::Kept::next_change`], and then until the files of
@@ -106,6 +109,13 @@ impl Kept {
             drop(file.wait_for(|generation| *generation >= value.generation).await);
         }
         Ok(value)
+    }
+
+    /// Returns the state for one connection pool that logs in with this credential. It keeps the handle open. See
+    /// [`pool`](crate::pool).
+    #[must_use]
+    pub fn for_pool(&self) -> PoolCredential {
+        PoolCredential::new(self.0.core.clone())
     }
 
     fn files(&self) -> MutexGuard<'_, Vec<watch::Receiver<u64>>> {

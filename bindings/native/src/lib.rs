@@ -62,6 +62,7 @@
 //! | caching | [`Builder::cache`], [`CacheConfig`], [`Client::cache_metrics`]; per caller: [`Partition`] |
 //! | database credentials that stay valid | [`Client::keep`], [`Kept`]; by hand: [`lease`](baokit_core::Client::lease) |
 //! | … without an async `main` | "Synchronous applications" under [`Client::keep`] |
+//! | … in a connection pool | the crate `baokit-postgres` for sqlx and deadpool-postgres; [`Kept::for_pool`] and [`pool`] for others |
 //! | certificates that stay valid | [`Client::keep_certificate`], [`Kept::resolver`], [`Kept::write_pem`] |
 //! | encrypt and sign | [`transit`](baokit_core::Client::transit), [`Transit`] |
 //! | other dynamic secrets and their leases | [`Client::request`], [`Reply`]; [`Sys::renew_lease`], [`Sys::revoke_lease`], [`Sys::lookup_lease`] |
@@ -218,10 +219,10 @@ pub use baokit_core::{
     Metadata, MetadataChange, OperationStats, Partition, Plaintext, ReadOptions, Redacted, Renewal, Reply, Rotated,
     Rotation, Scan, Search, Secret, SecretValue, Stats, TokenInfo, Version, Versions, Watched, Written, to_json,
 };
-pub use baokit_core::{config, http, identity, reference, sys, uri};
+pub use baokit_core::{config, http, identity, pool, reference, sys, uri};
 pub use client::{Builder, Client, Request, Sys, Transit};
 pub use host::NativeHost;
-pub use keep::{CertificateFile, CertificateResolver, Kept};
+pub use keep::{CertificateFile, CertificateResolver, Kept, PoolCredential};
 pub use kv2::{Kv2, Patch, Read, Subkeys, Write, WriteMetadata};
 pub use pages::Pages;
 #[cfg(feature = "service")]

@@ -12,6 +12,7 @@ use super::{CertificateRequest, Client, MAX_SLEEP};
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, POLL, within};
 use crate::observe::Caller;
+use crate::rules::Rules;
 use crate::session::kept::upkeep::{Step, Upkeep};
 use crate::session::kept::{Entry, KeptValue, Source};
 use crate::uri::Engine;
@@ -95,14 +96,36 @@ impl<H: Host + Clone> Kept<H> {
     /// If [`Kept::upkeep`] was dropped or is no longer polled, `CredentialExpired` names that cause. A KVv2 secret then
     /// fails with it too, once its next read is overdue.
     pub fn current(&self) -> Result<Arc<KeptValue>> {
-        let now = self.task.now();
-        let value = |upkeep: &Upkeep, stall| self.if_closed(upkeep).unwrap_or_else(|| upkeep.current(now, stall));
+        self.current_with(self.task.now(), |value, _| value)
+    }
+
+    /// Like [`Kept::current`], but also returns when the value stops being valid unless it is renewed.
+    pub(crate) fn current_until(&self, now: Duration) -> Result<(Arc<KeptValue>, Duration)> {
+        self.current_with(now, |value, upkeep| (value, now.saturating_add(upkeep.ttl(now).unwrap_or(Duration::MAX))))
+    }
+
+    fn current_with<T>(&self, now: Duration, map: impl Fn(Arc<KeptValue>, &Upkeep) -> T) -> Result<T> {
+        let value = |upkeep: &Upkeep, stall| {
+            self.if_closed(upkeep).unwrap_or_else(|| upkeep.current(now, stall)).map(|value| map(value, upkeep))
+        };
         let on_time = self.task.entry.with(|state| (!state.upkeep.is_overdue(now)).then(|| value(&state.upkeep, None)));
         on_time.unwrap_or_else(|| {
             // Timers stop while the system sleeps, so the background task may only need a wakeup.
             let stall = self.task.wake_background(now);
             self.task.entry.with(|state| value(&state.upkeep, stall))
         })
+    }
+
+    pub(crate) fn uri(&self) -> String {
+        self.task.entry.source.uri()
+    }
+
+    pub(crate) fn host(&self) -> &H {
+        &self.task.client.host
+    }
+
+    pub(crate) fn rules(&self) -> Rules {
+        self.task.client.shared.with(|session| session.rules)
     }
 
     /// Makes this handle's calls use the configured timeout instead of that of the call that created it. It is public

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use crate::scenario::{Reply, SECOND, START, World, modelled};
 
-const ROLE: &str = "openbao+database://database/app";
+pub const ROLE: &str = "openbao+database://database/app";
 const CREATE: &str = "/v1/database/creds/app";
 const RENEW: &str = "/v1/sys/leases/renew";
 const MAY_REVOKE: &str = r#"path "sys/leases/revoke/database/creds/app/*" { capabilities = ["update"] }"#;
@@ -30,14 +30,14 @@ enum Network {
 }
 
 /// A server whose role `app` has a TTL of 60 s and a `max_ttl` of 200 s.
-struct Server {
-    world: World,
+pub struct Server {
+    pub world: World,
     model: Rc<RefCell<Model>>,
     network: Rc<Cell<Network>>,
 }
 
 impl Server {
-    fn new(more_policy: &str) -> Self {
+    pub fn new(more_policy: &str) -> Self {
         let (model, network) = (Rc::new(RefCell::new(Model::new(1, "root"))), Rc::new(Cell::new(Network::Up)));
         let (shared, state) = (model.clone(), network.clone());
         let world = World::new(move |seen| match state.get() {
@@ -59,7 +59,7 @@ impl Server {
         server
     }
 
-    fn admin(&self, method: &str, path: &str, body: Value) -> Value {
+    pub fn admin(&self, method: &str, path: &str, body: Value) -> Value {
         let request = Request::new(method, format!("/v1/{path}")).token("root").body(body.to_string());
         let response = self.model.borrow_mut().handle(START + self.world.elapsed(), &request);
         assert!(response.status < 300, "{path}: {}", response.text());
@@ -81,7 +81,7 @@ impl Server {
         self.admin("POST", "auth/token/create", fields)["auth"]["client_token"].as_str().unwrap().to_owned()
     }
 
-    fn client(&self) -> Client<World> {
+    pub fn client(&self) -> Client<World> {
         self.world.client(self.login(json!({"token_ttl": 3600})))
     }
 

@@ -25,6 +25,7 @@ mod mounts;
 mod names;
 mod notices;
 mod observe;
+mod pool;
 mod properties;
 mod races;
 mod races_cache;

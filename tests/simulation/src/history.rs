@@ -299,6 +299,9 @@ pub(crate) enum Invariant {
     TooManyOrphans,
     NoCredential,
     LeaseLeft,
+    DeadConnection,
+    NeedlessWait,
+    NeedlessReplacement,
 }
 
 /// A violation of an invariant.

@@ -109,6 +109,10 @@ kinds! {
         Suspended = "suspensions of the application",
         CloseRevoked = "closes that left no lease",
         CloseWarned = "closes that warned of a lease",
+        QuerySucceeded = "queries on a pool's connection",
+        QueryDenied = "queries that a revoked user failed",
+        CheckFailed = "connections that failed their check",
+        LoginBeforeReplication = "logins of a user that wasn't replicated yet",
     }
 }
 

@@ -1,4 +1,4 @@
-//! The application: it opens, uses and closes handles as connection pools do, and checks each credential it gets.
+//! The application: it opens, uses and closes handles as request handlers do, and checks each credential it gets.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -7,6 +7,7 @@ use std::time::Duration;
 use baokit_core::{ChangeReason, Client, Code, Host, Kept, KeptValue, Result, within};
 
 use super::checks::{self, MAX_ORPHANS, User};
+use super::pool::Pool;
 use super::process::Process;
 use super::scenario::Scenario;
 use crate::foreign;
@@ -27,12 +28,12 @@ fn uri(role: usize) -> String {
 }
 
 impl Application {
-    /// Spawns a pool for each role, and the tasks that disturb them.
+    /// Spawns a task for each role, and the tasks that disturb them.
     pub(super) fn start(self: &Rc<Self>) {
         for role in 0..self.scenario.roles.len() {
             self.world.state_of(ClientId(0), |state| state.running += 1);
             self.spawn(async move |app| {
-                while !app.run_pool(role).await {}
+                while !app.use_handle(role).await {}
                 app.world.state_of(ClientId(0), |state| state.running -= 1);
             });
         }
@@ -53,11 +54,11 @@ impl Application {
         ended
     }
 
-    fn chance(&self, share: f64) -> bool {
+    pub(super) fn chance(&self, share: f64) -> bool {
         self.world.draw(|random| random.chance(share))
     }
 
-    fn up_to(&self, longest: Duration) -> Duration {
+    pub(super) fn up_to(&self, longest: Duration) -> Duration {
         Duration::from_millis(self.world.draw(|random| random.between(1, longest.as_secs() * 1000)))
     }
 
@@ -77,11 +78,12 @@ impl Application {
     }
 
     /// Opens a handle, uses it for a while, and closes it. Returns `true` if the application is done.
-    async fn run_pool(self: &Rc<Self>, role: usize) -> bool {
+    async fn use_handle(self: &Rc<Self>, role: usize) -> bool {
         let Scenario { fault_phase, has_background, logs_in, .. } = self.scenario;
         let opened = self.world.now();
         let kept = match self.client.keep(uri(role)).await {
-            Ok(kept) => kept,
+            #[allow(clippy::arc_with_non_send_sync, reason = "`PoolCredential` takes an `Arc`")]
+            Ok(kept) => Arc::new(kept),
             Err(error) => {
                 self.check(opened, Err(error));
                 self.process.sleep(self.up_to(Duration::from_secs(2))).await;
@@ -95,9 +97,12 @@ impl Application {
             3 if logs_in => self.scenario.recovered_at() + self.up_to(Duration::from_secs(20)),
             _ => fault_phase,
         };
-        let visitors = self.serve(&kept, role, until).await;
-        for visitor in visitors {
-            visitor.take().await;
+        if let Some(lag) = self.scenario.replica_lag {
+            Pool::new(self, kept.clone(), role, lag).serve(until).await;
+        } else {
+            for visitor in self.serve(&kept, role, until).await {
+                visitor.take().await;
+            }
         }
         let closed = self.world.now();
         self.world.trace(|| format!("the last handle of role {role} is closed"));

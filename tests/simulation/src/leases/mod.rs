@@ -4,6 +4,7 @@
 
 mod application;
 pub(crate) mod checks;
+mod pool;
 mod process;
 mod scenario;
 
@@ -24,7 +25,17 @@ use process::Process;
 use scenario::Scenario;
 
 /// The rules of core that only this workload depends on.
-pub(crate) const RULES: &[&str] = &["lease-ends-with-token", "expiry-is-checked", "orphans-are-limited"];
+pub(crate) const RULES: &[&str] = &[
+    "lease-ends-with-token",
+    "expiry-is-checked",
+    "orphans-are-limited",
+    "previous-user-serves",
+    "new-users-are-awaited",
+    "retired-users-are-closed",
+    "expired-users-are-checked",
+    "denials-are-checked",
+    "failed-checks-spread",
+];
 
 /// Simulates a scenario and returns its violations.
 pub(crate) fn play(profile: Profile, mut random: Random, plan: &Plan) -> (Rc<World>, Vec<Violation>) {

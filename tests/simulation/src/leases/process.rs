@@ -60,6 +60,11 @@ impl Process {
         of_role.filter_map(|(_, user)| user.clone()).collect()
     }
 
+    /// Returns when the client sent the request that created the user `name`.
+    pub(super) fn requested_at(&self, name: &str) -> Option<Duration> {
+        self.0.fetches.borrow().iter().find(|(_, user)| user.as_deref() == Some(name)).map(|(fetch, _)| fetch.at)
+    }
+
     /// Returns the requests for a credential that the client received no user for.
     pub(super) fn without_user(&self) -> Vec<Fetch> {
         self.0.fetches.borrow().iter().filter(|(_, user)| user.is_none()).map(|(fetch, _)| *fetch).collect()

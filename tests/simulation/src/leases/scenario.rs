@@ -50,6 +50,8 @@ pub(super) struct Scenario {
     /// The probability that a response with a new credential is lost, in addition to the network's faults.
     pub(super) lost_credentials: f64,
     pub(super) fault_phase: Duration,
+    /// Set if the application uses a connection pool: how long a new user takes to reach the pool's database.
+    pub(super) replica_lag: Option<Duration>,
 }
 
 impl Scenario {
@@ -74,6 +76,7 @@ impl Scenario {
             has_operator: random.chance(0.2),
             lost_credentials: lost_credentials.unwrap_or_default(),
             fault_phase: Duration::from_secs(seconds),
+            replica_lag: random.chance(0.3).then(|| Duration::from_millis(random.between(0, 3) * 1500)),
         }
     }
 

@@ -1,0 +1,272 @@
+//! Decides which user a PostgreSQL connection pool logs in with, and which of its connections may be used.
+//!
+//! baokit has adapters for sqlx and deadpool-postgres (the crate `baokit-postgres`), SQLAlchemy, Django, node-postgres
+//! and HikariCP. To adapt another pool, call [`PoolCredential`] from its hooks:
+//!
+//! | hook | call |
+//! |---|---|
+//! | open a connection | [`connect`](PoolCredential::connect), and store the [`Login`] with the connection |
+//! | before a checkout | [`probe`](PoolCredential::probe), then [`check_out`](PoolCredential::check_out) |
+//! | a query fails | [`Login::query_failed`]. Without such a hook, run [`CHECK_QUERY`] at every checkout |
+//! | a connection is returned | [`check_in`](PoolCredential::check_in) |
+//! | every [`MAINTENANCE_INTERVAL`] | close the idle connections before [`oldest_generation`](PoolCredential::oldest_generation) |
+//!
+//! ```text
+//! one user serves ──it is replaced──► the old user serves, and checkouts probe the new one
+//!   ▲  │    ▲                           │ the new user logs in, or the old one expires
+//!   │  │    └───────────────────────────┘ the old user's connections are closed
+//!   │  └─its login is rejected──► retry until it is 5 s old, if it has never logged in
+//!   └───────────refresh, once per connection◄───────────┘
+//! ```
+
+mod login;
+mod users;
+
+use std::fmt;
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use crate::error::{Code, Error, Result};
+use crate::host::Host;
+use crate::operation::Kept;
+use crate::rules::{Rule, Rules};
+pub use login::{Login, is_rejected_login};
+use users::{Recovery, Users};
+
+/// Returns the session's user in its first column. It fails if that user was dropped or disabled.
+pub const CHECK_QUERY: &str =
+    "SELECT session_user::text, 1 / count(*) FROM pg_roles WHERE rolname = session_user AND rolcanlogin";
+
+/// How often a pool looks for idle connections of retired users.
+pub const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The longest that a checkout should wait for a [probe](PoolCredential::probe), since it has a working connection.
+pub const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The most logins for one connection.
+pub const MAX_LOGINS: u32 = 30;
+
+/// The time between two logins of a user that may not be replicated yet.
+const REPLICATION_PAUSE: Duration = Duration::from_millis(500);
+
+/// A kept credential as one connection pool uses it. Threads may share it, but pools may not: a user that one database
+/// accepts may not have reached another.
+///
+/// While the credential is expired, as in a long outage, its last value stays in use, since it may still work. Any
+/// other error of [`Kept::current`] is returned.
+pub struct PoolCredential<H> {
+    kept: Arc<Kept<H>>,
+    rules: Rules,
+    users: Mutex<Users>,
+    /// Increases with each failed check, which makes every connection due for one.
+    epoch: AtomicUsize,
+}
+
+/// What to do with an open connection before the application gets it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Checkout {
+    /// Hand it out.
+    Use,
+    /// Run [`CHECK_QUERY`] first. If that fails, call [`PoolCredential::check_failed`] and close the connection.
+    Check,
+    /// Close it, because its user was replaced.
+    Close,
+}
+
+impl Checkout {
+    /// Returns the name in lower case, such as `check`.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Use => "use",
+            Self::Check => "check",
+            Self::Close => "close",
+        }
+    }
+}
+
+/// The failed logins of one connection. See [`PoolCredential::recover`].
+#[derive(Debug, Default)]
+pub struct Attempts {
+    count: AtomicU32,
+    has_refreshed: AtomicBool,
+}
+
+/// Why [`PoolCredential::connect`] failed. `E` is the driver's error.
+#[derive(Debug, thiserror::Error)]
+pub enum ConnectError<E> {
+    /// The driver failed for another reason than the credential.
+    #[error("{0}")]
+    Driver(E),
+    /// The database rejected the login, and no other credential worked.
+    #[error("{error}; {cause}")]
+    Rejected {
+        /// The driver's last error.
+        error: E,
+        /// The error of [`PoolCredential::recover`].
+        cause: Error,
+    },
+    /// There is no credential to log in with.
+    #[error(transparent)]
+    Credential(#[from] Error),
+}
+
+impl<H: Host + Clone> PoolCredential<H> {
+    /// Takes the handle of a database role, or of a secret with the keys `username` and `password`.
+    pub fn new(kept: Arc<Kept<H>>) -> Self {
+        let rules = kept.rules();
+        let pool = Self { kept, rules, users: Mutex::new(Users::new(rules)), epoch: AtomicUsize::new(1) };
+        // Remember the value now, in case it expires before the first connection. The first call reports an error.
+        drop(pool.users());
+        pool
+    }
+
+    /// Opens a connection with `log_in`, which it may call several times. `is_rejection` returns whether an error means
+    /// that the database rejected the login; see [`is_rejected_login`]. Limit the call with the pool's timeout.
+    ///
+    /// # Errors
+    /// The driver's, or those of [`PoolCredential::login`] and [`PoolCredential::recover`].
+    pub async fn connect<C, E, F: Future<Output = std::result::Result<C, E>>>(
+        &self,
+        mut log_in: impl FnMut(&Login) -> F,
+        is_rejection: impl Fn(&E) -> bool,
+    ) -> std::result::Result<(C, Login), ConnectError<E>> {
+        let attempts = Attempts::default();
+        loop {
+            let Some(login) = self.login()? else {
+                self.recover(&attempts, None).await?;
+                continue;
+            };
+            let error = match log_in(&login).await {
+                Ok(connection) => {
+                    self.accept(&login);
+                    return Ok((connection, login));
+                }
+                Err(error) if is_rejection(&error) => error,
+                Err(error) => return Err(ConnectError::Driver(error)),
+            };
+            if let Err(cause) = self.recover(&attempts, Some(&login)).await {
+                return Err(ConnectError::Rejected { error, cause });
+            }
+        }
+    }
+
+    /// Returns the user for a new connection. If there is none yet, or the database rejects it, call
+    /// [`PoolCredential::recover`]. After a successful login, call [`PoolCredential::accept`].
+    ///
+    /// # Errors
+    /// Those of [`Kept::current`]; [`Code::WrongType`] if the value has no `username` and `password`.
+    pub fn login(&self) -> Result<Option<Login>> {
+        if let Some(login) = self.probe()? {
+            return Ok(Some(login));
+        }
+        let (users, now) = self.users()?;
+        users.serving(now).map(|value| Login::new(value, self.epoch())).transpose()
+    }
+
+    /// Returns the new user if the previous one still serves, at most once a second. Try to log in with it, and call
+    /// [`PoolCredential::accept`] if that succeeds. Ignore a failure.
+    ///
+    /// # Errors
+    /// Those of [`Kept::current`].
+    pub fn probe(&self) -> Result<Option<Login>> {
+        let (mut users, now) = self.users()?;
+        Ok(users.probe(now).and_then(|value| Login::new(value, self.epoch()).ok()))
+    }
+
+    /// Records a successful login, which retires all earlier users.
+    pub fn accept(&self, login: &Login) {
+        self.lock().accept(login.generation());
+    }
+
+    /// Records that the database has `rejected` a login, or that there was none, and waits until another may succeed:
+    /// for a replica to catch up, or for [`Kept::refresh`]. It is safe to drop the future.
+    ///
+    /// # Errors
+    /// Those of [`Kept::refresh`]; [`Code::CredentialExpired`] if a new credential didn't help either.
+    pub async fn recover(&self, attempts: &Attempts, rejected: Option<&Login>) -> Result<()> {
+        let recovery = {
+            let (mut users, now) = self.users()?;
+            rejected.map_or(Recovery::Refresh, |login| users.reject(login.generation(), now))
+        };
+        let count = attempts.count.fetch_add(1, Ordering::Relaxed) + 1;
+        let is_second_refresh = recovery == Recovery::Refresh && attempts.has_refreshed.swap(true, Ordering::Relaxed);
+        if count >= MAX_LOGINS || is_second_refresh {
+            let error = Error::new(Code::CredentialExpired).about(self.kept.uri());
+            let advice = "check the role's creation statements, pg_hba.conf and the database's replication";
+            return Err(error.because("no login succeeded, even with a new credential").with_advice(advice));
+        }
+        match recovery {
+            Recovery::Retry => {}
+            Recovery::Wait => self.kept.host().sleep(REPLICATION_PAUSE).await,
+            Recovery::Refresh => drop(self.kept.refresh().await?),
+        }
+        Ok(())
+    }
+
+    /// Decides whether the application may get the connection that `login` opened.
+    ///
+    /// # Errors
+    /// Those of [`Kept::current`].
+    pub fn check_out(&self, login: &Login) -> Result<Checkout> {
+        let (users, now) = self.users()?;
+        if login.generation() < users.oldest(now) && self.rules.is_active(Rule::RetiredUsersAreClosed) {
+            return Ok(Checkout::Close);
+        }
+        let is_due = login.begin_check(self.epoch());
+        // OpenBao may drop an expired user at any time.
+        let is_expired = users.is_expired(now) && self.rules.is_active(Rule::ExpiredUsersAreChecked);
+        Ok(if is_due || is_expired { Checkout::Check } else { Checkout::Use })
+    }
+
+    /// Returns `true` if a returned connection needs the [check](Checkout::Check) now, because one of its queries was
+    /// denied. If its user is gone, the other connections would each fail a query before its next checkout.
+    pub fn check_in(&self, login: &Login) -> bool {
+        login.is_denied() && self.rules.is_active(Rule::DenialsAreChecked) && login.begin_check(self.epoch())
+    }
+
+    /// Records that [`CHECK_QUERY`] failed on a connection. The others probably have the same user, so each is checked
+    /// at its next checkout.
+    pub fn check_failed(&self) {
+        if self.rules.is_active(Rule::FailedChecksSpread) {
+            self.epoch.fetch_add(1, Ordering::AcqRel);
+        }
+    }
+
+    /// Returns the oldest [generation](Login::generation) whose connections may stay open.
+    ///
+    /// # Errors
+    /// Those of [`Kept::current`].
+    pub fn oldest_generation(&self) -> Result<u64> {
+        self.users().map(|(users, now)| users.oldest(now))
+    }
+
+    /// Returns the users, updated from the handle, and the time.
+    fn users(&self) -> Result<(MutexGuard<'_, Users>, Duration)> {
+        let now = self.kept.host().now().monotonic;
+        // Don't lock yet: this may log a warning, and the log's handler may use the pool.
+        let current = self.kept.current_until(now);
+        let mut users = self.lock();
+        match current {
+            Ok((value, use_until)) => users.update(value, use_until, now),
+            Err(error) if error.code() == Code::CredentialExpired => users.expire(now),
+            Err(error) => return Err(error),
+        }
+        Ok((users, now))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Users> {
+        self.users.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn epoch(&self) -> usize {
+        self.epoch.load(Ordering::Acquire)
+    }
+}
+
+impl<H> fmt::Debug for PoolCredential<H> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("PoolCredential").field(&self.kept).finish()
+    }
+}

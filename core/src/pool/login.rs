@@ -1,0 +1,85 @@
+//! The user of one connection, and what PostgreSQL's errors say about it.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use crate::error::{Code, Error, Result};
+use crate::session::kept::KeptValue;
+
+/// The SQLSTATEs of a rejected login.
+const REJECTED: [&str; 2] = ["28000", "28P01"];
+
+/// The SQLSTATE of a missing grant, which an open connection also gets after its user was dropped.
+const INSUFFICIENT_PRIVILEGE: &str = "42501";
+
+/// The epoch of a connection that had a query denied. A pool's epochs start at 1.
+const DENIED: usize = 0;
+
+/// The user and password of one connection. The pool stores it for as long as that connection is open.
+#[derive(Debug)]
+pub struct Login {
+    value: Arc<KeptValue>,
+    /// The pool's epoch in which the connection was last known to work.
+    checked: AtomicUsize,
+}
+
+impl Login {
+    pub(super) fn new(value: Arc<KeptValue>, epoch: usize) -> Result<Self> {
+        if value.expose_field("username").and(value.expose_field("password")).is_err() {
+            let error = Error::new(Code::WrongType).because("the kept value needs the strings username and password");
+            return Err(error.with_advice("keep a database role, or a secret with both keys"));
+        }
+        Ok(Self { value, checked: AtomicUsize::new(epoch) })
+    }
+
+    /// Returns the user's name.
+    #[must_use]
+    pub fn username(&self) -> &str {
+        self.value.expose_field("username").unwrap_or_default()
+    }
+
+    /// Returns the user's password.
+    #[must_use]
+    pub fn expose_password(&self) -> &str {
+        self.value.expose_field("password").unwrap_or_default()
+    }
+
+    /// Returns the credential's [generation](KeptValue::generation).
+    #[must_use]
+    pub fn generation(&self) -> u64 {
+        self.value.generation
+    }
+
+    /// Records a failed query. Returns `true` if it was denied: then either a grant is missing or the user was revoked,
+    /// and a check tells which.
+    pub fn query_failed(&self, sqlstate: &str) -> bool {
+        let is_denial = sqlstate == INSUFFICIENT_PRIVILEGE;
+        if is_denial {
+            self.checked.store(DENIED, Ordering::Release);
+        }
+        is_denial
+    }
+
+    pub(super) fn is_denied(&self) -> bool {
+        self.checked.load(Ordering::Acquire) == DENIED
+    }
+
+    /// Marks the connection as checked in `epoch`. Returns `true` if it wasn't yet.
+    pub(super) fn begin_check(&self, epoch: usize) -> bool {
+        self.checked.swap(epoch, Ordering::AcqRel) != epoch
+    }
+}
+
+/// Returns `true` if a failure to connect means that PostgreSQL rejected the user or password. The `message` only
+/// matters if there is no `sqlstate`, as with libpq.
+#[must_use]
+pub fn is_rejected_login(sqlstate: Option<&str>, message: &str) -> bool {
+    let is_about_role = |line: &str| {
+        let after_name = line.split_once("role \"").map(|(_, rest)| rest).unwrap_or_default();
+        after_name.contains("\" does not exist") || after_name.contains("\" is not permitted to log in")
+    };
+    match sqlstate {
+        Some(sqlstate) => REJECTED.contains(&sqlstate),
+        None => message.contains("password authentication failed") || message.lines().any(is_about_role),
+    }
+}

@@ -1,0 +1,137 @@
+//! The state machine that chooses between a pool's previous and latest user. All times are on the monotonic clock.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::rules::{Rule, Rules};
+use crate::session::kept::{ChangeReason, KeptValue};
+
+/// How long a new user may take to reach a replica.
+const REPLICATION_LIMIT: Duration = Duration::from_secs(5);
+
+/// The least time between two attempts of a new user while the previous one serves.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// What to do after a rejected login.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Recovery {
+    /// Try another user immediately.
+    Retry,
+    /// Try the same user again, once it may have been replicated.
+    Wait,
+    /// Have the credential replaced.
+    Refresh,
+}
+
+#[derive(Debug)]
+struct User {
+    value: Arc<KeptValue>,
+    use_until: Duration,
+    /// Whether the database accepted it, and hasn't rejected it since.
+    is_accepted: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Users {
+    rules: Rules,
+    latest: Option<User>,
+    /// The last accepted user, until `latest` is accepted.
+    previous: Option<User>,
+    /// Until then, a rejection of `latest` may only mean that it hasn't been replicated.
+    pending_until: Duration,
+    next_probe: Duration,
+}
+
+impl Users {
+    pub fn new(rules: Rules) -> Self {
+        Self { rules, ..Self::default() }
+    }
+
+    /// Records the handle's valid value.
+    pub fn update(&mut self, value: Arc<KeptValue>, use_until: Duration, now: Duration) {
+        match &mut self.latest {
+            Some(latest) if latest.is(value.generation) => return latest.use_until = use_until,
+            // Another thread has recorded a later reading.
+            Some(latest) if latest.value.generation > value.generation => return,
+            _ => {}
+        }
+        if value.reason == ChangeReason::Revoked {
+            self.expire(now);
+        }
+        let replaced = self.latest.replace(User { value, use_until, is_accepted: false });
+        // Remember a user that isn't accepted too, because its first login may be in flight.
+        if replaced.as_ref().is_some_and(|user| user.is_accepted) || self.serving_previous(now).is_none() {
+            self.previous = replaced;
+        }
+        (self.pending_until, self.next_probe) = (now.saturating_add(REPLICATION_LIMIT), now);
+    }
+
+    /// Records that the latest user is no longer valid.
+    pub fn expire(&mut self, now: Duration) {
+        self.latest.iter_mut().for_each(|latest| latest.use_until = latest.use_until.min(now));
+    }
+
+    /// Returns the user that new connections log in with, or `None` if there has never been one.
+    pub fn serving(&self, now: Duration) -> Option<Arc<KeptValue>> {
+        self.serving_user(now).map(|user| user.value.clone())
+    }
+
+    /// Returns the generation of the serving user. All earlier ones are retired.
+    pub fn oldest(&self, now: Duration) -> u64 {
+        self.serving_user(now).map_or(0, |user| user.value.generation)
+    }
+
+    /// Returns `true` if the serving user has expired.
+    pub fn is_expired(&self, now: Duration) -> bool {
+        self.serving_user(now).is_some_and(|user| now >= user.use_until)
+    }
+
+    /// Returns the latest user if the previous one serves, and another attempt is due.
+    pub fn probe(&mut self, now: Duration) -> Option<Arc<KeptValue>> {
+        if self.serving_previous(now).is_none() || now < self.next_probe {
+            return None;
+        }
+        self.next_probe = now.saturating_add(PROBE_INTERVAL);
+        self.latest.as_ref().map(|latest| latest.value.clone())
+    }
+
+    pub fn accept(&mut self, generation: u64) {
+        if let Some(latest) = self.latest.as_mut().filter(|latest| latest.is(generation)) {
+            (latest.is_accepted, self.previous, self.pending_until) = (true, None, Duration::ZERO);
+        } else if let Some(previous) = self.previous.as_mut().filter(|previous| previous.is(generation)) {
+            previous.is_accepted = true;
+        }
+    }
+
+    pub fn reject(&mut self, generation: u64, now: Duration) -> Recovery {
+        if self.serving_previous(now).is_some_and(|previous| previous.is(generation)) {
+            // It was revoked, and probably its successor too.
+            (self.previous, self.pending_until) = (None, Duration::ZERO);
+        }
+        let Some(latest) = self.latest.as_mut().filter(|latest| latest.is(generation)) else { return Recovery::Retry };
+        latest.is_accepted = false;
+        self.next_probe = now.saturating_add(PROBE_INTERVAL);
+        if self.serving_previous(now).is_some() {
+            Recovery::Retry
+        } else if now < self.pending_until && self.rules.is_active(Rule::NewUsersAreAwaited) {
+            Recovery::Wait
+        } else {
+            Recovery::Refresh
+        }
+    }
+
+    fn serving_user(&self, now: Duration) -> Option<&User> {
+        self.serving_previous(now).or(self.latest.as_ref())
+    }
+
+    fn serving_previous(&self, now: Duration) -> Option<&User> {
+        let serves = |user: &&User| user.is_accepted && now < user.use_until;
+        self.previous.as_ref().filter(serves).filter(|_| self.rules.is_active(Rule::PreviousUserServes))
+    }
+}
+
+impl User {
+    fn is(&self, generation: u64) -> bool {
+        self.value.generation == generation
+    }
+}
