@@ -15,6 +15,7 @@ use tokio::runtime::Handle;
 
 use crate::arguments::{PemPath, Timeout};
 use crate::errors::Causes;
+use crate::pool::PyPoolCredential;
 use crate::process::require_process;
 use crate::results::{Blocking, Coroutine, IntoPython};
 use crate::run::{ObjectResult, runtime};
@@ -26,7 +27,7 @@ use crate::values::unpicklable;
 pub struct ProcessKept {
     process: u32,
     kept: baokit::Kept,
-    causes: Causes,
+    pub causes: Causes,
 }
 
 impl ProcessKept {
@@ -48,7 +49,7 @@ impl ProcessKept {
         Ok(Self { process: std::process::id(), kept: baokit::Kept::start(kept)?, causes })
     }
 
-    fn get(&self, py: Python<'_>) -> PyResult<&baokit::Kept> {
+    pub fn get(&self, py: Python<'_>) -> PyResult<&baokit::Kept> {
         require_process(py, self.process, "kept credential").map(|()| &self.kept)
     }
 
@@ -153,6 +154,10 @@ macro_rules! kept {
             #[pyo3(signature = (*, timeout = None))]
             fn close(&self, py: Python<'_>, timeout: Option<Timeout>) -> PyResult<$of<()>> {
                 $of::run(py, self.0.clone(), |kept| async move { kept.close(timeout).await })
+            }
+
+            fn _for_pool(&self, py: Python<'_>) -> PyResult<PyPoolCredential> {
+                PyPoolCredential::new(py, &self.0)
             }
 
             fn __repr__(&self) -> String {

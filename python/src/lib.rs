@@ -3,7 +3,7 @@
 //! A thin binding over the `baokit` crate: it converts values and waits with the GIL released. Anything that doesn't
 //! need Rust, such as the exception and result classes, is in the package's Python files.
 //!
-//! - Classes: `client`, `kv2`, `sys`, `watch`, `keep`, `transit`, `rotation` and `send` (raw requests).
+//! - Classes: `client`, `kv2`, `sys`, `watch`, `keep`, `pool`, `transit`, `rotation` and `send` (raw requests).
 //! - Conversions: `arguments`, `durations`, `certificate`, `settings`, `results`, `values`, `uris`, `references` and
 //!   `errors`.
 //! - Runtime: `run`, `blocked` (threads), `inbox` (event loops), `process` (forks), `token` and `login` (the callbacks),
@@ -25,6 +25,7 @@ mod keep;
 mod kv2;
 mod login;
 mod observe;
+mod pool;
 mod process;
 mod references;
 mod results;
@@ -59,6 +60,8 @@ mod _baokit {
     use crate::keep::{AsyncKept, AsyncKeptChanges, Kept, KeptChanges};
     #[pymodule_export]
     use crate::kv2::{AsyncKv2, Kv2};
+    #[pymodule_export]
+    use crate::pool::{PyAttempts, PyLogin, PyPoolCredential};
     #[pymodule_export]
     use crate::references::{_classify, _is_own_setting, _read_references};
     #[pymodule_export]

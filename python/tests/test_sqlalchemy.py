@@ -1,12 +1,10 @@
-"""The SQLAlchemy helper with a fake handle and database. tests/pools runs it on PostgreSQL."""
+"""The SQLAlchemy helper with the dev server and a fake database. tests/pools runs it on PostgreSQL."""
 
 from __future__ import annotations
 
 import sqlite3
-import threading
 import time
-from collections.abc import Iterator
-from types import SimpleNamespace
+from collections.abc import Callable, Iterator
 from unittest import mock
 
 import pytest
@@ -15,6 +13,11 @@ from sqlalchemy.exc import DatabaseError, OperationalError
 
 from baokit import AsyncKept, BaokitError, Client, Kept
 from baokit.sqlalchemy import use_credential
+from baokit.testing import DevServer
+
+URI = "openbao+database://database/app"
+# The seconds after which a credential can be replaced.
+FRESH = 1.1
 
 
 def failure(code: str) -> BaokitError:
@@ -24,36 +27,47 @@ def failure(code: str) -> BaokitError:
 
 
 class Fake:
-    """A handle whose users are named by their generation, and an engine on a database that accepts all but `rejected`."""
+    """A handle, and an engine on a database that accepts all but `rejected`. It knows users by their generation."""
 
-    def __init__(self) -> None:
-        self.generation = 1
-        self.expires_at: int | None = None
-        self.code: str | None = None
+    def __init__(self, ttl: int) -> None:
+        self.server = DevServer()
+        self.client = Client.from_env(self.server.env, allowed_mounts=["openbao+database:database"])
+        self.client.request("POST", "sys/mounts/database", {"type": "database"})
+        self.client.request("POST", "database/roles/app", {"default_ttl": ttl})
+        self.kept = self.client.keep(URI)
+        self.generations: dict[str, int] = {}
         self.rejected: set[int] = set()
         self.logins: list[int] = []
-        self.kept = mock.Mock(spec=Kept, **{"current.side_effect": self.current, "refresh.side_effect": self.replace})
-        self.engine: Engine = create_engine("sqlite://", poolclass=QueuePool, pool_timeout=10)
+        self.engine: Engine = create_engine("sqlite://", poolclass=QueuePool, pool_timeout=20)
         self.engine.dialect.connect = self.log_in
         use_credential(self.engine, self.kept)
+        self.generation()
 
-    def current(self) -> SimpleNamespace:
-        if self.code:
-            raise failure(self.code)
-        login = {"username": self.generation, "password": "canary"}
-        value = SimpleNamespace(expose=lambda: login)
-        return SimpleNamespace(value=value, generation=login["username"], expires_at=self.expires_at)
+    def generation(self) -> int:
+        current = self.kept.current()
+        return self.generations.setdefault(current.value.expose()["username"], current.generation)
 
     def replace(self) -> None:
-        self.generation, self.code = self.generation + 1, None
+        self.generation()
+        time.sleep(FRESH)
+        self.kept.refresh()
 
-    def log_in(self, *_: object, user: int, **__: object) -> sqlite3.Connection:
-        self.logins.append(user)
-        if user in self.rejected:
+    def expire(self) -> None:
+        """Seals the server until the credential has expired."""
+        self.server.seal()
+        with pytest.raises(BaokitError, match="CREDENTIAL_EXPIRED"):
+            for _ in range(300):
+                self.kept.current()
+                time.sleep(0.1)
+
+    def log_in(self, *_: object, user: str, **__: object) -> sqlite3.Connection:
+        generation = self.generations.get(user) or self.generation()
+        self.logins.append(generation)
+        if generation in self.rejected:
             # The form of pg8000's errors.
             raise sqlite3.DatabaseError({"C": "28P01", "M": "rejected"})
         connection = sqlite3.connect(":memory:", check_same_thread=False)
-        connection.create_function("login", 0, lambda: user)
+        connection.create_function("login", 0, lambda: generation)
         return connection
 
     def user(self, *, close: bool = False) -> int:
@@ -65,11 +79,18 @@ class Fake:
 
 
 @pytest.fixture
-def fake() -> Iterator[Fake]:
-    fake = Fake()
-    yield fake
-    fake.code = "CLIENT_CLOSED"
-    fake.engine.dispose()
+def start() -> Iterator[Callable[[int], Fake]]:
+    started: list[Fake] = []
+    yield lambda ttl: started.append(Fake(ttl)) or started[-1]
+    for fake in started:
+        fake.engine.dispose()
+        fake.kept.close(timeout=0.1)
+        fake.server.close()
+
+
+@pytest.fixture
+def fake(start: Callable[[int], Fake]) -> Fake:
+    return start(3600)
 
 
 @pytest.mark.parametrize("arguments", [[AsyncKept], [Client], [Kept, "openbao+database://database/app"]])
@@ -94,7 +115,7 @@ def test_password_in_connect_args_is_rejected(fake: Fake) -> None:
 
 
 def test_checkout_survives_a_replacement_during_each_login(fake: Fake) -> None:
-    def log_in(*args: object, user: int, **_: object) -> sqlite3.Connection:
+    def log_in(*args: object, user: str, **_: object) -> sqlite3.Connection:
         fake.replace()
         return fake.log_in(*args, user=user)
 
@@ -110,73 +131,74 @@ def test_previous_user_serves_until_the_new_one_can_log_in(fake: Fake) -> None:
     fake.rejected.clear()
     time.sleep(1.1)
     assert fake.user() == 2
-    fake.kept.refresh.assert_not_called()
+    assert fake.generation() == 2
 
 
-def test_expired_previous_user_is_not_used(fake: Fake) -> None:
-    fake.expires_at = 1
-    fake.user(close=True)
-    fake.replace()
-    assert (fake.user(), fake.logins) == (2, [1, 2])
+def test_expired_user_is_tried_during_an_outage_but_not_after_its_replacement(start: Callable[[int], Fake]) -> None:
+    fake = start(4)
+    fake.expire()
+    assert [fake.user(close=True), fake.user(close=True)] == [1, 1]
+    fake.server.unseal()
+    fake.kept.refresh()
+    assert fake.user() > 1
+    assert len(fake.logins) == 3
 
 
-def test_last_password_is_used_only_while_the_error_is_an_expiry(fake: Fake) -> None:
-    fake.code = "CREDENTIAL_EXPIRED"
-    assert [fake.user(close=True), fake.user()] == [1, 1]
-    fake.code = "CLIENT_CLOSED"
+def test_closed_handle_fails_the_checkout(fake: Fake) -> None:
+    fake.user()
+    fake.kept.close()
     with pytest.raises(BaokitError, match="CLIENT_CLOSED"):
         fake.user()
-    fake.kept.refresh.assert_not_called()
 
 
 def test_rejected_user_is_refreshed_unless_it_was_replaced(fake: Fake) -> None:
     fake.user(close=True)
-    fake.rejected |= {1, 2}
-    fake.kept.refresh.side_effect = lambda: setattr(fake, "generation", 3)
-    assert fake.user(close=True) == 3
-    fake.rejected.add(3)
+    fake.rejected.add(1)
+    time.sleep(FRESH)
+    assert fake.user(close=True) == 2
+    fake.rejected.add(2)
     fake.replace()
-    assert fake.user() == 4
-    fake.kept.refresh.assert_called_once()
+    assert (fake.user(), fake.generation()) == (3, 3)
 
 
 def test_failed_refresh_raises_an_operational_error_with_both_causes(fake: Fake) -> None:
     fake.user(close=True)
     fake.rejected.add(1)
-    fake.kept.refresh.side_effect = failure("RATE_LIMITED")
-    with pytest.raises(OperationalError, match=r"28P01.*RATE_LIMITED"):
+    fake.client.request("DELETE", "sys/mounts/database")
+    time.sleep(FRESH)
+    with pytest.raises(OperationalError, match=r"28P01.*MOUNT_NOT_FOUND"):
         fake.user()
 
 
 def test_refresh_is_bound_by_the_pool_timeout(fake: Fake) -> None:
     fake.user(close=True)
     fake.rejected.add(1)
-    end = threading.Event()
-    fake.kept.refresh.side_effect = lambda: end.wait(60)
+    fake.server.seal()
+    time.sleep(FRESH)
     with mock.patch.object(QueuePool, "timeout", return_value=1), pytest.raises(OperationalError, match="pool_timeout"):
         fake.user()
-    end.set()
 
 
-def test_rebinding_replaces_the_handle_and_its_connections(fake: Fake) -> None:
-    fake.generation = 5
-    assert fake.user() == 5
-    other = Fake()
-    fake.code = "CLIENT_CLOSED"
+def test_rebinding_replaces_the_handle_and_its_connections(fake: Fake, start: Callable[[int], Fake]) -> None:
+    fake.replace()
+    assert fake.user() == 2
+    other = start(3600)
+    fake.kept.close()
+    fake.generations = other.generations
     use_credential(fake.engine, other.kept)
     assert fake.user() == 1
-    other.code = "CLIENT_CLOSED"
 
 
 def test_client_obtains_the_credential_at_first_use_and_dispose_revokes_it(fake: Fake) -> None:
     client = mock.Mock(spec=Client, **{"keep.side_effect": [failure("SEALED"), fake.kept]})
-    use_credential(fake.engine, client, "openbao+database://database/app")
+    use_credential(fake.engine, client, URI)
     client.keep.assert_not_called()
     with pytest.raises(OperationalError, match="SEALED"):
         fake.user()
     assert fake.user() == 1
     fake.engine.dispose()
-    fake.kept.close.assert_called_once()
+    with pytest.raises(BaokitError, match="CLIENT_CLOSED"):
+        fake.kept.current()
 
 
 def test_deferred_credential_is_not_requested_at_each_checkout(fake: Fake) -> None:
@@ -195,6 +217,7 @@ def test_revocation_fails_one_query_instead_of_one_per_connection(fake: Fake) ->
     with fake.engine.connect(), fake.engine.connect(), fake.engine.connect():
         pass
     fake.rejected.add(1)
+    time.sleep(FRESH)
     # SQLite has no pg_roles, so the check fails as it does for a dropped user.
     with mock.patch.object(fake.engine.dialect, "do_execute", deny), pytest.raises(DatabaseError):
         fake.user()

@@ -8,7 +8,7 @@ import { BaokitError } from "./error.js";
 import { startInBackground } from "./host.js";
 import { checkOptions } from "./options.js";
 import { writePem } from "./pem.js";
-import { OURS, address, object, ours, seconds, signal, string } from "./shapes.js";
+import { FOR_POOL, OURS, address, object, ours, seconds, signal, string } from "./shapes.js";
 import { closedHandle } from "./wasm/baokit.js";
 
 /** @typedef {{ raw: any, client: object, handles: number, forget(): void }} Shared `client` keeps the client in the gauges. */
@@ -125,6 +125,11 @@ export class Kept {
       return borrow(this.#shared.raw, (raw) => raw.close(options));
     });
     return this.#closed;
+  }
+
+  /** Returns core's rules for one pool, and a function that throws once this handle is closed. */
+  [FOR_POOL]() {
+    return { credential: call(() => this.#raw.forPool()), requireOpen: () => this.#raw };
   }
 
   [ASYNC_DISPOSE]() {

@@ -1,32 +1,20 @@
 // A node-postgres pool that logs in with a kept credential. The application passes `pg` in, so it stays optional.
 
-import { Logins } from "./pg-logins.js";
-import { SETTING, mistake, object, wrong } from "./shapes.js";
+import { FOR_POOL, SETTING, mistake, object, wrong } from "./shapes.js";
 
 /** @import { Kept } from "./index.js" */
-/** @import { Login } from "./pg-logins.js" */
 
 /**
- * What is known about a connection. `checked` is the pool's number of failed checks when it was last known to work.
- * @typedef {{ login: Login, checked: number | undefined, isNew: boolean }} State
+ * What is known about a connection. `login` is core's, as is the pool's `credential`; see `wasm/src/pool.rs`.
+ * @typedef {{ login: any, isNew: boolean }} State
  */
 
-/** The SQLSTATEs of a rejected login. */
-const LOGIN_REJECTED = ["28P01", "28000"];
-/** The SQLSTATE of a missing grant, which an open connection also gets after its user was dropped. */
-const PERMISSION_DENIED = "42501";
-/** Fails if the session's user was dropped or disabled. */
-const CHECK = "SELECT 1 / count(*) FROM pg_roles WHERE rolname = session_user AND rolcanlogin";
 const LOGIN_IN_URL = /^[^/]*\/\/[^/?#]*@|[?&](user|password)=/;
-/** The milliseconds between two logins of a user that may not be replicated yet, and between two searches for idle connections. */
-const PAUSE = 500;
-/** The longest that a checkout waits for a new user's login while it has a working connection. */
-const PROBE_LIMIT = 5000;
-const MAX_LOGINS = 30;
 
 /** @param {{ Pool: any, Client: any }} pg @param {Kept} kept @param {any} config */
 export function createPool(pg, kept, config = {}) {
-  if (typeof kept?.current !== "function") wrong("kept", "the result of client.keep()", undefined, kept);
+  const handle = /** @type {any} */ (kept);
+  if (typeof handle?.[FOR_POOL] !== "function") wrong("kept", "the result of client.keep()", undefined, kept);
   const conflict = ["user", "password"].find((name) => object(config, "config")[name] !== undefined);
   if (conflict) throw mistake(`${conflict} would override the kept credential: remove it`, SETTING);
   if (LOGIN_IN_URL.test(config.connectionString ?? "")) {
@@ -36,17 +24,31 @@ export function createPool(pg, kept, config = {}) {
   // Only the JavaScript client has this method, and the `connection` that reports each SQLSTATE.
   if (!BaseClient.prototype.getStartupConf) throw mistake("pg.native isn't supported: pass pg itself and its JavaScript Client", SETTING);
 
-  const logins = new Logins(kept);
+  const { credential, requireOpen } = handle[FOR_POOL]();
+  const { checkQuery, maintenanceInterval, maxLogins, probeTimeout } = credential;
   /** @type {WeakMap<object, State>} */
   const states = new WeakMap();
-  /** The credential that each login error rejected. @type {WeakMap<object, Login>} */
+  /** The login that each error rejected, or `undefined` if there was none. @type {WeakMap<object, unknown>} */
   const rejections = new WeakMap();
-  let failedChecks = 0;
+
+  /** Returns the login for a new connection, or the reason why there is none. */
+  function choose() {
+    try {
+      const login = credential.login();
+      if (login) return { login };
+      const error = new Error("no valid database credential");
+      rejections.set(error, undefined);
+      return { error };
+    } catch (error) {
+      return { error };
+    }
+  }
 
   class Client extends BaseClient {
-    /** @param {object} options @param {Login} [probed] */
+    /** @param {object} options @param {unknown} [probed] */
     constructor(options, probed) {
-      const { login, fields, error } = credentialOf(() => probed ?? logins.choose());
+      const { login, error } = probed ? { login: /** @type {any} */ (probed), error: undefined } : choose();
+      const fields = login && { user: login.username, password: login.exposePassword() };
       super({ ...options, ...fields });
       // Without a listener, a session that the server terminates would end the process. Its queries still fail.
       this.on("error", ignore);
@@ -58,24 +60,21 @@ export function createPool(pg, kept, config = {}) {
       // pg lets a connection string override the user, even if it names none.
       Object.assign(this, fields);
       Object.assign(this.connectionParameters, fields);
-      /** @type {State} */
-      const state = { login, checked: failedChecks, isNew: true };
-      states.set(this, state);
-      const onRejection = (/** @type {{ code: string }} */ error) => LOGIN_REJECTED.includes(error.code) && rejections.set(error, login);
-      this.connection.on("errorMessage", onRejection);
+      states.set(this, { login, isNew: true });
+      let isLoggedIn = false;
       this.connection.once("readyForQuery", () => {
-        logins.accept(login);
-        this.connection.off("errorMessage", onRejection);
-        // Either the user was revoked or the statement isn't allowed. The check on its return tells which.
-        this.connection.on("errorMessage", (/** @type {{ code: string }} */ error) => {
-          if (error.code === PERMISSION_DENIED) state.checked = undefined;
-        });
+        isLoggedIn = true;
+        credential.accept(login);
+      });
+      this.connection.on("errorMessage", (/** @type {{ code?: string }} */ error) => {
+        if (isLoggedIn) login.queryFailed(error.code ?? "");
+        else if (credential.isRejectedLogin(error.code ?? "")) rejections.set(error, login);
       });
     }
   }
 
   class Pool extends pg.Pool {
-    #timer = /** @type {any} */ (setInterval(() => this.#maintain(), PAUSE));
+    #timer = /** @type {any} */ (setInterval(() => this.#maintain(), maintenanceInterval));
     /** The check of a connection that was returned after a denial. @type {Promise<unknown> | undefined} */
     #checking;
 
@@ -84,16 +83,16 @@ export function createPool(pg, kept, config = {}) {
       this.#timer.unref?.();
       // The pool has already removed the idle connection that failed.
       this.on("error", ignore);
-      // Check a denied connection now, or each of the others would fail a query before its next checkout.
       this.on("release", (/** @type {unknown} */ error, /** @type {any} */ client) => {
-        if (error || states.get(client)?.checked !== undefined) return;
-        const check = within(performance.now() + PROBE_LIMIT, undefined, () => this.#check(client)).catch(ignore);
+        const state = /** @type {State} */ (states.get(client));
+        state.isNew = false;
+        if (error || !credential.checkIn(state.login)) return;
+        const check = within(performance.now() + probeTimeout, undefined, () => this.#check(client)).catch(ignore);
         this.#checking = check;
         check.then(() => {
           if (this.#checking === check) this.#checking = undefined;
         });
       });
-      this.#maintain();
     }
 
     /** `query` calls this too. @param {(error: unknown, client?: unknown, release?: unknown) => void} [callback] */
@@ -106,22 +105,18 @@ export function createPool(pg, kept, config = {}) {
     /** @param {number} deadline */
     async #checkOut(deadline) {
       let failure;
-      let hasRefreshed = false;
+      let attempts;
       // Each attempt discards an open connection, or is a failed login.
-      for (let attempt = 0; attempt < MAX_LOGINS + 2 * this.options.max; attempt += 1) {
+      for (let attempt = 0; attempt < maxLogins + 2 * this.options.max; attempt += 1) {
+        requireOpen();
         let client;
         try {
           client = await (attempt === 0 ? super.connect() : within(deadline, failure, (signal) => this.#connect(signal)));
         } catch (/** @type {any} */ error) {
-          const login = rejections.get(error);
-          const step = login ? logins.reject(login) : error?.code === "CREDENTIAL_EXPIRED" && "refresh";
-          if (!step || (step === "refresh" && hasRefreshed)) throw error;
+          if (!rejections.has(error)) throw error;
           failure = error;
-          hasRefreshed ||= step === "refresh";
-          if (step === "wait") await within(deadline, error, () => new Promise((resolve) => setTimeout(resolve, PAUSE)));
-          // The database's error names the cause, which may not be the credential.
-          const explain = (/** @type {unknown} */ cause) => Promise.reject(login ? Object.assign(error, { cause }) : cause);
-          if (step === "refresh") await within(deadline, error, (signal) => kept.refresh({ signal }).catch(explain));
+          attempts ??= credential.attempts();
+          await recover(attempts, error, deadline);
           continue;
         }
         let isUsable = false;
@@ -145,35 +140,28 @@ export function createPool(pg, kept, config = {}) {
     /** @param {any} client @param {number} deadline */
     async #isUsable(client, deadline) {
       const state = /** @type {State} */ (states.get(client));
-      if (state.isNew) {
-        state.isNew = false;
-        return true;
-      }
-      logins.update();
-      const probed = logins.probe();
+      if (state.isNew) return true;
+      const probed = credential.probe();
       if (probed) {
-        const limit = Math.min(PROBE_LIMIT, (deadline - performance.now()) / 2);
+        const limit = Math.min(probeTimeout, (deadline - performance.now()) / 2);
         // After any failure, the previous user keeps serving.
         await within(performance.now() + limit, undefined, () => this.#probe(probed)).catch(ignore);
       }
-      if (logins.isRetired(state.login)) return false;
       if (this.#checking) await within(deadline, undefined, async () => this.#checking);
-      return state.checked === failedChecks || within(deadline, undefined, () => this.#check(client));
+      const step = credential.checkOut(state.login);
+      return step === "use" || (step === "check" && within(deadline, undefined, () => this.#check(client)));
     }
 
     /** Returns `true` if the connection's user still exists. @param {any} client @returns {Promise<boolean>} */
     async #check(client) {
-      const state = /** @type {State} */ (states.get(client));
-      state.checked = failedChecks;
-      const works = await client.query(CHECK).then(() => true, () => false);
-      // The other connections probably have the same user, so this makes each of them due for a check.
-      if (!works) failedChecks += 1;
+      const works = await client.query(checkQuery).then(() => true, () => false);
+      if (!works) credential.checkFailed();
       return works;
     }
 
-    /** Logs in once, outside the pool. @param {Login} login */
+    /** Logs in once, outside the pool. @param {unknown} login */
     async #probe(login) {
-      const client = new Client({ ...this.options, connectionTimeoutMillis: PROBE_LIMIT }, login);
+      const client = new Client({ ...this.options, connectionTimeoutMillis: probeTimeout }, login);
       await new Promise((resolve) => /** @type {any} */ (client).connect(resolve));
       client.end(ignore);
     }
@@ -181,16 +169,32 @@ export function createPool(pg, kept, config = {}) {
     /** Follows the handle, and evicts idle connections of retired users. */
     #maintain() {
       if (this.ending) return clearInterval(this.#timer);
+      let oldest = 0;
       try {
-        logins.update();
+        requireOpen();
+        oldest = credential.oldestGeneration();
       } catch (/** @type {any} */ error) {
         if (error?.code === "CLIENT_CLOSED") clearInterval(this.#timer);
       }
       // No public method closes an idle connection.
       for (const { client } of [...this._idle]) {
-        if (logins.isRetired(/** @type {State} */ (states.get(client)).login)) this._remove(client, () => this._pulseQueue());
+        if (states.get(client)?.login.generation < oldest) this._remove(client, () => this._pulseQueue());
       }
     }
+  }
+
+  /** Waits until another login may succeed. @param {any} attempts @param {Error} error @param {number} deadline */
+  function recover(attempts, error, deadline) {
+    const login = rejections.get(error);
+    if (login) attempts.reject(login);
+    return within(deadline, error, async (signal) => {
+      try {
+        await credential.recover(attempts, { signal });
+      } catch (cause) {
+        // The database's error names the cause, which may not be the credential.
+        throw login && !signal.aborted ? Object.assign(error, { cause }) : cause;
+      }
+    });
   }
 
   return new Pool();
@@ -218,16 +222,4 @@ function within(deadline, cause, task) {
     const timer = deadline < Infinity ? setTimeout(expire, Math.max(0, deadline - performance.now())) : undefined;
     task(controller.signal).then(resolve, reject).finally(() => clearTimeout(timer));
   });
-}
-
-/** Returns the chosen credential with pg's fields, or the reason why there is none. @param {() => Login} choose */
-function credentialOf(choose) {
-  try {
-    const login = choose();
-    const { username, password } = /** @type {any} */ (login.current.value.expose()) ?? {};
-    if (typeof username === "string" && typeof password === "string") return { login, fields: { user: username, password } };
-    return { error: mistake("the kept value needs the strings username and password: keep a database role, or a secret with both keys") };
-  } catch (error) {
-    return { error };
-  }
 }

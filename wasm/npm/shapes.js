@@ -12,6 +12,8 @@ const FINGERPRINT = Symbol("fingerprint");
 const UTF8 = new TextDecoder("utf-8", { ignoreBOM: true });
 /** Only this package can make secrets and names; the key under which it passes an environment is its own, too. */
 export const OURS = Symbol("baokit");
+/** The method of a kept credential that `baokit/pg` calls. It is registered, because a bundler may load another copy of this file. */
+export const FOR_POOL = Symbol.for("baokit.forPool");
 /** The codes that wrong types have, beside the language's own kind of error. */
 export const [VALUE, SETTING, URI] = ["INVALID_VALUE", "INVALID_SETTING", "INVALID_URI"];
 

@@ -1,13 +1,15 @@
 //! Credentials that stay valid. `npm/kept.js` has the handles that users get.
 
-use std::rc::Rc;
+use std::sync::Arc;
 
+use baokit_core::pool::PoolCredential;
 use baokit_core::{Code, Error, Host, Kept};
 use baokit_wasm_host::{FetchHost, Promise, js_error, spawn};
 use wasm_bindgen::prelude::*;
 
 use crate::client::Client;
 use crate::engines::certificate_request;
+use crate::pool::RawPool;
 use crate::results::js_result;
 use crate::shapes::{Uri, time};
 
@@ -30,7 +32,8 @@ impl Client {
             if core.host().wakes_across_tasks() {
                 spawn(kept.upkeep());
             }
-            Ok(RawKept { client, kept: Rc::new(kept) }.into())
+            #[allow(clippy::arc_with_non_send_sync, reason = "`PoolCredential` takes an `Arc`")]
+            Ok(RawKept { client, kept: Arc::new(kept) }.into())
         })
     }
 }
@@ -46,7 +49,7 @@ pub fn closed_handle(uri: String) -> JsValue {
 #[wasm_bindgen(skip_typescript)]
 pub struct RawKept {
     client: Client,
-    kept: Rc<Kept<FetchHost>>,
+    kept: Arc<Kept<FetchHost>>,
 }
 
 #[wasm_bindgen]
@@ -55,6 +58,12 @@ impl RawKept {
     #[wasm_bindgen(skip_typescript)]
     pub fn current(&self) -> Result<JsValue, JsValue> {
         js_result(self.kept.current())
+    }
+
+    /// Returns the state for one connection pool.
+    #[wasm_bindgen(js_name = forPool, skip_typescript)]
+    pub fn for_pool(&self) -> RawPool {
+        RawPool::new(self.client.clone(), PoolCredential::new(self.kept.clone()))
     }
 
     /// Waits for a value with a later generation than `seen`.

@@ -10,6 +10,7 @@
 //! | `engines`, `transit` | database leases, certificates and encryption |
 //! | `keep` | credentials that stay valid |
 //! | `observe` | the observer and the counters |
+//! | `pool` | the rules behind `baokit/pg` |
 //! | `references` | the rules behind `resolveReferences` |
 //! | `steps` | the application's steps of a rotation |
 //! | `sys` | the operator API |
@@ -25,6 +26,7 @@ mod engines;
 mod keep;
 mod observe;
 mod operations;
+mod pool;
 mod references;
 mod results;
 mod shapes;
@@ -35,6 +37,7 @@ mod values;
 
 pub use client::{Client, Kv2, describe_settings};
 pub use keep::{RawKept, closed_handle};
+pub use pool::{RawAttempts, RawLogin, RawPool};
 pub use references::{classify, is_own_setting, read_references};
 pub use sys::{AppRole, Raft, Sys};
 pub use transit::Transit;

@@ -10,13 +10,14 @@ use crate::client::Client;
 use crate::engines::CertificateRequest;
 use crate::error::Result;
 use crate::host::FfiHost;
+use crate::pool::PoolCredential;
 use crate::results::{IntoFfi, KeptValue};
 use crate::timeout::Seconds;
 
 /// A credential that the client keeps valid in the background. Releasing it is like `close`, but doesn't wait for the
 /// revocation.
 #[derive(uniffi::Object)]
-pub struct Kept(baokit_core::Kept<FfiHost>);
+pub struct Kept(Arc<baokit_core::Kept<FfiHost>>);
 
 #[uniffi::export]
 impl Client {
@@ -34,7 +35,7 @@ impl Client {
             None => self.run(self.core(timeout).keep(uri)).await?,
         };
         background::spawn(kept.upkeep())?;
-        Ok(Kept(kept))
+        Ok(Kept(Arc::new(kept)))
     }
 }
 
@@ -43,6 +44,11 @@ impl Kept {
     /// Returns the valid value, without a request. Fails with `CREDENTIAL_EXPIRED` if there is none.
     pub fn current(&self) -> Result<KeptValue> {
         Ok(self.0.current()?.into_ffi())
+    }
+
+    /// Returns the state for one connection pool.
+    pub fn for_pool(&self) -> PoolCredential {
+        PoolCredential(baokit_core::pool::PoolCredential::new(self.0.clone()))
     }
 
     /// Waits for a value with a later generation than `seen`. Returns nothing once the handle or its client is closed.

@@ -24,7 +24,7 @@ from os import PathLike
 from typing import Any, Final, IO, NoReturn, SupportsFloat, SupportsIndex, final
 from typing_extensions import disjoint_base
 
-__all__ = ["__version__", "ApiResponse", "AppRole", "AsyncAppRole", "AsyncClient", "AsyncKept", "AsyncKeptChanges", "AsyncKv2", "AsyncRaft", "AsyncSys", "AsyncTransit", "AsyncWatch", "Client", "Kept", "KeptChanges", "Kv2", "Plaintext", "Raft", "Rotation", "Secret", "SecretValue", "Sys", "Transit", "Watch", "_Enforcer", "_Exchange", "_SecretsApi", "_classify", "_command", "_error_codes", "_is_own_setting", "_parse_pointer", "_parse_prefix", "_parse_ref", "_parse_uri", "_read_references", "escape"]
+__all__ = ["__version__", "ApiResponse", "AppRole", "AsyncAppRole", "AsyncClient", "AsyncKept", "AsyncKeptChanges", "AsyncKv2", "AsyncRaft", "AsyncSys", "AsyncTransit", "AsyncWatch", "Client", "Kept", "KeptChanges", "Kv2", "Plaintext", "Raft", "Rotation", "Secret", "SecretValue", "Sys", "Transit", "Watch", "_Attempts", "_Enforcer", "_Exchange", "_Login", "_PoolCredential", "_SecretsApi", "_classify", "_command", "_error_codes", "_is_own_setting", "_parse_pointer", "_parse_prefix", "_parse_ref", "_parse_uri", "_read_references", "escape"]
 
 __version__: Final[str]
 
@@ -372,6 +372,7 @@ class AsyncKept:
     """
     async def __aenter__(self, /) -> AsyncKept: ...
     async def __aexit__(self, /, *_exception: object) -> None: ...
+    def _for_pool(self, /) -> _PoolCredential: ...
     def changes(self, /) -> AsyncKeptChanges:
         """
         Returns an iterator that yields the current value and then each new one, until the handle is closed. A
@@ -1065,6 +1066,7 @@ class Kept:
     """
     def __enter__(self, /) -> Kept: ...
     def __exit__(self, /, *_exception: object) -> None: ...
+    def _for_pool(self, /) -> _PoolCredential: ...
     def changes(self, /) -> KeptChanges:
         """
         Returns an iterator that yields the current value and then each new one, until the handle is closed. A
@@ -1539,6 +1541,13 @@ class Watch:
     def __next__(self, /) -> Watched: ...
 
 @final
+class _Attempts:
+    """
+    The failed logins of one connection.
+    """
+    def __new__(cls, /) -> _Attempts: ...
+
+@final
 class _Enforcer:
     """
     Authorizes callers as configured by the environment, and runs permitted operations. Writes audit events to the
@@ -1588,6 +1597,48 @@ class _Exchange:
         Returns the status, the headers and the body. The body is None for a streaming response.
 
         The request runs to completion even if this is cancelled, so that no write is left half done.
+        """
+
+@final
+class _Login:
+    """
+    The user and password of one connection.
+    """
+    def expose_password(self, /) -> str: ...
+    @property
+    def generation(self, /) -> int: ...
+    def query_failed(self, /, sqlstate: str) -> bool: ...
+    @property
+    def username(self, /) -> str: ...
+
+@final
+class _PoolCredential:
+    """
+    A kept credential as one connection pool uses it. See baokit_core::pool.
+    """
+    def accept(self, /, login: _Login) -> None: ...
+    def check_failed(self, /) -> None: ...
+    def check_in(self, /, login: _Login) -> bool: ...
+    def check_out(self, /, login: _Login) -> str:
+        """
+        Returns use, check or close.
+        """
+    @property
+    def check_query(self, /) -> str: ...
+    @staticmethod
+    def is_rejected_login(sqlstate: str | None, message: str) -> bool: ...
+    def login(self, /) -> _Login | None: ...
+    @property
+    def maintenance_interval(self, /) -> float: ...
+    def oldest_generation(self, /) -> int: ...
+    def probe(self, /) -> _Login | None: ...
+    def recover(self, /, attempts: _Attempts, rejected: _Login | None, timeout: SupportsFloat | SupportsIndex) -> bool:
+        """
+        Returns False after timeout seconds.
+        """
+    async def recover_async(self, /, attempts: _Attempts, rejected: _Login | None, timeout: SupportsFloat | SupportsIndex) -> bool:
+        """
+        Returns False after timeout seconds.
         """
 
 @final

@@ -1,21 +1,18 @@
-"""Opens and checks the connections of a pool, for one handle in one process. It depends on no framework or driver."""
+"""Opens and checks the connections of a pool as core decides, for one handle in one process. It depends on no driver."""
 
 from __future__ import annotations
 
-import asyncio
 import os
-import re
 import threading
 import time
 import weakref
 from collections.abc import Callable
-from concurrent import futures
 from contextlib import closing, suppress
 from dataclasses import dataclass
 from typing import Any, TypeAlias, TypeVar
 
 from . import AsyncKept, BaokitError, Kept
-from ._pool_logins import Login, Logins
+from ._baokit import _Attempts, _Login
 
 # A DB-API connection.
 Connection: TypeAlias = Any
@@ -23,19 +20,10 @@ Connection: TypeAlias = Any
 LogIn: TypeAlias = Callable[[dict[str, str]], Connection]
 _Handle = TypeVar("_Handle")
 
-INSUFFICIENT_PRIVILEGE = "42501"
 # The seconds that a login may wait for a credential: at least, and if the pool has no timeout.
 MIN_TIMEOUT, DEFAULT_TIMEOUT = 1.0, 30.0
 # The seconds between two attempts that a control group defers, since each files a request for approval.
 _APPROVAL_PAUSE = 300
-# The seconds between two logins of a user that may not be replicated yet, and between two searches for idle connections.
-_PAUSE = 0.5
-_MAX_LOGINS = 30
-# Fails if the session's user was dropped or disabled.
-_CHECK = "SELECT 1 / count(*) FROM pg_roles WHERE rolname = session_user AND rolcanlogin"
-_REJECTED_LOGIN = ("28000", "28P01")
-# libpq, and so psycopg, reports no SQLSTATE for a failed login.
-_REJECTED_LOGIN_MESSAGE = re.compile(r'password authentication failed|role ".*" (does not exist|is not permitted to log in)')
 
 
 @dataclass
@@ -43,10 +31,11 @@ class State:
     """What is known about an open connection."""
 
     connector: Connector
-    generation: int
-    # The connector's number of failed checks when this connection was last known to work. `None` after a denial.
-    checked: int | None
+    login: _Login
     is_new: bool = True
+
+    def query_failed(self, error: BaseException) -> None:
+        self.login.query_failed(sqlstate(error) or "")
 
 
 class Requester:
@@ -70,7 +59,7 @@ class Requester:
 
 
 class Connector:
-    """The rules that all pools share. A subclass evicts idle connections. `error` is the driver's `OperationalError`."""
+    """The hooks that all pools share. A subclass evicts idle connections. `error` is the driver's `OperationalError`."""
 
     # How messages name the time limit of a login.
     timeout_name = "the timeout"
@@ -80,108 +69,81 @@ class Connector:
         self.process = os.getpid()
         self.is_stopped = False
         self._error = error
-        self._logins = Logins(kept)
-        self._failed_checks = 0
+        self._credential = kept._for_pool()
         self._lock = threading.Lock()
-        self._refreshing: futures.Future[object] | None = None
-        with suppress(BaokitError):
-            self._logins.update()
-        threading.Thread(target=_watch, args=[weakref.ref(self)], name="baokit-pool", daemon=True).start()
+        arguments = [weakref.ref(self), self._credential.maintenance_interval]
+        threading.Thread(target=_watch, args=arguments, name="baokit-pool", daemon=True).start()
 
     def connect(self, log_in: LogIn, deadline: float) -> tuple[Connection, State]:
         """Logs in. It waits for a usable credential until `deadline`, on the monotonic clock."""
-        reason, has_refreshed = "the credential has expired", False
-        for _ in range(_MAX_LOGINS):
-            self._logins.update()
-            step = "refresh"
-            if login := self._logins.choose():
+        attempts, reason = _Attempts(), "the credential has expired"
+        # Core limits the number of attempts.
+        while True:
+            if login := self._credential.login():
                 try:
-                    return self._log_in(log_in, login), State(self, login.value.generation, self._failed_checks)
+                    return self._log_in(log_in, login), State(self, login)
                 except Exception as error:
-                    if sqlstate(error) not in _REJECTED_LOGIN and not _REJECTED_LOGIN_MESSAGE.search(str(error)):
+                    if not self._credential.is_rejected_login(sqlstate(error), str(error)):
                         raise
-                    reason, step = str(error), self._logins.reject(login)
-            remaining = deadline - time.monotonic()
-            if remaining <= 0 or (step == "refresh" and has_refreshed):
-                break
-            if step == "wait":
-                self._sleep(min(_PAUSE, remaining))
-            elif step == "refresh":
-                has_refreshed = True
-                try:
-                    self._refresh(remaining)
-                except (BaokitError, asyncio.TimeoutError, futures.TimeoutError) as error:
-                    cause = str(error) or f"OpenBao didn't respond within {self.timeout_name}"
-                    raise no_credential(self._error, f"{reason}, and it wasn't replaced: {cause}") from error
-        raise no_credential(self._error, reason)
+                    reason = str(error)
+            try:
+                has_recovered = self._recover(attempts, login, deadline - time.monotonic())
+            except BaokitError as error:
+                raise no_credential(self._error, f"{reason}; {error}") from error
+            if not has_recovered or time.monotonic() >= deadline:
+                raise no_credential(self._error, f"{reason}; no other login succeeded within {self.timeout_name}")
 
     def is_usable(self, connection: Connection, state: State, log_in: LogIn) -> bool:
         """Returns `True` if the connection may be checked out. It may try a new user with `log_in`."""
-        self._logins.update()
-        if login := self._logins.probe():
+        if login := self._credential.probe():
             # After any failure, the previous user keeps serving.
             with suppress(Exception):
                 self._log_in(log_in, login).close()
-        if self._logins.is_retired(state.generation):
-            return False
-        return state.checked == self._failed_checks or self.check(connection, state)
+        step = self._credential.check_out(state.login)
+        return step == "use" or (step == "check" and self._check(connection))
 
-    def _log_in(self, log_in: LogIn, login: Login) -> Connection:
-        connection = log_in(login.parameters())
-        self._logins.accept(login)
+    def check_in(self, connection: Connection, state: State) -> None:
+        if self._credential.check_in(state.login):
+            self._check(connection)
+
+    def _log_in(self, log_in: LogIn, login: _Login) -> Connection:
+        connection = log_in({"user": login.username, "password": login.expose_password()})
+        self._credential.accept(login)
         return connection
 
-    def check(self, connection: Connection, state: State) -> bool:
+    def _check(self, connection: Connection) -> bool:
         """Returns `True` if the connection's user still exists."""
-        state.checked = self._failed_checks
         try:
             with closing(connection.cursor()) as cursor:
-                cursor.execute(_CHECK)
+                cursor.execute(self._credential.check_query)
             connection.rollback()
         except Exception:
-            # The other connections probably have the same user, so this makes each of them due for a check.
-            self._failed_checks += 1
+            self._credential.check_failed()
             return False
         return True
 
-    def _sleep(self, seconds: float) -> None:
-        time.sleep(seconds)
-
-    def _refresh(self, timeout: float) -> None:
-        # A blocking refresh has no timeout of its own, so the callers share one on another thread.
-        with self._lock:
-            if self._refreshing is None or self._refreshing.done():
-                self._refreshing = futures.Future()
-                threading.Thread(target=_refresh, args=[self.kept, self._refreshing], name="baokit-pool", daemon=True).start()
-            refreshing = self._refreshing
-        refreshing.result(timeout)
+    def _recover(self, attempts: _Attempts, rejected: _Login | None, timeout: float) -> bool:
+        return self._credential.recover(attempts, rejected, timeout)
 
     def maintain(self) -> None:
         """Follows the handle, and evicts idle connections of retired users."""
         try:
-            self._logins.update()
+            oldest = self._credential.oldest_generation()
         except BaokitError as error:
-            if error.code == "CLIENT_CLOSED":
-                self.is_stopped = True
-        self._evict_retired()
+            self.is_stopped |= error.code == "CLIENT_CLOSED"
+        else:
+            self._evict_before(oldest)
 
-    def _evict_retired(self) -> None:
+    def _evict_before(self, generation: int) -> None:
         raise NotImplementedError
 
 
-def _watch(reference: weakref.ref[Connector]) -> None:
+def _watch(reference: weakref.ref[Connector], interval: float) -> None:
     """Maintains a connector until it is stopped or collected."""
     while (connector := reference()) and not connector.is_stopped:
         connector.maintain()
         del connector
-        time.sleep(_PAUSE)
-
-
-def _refresh(kept: Kept, result: futures.Future[object]) -> None:
-    try:
-        result.set_result(kept.refresh())
-    except Exception as error:
-        result.set_exception(error)
+        time.sleep(interval)
 
 
 def no_credential(error: type[Exception], reason: str) -> Exception:
@@ -192,4 +154,5 @@ def no_credential(error: type[Exception], reason: str) -> Exception:
 def sqlstate(error: BaseException) -> str | None:
     """Returns the error code of psycopg, asyncpg, psycopg2 or pg8000."""
     fields = error.args[0] if error.args and isinstance(error.args[0], dict) else {}
-    return getattr(error, "sqlstate", None) or getattr(error, "pgcode", None) or fields.get("C")
+    code = getattr(error, "sqlstate", None) or getattr(error, "pgcode", None) or fields.get("C")
+    return code if isinstance(code, str) else None

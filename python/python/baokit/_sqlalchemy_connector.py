@@ -21,6 +21,8 @@ if TYPE_CHECKING:
     from sqlalchemy.engine.interfaces import DBAPIConnection
     from sqlalchemy.pool import ConnectionPoolEntry
 
+    from ._baokit import _Attempts, _Login
+
 # An AsyncEngine runs its listeners in a greenlet, which can wait for a coroutine. SQLAlchemy 2.1 renamed the function.
 wait_for = getattr(util, "await_", None) or util.await_only
 
@@ -58,33 +60,23 @@ class EngineConnector(Connector):
         args, params = self._arguments
         return self._engine.dialect.connect(*args, **{**params, **login})
 
-    def _sleep(self, seconds: float) -> None:
-        if isinstance(self.kept, AsyncKept):
-            wait_for(asyncio.sleep(seconds))
-        else:
-            super()._sleep(seconds)
+    def _recover(self, attempts: _Attempts, rejected: _Login | None, timeout: float) -> bool:
+        if not isinstance(self.kept, AsyncKept):
+            return super()._recover(attempts, rejected, timeout)
+        has_recovered: bool = wait_for(self._credential.recover_async(attempts, rejected, timeout))
+        return has_recovered
 
-    def _refresh(self, timeout: float) -> None:
-        if isinstance(self.kept, AsyncKept):
-            wait_for(asyncio.wait_for(self.kept.refresh(), timeout))
-        else:
-            super()._refresh(timeout)
-
-    def _evict_retired(self) -> None:
+    def _evict_before(self, generation: int) -> None:
         with self._lock:
             entries = list(self._entries)
-        if not any(not entry.in_use and self._is_retired(entry) for entry in entries):
+        if not any(not entry.in_use and _is_before(entry, generation) for entry in entries):
             return
         if self._loop is None:
-            self._evict()
+            self._evict(generation)
         elif self._loop.is_running() and (self._evicting is None or self._evicting.done()):
-            self._evicting = asyncio.run_coroutine_threadsafe(util.greenlet_spawn(self._evict), self._loop)
+            self._evicting = asyncio.run_coroutine_threadsafe(util.greenlet_spawn(self._evict, generation), self._loop)
 
-    def _is_retired(self, entry: ConnectionPoolEntry) -> bool:
-        state = entry.info.get(STATE)
-        return entry.dbapi_connection is not None and state is not None and self._logins.is_retired(state.generation)
-
-    def _evict(self) -> None:
+    def _evict(self, generation: int) -> None:
         pool = self._engine.pool
         if not isinstance(pool, QueuePool):
             return
@@ -95,5 +87,11 @@ class EngineConnector(Connector):
                 for _ in range(pool.checkedin()):
                     idle.append(pool._pool.get(False))
                     returns.callback(pool._do_return_conn, idle[-1])
-            for entry in filter(self._is_retired, idle):
-                entry.invalidate()
+            for entry in idle:
+                if _is_before(entry, generation):
+                    entry.invalidate()
+
+
+def _is_before(entry: ConnectionPoolEntry, generation: int) -> bool:
+    state = entry.info.get(STATE)
+    return entry.dbapi_connection is not None and state is not None and state.login.generation < generation

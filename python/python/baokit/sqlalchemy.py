@@ -20,7 +20,7 @@ from sqlalchemy.exc import DisconnectionError, MissingGreenlet
 from sqlalchemy.pool import ConnectionPoolEntry, Pool, PoolProxiedConnection, QueuePool
 
 from . import AsyncClient, AsyncKept, Client, Kept
-from ._pool_connector import DEFAULT_TIMEOUT, INSUFFICIENT_PRIVILEGE, MIN_TIMEOUT, Requester, sqlstate
+from ._pool_connector import DEFAULT_TIMEOUT, MIN_TIMEOUT, Requester
 from ._sqlalchemy_connector import STATE, EngineConnector, wait_for
 
 if TYPE_CHECKING:
@@ -147,16 +147,15 @@ class _Binding:
         raise DisconnectionError("the connection's user was replaced or revoked")
 
     def _checkin(self, connection: DBAPIConnection | None, entry: ConnectionPoolEntry) -> None:
-        # Check a denied connection now, or each of the others would fail a query before its next checkout.
         state = entry.info.get(STATE)
-        if connection is not None and state and state.checked is None and state.connector.process == os.getpid():
-            state.connector.check(connection, state)
+        if connection is not None and state and state.connector.process == os.getpid():
+            state.connector.check_in(connection, state)
 
     def _handle_error(self, context: ExceptionContext) -> None:
-        # Either the user was revoked or the statement isn't allowed. The check on its return tells which.
-        is_denial = sqlstate(context.original_exception) == INSUFFICIENT_PRIVILEGE
-        if is_denial and context.connection is not None and (state := context.connection.info.get(STATE)):
-            state.checked = None
+        connection = context.connection
+        # `info` would reconnect an invalidated connection.
+        if connection is not None and not (connection.invalidated or connection.closed) and (state := connection.info.get(STATE)):
+            state.query_failed(context.original_exception)
 
     def _disposed(self, _engine: Engine) -> None:
         connector = self._connector

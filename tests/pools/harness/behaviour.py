@@ -107,6 +107,15 @@ def idle_pool(servers: Servers, driver: Driver) -> None:
     wait_until(lambda: not driver.batch("query"), OUTAGE_LIMIT, "it didn't recover from terminated sessions")
 
 
+def frozen(servers: Servers, driver: Driver) -> None:
+    """The first query succeeds after a freeze that outlasts the lease, as on Lambda or a laptop."""
+    for _ in range(2):
+        succeed(driver, "query")
+    driver.freeze()
+    wait_until(lambda: not servers.users(driver.role), 3 * IDLE_TTL, "its user wasn't dropped")
+    succeed(driver, "query")
+
+
 def outage(servers: Servers, driver: Driver) -> None:
     """Without a valid user, a checkout fails with the pool's own timeout and error type."""
     for user in servers.users(driver.role):
@@ -175,11 +184,12 @@ class Scenario:
         def on_primary(driver: Driver) -> None:
             denials(servers, driver)
             idle_pool(servers, driver)
+            frozen(servers, driver)
 
         with self._concurrently() as check:
             for first, second, third in zip(lagging, dynamic, static, strict=True):
                 check(f"{first.name}, lagging replica", lagging_replica, servers, first)
-                check(f"{second.name}, denials and idle pool", on_primary, second)
+                check(f"{second.name}, denials, idle pool and freeze", on_primary, second)
                 check(f"{third.name}, first query", warm_up, third)
             for name, command in (migrations | scripts).items():
                 check(name, run_script, servers, name, command, is_migration=name in migrations)

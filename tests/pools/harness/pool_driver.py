@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import select
+import signal
 import subprocess
 import sys
 import time
@@ -43,6 +44,7 @@ class Driver:
         assert stdin and stdout
         with suppress(BrokenPipeError):
             stdin.write(f"{line}\n".encode())
+        self._process.send_signal(signal.SIGCONT)
         if not select.select([stdout], [], [], TIMEOUT)[0]:
             raise SystemExit(f"{self.name}: no response within {TIMEOUT} s")
         match stdout.readline().decode().split():
@@ -53,6 +55,10 @@ class Driver:
                 return " ".join(["error", *message])
             case other:
                 raise SystemExit(f"{self.name}: expected ok or error, but got {other or 'the end of its output'}")
+
+    def freeze(self) -> None:
+        """Stops the process until the next batch, which it then finds waiting."""
+        self._process.send_signal(signal.SIGSTOP)
 
     def load(self, end: Event) -> None:
         """Runs batches until `end` is set."""

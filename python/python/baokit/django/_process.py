@@ -34,12 +34,12 @@ class AliasConnector(Connector):
     def connect(self, log_in: LogIn, deadline: float) -> tuple[Connection, State]:
         connection, state = super().connect(log_in, deadline)
         with self._lock:
-            self._generations.add(state.generation)
+            self._generations.add(state.login.generation)
         return connection, state
 
-    def _evict_retired(self) -> None:
+    def _evict_before(self, generation: int) -> None:
         with self._lock:
-            retired = set(filter(self._logins.is_retired, self._generations))
+            retired = {it for it in self._generations if it < generation}
             self._generations -= retired
         if retired and (pool := self._pool()):
             pool.drain()

@@ -16,7 +16,7 @@ from django.db.models.signals import post_migrate, pre_migrate
 from django.db.utils import DatabaseErrorWrapper
 from django.utils.asyncio import async_unsafe
 
-from .._pool_connector import DEFAULT_TIMEOUT, INSUFFICIENT_PRIVILEGE, MIN_TIMEOUT, Connection, State, no_credential, sqlstate
+from .._pool_connector import DEFAULT_TIMEOUT, MIN_TIMEOUT, Connection, State, no_credential
 from . import _owner, _process
 
 if TYPE_CHECKING:
@@ -174,9 +174,8 @@ class DatabaseWrapper(base.DatabaseWrapper):
 
 class _ErrorWrapper(DatabaseErrorWrapper):
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None) -> None:
-        # Either the user was revoked or the statement isn't allowed. The check after the request tells which.
-        if error is not None and self.wrapper.state and sqlstate(error) == INSUFFICIENT_PRIVILEGE:
-            self.wrapper.state.checked = None
+        if error is not None and self.wrapper.state:
+            self.wrapper.state.query_failed(error)
         super().__exit__(kind, error, traceback)
 
 

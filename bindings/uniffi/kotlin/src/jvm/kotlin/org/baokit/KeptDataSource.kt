@@ -7,9 +7,11 @@ import com.zaxxer.hikari.HikariDataSource
 import com.zaxxer.hikari.SQLExceptionOverride
 import com.zaxxer.hikari.pool.HikariPool
 import com.zaxxer.hikari.util.DriverDataSource
-import kotlinx.coroutines.delay
 import kotlinx.coroutines.runBlocking
 import kotlinx.coroutines.withTimeoutOrNull
+import org.baokit.ffi.PoolAttempts
+import org.baokit.ffi.PoolCheckout
+import org.baokit.ffi.PoolLogin
 import java.lang.ref.WeakReference
 import java.sql.Connection
 import java.sql.SQLException
@@ -17,23 +19,10 @@ import java.sql.SQLFeatureNotSupportedException
 import java.sql.SQLTransientConnectionException
 import java.util.Collections
 import java.util.WeakHashMap
-import java.util.concurrent.atomic.AtomicInteger
+import java.util.concurrent.TimeUnit
 import java.util.concurrent.atomic.AtomicLong
 import javax.sql.DataSource
 import kotlin.concurrent.timer
-
-/** The SQLSTATEs of a rejected login. */
-private val LOGIN_REJECTED = setOf("28000", "28P01")
-
-/** The SQLSTATE of a missing grant, which an open connection also gets after its user was dropped. */
-private const val INSUFFICIENT_PRIVILEGE = "42501"
-
-/** Fails if the session's user was dropped or disabled. */
-private const val CHECK = "SELECT 1 / count(*) FROM pg_roles WHERE rolname = session_user AND rolcanlogin"
-
-/** The milliseconds between two logins of a user that may not be replicated yet, and between two readings of the handle. */
-private const val PAUSE = 500L
-private const val MAX_LOGINS = 30
 
 private val LOGIN_KEYS = setOf<Any>("user", "password")
 private val LOGIN_IN_URL = Regex("[?&;](user|password)=", RegexOption.IGNORE_CASE)
@@ -49,11 +38,11 @@ public class KeptDataSource(config: HikariConfig, private val kept: Kept) : Hika
     /** Creates the pool from Java. */
     public constructor(config: HikariConfig, kept: BlockingKept) : this(config, kept.kept)
 
-    private val logins = PoolLogins(kept)
+    /** Decides which user logs in, and which connections may be used. */
+    private val credential = kept.forPool()
 
     /** The state of each physical connection. */
     private val states = Collections.synchronizedMap(WeakHashMap<Connection, State>())
-    private val failedChecks = AtomicInteger()
 
     /** The connections of all generations before this one have been evicted. */
     private val evictedBefore = AtomicLong()
@@ -61,10 +50,10 @@ public class KeptDataSource(config: HikariConfig, private val kept: Kept) : Hika
     init {
         requireNoLogin(config)
         config.copyStateTo(this)
-        maintain()
     }
 
-    private val maintenance = timer("baokit-pool", daemon = true, initialDelay = PAUSE, period = PAUSE) { maintain() }
+    private val maintenance =
+        timer("baokit-pool", daemon = true, period = credential.maintenanceInterval().inWholeMilliseconds) { evictRetired() }
 
     /** Checks the settings and applies them. HikariCP calls it before the pool starts. */
     override fun validate() {
@@ -80,7 +69,7 @@ public class KeptDataSource(config: HikariConfig, private val kept: Kept) : Hika
     @Throws(SQLException::class)
     override fun getConnection(): Connection {
         // HikariCP would report a closed handle only after its connection timeout.
-        logins.update()
+        orSqlException { credential.oldestGeneration() }
         val deadline = monotonicMillis() + connectionTimeout
         var connection = super.getConnection()
         while (true) {
@@ -110,37 +99,33 @@ public class KeptDataSource(config: HikariConfig, private val kept: Kept) : Hika
         val connection = borrowed.unwrap(Connection::class.java)
         val state = states.getValue(connection)
         state.borrowed = WeakReference(borrowed)
-        // The credential may have changed during the wait for a connection.
-        logins.update()
-        logins.probe()?.let { (dataSource as Connector).probe(it) }
-        return state.generation >= logins.oldestInUse() && (state.checked == failedChecks.get() || check(connection, state))
+        orSqlException { credential.probe() }?.use { (dataSource as Connector).probe(it) }
+        return when (orSqlException { credential.checkOut(state.login) }) {
+            PoolCheckout.USE -> true
+            PoolCheckout.CHECK -> check(connection)
+            PoolCheckout.CLOSE -> false
+        }
     }
 
-    private fun check(connection: Connection, state: State): Boolean = try {
-        state.checked = failedChecks.get()
+    private fun check(connection: Connection): Boolean = try {
         connection.createStatement().use {
             it.queryTimeout = (validationTimeout / 1000).toInt().coerceAtLeast(1)
-            it.execute(CHECK)
+            it.execute(credential.checkQuery())
         }
         if (!connection.autoCommit) connection.rollback()
         true
     } catch (_: SQLException) {
-        // The other connections probably have the same user, so this makes each of them due for a check.
-        failedChecks.incrementAndGet()
+        credential.checkFailed()
         false
     }
 
-    private fun maintain() {
-        try {
-            logins.update()
-        } catch (_: SQLException) {
-            // The next checkout reports it.
-        }
-        evictRetired()
-    }
-
     private fun evictRetired() {
-        val oldest = logins.oldestInUse().toLong()
+        val oldest = try {
+            translated { credential.oldestGeneration() }.toLong()
+        } catch (_: BaokitException) {
+            // The next checkout reports it.
+            return
+        }
         if (evictedBefore.getAndAccumulate(oldest, Math::max) < oldest && !isClosed) hikariPoolMXBean?.softEvictConnections()
     }
 
@@ -150,10 +135,7 @@ public class KeptDataSource(config: HikariConfig, private val kept: Kept) : Hika
         cause,
     )
 
-    private class State(val generation: ULong, failedChecks: Int) {
-        /** The pool's number of failed checks when this connection was last known to work. `null` after a denial. */
-        @Volatile var checked: Int? = failedChecks
-
+    private class State(val login: PoolLogin) {
         /** The proxy that the application last got. */
         @Volatile var borrowed: WeakReference<Connection>? = null
     }
@@ -166,26 +148,19 @@ public class KeptDataSource(config: HikariConfig, private val kept: Kept) : Hika
         override fun getConnection(): Connection {
             val deadline = monotonicMillis() + connectionTimeout
             var rejection: SQLException? = null
-            var hasRefreshed = false
-            repeat(MAX_LOGINS) {
-                logins.update()
-                var step = AfterRejection.REFRESH
-                val login = logins.choose()
-                if (login != null) {
+            credential.attempts().use { attempts ->
+                // Core limits the number of attempts.
+                while (true) {
+                    val login = orSqlException { credential.login() }
                     try {
-                        return logIn(login).also { states[it] = State(login.generation, failedChecks.get()) }
+                        if (login != null) return logIn(login).also { states[it] = State(login) }
                     } catch (error: SQLException) {
-                        if (error.sqlState !in LOGIN_REJECTED) throw error
+                        if (!credential.isRejectedLogin(error.sqlState, error.message.orEmpty())) throw error
                         rejection = error
-                        runCatching { logins.update() }
-                        step = logins.reject(login)
                     }
+                    login.use { recover(attempts, it, deadline, rejection) }
                 }
-                if (step == AfterRejection.REFRESH && hasRefreshed) throw rejection ?: timeout(null)
-                hasRefreshed = hasRefreshed || step == AfterRejection.REFRESH
-                await(step, deadline, rejection)
             }
-            throw rejection ?: timeout(null)
         }
 
         override fun getConnection(username: String?, password: String?): Connection =
@@ -199,24 +174,20 @@ public class KeptDataSource(config: HikariConfig, private val kept: Kept) : Hika
             }
         }
 
-        private fun logIn(login: PoolLogin): Connection = database.getConnection(login.username, login.password).also {
-            logins.accept(login)
-            // HikariCP evicts all connections or none, so do it before this one joins the pool.
-            evictRetired()
-        }
+        private fun logIn(login: PoolLogin): Connection =
+            database.getConnection(login.username(), login.exposePassword()).also {
+                credential.accept(login)
+                // HikariCP evicts all connections or none, so do it before this one joins the pool.
+                evictRetired()
+            }
 
-        private fun await(step: AfterRejection, deadline: Long, rejection: SQLException?) {
+        private fun recover(attempts: PoolAttempts, rejected: PoolLogin?, deadline: Long, rejection: SQLException?) {
             try {
-                runBlocking {
-                    withTimeoutOrNull(deadline - monotonicMillis()) {
-                        if (step == AfterRejection.WAIT) delay(PAUSE)
-                        if (step == AfterRejection.REFRESH) kept.refresh().value.close()
-                    }
-                } ?: throw timeout(rejection)
+                runBlocking { withTimeoutOrNull(deadline - monotonicMillis()) { credential.recover(attempts, rejected) } }
+                    ?: throw timeout(rejection)
             } catch (error: BaokitException) {
                 // The database's error names the cause, which may not be the credential.
-                throw rejection?.apply { addSuppressed(error) }
-                    ?: SQLException("no valid database credential: ${error.message}", error)
+                throw rejection?.apply { addSuppressed(error) } ?: noCredential(error)
             } catch (error: InterruptedException) {
                 Thread.currentThread().interrupt()
                 throw SQLException("interrupted while waiting for a database credential", error)
@@ -224,19 +195,26 @@ public class KeptDataSource(config: HikariConfig, private val kept: Kept) : Hika
         }
     }
 
-    /**
-     * Schedules a check after "permission denied", which tells a revoked user from a missing grant. HikariCP doesn't say which
-     * connection failed, so it applies to those in use.
-     */
+    /** Reports a failed query to core. HikariCP doesn't say which connection failed, so it applies to those in use. */
     private inner class CheckOnDenial(val given: SQLExceptionOverride?) : SQLExceptionOverride {
         override fun adjudicate(error: SQLException): SQLExceptionOverride.Override {
-            if (error.sqlState == INSUFFICIENT_PRIVILEGE) {
-                val all = synchronized(states) { states.values.toList() }
-                all.filter { it.borrowed?.get()?.isClosed == false }.forEach { it.checked = null }
+            val all = synchronized(states) { states.values.toList() }
+            for (state in all.filter { it.borrowed?.get()?.isClosed == false }) {
+                if (!state.login.queryFailed(error.sqlState.orEmpty())) break
             }
             return given?.adjudicate(error) ?: SQLExceptionOverride.Override.CONTINUE_EVICT
         }
     }
+}
+
+private fun monotonicMillis(): Long = TimeUnit.NANOSECONDS.toMillis(System.nanoTime())
+
+private fun noCredential(error: BaokitException) = SQLException("no valid database credential: ${error.message}", error)
+
+private inline fun <T> orSqlException(crossinline call: () -> T): T = try {
+    translated(call)
+} catch (error: BaokitException) {
+    throw noCredential(error)
 }
 
 private fun requireNoLogin(config: HikariConfig) {

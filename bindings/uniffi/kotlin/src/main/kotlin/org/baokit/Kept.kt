@@ -8,6 +8,7 @@ import kotlinx.coroutines.flow.Flow
 import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.flow.flow
 import kotlinx.coroutines.runBlocking
+import org.baokit.ffi.PoolCredential
 import org.baokit.ffi.threads
 import java.util.concurrent.CopyOnWriteArrayList
 import kotlin.time.Duration
@@ -59,6 +60,8 @@ public class Kept internal constructor(
 
     /** Waits for a value with a later generation than [seen]. Returns null once the handle is closed. */
     internal suspend fun nextChange(seen: ULong): KeptValue? = native.nextChange(seen)
+
+    internal fun forPool(): PoolCredential = native.forPool()
 
     private fun awaitClosing(close: suspend () -> Unit) {
         // A separate coroutine, so that an interrupt ends the wait but not the revocation.
