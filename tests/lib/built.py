@@ -14,7 +14,7 @@ from children import ROOT, CannotRun, run
 
 # Off by default are the native client's policy enforcement and router, its second cryptography, and what writes Kotlin and
 # Swift.
-WORKSPACE = ("--workspace", "--features", "baokit/axum,baokit/ring,baokit-uniffi/cli", "--locked")
+WORKSPACE = ("--workspace", "--features", "baokit/axum,baokit/ring,baokit-uniffi/cli,pool-postgres/sqlx", "--locked")
 # What the client in Rust and in Python is made of, and its tests. With baokit-features they get the dependencies that the
 # whole workspace has.
 CLIENT = [

@@ -22,6 +22,8 @@ def msrv(part: Part) -> None:
         raise CannotRun(f"rustup is missing: install it, because this suite needs Rust {toolchain}")
     # This also completes an interrupted installation.
     tools._install(["rustup", "toolchain", "install", toolchain, "--profile=minimal", "--no-self-update"])
-    check = ["rustup", "run", toolchain, "cargo", "check", *built.WORKSPACE, "--all-targets", "--keep-going"]
+    # sqlx needs a newer compiler.
+    workspace = [word.replace(",pool-postgres/sqlx", "") for word in built.WORKSPACE]
+    check = ["rustup", "run", toolchain, "cargo", "check", *workspace, "--all-targets", "--keep-going"]
     check += ["--target-dir", str(tools.target_folder() / "msrv")]
     part.check(f"cargo check with Rust {toolchain}", check, timeout=2 * built.LIMIT)

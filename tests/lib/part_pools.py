@@ -45,10 +45,10 @@ def _run(part: Part, form: str) -> None:
     if not part.check("tests/openbao/fetch", ["tests/openbao/fetch"]):
         return
     binaries = built.programs("ha-cluster", "baokit-openbao")
-    build = ["cargo", "build", *built.WORKSPACE, *built.ANY_TEST, "--example", "pool-driver"]
-    if not part.check("build the Rust driver", build, env=built.LINTED):
+    build = ["cargo", "build", *built.WORKSPACE, *built.ANY_TEST, "--example", "deadpool-driver", "--example", "sqlx-driver"]
+    if not part.check("build the Rust drivers", build, env=built.LINTED):
         return
-    drivers = {"deadpool": [str(binaries / "examples" / "pool-driver")]}
+    drivers = {name: [str(binaries / "examples" / f"{name}-driver")] for name in ("deadpool", "sqlx")}
     drivers |= pools_python.drivers(part) | pools_js.drivers(part) | pools_jvm.drivers(part)
     python, env = pools_python.python(), {"PROGRAMS": str(binaries)}
     migrations = {"alembic": [*python, "-m", "alembic", "-c", "tests/pools/migrations/alembic.ini", "upgrade", "head"]}

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 OUT = ROOT / "target" / "packages"
 # Listed in the order in which they must be published.
-CRATES = ("baokit-devserver", "baokit-core", "baokit-os", "baokit-service", "baokit")
+CRATES = ("baokit-devserver", "baokit-core", "baokit-os", "baokit-service", "baokit", "baokit-postgres")
 CRATE_FILE = re.compile(r"(src|tests|benches)/.+\.(rs|json|hcl)$|Cargo\.|\.cargo_vcs_info\.json$|LICENSE-|README\.md$")
 LICENCES = ("LICENSE-APACHE", "LICENSE-MIT")
 POMS = (

@@ -1,7 +1,8 @@
-//! Tests `keep` and the pool on real OpenBao and PostgreSQL. `tests/pools` adds load and leader kills.
+//! Tests `keep` and the pools on real OpenBao and PostgreSQL. `tests/pools` adds load and leader kills.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "test helpers fail by panicking")]
 
+mod pools;
 mod setups;
 mod support;
 
@@ -87,7 +88,7 @@ async fn static_role_follows_scheduled_and_manual_rotations() {
     servers.log_in(&second).await.unwrap();
 
     servers.post("database/rotate-role/fixed", json!({})).await;
-    servers.pool(&kept).get().await.unwrap().client.batch_execute("SELECT 1").await.unwrap();
+    servers.pool(&kept).get().await.unwrap().batch_execute("SELECT 1").await.unwrap();
     assert!(kept.current().unwrap().generation > second.generation);
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use baokit::{Client, Credential, Kept, KeptValue, SecretValue};
 use baokit_openbao::{Proxy, Server, Version};
-use pool_postgres::{Connector, Pool};
+use deadpool_postgres::Pool;
 use rotate_postgres::Postgres;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
@@ -92,17 +92,24 @@ impl Servers {
         Proxy::start(&self.openbao, &id, &secret, settings.as_object().unwrap()).unwrap()
     }
 
-    pub fn pool(&self, credential: &Kept) -> Pool {
-        Pool::builder(Connector::new(credential.clone(), self.address())).build().unwrap()
+    /// Revokes leases once they are old enough for `refresh` to replace them.
+    pub async fn revoke_after_a_second(&self, path: &str) {
+        sleep(Duration::from_millis(1100)).await;
+        self.post(path, json!({})).await;
+    }
+
+    pub fn pool(&self, kept: &Kept) -> Pool {
+        let config = deadpool_postgres::Config { url: Some(self.url()), ..deadpool_postgres::Config::new() };
+        baokit_postgres::deadpool::create_pool(kept, &config, NoTls).unwrap()
     }
 
     pub async fn log_in(&self, value: &KeptValue) -> Result<tokio_postgres::Client, tokio_postgres::Error> {
         let (user, password) = (value.expose_field("username").unwrap(), value.expose_field("password").unwrap());
-        connect(self.address().user(user).password(password)).await
+        connect(self.url().parse::<Config>().unwrap().user(user).password(password)).await
     }
 
-    fn address(&self) -> Config {
-        format!("host=127.0.0.1 port={} dbname=postgres", self.postgres.port()).parse().unwrap()
+    pub fn url(&self) -> String {
+        format!("postgres://127.0.0.1:{}/postgres", self.postgres.port())
     }
 
     pub async fn count(&self, rows: &str) -> i64 {

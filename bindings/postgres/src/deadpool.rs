@@ -1,0 +1,192 @@
+//! A [`deadpool_postgres::Pool`] that logs in with a kept credential.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Instant;
+
+use baokit::pool::{CHECK_QUERY, ConnectError, Login, MAINTENANCE_INTERVAL, PROBE_TIMEOUT, is_rejected_login};
+use baokit::{Code, Error, Kept, Result};
+use deadpool_postgres::tokio_postgres::error::SqlState;
+use deadpool_postgres::tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
+use deadpool_postgres::tokio_postgres::{self as postgres, NoTls, SimpleQueryMessage, Socket};
+use deadpool_postgres::{
+    ClientWrapper, Config, ConfigConnectImpl, Connect, Hook, HookError, Manager, Pool, PoolBuilder, Runtime, WeakPool,
+};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+
+use crate::sessions::{Sessions, conflict};
+
+type Connected = std::result::Result<(postgres::Client, JoinHandle<()>), postgres::Error>;
+
+/// Creates a pool like [`Config::create_pool`], whose user and password come from `kept`.
+///
+/// ```no_run
+/// # async fn run(client: baokit::Client) -> Result<(), Box<dyn std::error::Error>> {
+/// use deadpool_postgres::{Config, tokio_postgres::NoTls};
+///
+/// let kept = client.keep("openbao+database://database/app").await?;
+/// let config = Config { url: Some("postgres://localhost/shop".to_owned()), ..Config::new() };
+/// let pool = baokit_postgres::deadpool::create_pool(&kept, &config, NoTls)?;
+/// pool.get().await?.execute("DELETE FROM carts WHERE expired", &[]).await?;
+/// # Ok(())
+/// # }
+/// ```
+///
+/// The pool's `create` timeout limits the wait for a credential. If there is none, `get` fails with PostgreSQL's last
+/// rejection, or else with a connection error whose source is baokit's error.
+///
+/// # Errors
+/// [`Code::InvalidSetting`] if `config` is invalid, or has a user or password; [`Code::NoRuntime`] outside tokio.
+pub fn create_pool<T>(kept: &Kept, config: &Config, tls: T) -> Result<Pool>
+where
+    T: MakeTlsConnect<Socket> + Clone + Send + Sync + 'static,
+    T::Stream: Send + Sync,
+    T::TlsConnect: Send + Sync,
+    <T::TlsConnect as TlsConnect<Socket>>::Future: Send,
+{
+    create_pool_with(kept, config, ConfigConnectImpl { tls }, |builder| builder)
+}
+
+/// Like [`create_pool`], but opens connections with `connect`, and lets `customize` add hooks.
+///
+/// # Errors
+/// Those of [`create_pool`].
+pub fn create_pool_with(
+    kept: &Kept,
+    config: &Config,
+    connect: impl Connect + 'static,
+    customize: impl FnOnce(PoolBuilder) -> PoolBuilder,
+) -> Result<Pool> {
+    let runtime = Handle::try_current()
+        .map_err(|_| Error::new(Code::NoRuntime).about("create_pool").because("it needs a background task"))?;
+    let address = config.get_pg_config().map_err(invalid)?;
+    // `get_pg_config` defaults to the system's user, so look at what was given.
+    let url = config.url.as_deref().and_then(|url| url.parse::<postgres::Config>().ok());
+    if config.user.is_some() || url.is_some_and(|url| url.get_user().is_some()) || address.get_password().is_some() {
+        return Err(conflict());
+    }
+    let connector = Arc::new(Connector { sessions: Sessions::new(kept), connect: Box::new(connect), address });
+    let manager =
+        Manager::from_connect(connector.address.clone(), Hooks(connector.clone()), config.get_manager_config());
+    let builder = Pool::builder(manager).config(config.get_pool_config()).runtime(Runtime::Tokio1);
+    let checker = connector.clone();
+    // This comes after the recycling method, which may end a failed transaction.
+    let builder = builder.post_recycle(Hook::async_fn(move |client, _| {
+        let connector = checker.clone();
+        Box::pin(async move {
+            let is_usable = connector.is_usable(client).await;
+            is_usable.then_some(()).ok_or_else(|| HookError::message("its user was replaced or revoked"))
+        })
+    }));
+    let pool = customize(builder).build().map_err(invalid)?;
+    runtime.spawn(maintain(pool.weak(), connector));
+    Ok(pool)
+}
+
+struct Connector {
+    sessions: Sessions,
+    connect: Box<dyn Connect>,
+    address: postgres::Config,
+}
+
+impl Connector {
+    async fn open(&self) -> Connected {
+        let is_rejection = |error: &postgres::Error| is_rejected_login(error.code().map(SqlState::code), "");
+        match self.sessions.credential.connect(|login| self.log_in(login), is_rejection).await {
+            Ok((connection, login)) => {
+                self.sessions.record(&login);
+                Ok(connection)
+            }
+            Err(ConnectError::Driver(error)) => Err(error),
+            Err(ConnectError::Rejected { error, cause }) => {
+                tracing::warn!(target: "baokit", "the database rejected the pool's login: {cause}");
+                Err(error)
+            }
+            Err(ConnectError::Credential(error)) => fail(error).await,
+        }
+    }
+
+    fn log_in(&self, login: &Login) -> Pin<Box<dyn Future<Output = Connected> + Send + '_>> {
+        self.connect.connect(self.address.clone().user(login.username()).password(login.expose_password()))
+    }
+
+    async fn is_usable(&self, client: &ClientWrapper) -> bool {
+        if let Ok(Some(login)) = self.sessions.credential.probe()
+            && let Ok(Ok(_connection)) = timeout(PROBE_TIMEOUT, self.log_in(&login)).await
+        {
+            self.sessions.record(&login);
+            self.sessions.credential.accept(&login);
+        }
+        client.simple_query(CHECK_QUERY).await.unwrap_or_default().iter().any(|message| match message {
+            SimpleQueryMessage::Row(row) => matches!(row.try_get(0), Ok(Some(user)) if self.sessions.serves(user)),
+            _ => false,
+        })
+    }
+}
+
+struct Hooks(Arc<Connector>);
+
+impl Connect for Hooks {
+    fn connect(&self, _: &postgres::Config) -> Pin<Box<dyn Future<Output = Connected> + Send + '_>> {
+        Box::pin(self.0.open())
+    }
+}
+
+/// Closes the idle connections from before the last replacement, until the pool is closed or dropped.
+async fn maintain(pool: WeakPool, connector: Arc<Connector>) {
+    let credential = &connector.sessions.credential;
+    let (mut generation, mut since) = (credential.oldest_generation().unwrap_or_default(), Instant::now());
+    while let Some(pool) = pool.upgrade().filter(|pool| !pool.is_closed()) {
+        if let Ok(oldest) = credential.oldest_generation()
+            && oldest > generation
+        {
+            (generation, since) = (oldest, Instant::now());
+        }
+        pool.retain(|_, metrics| metrics.created >= since);
+        drop(pool);
+        sleep(MAINTENANCE_INTERVAL).await;
+    }
+}
+
+fn invalid(error: impl std::fmt::Display) -> Error {
+    Error::new(Code::InvalidSetting).about("the pool's settings").because(error.to_string())
+}
+
+/// Fails with `cause` as the error's source. Only tokio-postgres can create its errors, so it gets a socket that fails.
+async fn fail(cause: Error) -> Connected {
+    let (client, connection) = postgres::Config::new().user("none").connect_raw(FailingSocket(cause), NoTls).await?;
+    Ok((client, tokio::spawn(async { drop(connection) })))
+}
+
+struct FailingSocket(Error);
+
+impl FailingSocket {
+    fn fail<T>(&self) -> Poll<io::Result<T>> {
+        Poll::Ready(Err(io::Error::other(self.0.clone())))
+    }
+}
+
+impl AsyncRead for FailingSocket {
+    fn poll_read(self: Pin<&mut Self>, _: &mut Context<'_>, _: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        self.fail()
+    }
+}
+
+impl AsyncWrite for FailingSocket {
+    fn poll_write(self: Pin<&mut Self>, _: &mut Context<'_>, _: &[u8]) -> Poll<io::Result<usize>> {
+        self.fail()
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.fail()
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.fail()
+    }
+}

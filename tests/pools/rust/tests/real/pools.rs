@@ -1,0 +1,69 @@
+//! What `baokit-postgres` does beyond the scenarios that all pools share.
+
+use std::error::Error as _;
+
+use baokit::Code;
+use deadpool_postgres::Config;
+use serde_json::json;
+use tokio_postgres::NoTls;
+
+use crate::REVOKE_ALL;
+use crate::support::{MAY_LEASE, MAY_REVOKE, Servers, URI};
+
+const USER: &str = "SELECT session_user::text";
+
+#[tokio::test]
+async fn deadpool_survives_a_revocation_and_reports_a_closed_handle() {
+    let servers = Servers::start().await;
+    let kept = servers.client(&[MAY_LEASE, MAY_REVOKE], json!({})).await.keep(URI).await.unwrap();
+    for url in ["postgres://app@localhost/shop", "postgres://localhost/shop?password=static"] {
+        let config = Config { url: Some(url.to_owned()), ..Config::new() };
+        let error = baokit_postgres::deadpool::create_pool(&kept, &config, NoTls).unwrap_err();
+        assert_eq!(error.code(), Code::InvalidSetting);
+    }
+    let pool = servers.pool(&kept);
+    let user = async || pool.get().await.unwrap().query_one(USER, &[]).await.unwrap().get::<_, String>(0);
+    let first = user().await;
+
+    servers.revoke_after_a_second(REVOKE_ALL).await;
+    assert_ne!(user().await, first);
+
+    kept.close().await;
+    let error = pool.get().await.unwrap_err();
+    let causes: Vec<_> = std::iter::successors(error.source(), |&it| it.source()).map(ToString::to_string).collect();
+    assert!(causes.iter().any(|cause| cause.starts_with("CLIENT_CLOSED")), "{causes:?}");
+}
+
+#[cfg(feature = "sqlx")]
+#[tokio::test]
+async fn sqlx_survives_revocations_and_closes_with_its_handle() {
+    use baokit_postgres::sqlx::connect;
+    use sqlx::postgres::PgPoolOptions;
+
+    use crate::support::until;
+
+    let servers = Servers::start().await;
+    let kept = servers.client(&[MAY_LEASE, MAY_REVOKE], json!({})).await.keep(URI).await.unwrap();
+    let with_user = connect(&kept, PgPoolOptions::new(), "postgres://static@localhost/shop".parse().unwrap()).await;
+    assert!(with_user.unwrap_err().to_string().contains("INVALID_SETTING"));
+    let pool = connect(&kept, PgPoolOptions::new(), servers.url().parse().unwrap()).await.unwrap();
+    let user = async || sqlx::query_scalar::<_, String>(USER).fetch_one(&pool).await.unwrap();
+    let first = user().await;
+
+    servers.revoke_after_a_second(REVOKE_ALL).await;
+    assert_ne!(user().await, first);
+
+    // Without an idle connection, only the background task can notice it.
+    let mut in_use = Vec::new();
+    while in_use.len() < pool.options().get_max_connections() as usize {
+        in_use.push(pool.acquire().await.unwrap());
+    }
+    servers.revoke_after_a_second(REVOKE_ALL).await;
+    in_use.pop().unwrap().close().await.unwrap();
+    until(async || pool.num_idle() == 1).await;
+    assert_eq!(user().await, kept.current().unwrap().expose_field("username").unwrap());
+
+    drop(in_use);
+    kept.close().await;
+    until(async || pool.is_closed()).await;
+}
