@@ -1,4 +1,4 @@
-"""Writes the figures of tests/bench into the documentation's tables and plot.
+"""Writes the figures of tests/bench into the documentation's tables and charts.
 
 The sources are baseline.json (instructions, allocations) and figures.json (baokit beside other clients).
 """
@@ -6,10 +6,10 @@ The sources are baseline.json (instructions, allocations) and figures.json (baok
 from __future__ import annotations
 
 import json
-import math
 import re
 from typing import TYPE_CHECKING, Any
 
+import charts
 from children import ROOT
 
 if TYPE_CHECKING:
@@ -19,10 +19,10 @@ BENCH = ROOT / "tests" / "bench"
 BASELINE, FIGURES = BENCH / "baseline.json", BENCH / "figures.json"
 # The workloads in the README, and those that the plot omits.
 HEADLINE = ["one read at a time", "start to first secret"]
-UNPLOTTED = ["1,000 reads in flight", "one write at a time", "`read_many` of 30"]
+UNPLOTTED = ["one write at a time", "`read_many` of 30"]
 SERVICE = "Secrets API"
 # The workloads that exist only to check how the cost grows.
-SCALING = ["1,000 reads in flight", "100 KiB secret", "list of 1,000"]
+SCALING = ["100 KiB secret", "list of 1,000"]
 # Row labels for the benchmarks in tests/bench/benches/instructions.rs.
 STEPS = {
     "parse typical": "parse a URI with a key",
@@ -51,10 +51,18 @@ def differences() -> str:
     return ", ".join(name for name, text in _files() if not (ROOT / name).exists() or (ROOT / name).read_text() != text)
 
 
-def save(figures: dict[str, Any]) -> None:
-    """Writes figures.json, with one line per measurement."""
+def merge(figures: dict[str, Any], part: dict[str, Any]) -> None:
+    """Replaces a part of the figures."""
+    figures.update(part, groups=figures["groups"] | part.get("groups", {}))
+
+
+def publish(part: dict[str, Any]) -> None:
+    """Replaces a part of figures.json, which has one line per measurement, and updates the pages."""
+    figures = json.loads(FIGURES.read_text())
+    merge(figures, part)
     text = json.dumps(figures, indent=2, ensure_ascii=False)
     FIGURES.write_text(re.sub(r"\{[^{}]*\}", lambda cell: " ".join(cell[0].split()), text) + "\n")
+    write()
 
 
 def write() -> None:
@@ -71,14 +79,23 @@ def _files() -> Iterator[tuple[str, str]]:
         "headline": _headline(figures),
         "machine": f"Machine: {figures['machine']}.",
         "times": _times(groups),
+        "start": _start_requests(groups),
         "service": _service(groups[SERVICE]["workloads"]),
-        "cluster": _cluster(figures["cluster"]),
+        "cluster": cluster_table(figures["cluster"]),
         "faster": _faster_peers(groups),
-        "goals": _goals(groups),
+        "goals": _goals(figures),
         "instructions": _instructions(baseline),
         "module": _module(figures),
     }
-    yield "docs/performance.svg", _plot(groups)
+    yield "docs/performance.svg", charts.ratios({language: _plotted(group) for language, group in groups.items()})
+    # The parts are published one by one, so these may be missing.
+    if "failover" in figures:
+        blocks["failover"] = failover_table(figures["failover"])
+        yield "docs/failover.svg", charts.failover(figures["failover"])
+    if "login" in figures:
+        blocks["login"] = login_table(figures["login"])
+    if "login" in figures and "sizes" in figures:
+        blocks["footprint"] = _footprint(figures["login"]["languages"], figures["sizes"])
     for name in ("README.md", "docs/performance.md", "tests/bench/README.md"):
         text = (ROOT / name).read_text()
         for title, block in blocks.items():
@@ -115,7 +132,7 @@ def _service(workloads: dict[str, Any]) -> str:
     return _table([["CPU time per request", *next(iter(workloads.values()))], *rows])
 
 
-def _cluster(languages: dict[str, Any]) -> str:
+def cluster_table(languages: dict[str, Any]) -> str:
     def row(language: str, clients: dict[str, Any]) -> list[str]:
         *ours, peer = (f"{_time(cell)}, {cell['stale']:.0%} stale" for cell in clients.values())
         return [language, *ours, f"{[*clients][-1]}: {peer}"]
@@ -124,8 +141,48 @@ def _cluster(languages: dict[str, Any]) -> str:
     return _table([head, *(row(language, clients) for language, clients in languages.items())])
 
 
-def _time(cell: dict[str, float]) -> str:
-    time, unit = (cell["time"], "µs") if cell["time"] < 1000 else (cell["time"] / 1000, "ms")
+def failover_table(failover: dict[str, Any]) -> str:
+    def row(setup: str, client: str, cell: dict[str, float]) -> list[object]:
+        failed = [f"{cell[f'failed_{kind}']} of {cell[kind]}" for kind in ("reads", "writes")]
+        return [setup, client, *failed, cell["stale_reads"], cell["doubled_writes"], f"{cell['longest_wait']:.1f} s"]
+
+    rows = [row(setup, *it) for setup, clients in failover["setups"].items() for it in clients.items()]
+    return _table([[f"{failover['kills']} kills, with", "client", *charts.FAILOVER_COLUMNS.values()], *rows])
+
+
+def login_table(login: dict[str, Any]) -> str:
+    rows = [
+        (language, client, _time(cell), f"{cell['requests']:.0f}", f"{cell['connections']:.0f}", _time(cell, "server_cpu"))
+        for language, clients in login["languages"].items()
+        for client, cell in clients.items()
+    ]
+    return _table([("", "client", "time", "requests", "connections", "server CPU"), *rows])
+
+
+def _footprint(languages: dict[str, Any], sizes: dict[str, Any]) -> str:
+    def size(language: str, client: str) -> str:
+        return f"{sizes[language][client] / 2**20:.1f} MiB" if client in sizes[language] else "the same"
+
+    rows = [
+        (language, client, f"{cell['memory'] / 2**20:.1f} MiB", size(language, client))
+        for language, clients in languages.items()
+        for client, cell in clients.items()
+    ]
+    return _table([("", "client", "peak memory", "installed size"), *rows])
+
+
+def _start_requests(groups: dict[str, Any]) -> str:
+    starts = [it for group in groups.values() for it in group["workloads"].get(HEADLINE[1], {}).items()]
+
+    def requests(*, of_baokit: bool) -> str:
+        counts = {round(cell["requests"]) for client, cell in starts if client.startswith("baokit") == of_baokit}
+        return " or ".join(map(str, sorted(counts)))
+
+    return f"Requests in a start: {requests(of_baokit=True)} with baokit, and {requests(of_baokit=False)} with the others."
+
+
+def _time(cell: dict[str, float], clock: str = "time") -> str:
+    time, unit = (cell[clock], "µs") if cell[clock] < 1000 else (cell[clock] / 1000, "ms")
     return f"{time:.{0 if time >= 10 else 1}f} {unit}"
 
 
@@ -144,13 +201,14 @@ def _faster_peers(groups: dict[str, Any]) -> str:
     return "\n".join(f"- **{peer}**: {'; '.join(titles)}." for peer, titles in slower.items()) or "No peer is faster."
 
 
-def _goals(groups: dict[str, Any]) -> str:
+def _goals(figures: dict[str, Any]) -> str:
+    others = {title: figures[name] for name, title in (("failover", "leader kill"), ("login", "login")) if name in figures}
     rows = [
-        (title, goal["title"], goal["goal"], f"{goal['value']:.2f}", "met" if goal["is_met"] else "**missed**")
-        for title, group in groups.items()
-        for goal in group["goals"]
+        (title, goal["title"], goal["goal"], f"{round(goal['value'], 2):g}", "met" if goal["is_met"] else "**missed**")
+        for title, part in (others | figures["groups"]).items()
+        for goal in part["goals"]
     ]
-    return _table([("", "ratio", "goal", "measured", "result"), *rows])
+    return _table([("", "figure", "goal", "measured", "result"), *rows])
 
 
 def _module(figures: dict[str, Any]) -> str:
@@ -159,7 +217,7 @@ def _module(figures: dict[str, Any]) -> str:
 
 def _headline(figures: dict[str, Any]) -> str:
     def ratios(cells: dict[str, Any]) -> str:
-        return ", ".join(f"{ratio:.2f} × {peer}" for peer, ratio in _peer_ratios(cells).items())  # noqa: RUF001
+        return "; ".join(f"{ratio:.2f} × {peer}" for peer, ratio in _peer_ratios(cells).items())  # noqa: RUF001
 
     languages = {title: group["workloads"] for title, group in figures["groups"].items() if HEADLINE[0] in group["workloads"]}
     rows = [(title, *(ratios(workloads[it]) for it in HEADLINE)) for title, workloads in languages.items()]
@@ -167,33 +225,7 @@ def _headline(figures: dict[str, Any]) -> str:
     return f"{table}\n\n{_module(figures)} [Performance](docs/performance.md) has more figures, and the method."
 
 
-def _plot(groups: dict[str, Any]) -> str:
-    """Returns an SVG chart with a row per peer and a column per workload."""
-    left, column, step = 130, 165, 21
-    shapes, y = [], 16
-    for language, group in groups.items():
-        shapes.append(f'<text x="0" y="{y}" class="head">{language}</text>')
-        columns = {title: _peer_ratios(cells) for title, cells in group["workloads"].items() if title not in UNPLOTTED}
-        columns = {title: ratios for title, ratios in columns.items() if ratios}
-        peers = list(next(iter(columns.values())))
-        shapes += [f'<text x="10" y="{y + step * row}">{peer}</text>' for row, peer in enumerate(peers, 1)]
-        for at, (title, ratios) in enumerate(columns.items()):
-            x = left + column * at + column // 2
-            shapes.append(f'<text x="{x}" y="{y}" text-anchor="middle" class="small">{title}</text>')
-            shapes += [_bar(x, y + step * row, ratios[peer]) for row, peer in enumerate(peers, 1)]
-            shapes.append(f'<line x1="{x}" y1="{y + 6}" x2="{x}" y2="{y + step * len(peers) + 5}"/>')
-        y += step * len(peers) + 36
-    style = (
-        "text{font:13px sans-serif;fill:#1f2328}.head{font-weight:bold}.small{font-size:11px}line{stroke:#6e7781}"
-        ".faster{fill:#2f81f7}.slower{fill:#e16f24}@media(prefers-color-scheme:dark){text{fill:#e6edf3}}"
-    )
-    size = f'width="{left + 5 * column}" height="{y - 24}" viewBox="0 0 {left + 5 * column} {y - 24}"'
-    return "\n".join([f'<svg xmlns="http://www.w3.org/2000/svg" {size}>', f"<style>{style}</style>", *shapes, "</svg>", ""])
-
-
-def _bar(x: int, y: int, ratio: float) -> str:
-    """Draws a bar from `x` on a logarithmic scale, with the ratio on the other side."""
-    width = min(round(abs(math.log2(ratio)) * 26), 78)
-    start, kind, label, anchor = (x, "slower", x - 5, "end") if ratio > 1 else (x - width, "faster", x + 5, "start")
-    bar = f'<rect x="{start}" y="{y - 11}" width="{width}" height="13" class="{kind}"/>'
-    return f'{bar}<text x="{label}" y="{y}" text-anchor="{anchor}">{ratio:.2f}</text>'
+def _plotted(group: dict[str, Any]) -> dict[str, dict[str, float]]:
+    """Returns the chart's ratios by workload and peer."""
+    columns = {title: _peer_ratios(cells) for title, cells in group["workloads"].items() if title not in UNPLOTTED}
+    return {title: ratios for title, ratios in columns.items() if ratios}

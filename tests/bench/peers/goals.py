@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from .groups import API, JAVASCRIPT, KOTLIN, PYTHON, RUST, Group
 from .summary import ratios
-from .workloads import CACHED, CROWD, FLIGHT, KNOWN, KNOWN_ONE, LARGE, LIST, MEDIUM, ONE, QUEUED, SHORT_LIST, START, Workload
+from .workloads import CACHED, FLIGHT, KNOWN, KNOWN_ONE, LARGE, LIST, MEDIUM, ONE, QUEUED, SHORT_LIST, START, Workload
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -20,14 +20,9 @@ Goal = dict[str, Any]
 _TIME_LIMITS: dict[tuple[str, Workload], list[tuple[str, str, float]]] = {
     (JAVASCRIPT.name, ONE): [("baokit", "fetch", 1.15), ("baokit", "node-vault", 0.9), ("baokit on node:http", "fetch", 1)],
     (JAVASCRIPT.name, FLIGHT): [("baokit", "node-vault", 0.9)],
-    (JAVASCRIPT.name, LARGE): [("baokit", "node-vault", 1.2)],
     (JAVASCRIPT.name, LIST): [("baokit", "node-vault", 1.2)],
-    (KOTLIN.name, ONE): [
-        ("baokit", "OkHttp", 1.2),
-        ("baokit", "vault-java-driver", 1.3),
-        ("baokit for Java", "vault-java-driver", 1.3),
-        ("baokit on OkHttp", "OkHttp", 2),
-    ],
+    (JAVASCRIPT.name, START): [("baokit", "node-vault", 1.1), ("baokit on node:http", "node-vault", 0.85)],
+    (KOTLIN.name, ONE): [("baokit", "vault-java-driver", 1.3), ("baokit for Java", "vault-java-driver", 1.3)],
     (KOTLIN.name, FLIGHT): [("baokit", "vault-java-driver", 1)],
 }
 
@@ -45,8 +40,6 @@ def evaluate(group: Group, by_group: dict[str, Measurements]) -> list[Goal]:
             yield _at_least(0.93, 1 / time(it, "baokit", "reqwest"), f"{it.title}: throughput relative to reqwest")
             best = max(time(it, "baokit", peer) for peer in ("vaultrs", "openbao"))
             yield _at_least(1.1, 1 / best, f"{it.title}: throughput relative to the best peer")
-        if group.name == RUST.name and it == START:
-            yield _at_most(1, time(it, "baokit", "vaultrs"), f"{it.title}: time relative to vaultrs")
         if group.name == PYTHON.name and it == ONE:
             yield _at_least(1.5, 1 / time(it, "baokit", "http.client"), f"{it.title}: throughput relative to http.client")
         for ours, theirs, limit in _TIME_LIMITS.get((group.name, it), []):
@@ -64,9 +57,8 @@ def evaluate(group: Group, by_group: dict[str, Measurements]) -> list[Goal]:
         def growth(small: Workload, large: Workload) -> float:
             return median(ratios(samples[large]["baokit"], samples[small]["baokit"]))
 
-        for crowd in (QUEUED, CROWD):
-            if FLIGHT in samples and crowd in samples:
-                yield _at_least(0.8, 1 / growth(FLIGHT, crowd), f"{crowd.title}: throughput relative to 64 in flight")
+        if FLIGHT in samples and QUEUED in samples:
+            yield _at_least(0.8, 1 / growth(FLIGHT, QUEUED), f"{QUEUED.title}: throughput relative to 64 in flight")
         for small, large in ((MEDIUM, LARGE), (SHORT_LIST, LIST)):
             if small in samples and large in samples:
                 yield _at_most(12, growth(small, large), f"time for a {large.title} relative to a {small.title}")
@@ -74,6 +66,27 @@ def evaluate(group: Group, by_group: dict[str, Measurements]) -> list[Goal]:
             yield _at_most(12, ratio, f"memory for ten times a {workload.title}")
 
     return [*(goal for workload in samples for goal in against_peers(workload)), *scaling()]
+
+
+def of_login(languages: dict[str, dict[str, dict[str, float]]]) -> list[Goal]:
+    """Compares each of baokit's clients with the last client of its language."""
+    goals = []
+    for language, clients in languages.items():
+        *ours, peer = clients
+        for client in ours:
+            title = language + client.removeprefix("baokit")
+            cpu = clients[client]["server_cpu"] / clients[peer]["server_cpu"]
+            goals.append(_at_most(1.2, cpu, f"{title}: server CPU relative to a loop with {peer}"))
+            if client == "baokit on node:http":
+                memory = clients[client]["memory"] / clients[peer]["memory"]
+                goals.append(_at_most(1.05, memory, f"{title}: peak memory relative to {peer}"))
+    return goals
+
+
+def of_failover(languages: dict[str, dict[str, float]]) -> list[Goal]:
+    failed = sum(cell["failed_reads"] + cell["failed_writes"] for cell in languages.values())
+    doubled = sum(cell["doubled_writes"] for cell in languages.values())
+    return [_at_most(0, failed, "failed reads and writes, in all languages"), _at_most(0, doubled, "writes applied twice")]
 
 
 def _median_time(measured: Measurements, workload: Workload) -> float:

@@ -1,10 +1,9 @@
-"""Starts the benchmark's processes, each pinned to a core, and talks to them.
+"""Starts the benchmark's processes, usually pinned to a core, and talks to them.
 
 A driver reads one job per line, with tabs between client, operation, size, lanes and repeats. It replies with the
 seconds that the job took, and the sum of the lengths of the tokens or lists that it read, or of the versions that it wrote.
 
 It keeps a client for each operation and number of lanes, so that a workload doesn't inherit another's connection pool.
-All jobs with 100 lanes or more share one, whose pool can then be filled in steps.
 """
 
 from __future__ import annotations
@@ -50,22 +49,30 @@ class Process:
         return [float(word) for word in self.reply().split()]
 
     def cpu_time(self) -> float:
-        """Returns the seconds that all threads have run, with the scheduler's precision."""
-        # The ID that clock_getcpuclockid(3) returns, which Python doesn't wrap.
-        return time.clock_gettime(~self.child.pid << 3 | 2)
+        return cpu_time(self.child.pid)
 
     def peak_memory(self) -> int:
         """Returns the largest resident size so far, in KiB."""
         return int(Path(f"/proc/{self.child.pid}/status").read_text().split("VmHWM:")[1].split()[0])
 
 
+def cpu_time(pid: int) -> float:
+    """Returns the seconds that all threads of a process have run, with the scheduler's precision."""
+    # The ID that clock_getcpuclockid(3) returns, which Python doesn't wrap.
+    return time.clock_gettime(~pid << 3 | 2)
+
+
 @contextmanager
-def started(command: Command, core: int = CLIENT_CORE, output: int = subprocess.PIPE) -> Iterator[Process]:
+def started(command: Command, core: int | None = CLIENT_CORE, output: int = subprocess.PIPE) -> Iterator[Process]:
+    """Runs a process on one core, or on all of them if `core` is `None`."""
     # The child inherits the core, so a runtime sizes its thread pools for it.
     cores = sorted(os.sched_getaffinity(0))
-    os.sched_setaffinity(0, [cores[core]])
+    os.sched_setaffinity(0, cores if core is None else [cores[core]])
     try:
-        child = subprocess.Popen(command.words, env=command.env, text=True, stdin=subprocess.PIPE, stdout=output)
+        # Linux shares the cores equally between sessions. Within one, processes with many threads would starve Node.
+        child = subprocess.Popen(
+            command.words, env=command.env, text=True, stdin=subprocess.PIPE, stdout=output, start_new_session=core is None
+        )
     finally:
         os.sched_setaffinity(0, cores)
     with child:

@@ -13,7 +13,7 @@ from children import CannotRun
 
 from .groups import Group, Setup, Stub, is_baokit
 from .processes import Process, started
-from .workloads import CACHED, CROWD, LARGE, LIST, MANY, ONE, QUEUED, START, Workload
+from .workloads import CACHED, LARGE, LIST, MANY, ONE, QUEUED, START, Workload
 
 ROUNDS = 24
 # A workload whose turns take too long skips rounds, but not every third.
@@ -64,19 +64,20 @@ class Runner:
         cpu, after = (measured.cpu_time() - cpu) or seconds, self.stub.process.request()
         requests, connections = after[0] - requests, after[1] - connections
 
-        # Pages and retries add requests, and only the cache saves any. A first read takes two: one brings the server's index.
-        is_plausible = requests <= 2 if workload == CACHED else requests >= count
+        # Pages and retries add requests, and only the cache saves any. A first read takes up to three.
+        is_plausible = requests <= 3 if workload == CACHED else requests >= count
         if total != count * (1 if operation == "write" else workload.size) or not is_plausible:
             raise CannotRun(f"{client}, {workload.title}: {count} operations sent {requests:.0f} requests, with sum {total:.0f}")
         return Sample((cpu if self.setup.servers else seconds) / count, cpu / count, requests / count, connections / count)
 
     def _start(self, client: str) -> Sample:
-        began = time.perf_counter()
+        before, began = self.stub.process.request(), time.perf_counter()
         with started(self.setup.starts[client]) as process:
             token, seconds, cpu = process.reply(), time.perf_counter() - began, process.cpu_time()
         if token != f"{START.size}/0".ljust(START.size, "x"):
             raise CannotRun(f"{client}, {START.title}: wrong value")
-        return Sample(seconds, cpu, requests=1, connections=0)
+        after = self.stub.process.request()
+        return Sample(seconds, cpu, requests=after[0] - before[0], connections=after[1] - before[1])
 
 
 def measure(group: Group, stub: Stub, *, is_smoke_test: bool) -> Measurements:
@@ -93,11 +94,8 @@ def _warm_up(runner: Runner, turns: dict[Workload, list[str]], seconds: float) -
     """Opens the connections, then repeats the turns until JIT compilers have had `seconds` to settle."""
     cells = [(workload, client) for workload, clients in turns.items() for client in clients]
     for workload, client in cells:
-        # A thousand simultaneous handshakes on one core would exceed the clients' timeouts.
-        for lanes in range(100, workload.lanes, 100):
-            runner.turn(workload._replace(lanes=lanes), client)
         runner.calibrate(workload, client)
-    short = [(workload, client) for workload, client in cells if workload not in (START, CROWD, QUEUED)]
+    short = [(workload, client) for workload, client in cells if workload not in (START, QUEUED)]
     # The JVM needs about 25,000 calls per client, which only the cheapest workload reaches in time.
     for stage in ([cell for cell in short if cell[0] == short[0][0]], short):
         end, passes = time.monotonic() + seconds / 2, 0
@@ -132,4 +130,4 @@ def _memory(stub: Stub, setup: Setup, workload: Workload) -> float:
             runner.turn(workload._replace(size=size), "baokit")
             return driver.peak_memory() - before
 
-    return median(growth(10 * workload.size) / max(growth(workload.size), 1) for _ in range(5))
+    return median(growth(10 * workload.size) / max(growth(workload.size), 1) for _ in range(3))

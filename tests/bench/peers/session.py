@@ -1,4 +1,4 @@
-"""Builds the selected groups, measures them against one stub server, and prints the results."""
+"""Builds and measures the selected parts, and prints the results. If a part fails, the others still run."""
 
 from __future__ import annotations
 
@@ -9,49 +9,103 @@ import signal
 import sys
 import tempfile
 import time
+import traceback
+from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
+import figures
 from children import CannotRun
 
-from . import builds, cluster, goals, groups, rounds, summary, workloads
+from . import builds, failover, goals, groups, login, reads, rounds, sizes, summary, workloads
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
 
 GROUPS = [group.name for group in groups.ALL]
 WORKLOADS = [workload.name for workload in workloads.CLIENT + workloads.API]
-CLUSTER = "cluster"
+# The parts that aren't a group of clients on the stub.
+OTHERS = ["failover", "login", "sizes", "cluster"]
 # A connection per lane, for each client in a group.
-OPEN_FILES = 8192
+OPEN_FILES = 4096
+# Some of the figures, in the format of figures.json.
+Figures = dict[str, Any]
 
 
-def run(names: list[str], *, build: bool = True, is_smoke_test: bool = False) -> dict[str, Any]:
-    """Returns the figures of the named groups and workloads, in the format of figures.json. No name selects all."""
-    selected = [] if names == [CLUSTER] else _select(set(names) - {CLUSTER})
-    with_cluster = not names or CLUSTER in names
+class Part(NamedTuple):
+    name: str
+    builds: list[Callable[[], None]]
+    measure: Callable[[], Figures]
+
+
+def run(names: list[str], save: Callable[[Figures], None], *, build: bool = True, is_smoke_test: bool = False) -> list[str]:
+    """Measures the named parts and workloads, or all without a name. Saves each part, and returns those that failed."""
+    parts = _parts(names, is_smoke_test=is_smoke_test)
     _raise_file_limit()
     # Unwind, so that the servers are stopped.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    if build:
-        steps = [group.build for group in selected] + (cluster.BUILDS if with_cluster else [])
-        for step in dict.fromkeys([*steps, builds.fixture]):
-            step()
-    figures: dict[str, Any] = {"machine": _machine(), "groups": {}}
+    steps = dict.fromkeys(step for part in parts for step in part.builds if build)
+    broken = {step for step in steps if not _succeeds(f"building {step.__name__}", step)}
+
+    def measure(part: Part) -> None:
+        save({"machine": _machine()} | part.measure())
+
+    return [it.name for it in parts if broken.intersection(it.builds) or not _succeeds(it.name, partial(measure, it))]
+
+
+def _succeeds(title: str, step: Callable[[], None]) -> bool:
+    began = time.monotonic()
+    try:
+        step()
+    except Exception:
+        print(f"{traceback.format_exc()}FAILED: {title}", file=sys.stderr, flush=True)
+        return False
+    print(f"{title}: {time.monotonic() - began:.0f} s", flush=True)
+    return True
+
+
+def _parts(names: list[str], *, is_smoke_test: bool) -> list[Part]:
     measured: dict[str, rounds.Measurements] = {}
-    with tempfile.TemporaryDirectory() as folder, groups.stub_server(Path(folder)) as stub:
-        for group in selected:
-            began = time.monotonic()
+
+    def on_stub(group: groups.Group) -> Figures:
+        with tempfile.TemporaryDirectory() as folder, groups.stub_server(Path(folder)) as stub:
             measured[group.name] = rounds.measure(group, stub, is_smoke_test=is_smoke_test)
-            cells = summary.cells(measured[group.name])
-            figures["groups"][group.title] = {"workloads": cells, "goals": goals.evaluate(group, measured)}
-            _print(f"{group.title} ({time.monotonic() - began:.0f} s)", figures["groups"][group.title])
-    if with_cluster:
-        figures[CLUSTER] = cluster.measure(is_smoke_test=is_smoke_test)
-        _print_cluster(figures[CLUSTER])
-    return figures
+        result = {"workloads": summary.cells(measured[group.name]), "goals": goals.evaluate(group, measured)}
+        _print(group.title, result)
+        return {"groups": {group.title: result}}
+
+    def on_cluster(name: str, measure: Callable[..., Figures], table: Callable[[Figures], str]) -> Figures:
+        result = measure(is_smoke_test=is_smoke_test)
+        print(f"\n{table(result)}")
+        _print_goals(result.get("goals", []))
+        return {name: result}
+
+    def installed() -> Figures:
+        result = {"sizes": sizes.measure(), "module": builds.module_size()}
+        print(result)
+        return result
+
+    languages = [builds.rust, builds.python, builds.javascript, builds.kotlin]
+    with_cluster = [*languages, builds.cluster]
+    others = [
+        Part("failover", with_cluster, partial(on_cluster, "failover", failover.measure, figures.failover_table)),
+        Part("login", with_cluster, partial(on_cluster, "login", login.measure, figures.login_table)),
+        Part("sizes", languages, installed),
+        Part(
+            "cluster",
+            [*(group.build for group, _ in reads.PEERS), builds.cluster],
+            partial(on_cluster, "cluster", reads.measure, figures.cluster_table),
+        ),
+    ]
+    stub_names = set(names) - {*OTHERS}
+    selected = _select(stub_names) if stub_names or not names else []
+    parts = [part for part in others if part.name in names or not names]
+    return parts + [Part(group.name, [group.build, builds.fixture], partial(on_stub, group)) for group in selected]
 
 
 def _select(names: set[str]) -> list[groups.Group]:
     if unknown := names - {*GROUPS, *WORKLOADS}:
-        raise CannotRun(f"unknown: {', '.join(sorted(unknown))}; choose from {', '.join([*GROUPS, *WORKLOADS, CLUSTER])}")
+        raise CannotRun(f"unknown: {', '.join(sorted(unknown))}; choose from {', '.join([*GROUPS, *WORKLOADS, *OTHERS])}")
     group_names, workload_names = names & {*GROUPS} or GROUPS, names & {*WORKLOADS} or WORKLOADS
     narrowed = [it._replace(workloads=[one for one in it.workloads if one.name in workload_names]) for it in groups.ALL]
     return [group for group in narrowed if group.name in group_names and group.workloads]
@@ -70,22 +124,18 @@ def _machine() -> str:
 
 
 def _print(title: str, group: dict[str, Any]) -> None:
-    print(f"\n{title:<62}{'µs':>10}{'':7}{'CPU µs':>10}{'rounds':>8}{'baokit / it':>13}{'by CPU':>9}")
+    print(f"\n{title:<69}{'µs':>10}{'':7}{'CPU µs':>10}{'rounds':>8}{'baokit / it':>13}{'by CPU':>9}")
     for workload, clients in group["workloads"].items():
         for at, (client, cell) in enumerate(clients.items()):
-            line = f"  {'' if at else workload:<39}{client:<21}{cell['time']:>10,.1f} ±{cell['spread']:<5.0%}"
+            line = f"  {'' if at else workload:<39}{client:<28}{cell['time']:>10,.1f} ±{cell['spread']:<5.0%}"
             line += f"{cell['cpu']:>10,.1f}{cell['rounds']:>8}"
             line += f"{cell['ratio']:>8.2f} ±{cell['ratio_spread']:<5.0%}{cell['cpu_ratio']:>7.2f}" if "ratio" in cell else ""
             line += f"  {cell['requests']:g} requests each" if cell["requests"] > 1 else ""
             print(line + (f"  {cell['connections']:g} new connections each" if cell["connections"] else ""))
-    for goal in group["goals"]:
+    _print_goals(group["goals"])
+
+
+def _print_goals(results: list[goals.Goal]) -> None:
+    for goal in results:
         verdict = "met" if goal["is_met"] else "MISSED"
         print(f"  {verdict:<7}{goal['value']:>6.2f}  {goal['goal']:<14} {goal['title']}", flush=True)
-
-
-def _print_cluster(languages: dict[str, Any]) -> None:
-    print(f"\n{'three nodes behind HAProxy':<42}{'µs':>10}{'':7}{'stale':>7}{'baokit / it':>13}")
-    for language, clients in languages.items():
-        for client, cell in clients.items():
-            line = f"  {language:<14}{client:<26}{cell['time']:>10,.1f} ±{cell['spread']:<5.0%}{cell['stale']:>7.0%}"
-            print(line + (f"{cell['ratio']:>13.2f}" if "ratio" in cell else ""), flush=True)

@@ -18,7 +18,6 @@ class Workload(NamedTuple):
 
 ONE = Workload("one", "one read at a time", "read")
 FLIGHT = Workload("64", "64 reads in flight", "read", lanes=64)
-CROWD = Workload("1000", "1,000 reads in flight", "read", lanes=1000)
 QUEUED = Workload("queued", "1,000 reads, default `max_concurrent`", "queued", lanes=1000, is_compared=False)
 WRITE = Workload("write", "one write at a time", "write")
 CACHED = Workload("cached", "cached read", "cached", is_compared=False)
@@ -28,7 +27,7 @@ LARGE = Workload("1m", "1 MiB secret", "read", size=2**20)
 SHORT_LIST = Workload("list-1000", "list of 1,000", "list", size=1000, is_compared=False)
 LIST = Workload("list", "list of 10,000", "list", size=10_000)
 START = Workload("start", "start to first secret", "start")
-CLIENT = [ONE, FLIGHT, CROWD, QUEUED, WRITE, CACHED, MANY, MEDIUM, LARGE, SHORT_LIST, LIST, START]
+CLIENT = [ONE, FLIGHT, QUEUED, WRITE, CACHED, MANY, MEDIUM, LARGE, SHORT_LIST, LIST, START]
 
 KNOWN_ONE = Workload("known-one", "known token, one at a time", "known token")
 KNOWN = Workload("known", "known token, 64 in flight", "known token", lanes=64)

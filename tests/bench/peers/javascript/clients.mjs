@@ -36,8 +36,8 @@ function withFetch() {
 }
 
 function withNodeVault() {
-  // The default agent keeps 256 idle connections, for 5 seconds.
-  const client = vault({ requestOptions: { httpsAgent: new Agent({ keepAlive: true, maxFreeSockets: 1000 }) } });
+  // The default agent closes idle connections after 5 seconds.
+  const client = vault({ requestOptions: { httpsAgent: new Agent({ keepAlive: true }) } });
   return {
     read: async (path) => (await client.read(`secret/data/${path}`)).data.data.token,
     write: async (path) => (await client.write(`secret/data/${path}`, { data: { user: "app", token: path } })).data.version,

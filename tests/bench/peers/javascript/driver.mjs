@@ -29,7 +29,7 @@ async function lane(call, score, argument, repeats) {
 const calls = {};
 for await (const line of createInterface({ input: process.stdin })) {
   const [client, operation, size, lanes, repeats] = line.split("\t");
-  const key = [client, operation, Math.min(lanes, 100)].join();
+  const key = [client, operation, lanes].join();
   calls[key] ??= CLIENTS[client]()[operation];
   const paths = Array.from({ length: Number(lanes) }, (_, at) => `${size}/${at}`);
   const inputs = operation === "many" ? [paths] : paths;

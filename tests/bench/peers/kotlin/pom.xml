@@ -41,6 +41,22 @@
       <artifactId>vault-java-driver</artifactId>
       <version>6.2.1</version>
     </dependency>
+    <dependency>
+      <groupId>org.springframework.vault</groupId>
+      <artifactId>spring-vault-core</artifactId>
+      <version>4.1.0</version>
+    </dependency>
+    <dependency>
+      <!-- Spring Vault needs a JSON library, but declares it as optional. -->
+      <groupId>tools.jackson.core</groupId>
+      <artifactId>jackson-databind</artifactId>
+      <version>3.1.4</version>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.httpcomponents.client5</groupId>
+      <artifactId>httpclient5</artifactId>
+      <version>5.6.1</version>
+    </dependency>
   </dependencies>
 
   <build>

@@ -26,7 +26,7 @@ def checked(path: str, token: str) -> int:
 
 def run_blocking(client: str, operation: str, paths: list[str], repeats: int) -> int:
     """Runs the lanes one after the other, as a script without threads would."""
-    call = connect(client, operation, min(len(paths), 100))
+    call = connect(client, operation, len(paths))
     if operation == "many":
         return sum(sum(map(checked, paths, call(paths))) for _ in range(repeats))
     if operation == "write":
@@ -37,7 +37,7 @@ def run_blocking(client: str, operation: str, paths: list[str], repeats: int) ->
 
 
 async def run_async(client: str, operation: str, paths: list[str], repeats: int) -> int:
-    call = connect(client, operation, min(len(paths), 100))
+    call = connect(client, operation, len(paths))
 
     async def lane(path: str) -> int:
         if operation == "write":

@@ -37,17 +37,19 @@ fun connect(name: String, operation: String): Peer = when (name) {
     "baokit for Java" -> BlockingBaokit(BlockingClient(baokit(operation)))
     "baokit on OkHttp" -> Baokit(baokit(operation, OkHttpTransport(okHttp())))
     "OkHttp" -> ByHand()
-    "vault-java-driver" -> JavaDriver()
+    "vault-java-driver" -> JavaDriver(VaultConfig().httpClient(HttpClient.newHttpClient()))
+    "vault-java-driver, defaults" -> JavaDriver(VaultConfig())
+    "Spring Vault" -> SpringVault()
     else -> error("unknown client $name")
 }
 
-private fun okHttp() = OkHttpClient.Builder().connectionPool(ConnectionPool(1000, 10, TimeUnit.MINUTES)).build()
+private fun okHttp() = OkHttpClient.Builder().connectionPool(ConnectionPool(64, 10, TimeUnit.MINUTES)).build()
 
 private fun baokit(operation: String, transport: Transport? = null) = Client(
     url = url,
     token = vaultToken,
     allowedMounts = listOf("secret"),
-    maxConcurrent = if (operation == "queued") 50u else 1000u,
+    maxConcurrent = if (operation == "queued") 50u else 64u,
     caPath = System.getenv("CA_FILE").takeIf { transport == null },
     transport = transport,
     cacheTtl = 3600.0.takeIf { operation == "cached" },
@@ -108,9 +110,9 @@ private class ByHand : Peer {
     override suspend fun list(path: String) = send("LIST", "metadata/$path").keys
 }
 
-private class JavaDriver : Peer {
-    // Without a client of its own, the driver opens a connection per request.
-    private val logical = Vault.create(VaultConfig().httpClient(HttpClient.newHttpClient()).build(), 2).logical()
+/** Unless `config` has an HTTP client, the driver opens a connection per request. */
+private class JavaDriver(config: VaultConfig) : Peer {
+    private val logical = Vault.create(config.build(), 2).logical()
 
     override suspend fun read(path: String) = logical.read("secret/$path").data.getValue("token")
 
@@ -118,4 +120,14 @@ private class JavaDriver : Peer {
         logical.write("secret/$path", mapOf("user" to "app", "token" to path)).data.getValue("version").toLong()
 
     override suspend fun list(path: String): List<String> = logical.list("secret/$path").listData
+}
+
+private class SpringVault : Peer {
+    private val kv2 = springVault()
+
+    override suspend fun read(path: String) = kv2.token(path)
+
+    override suspend fun write(path: String) = kv2.put(path, mapOf("user" to "app", "token" to path)).version.version.toLong()
+
+    override suspend fun list(path: String): List<String> = checkNotNull(kv2.list(path))
 }

@@ -34,10 +34,10 @@ private suspend fun run(client: Peer, operation: String, paths: List<String>, re
 }
 
 fun main() {
-    val clients = HashMap<List<Any>, Peer>()
+    val clients = HashMap<List<String>, Peer>()
     for (line in generateSequence(::readlnOrNull)) {
         val (name, operation, size, lanes, repeats) = line.split("\t")
-        val key = listOf(name, operation, minOf(lanes.toInt(), 100))
+        val key = listOf(name, operation, lanes)
         val client = clients.getOrPut(key) { connect(name, operation) }
         val paths = List(lanes.toInt()) { "$size/$it" }
         val began = System.nanoTime()

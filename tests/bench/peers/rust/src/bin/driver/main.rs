@@ -15,7 +15,7 @@ type Lanes = Box<dyn Fn(&Job) -> Vec<Lane>>;
 async fn main() -> Result<()> {
     let mut clients: HashMap<_, Lanes> = HashMap::new();
     serve(async |job| {
-        let key = (job.client.clone(), job.operation.clone(), job.lanes.min(100));
+        let key = (job.client.clone(), job.operation.clone(), job.lanes);
         let lanes = clients.remove(&key).map_or_else(|| connect(job), Ok)?;
         Ok(clients.entry(key).or_insert(lanes)(job))
     })

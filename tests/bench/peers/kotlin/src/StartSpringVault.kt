@@ -1,0 +1,3 @@
+// Prints one secret with Spring Vault.
+
+fun main() = println(springVault().token("32/0"))

@@ -1,0 +1,81 @@
+"""Draws the benchmark's charts as SVG."""
+
+from __future__ import annotations
+
+import math
+from statistics import mean
+from typing import Any
+
+FAILOVER_COLUMNS = {
+    "failed_reads": "failed reads",
+    "failed_writes": "failed writes",
+    "stale_reads": "stale reads",
+    "doubled_writes": "doubled writes",
+    "longest_wait": "longest wait",
+}
+_STYLE = (
+    "text{font:13px sans-serif;fill:#1f2328}.head{font-weight:bold}.small{font-size:11px}line{stroke:#6e7781}"
+    ".faster{fill:#2f81f7}.slower,.error{fill:#e16f24}.wait{fill:#8c959f}@media(prefers-color-scheme:dark){text{fill:#e6edf3}}"
+)
+_ROW = 21
+
+
+def ratios(languages: dict[str, dict[str, dict[str, float]]]) -> str:
+    """Returns a chart with a row per peer and a column per workload."""
+    left, column = 180, 165
+    shapes, y = [], 16
+    for language, columns in languages.items():
+        shapes.append(f'<text x="0" y="{y}" class="head">{language}</text>')
+        peers = list(next(iter(columns.values())))
+        shapes += [f'<text x="10" y="{y + _ROW * row}">{peer}</text>' for row, peer in enumerate(peers, 1)]
+        for at, (title, cells) in enumerate(columns.items()):
+            x = left + column * at + column // 2
+            shapes.append(f'<text x="{x}" y="{y}" text-anchor="middle" class="small">{title}</text>')
+            shapes += [_ratio_bar(x, y + _ROW * row, cells[peer]) for row, peer in enumerate(peers, 1) if peer in cells]
+            shapes.append(f'<line x1="{x}" y1="{y + 6}" x2="{x}" y2="{y + _ROW * len(peers) + 5}"/>')
+        y += _ROW * len(peers) + 36
+    return _svg(left + 5 * column, y - 24, shapes)
+
+
+def failover(figures: dict[str, Any]) -> str:
+    """Returns a chart with a row per client and a column per outcome. The counts share one scale."""
+    left, column, longest_bar = 215, 128, 78
+    cells = [cell for clients in figures["setups"].values() for cell in clients.values()]
+    most = max(cell[name] for cell in cells for name in FAILOVER_COLUMNS if name != "longest_wait") or 1
+    longest = max(cell["longest_wait"] for cell in cells)
+    shapes = [f'<text x="0" y="16" class="head">{figures["kills"]} leader kills</text>']
+    for at, title in enumerate(FAILOVER_COLUMNS.values()):
+        shapes.append(f'<text x="{left + column * at}" y="16">{title}</text>')
+    y = 44
+    for setup, clients in figures["setups"].items():
+        heading = setup if setup.startswith("baokit") else f"others, with {setup}"
+        shapes.append(f'<text x="0" y="{y}" class="head">{heading}</text>')
+        shapes += [f'<text x="10" y="{y + _ROW * row}">{client}</text>' for row, client in enumerate(clients, 1)]
+        for at, name in enumerate(FAILOVER_COLUMNS):
+            x, largest = left + column * at, longest if name == "longest_wait" else most
+            shapes.append(f'<line x1="{x}" y1="{y + 6}" x2="{x}" y2="{y + _ROW * len(clients) + 5}"/>')
+            for row, cell in enumerate(clients.values(), 1):
+                width, baseline = math.ceil(longest_bar * cell[name] / largest), y + _ROW * row
+                kind, label = ("wait", f"{cell[name]:.1f} s") if name == "longest_wait" else ("error", cell[name])
+                shapes.append(f'{_bar(x, baseline, width, kind)}<text x="{x + width + 5}" y="{baseline}">{label}</text>')
+        y += _ROW * len(clients) + 30
+    reads, writes = (round(mean(cell[kind] for cell in cells), -1) for kind in ("reads", "writes"))
+    load = f"Three OpenBao nodes behind HAProxy. Each client made about {reads:.0f} reads and {writes:.0f} writes."
+    shapes.append(f'<text x="0" y="{y}" class="small">{load}</text>')
+    return _svg(left + len(FAILOVER_COLUMNS) * column + 10, y + 6, shapes)
+
+
+def _ratio_bar(x: int, y: int, ratio: float) -> str:
+    """Draws a bar from `x` on a logarithmic scale, with the ratio on the other side."""
+    width = min(round(abs(math.log2(ratio)) * 26), 78)
+    start, kind, label, anchor = (x, "slower", x - 5, "end") if ratio > 1 else (x - width, "faster", x + 5, "start")
+    return f'{_bar(start, y, width, kind)}<text x="{label}" y="{y}" text-anchor="{anchor}">{ratio:.2f}</text>'
+
+
+def _bar(x: int, baseline: int, width: int, kind: str) -> str:
+    return f'<rect x="{x}" y="{baseline - 11}" width="{width}" height="13" class="{kind}"/>'
+
+
+def _svg(width: int, height: int, shapes: list[str]) -> str:
+    size = f'width="{width}" height="{height}" viewBox="0 0 {width} {height}"'
+    return "\n".join([f'<svg xmlns="http://www.w3.org/2000/svg" {size}>', f"<style>{_STYLE}</style>", *shapes, "</svg>", ""])
