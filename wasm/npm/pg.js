@@ -39,8 +39,8 @@ export function createPool(pg, kept, config = {}) {
       const error = new Error("no valid database credential");
       rejections.set(error, undefined);
       return { error };
-    } catch (error) {
-      return { error };
+    } catch (/** @type {any} */ error) {
+      return { error: error?.code === "WRONG_TYPE" ? mistake(error.message) : error };
     }
   }
 
@@ -66,9 +66,9 @@ export function createPool(pg, kept, config = {}) {
         isLoggedIn = true;
         credential.accept(login);
       });
-      this.connection.on("errorMessage", (/** @type {{ code?: string }} */ error) => {
+      this.connection.on("errorMessage", (/** @type {{ code?: string, message?: string }} */ error) => {
         if (isLoggedIn) login.queryFailed(error.code ?? "");
-        else if (credential.isRejectedLogin(error.code ?? "")) rejections.set(error, login);
+        else if (credential.isRejectedLogin(error.code ?? "", error.message ?? "")) rejections.set(error, login);
       });
     }
   }

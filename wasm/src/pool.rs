@@ -57,8 +57,8 @@ impl RawPool {
     }
 
     #[wasm_bindgen(js_name = isRejectedLogin, skip_typescript)]
-    pub fn is_rejected_login(&self, sqlstate: &str) -> bool {
-        pool::is_rejected_login(Some(sqlstate), "")
+    pub fn is_rejected_login(&self, sqlstate: &str, message: &str) -> bool {
+        pool::is_rejected_login(Some(sqlstate), message)
     }
 
     #[wasm_bindgen(skip_typescript)]

@@ -4,11 +4,10 @@ use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use baokit::pool::{CHECK_QUERY, ConnectError, Login, MAINTENANCE_INTERVAL, PROBE_TIMEOUT, is_rejected_login};
 use baokit::{Code, Error, Kept, Result};
-use deadpool_postgres::tokio_postgres::error::SqlState;
 use deadpool_postgres::tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use deadpool_postgres::tokio_postgres::{self as postgres, NoTls, SimpleQueryMessage, Socket};
 use deadpool_postgres::{
@@ -38,7 +37,8 @@ type Connected = std::result::Result<(postgres::Client, JoinHandle<()>), postgre
 /// ```
 ///
 /// The pool's `create` timeout limits the wait for a credential. If there is none, `get` fails with PostgreSQL's last
-/// rejection, or else with a connection error whose source is baokit's error.
+/// rejection, or else with a connection error whose source is baokit's error. The `recycle` timeout, by default 5 s,
+/// limits the check of a connection.
 ///
 /// # Errors
 /// [`Code::InvalidSetting`] if `config` is invalid, or has a user or password; [`Code::NoRuntime`] outside tokio.
@@ -74,12 +74,13 @@ pub fn create_pool_with(
     let manager =
         Manager::from_connect(connector.address.clone(), Hooks(connector.clone()), config.get_manager_config());
     let builder = Pool::builder(manager).config(config.get_pool_config()).runtime(Runtime::Tokio1);
-    let checker = connector.clone();
+    // deadpool applies no timeout to a hook.
+    let (checker, limit) = (connector.clone(), config.get_pool_config().timeouts.recycle.unwrap_or(PROBE_TIMEOUT));
     // This comes after the recycling method, which may end a failed transaction.
     let builder = builder.post_recycle(Hook::async_fn(move |client, _| {
         let connector = checker.clone();
         Box::pin(async move {
-            let is_usable = connector.is_usable(client).await;
+            let is_usable = connector.is_usable(client, limit).await;
             is_usable.then_some(()).ok_or_else(|| HookError::message("its user was replaced or revoked"))
         })
     }));
@@ -96,7 +97,9 @@ struct Connector {
 
 impl Connector {
     async fn open(&self) -> Connected {
-        let is_rejection = |error: &postgres::Error| is_rejected_login(error.code().map(SqlState::code), "");
+        let is_rejection = |error: &postgres::Error| {
+            error.as_db_error().is_some_and(|error| is_rejected_login(Some(error.code().code()), error.message()))
+        };
         match self.sessions.credential.connect(|login| self.log_in(login), is_rejection).await {
             Ok((connection, login)) => {
                 self.sessions.record(&login);
@@ -115,14 +118,15 @@ impl Connector {
         self.connect.connect(self.address.clone().user(login.username()).password(login.expose_password()))
     }
 
-    async fn is_usable(&self, client: &ClientWrapper) -> bool {
+    async fn is_usable(&self, client: &ClientWrapper, limit: Duration) -> bool {
         if let Ok(Some(login)) = self.sessions.credential.probe()
-            && let Ok(Ok(_connection)) = timeout(PROBE_TIMEOUT, self.log_in(&login)).await
+            && let Ok(Ok(_connection)) = timeout(limit.min(PROBE_TIMEOUT), self.log_in(&login)).await
         {
             self.sessions.record(&login);
             self.sessions.credential.accept(&login);
         }
-        client.simple_query(CHECK_QUERY).await.unwrap_or_default().iter().any(|message| match message {
+        let Ok(Ok(messages)) = timeout(limit, client.simple_query(CHECK_QUERY)).await else { return false };
+        messages.iter().any(|message| match message {
             SimpleQueryMessage::Row(row) => matches!(row.try_get(0), Ok(Some(user)) if self.sessions.serves(user)),
             _ => false,
         })

@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use baokit::pool::Login;
 use baokit::{Code, Error, Kept, PoolCredential};
 
-/// How many users are remembered. The connections of an older one fail their check.
+/// How many users are remembered. An older one is used until it is dropped and fails the check.
 const MAX_USERS: usize = 16;
 
 pub(crate) struct Sessions {

@@ -33,6 +33,7 @@ use crate::sessions::{Sessions, conflict};
 ///   handle also closes the pool.
 /// - The check of a connection's user takes the place of `before_acquire` and `test_before_acquire`. Use
 ///   `after_connect` and `after_release` for your own hooks, and don't call `set_connect_options`.
+/// - The user and password of `options` are replaced, including those from `PGUSER`, `PGPASSWORD` and `.pgpass`.
 /// - The pool keeps one idle connection, on which it notices a revocation. An `acquire` that finds none before that
 ///   fails with PostgreSQL's rejection.
 ///
@@ -56,9 +57,13 @@ pub async fn connect(kept: &Kept, pool_options: PgPoolOptions, options: PgConnec
     });
     connector.apply(&pool, &login);
     drop(pool.acquire().await?);
-    let (mut closed, maintenance) = (pool.close_event(), maintain(pool.clone(), connector));
-    tokio::spawn(async move { closed.do_until(maintenance).await });
-    Ok(PgPool::clone(&pool))
+    let result = PgPool::clone(&pool);
+    tokio::spawn(async move {
+        if pool.close_event().do_until(maintain(&pool, &connector)).await.is_ok() {
+            pool.close().await;
+        }
+    });
+    Ok(result)
 }
 
 struct Connector {
@@ -144,18 +149,18 @@ impl Connector {
     }
 }
 
-/// Follows the credential and evicts idle connections of retired users, until the pool or the handle is closed.
-async fn maintain(pool: Arc<PgPool>, connector: Arc<Connector>) {
+/// Follows the credential and evicts idle connections of retired users, until the handle is closed.
+async fn maintain(pool: &PgPool, connector: &Connector) {
     let mut evicted_before = 0;
     loop {
         sleep(MAINTENANCE_INTERVAL).await;
-        let result = connector.follow_credential(&pool).await;
+        let result = connector.follow_credential(pool).await;
         match connector.sessions.credential.oldest_generation() {
             Ok(oldest) if oldest > evicted_before && !connector.is_retired() => {
                 evicted_before = oldest;
-                connector.evict_retired(&pool).await;
+                connector.evict_retired(pool).await;
             }
-            Err(error) if error.code() == Code::ClientClosed => return pool.close().await,
+            Err(error) if error.code() == Code::ClientClosed => return,
             _ => {}
         }
         if let Err(error) = result {

@@ -9,6 +9,9 @@ use crate::session::kept::KeptValue;
 /// The SQLSTATEs of a rejected login.
 const REJECTED: [&str; 2] = ["28000", "28P01"];
 
+/// The SQLSTATE of most of PgBouncer's errors.
+const PROTOCOL_VIOLATION: &str = "08P01";
+
 /// The SQLSTATE of a missing grant, which an open connection also gets after its user was dropped.
 const INSUFFICIENT_PRIVILEGE: &str = "42501";
 
@@ -70,8 +73,8 @@ impl Login {
     }
 }
 
-/// Returns `true` if a failure to connect means that PostgreSQL rejected the user or password. The `message` only
-/// matters if there is no `sqlstate`, as with libpq.
+/// Returns `true` if a failure to connect means that PostgreSQL rejected the user or password. The `message` matters
+/// if there is no `sqlstate`, as with libpq, or only PgBouncer's general one.
 #[must_use]
 pub fn is_rejected_login(sqlstate: Option<&str>, message: &str) -> bool {
     let is_about_role = |line: &str| {
@@ -79,6 +82,7 @@ pub fn is_rejected_login(sqlstate: Option<&str>, message: &str) -> bool {
         after_name.contains("\" does not exist") || after_name.contains("\" is not permitted to log in")
     };
     match sqlstate {
+        Some(PROTOCOL_VIOLATION) => message.contains("authentication failed"),
         Some(sqlstate) => REJECTED.contains(&sqlstate),
         None => message.contains("password authentication failed") || message.lines().any(is_about_role),
     }

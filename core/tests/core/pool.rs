@@ -52,6 +52,8 @@ fn rejected_login_is_recognised_by_its_sqlstate_or_else_by_libpqs_message() {
     for (sqlstate, message, expected) in [
         (Some("28P01"), "", true),
         (Some("28000"), "", true),
+        (Some("08P01"), "SASL authentication failed", true),
+        (Some("08P01"), "no more connections allowed", false),
         (Some("3D000"), "password authentication failed", false),
         (None, "connection failed: FATAL:  password authentication failed for user \"v-app\"", true),
         (None, "first host: refused\nFATAL:  role \"v-app\" does not exist", true),

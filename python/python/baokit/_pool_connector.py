@@ -79,7 +79,7 @@ class Connector:
         attempts, reason = _Attempts(), "the credential has expired"
         # Core limits the number of attempts.
         while True:
-            if login := self._credential.login():
+            if login := self._choose():
                 try:
                     return self._log_in(log_in, login), State(self, login)
                 except Exception as error:
@@ -105,6 +105,14 @@ class Connector:
     def check_in(self, connection: Connection, state: State) -> None:
         if self._credential.check_in(state.login):
             self._check(connection)
+
+    def _choose(self) -> _Login | None:
+        try:
+            return self._credential.login()
+        except BaokitError as error:
+            if error.code == "WRONG_TYPE":
+                raise ValueError(str(error)) from None
+            raise
 
     def _log_in(self, log_in: LogIn, login: _Login) -> Connection:
         connection = log_in({"user": login.username, "password": login.expose_password()})

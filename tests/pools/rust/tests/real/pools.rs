@@ -63,7 +63,8 @@ async fn sqlx_survives_revocations_and_closes_with_its_handle() {
     until(async || pool.num_idle() == 1).await;
     assert_eq!(user().await, kept.current().unwrap().expose_field("username").unwrap());
 
-    drop(in_use);
     kept.close().await;
     until(async || pool.is_closed()).await;
+    drop(in_use);
+    until(async || pool.size() == 0).await;
 }
