@@ -280,6 +280,7 @@ def test_raw_sql_creates_objects_as_the_owner(default: DatabaseWrapper, owners: 
         "DO $$ BEGIN CREATE SEQUENCE c; END $$",
         "BEGIN; CREATE MATERIALIZED VIEW d AS SELECT 1; COMMIT",
         b"CREATE TABLE e ()",
+        "COMMENT ON TABLE e IS $$it's$$; CREATE TABLE g (a text DEFAULT 'x')",
         SQL("CREATE TABLE {} ()").format(Identifier("f")),
         "ALTER DEFAULT PRIVILEGES IN SCHEMA new GRANT SELECT ON TABLES TO postgres",
     ):
@@ -298,12 +299,22 @@ def test_failed_create_leaves_the_role_unchanged(default: DatabaseWrapper) -> No
         with suppress(ProgrammingError), transaction.atomic():
             execute(default, "CREATE TABLE a (id unknown_type)")
         assert query(default) == user
+        with pytest.raises(ProgrammingError, match="placeholder"), default.cursor() as cursor:
+            cursor.execute("CREATE TABLE a (id int DEFAULT %s)", [1, 2])
+        assert query(default) == user
+
+
+@pytest.mark.usefixtures("owners")
+def test_create_in_several_transactions_warns(default: DatabaseWrapper, caplog: pytest.LogCaptureFixture) -> None:
+    execute(default, "DO $$ BEGIN CREATE TABLE a (); COMMIT; DROP TABLE a; END $$")
+    assert "call connection.prepare_database() first" in caplog.text
 
 
 def test_other_statements_need_no_owner_role(connect: Connect) -> None:
     wrapper = connect(OWNER_ROLE="postgres")
     for sql in ("CREATE TEMP TABLE a (id int)", "CREATE UNIQUE INDEX ON a (id)", "SELECT 'create' AS \"create\" -- create"):
         execute(wrapper, sql)
+    execute(wrapper, "SELECT $text$create$text$ FROM a")
     with pytest.raises(ProgrammingError, match="permission denied to set role"):
         execute(wrapper, "CREATE TABLE b ()")
 

@@ -11,8 +11,8 @@ if TYPE_CHECKING:
 
     from .._pool_connector import Connection
 
-# libpq's status of a session that is outside any transaction.
-IDLE = 0
+# libpq's status of a session that is outside any transaction, and of one in a transaction that hasn't failed.
+IDLE, _IN_TRANSACTION = 0, 2
 
 # CREATE is a reserved word, so it is a command wherever it isn't quoted. That includes the body of a DO block.
 _COMMAND = re.compile(
@@ -26,16 +26,34 @@ _COMMAND = re.compile(
     """,
     re.IGNORECASE | re.VERBOSE,
 )
-_QUOTED_OR_COMMENT = re.compile(r"""\b[Ee]'(?:[^'\\]|\\.|'')*'|'[^']*'|"[^"]*"|--[^\n]*|/\*.*?\*/""", re.DOTALL)
+_QUOTED_OR_COMMENT = re.compile(
+    r"""
+    \bE'(?:[^'\\]|\\.|'')*' | '[^']*' | "[^"]*" | --[^\n]* | /\*.*?\*/
+    | (?P<do> \bDO \s+ (LANGUAGE \s+ \w+ \s+)? )? (?<!\w) (?P<tag> \$ ([^\W\d]\w*)? \$ ) (?P<body> .*?) (?P=tag)
+    """,
+    re.DOTALL | re.IGNORECASE | re.VERBOSE,
+)
+_INNER_COMMIT = re.compile(r"(^|;|\b(BEGIN|ELSE|LOOP|THEN)\b)\s*(COMMIT|ROLLBACK)\b[^;]*;\s*\S", re.IGNORECASE)
 
 
-def creates_object(sql: object, connection: Connection) -> bool:
-    """Returns `True` if the current role would own something that `sql` creates."""
+def creating_code(sql: object, connection: Connection) -> str | None:
+    """Returns `sql` without its strings and comments, if the current role would own something that it creates."""
     if hasattr(sql, "as_string"):
         sql = sql.as_string(connection)
     text = sql.decode(errors="replace") if isinstance(sql, bytes) else str(sql)
     # Every query passes through here, and few contain the words at all.
-    return bool(_COMMAND.search(text) and _COMMAND.search(_QUOTED_OR_COMMENT.sub(" ", text)))
+    lower = text.lower()
+    code = _code(text) if "create" in lower or "privileges" in lower else ""
+    return code if _COMMAND.search(code) else None
+
+
+def _code(text: str) -> str:
+    return _QUOTED_OR_COMMENT.sub(lambda match: f" {_code(match['body'])} " if match["do"] else " ", text)
+
+
+def fits_one_transaction(code: str) -> bool:
+    """Returns `False` if `code` continues after it has ended a transaction, and with it the role of `local_role`."""
+    return not _INNER_COMMIT.search(code)
 
 
 @contextmanager
@@ -48,9 +66,12 @@ def local_role(connection: Connection, role: str) -> Iterator[None]:
     with connection.transaction() if needs_transaction else nullcontext(), connection.cursor() as cursor:
         cursor.execute("SELECT set_config('role', %s, true) WHERE current_setting('role') = 'none'", [role])
         has_switched = cursor.fetchone()
-        yield
-        if has_switched:
-            cursor.execute("SELECT set_config('role', 'none', true)")
+        try:
+            yield
+        finally:
+            # The transaction outlives an error that the driver raises before it sends the statement.
+            if has_switched and connection.info.transaction_status == _IN_TRANSACTION:
+                cursor.execute("SELECT set_config('role', 'none', true)")
 
 
 def set_role(connection: Connection, role: str) -> None:

@@ -31,6 +31,10 @@ _NO_OWNER = (
     "DATABASES[%r] has no OWNER_ROLE, and PostgreSQL can't drop a user that owns a table: set it to the role that owns your "
     "tables, or to None if the user is permanent"
 )
+_SEVERAL_TRANSACTIONS = (
+    "SQL with several transactions can't switch to the OWNER_ROLE of DATABASES[%r], so the temporary user owns what it creates "
+    "and can't be dropped: call connection.prepare_database() first"
+)
 
 
 class DatabaseClient(client.DatabaseClient):
@@ -195,11 +199,14 @@ class _PoolDriver:
 def _create_as_owner(execute: Callable[..., object], sql: object, params: object, many: bool, context: dict[str, Any]) -> object:
     """Runs a statement as `OWNER_ROLE` if it creates an object, as `createcachetable` and a schema editor do."""
     wrapper, connection = context["connection"], context["cursor"].connection
-    if not wrapper._is_owner and _owner.creates_object(sql, connection):
-        if role := wrapper.settings_dict.get("OWNER_ROLE"):
+    if not wrapper._is_owner and (code := _owner.creating_code(sql, connection)):
+        role = wrapper.settings_dict.get("OWNER_ROLE")
+        if role and _owner.fits_one_transaction(code):
             wrapper.validate_no_broken_transaction()
             with wrapper.wrap_database_errors, _owner.local_role(connection, role):
                 return execute(sql, params, many, context)
+        if role:
+            logging.getLogger("baokit").warning(_SEVERAL_TRANSACTIONS, wrapper.alias)
         wrapper.warn_if_owner_is_unknown()
     return execute(sql, params, many, context)
 
