@@ -11,6 +11,7 @@ import traceback
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from conftest import app_role
@@ -225,6 +226,23 @@ def test_callers_of_an_own_client_are_checked(baokit_server: DevServer, monkeypa
     assert not baokit_server.requests
 
 
+@pytest.mark.parametrize("has_variables", [False, True])
+def test_new_client_does_not_forget_used_tokens(
+    baokit_server: DevServer, monkeypatch: pytest.MonkeyPatch, *, has_variables: bool
+) -> None:
+    store(baokit_server.url, "one")
+    use({"ANTI_REPLAY_TTL_S": "60", **(baokit_server.env if has_variables else {})}, monkeypatch)
+    context = SimpleNamespace(request=SimpleNamespace(state=SimpleNamespace(subject="app", token_jti="once")))
+
+    async def read() -> object:
+        async with AsyncClient.from_env(baokit_server.env) as client:
+            return await VaultService(strategies={"openbao": OpenBaoVaultStrategy(client)}).get_credentials(URI, context)
+
+    assert asyncio.run(read()) == "one"
+    with pytest.raises(crudservice.VaultAuthenticationError, match="TOKEN_REPLAYED"):
+        asyncio.run(read())
+
+
 def test_other_providers_keep_the_shared_mounts(baokit_server: DevServer, monkeypatch: pytest.MonkeyPatch) -> None:
     use(baokit_server.env | {"TENANT_ALLOWED_MOUNTS": "azure:vault"}, monkeypatch)
     strategies = {"openbao": OpenBaoVaultStrategy(AsyncClient.from_env(baokit_server.env)), "azure": Azure()}
@@ -251,7 +269,7 @@ def test_provider_config_reads_credential_files(
     assert {name: config[name] for name in config.keys() & {"token", "role_id", "secret_id"}} == expected
 
 
-@pytest.mark.parametrize("content", [None, b"\n", b"\xffcanary", b"canary" * 2000], ids=["missing", "empty", "binary", "long"])
+@pytest.mark.parametrize("content", [None, b"\n", b"canary \n", b"\xffcanary", b"canary" * 2000], ids=range(5))
 def test_provider_config_reports_an_unusable_file(content: bytes | None, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     file = tmp_path / "file"
     if content:

@@ -51,10 +51,12 @@ def _read_credential(variable: str, path: str) -> str:
         # Opening a pipe would block the event loop.
         if not Path(path).is_file() or Path(path).stat().st_size > _MAX_FILE:
             reason = "it doesn't name a regular file of at most 8 KiB"
-        elif text := Path(path).read_text("utf-8-sig").removesuffix("\n"):
-            return text
-        else:
+        elif not (text := Path(path).read_text("utf-8-sig").removesuffix("\n")):
             reason = "its file is empty"
+        elif text != text.strip():
+            reason = "its file has whitespace around the credential"
+        else:
+            return text
     except OSError as error:
         reason = f"its file can't be read: {error.strerror}"
     except UnicodeError:

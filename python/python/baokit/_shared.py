@@ -6,9 +6,10 @@ import functools
 import hashlib
 import os
 import threading
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from . import AsyncClient
+from . import AsyncClient, BaokitError
 from ._baokit import _Enforcer
 from ._environment import ClientVariables
 
@@ -26,6 +27,7 @@ class Sharing:
         # These are by process ID: a forked child may have other variables, and must not inherit a held lock.
         self._first: dict[int, AsyncClient] = {}
         self._locks: dict[int, threading.RLock] = {}
+        self._guards: dict[tuple[str, ...], AsyncClient] = {}
         self._enforcers = functools.lru_cache(maxsize=16)(_create_enforcer)
 
     def client(self) -> AsyncClient:
@@ -47,6 +49,14 @@ class Sharing:
     def enforcer(self, client: AsyncClient | None = None, providers: Sequence[str] = ()) -> _Enforcer:
         """Returns the cached enforcer for this process, client and providers, so that permit uses are counted across calls."""
         return self._enforcers(os.getpid(), client or self.client(), *providers)
+
+    def guard(self, client: AsyncClient) -> AsyncClient:
+        """Returns one client for all that allow the same mounts, so that a new client doesn't forget the used tokens."""
+        mounts = client.settings["allowed_mounts"]
+        with suppress(BaokitError):
+            if self.client().settings["allowed_mounts"] == mounts:
+                return self.client()
+        return self._guards.setdefault(tuple(mounts), client)
 
     def uses(self, url: str) -> bool:
         """Returns `True` if one of the clients has this node."""

@@ -350,7 +350,8 @@ class SecretPolicyService(_OnClient):
         return dict(zip(uris, await self._decide(uris, purpose, execution_context), strict=True))
 
     async def _decide(self, uris: list[str], purpose: str, execution_context: object) -> list[dict[str, Any]]:
-        enforcer = _shared.current.enforcer(self._own_client, self._providers)
+        shared = _shared.current
+        enforcer = shared.enforcer(self._own_client and shared.guard(self._own_client), self._providers)
         return await enforcer.authorize(uris, purpose, _caller(execution_context))
 
 
