@@ -376,6 +376,8 @@ impl CallRun {
                 let renewed = match result {
                     Ok((grant, sent)) => Renewed::Lease(grant, sent),
                     Err(error) if error.is_retryable() || purpose == Purpose::Replacement => Renewed::NoResponse,
+                    // The application's own code failed, which says nothing about the token.
+                    Err(error) if error.code() == Code::LocalIo => Renewed::NoResponse,
                     Err(_) => Renewed::Refused,
                 };
                 must_recheck = self

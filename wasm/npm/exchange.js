@@ -1,7 +1,7 @@
 // Sends one request with `fetch`. Also has the types and checks that the Node transport shares.
 
 import { monotonic } from "./clock.js";
-import { bodyFailure, classify, tooLarge } from "./failure.js";
+import { bodyFailure, classify, interruption, tooLarge, unrelatedException } from "./failure.js";
 
 /**
  * A response's `headers` are `name:value` lines with lower-case names, and its body is `length` bytes in `chunks`.
@@ -60,6 +60,8 @@ async function exchange(fetch, { method, url: { href: url }, headers, body, limi
   try {
     response = await fetch(url, { ...INIT, method, headers, body, signal });
   } catch (error) {
+    const thrown = interruption(error) ?? unrelatedException(error);
+    if (thrown) return thrown;
     if (isPage() && isForeign(url) && !signal.aborted && (await isReachable(fetch, url, signal))) {
       return { failure: "cors", reason: "the browser blocked the request or its response" };
     }

@@ -1,12 +1,13 @@
 // Classifies a failed request by how far it got, for both transports.
 
-/** @typedef {{ failure: string, reason: string }} Failure */
+/** @typedef {{ failure: string, reason: string, exception?: unknown }} Failure `exception` is for the caller, if it must see it. */
 
 // Connection failures: by system call, and by error code for runtimes that don't report the call.
 const CONNECTING = new Set(["connect", "getaddrinfo"]);
 const NOT_CONNECTED = new Set(["UND_ERR_CONNECT_TIMEOUT", "ConnectionRefused", "FailedToOpenSocket"]);
 // Deno has no error codes, so match its HTTP library's message.
 const NOT_CONNECTED_TEXT = /client error \(Connect\)/;
+const HANDSHAKE_TEXT = /client error \(Connect\): (invalid peer certificate|received fatal alert): (?:Other\(OtherError\()?(\w{1,64})/;
 // TLS handshake failures: certificates rejected locally (Node's codes, which are OpenSSL's names) or by a server alert,
 // and other errors that only occur in a handshake. Any other TLS error, such as a corrupt record or a plaintext
 // response, may occur after the server has read the request.
@@ -30,6 +31,32 @@ const HANDSHAKE = new Set([
   "ERR_SSL_UNSUPPORTED_PROTOCOL", "ERR_SSL_NO_PROTOCOLS_AVAILABLE", "ERR_SSL_TLSV1_ALERT_NO_APPLICATION_PROTOCOL",
 ]);
 
+// The classes that can stand for a network failure. The Fetch standard uses `TypeError` and `DOMException`, workerd and
+// mocks use plain errors, and wrappers have their own, such as node-fetch's `FetchError`.
+const NETWORK_CLASS = /^(Error|TypeError|AggregateError|DOMException|Object)$|abort|connect|fetch|http|network|request|socket|timed?out/i;
+
+/**
+ * Returns the outcome for an exception with which Next stops a render, for example to make the page dynamic.
+ * @param {any} error @returns {Failure | undefined}
+ */
+export function interruption(error) {
+  // Ordinary errors get a digest too, which is a number.
+  const isNext = /^[A-Z]+_[A-Z]/.test(error?.digest) || error?.code === "NEXT_STATIC_GEN_BAILOUT";
+  const isReact = error?.$$typeof === Symbol.for("react.postpone");
+  return isNext || isReact ? { failure: "interrupted", reason: "the framework stopped the render", exception: error } : undefined;
+}
+
+/**
+ * Returns the outcome for an exception of `fetch` that isn't a network failure. If in doubt, it counts as one.
+ * @param {unknown} error @returns {Failure | undefined}
+ */
+export function unrelatedException(error) {
+  const mayBeNetwork = (/** @type {any} */ cause) =>
+    typeof cause !== "object" || !cause?.constructor || cause instanceof TypeError || NETWORK_CLASS.test(cause.constructor.name) ||
+    (cause.name !== "Error" && NETWORK_CLASS.test(cause.name)) || (cause.code !== undefined && cause.code !== "ERR_ASSERTION");
+  return causes(error).some(mayBeNetwork) ? undefined : { failure: "thrown", reason: `fetch threw ${name(error)}`, exception: error };
+}
+
 /**
  * Classifies a failed request by how far it got. If in doubt, it counts as sent.
  * @param {unknown} error @returns {Failure}
@@ -38,6 +65,8 @@ export function classify(error) {
   const chain = causes(error);
   const reason = name(chain[chain.length - 1]);
   if (chain.some((cause) => HANDSHAKE.has(cause?.code))) return { failure: "tls", reason };
+  const handshake = chain.map((cause) => HANDSHAKE_TEXT.exec(cause?.message)).find(Boolean);
+  if (handshake) return { failure: "tls", reason: `${handshake[1]}: ${handshake[2]}` };
   const unconnected = (/** @type {any} */ cause) =>
     CONNECTING.has(cause?.syscall) || NOT_CONNECTED.has(cause?.code) || NOT_CONNECTED_TEXT.test(cause?.message);
   if (chain.some(unconnected)) return { failure: "connect", reason };

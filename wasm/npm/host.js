@@ -4,7 +4,7 @@
 // waits for it.
 
 import { isNode, isWorker, sendWithFetch } from "./exchange.js";
-import { name } from "./failure.js";
+import { interruption, name } from "./failure.js";
 
 export { monotonic } from "./clock.js";
 export { isForeign, isPage } from "./exchange.js";
@@ -46,6 +46,7 @@ class Effect {
   #settle(outcome) {
     if (this.#outcome) return;
     this.#outcome = outcome;
+    if (outcome.exception) tasks.get(this.#task)?.caught(outcome);
     wake(this.#task);
   }
 
@@ -95,6 +96,7 @@ export function obtain(token) {
     const returned = (value) => settle({ value });
     let isAbandoned = false;
     const failed = (cause) => {
+      if (interruption(cause)) return settle(interruption(cause));
       const reason = name(cause, "it gave no reason");
       if (!isAbandoned && typeof token === "function") exceptions.set(token, { cause, reason });
       settle({ failure: "thrown", reason });
@@ -232,6 +234,15 @@ export function run(task, signal, token, isBackground = isNextInBackground) {
       finish();
       reject(signal.reason);
     };
+    /** The latest exception of `fetch` that wasn't a network failure. */
+    let thrown;
+    const caught = (outcome) => {
+      thrown = outcome;
+      if (outcome.failure !== "interrupted") return;
+      // It concerns only this caller. As after an abort, the calls that wait for this one's login or read take over.
+      finish();
+      reject(outcome.exception);
+    };
     const finish = () => {
       tasks.delete(number);
       clearInterval(own.timer);
@@ -255,7 +266,9 @@ export function run(task, signal, token, isBackground = isNextInBackground) {
         result = task.poll(number, PENDING);
       } catch (error) {
         finish();
-        return reject(withCause(error, token));
+        // Any other error stays, such as `INDETERMINATE` for a write.
+        const isThrown = thrown && error?.code === "LOCAL_IO" && error.message.includes(thrown.reason);
+        return reject(isThrown ? thrown.exception : withCause(error, token));
       } finally {
         busy = false;
         inBackground = outer;
@@ -270,7 +283,7 @@ export function run(task, signal, token, isBackground = isNextInBackground) {
         woken.then(step);
       }
     };
-    const own = { wake: undefined, drop: () => busy || finish(), round, timer: undefined };
+    const own = { wake: undefined, caught, drop: () => busy || finish(), round, timer: undefined };
     if (!wakesAcrossTasks()) own.timer = setInterval(beat, BEAT, own);
     tasks.set(number, own);
     const unwatch = signal ? onAbort(signal, abort) : undefined;

@@ -5,6 +5,9 @@ import { name } from "./failure.js";
 import { warn } from "./host.js";
 import { NodeTransport, createAgent, loadBuiltin } from "./node-transport.js";
 
+/** Returns `true` in Node, unless the application passed its own `fetch`. @param {unknown} transport */
+export const acceptsTlsSettings = (transport) => Boolean(loadBuiltin) && typeof transport !== "function";
+
 /**
  * Returns a Node transport with these settings, or `undefined` outside Node. `ca`, `certificate`
  * and `key` are PEM text or file paths; `ca` may also be a folder. If one is unusable, returns which and why, such as

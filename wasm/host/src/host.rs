@@ -12,7 +12,7 @@ use wasm_bindgen::prelude::*;
 use zeroize::Zeroizing;
 
 use crate::login::{self, Supplier};
-use crate::settings::connect;
+use crate::settings::{TLS_ADVICE, accepts_tls_settings, connect};
 use crate::task::{Effect, Outcome, outcome_of};
 use crate::values::{Header, js_error};
 
@@ -121,7 +121,11 @@ impl FetchHost {
         let (method, url) = (request.method(), request.url());
         let target = [request.node().prefix(), request.target()].concat();
         let headers = request.headers().iter().map(|header| Header::new(header.name(), header.expose())).collect();
-        response(&outcome_of(send(&self.transport, method.as_str(), &url, &target, headers, body, limit)).await)
+        let outcome = outcome_of(send(&self.transport, method.as_str(), &url, &target, headers, body, limit)).await;
+        response(&outcome).map_err(|failure| match failure.kind() {
+            FailureKind::Tls if !accepts_tls_settings(&self.transport) => failure.with_advice(TLS_ADVICE),
+            _ => failure,
+        })
     }
 
     /// Uploads or downloads a snapshot. This host buffers it in memory instead of streaming it.
@@ -247,6 +251,7 @@ fn response(outcome: &Outcome) -> Result<Response, Failure> {
             // Use `NotSigned`, the only kind that stands for a local failure before anything was sent.
             "no-fetch" => FailureKind::NotSigned,
             "cors" => FailureKind::Cors,
+            "thrown" => FailureKind::Caller,
             _ => FailureKind::AfterSend,
         };
         return Err(Failure::new(kind, outcome.reason()));

@@ -9,6 +9,10 @@ use crate::host::is_cross_origin;
 use crate::login::Supplier;
 use crate::values::{js_error, pairs};
 
+/// Replaces the advice of `TLS_FAILED` if the CA settings, which it names, would be rejected.
+pub(crate) const TLS_ADVICE: &str = "check the address and port, the certificate's names and dates, and that the \
+    runtime trusts the private CA (NODE_EXTRA_CA_CERTS in Node and Bun, DENO_CERT in Deno)";
+
 #[wasm_bindgen]
 extern "C" {
     /// Looks up environment variables. The JavaScript side throws if a value has the wrong type.
@@ -21,6 +25,10 @@ extern "C" {
 
 #[wasm_bindgen(raw_module = "../tls.js")]
 extern "C" {
+    /// Returns `true` if [`connected`] can replace `transport`.
+    #[wasm_bindgen(js_name = acceptsTlsSettings)]
+    pub(crate) fn accepts_tls_settings(transport: &JsValue) -> bool;
+
     /// Returns a Node transport with these TLS settings, a [`Refusal`], or undefined if the runtime isn't Node.
     fn connected(
         ca: Option<&str>,
@@ -107,13 +115,19 @@ pub(crate) fn connect(settings: &Settings, transport: JsValue) -> Result<JsValue
         return Ok(transport);
     };
     let mut with_tls = JsValue::UNDEFINED;
-    if !transport.is_function() && settings.proxy().is_none() && nodes.iter().all(|node| node.socket().is_none()) {
+    if accepts_tls_settings(&transport)
+        && settings.proxy().is_none()
+        && nodes.iter().all(|node| node.socket().is_none())
+    {
         let client = tls.client();
         let (certificate, key) = (client.map(|it| text(&it.certificate)), client.map(|it| text(&it.key)));
         with_tls = connected(tls.own_ca().map(text), certificate, key, tls.server_name(), tls.verify());
     }
     let sender = if is_node { "the Node transport" } else { "fetch" };
     let mut reason = format!("{sender} can't use this setting: remove it");
+    if tls.own_ca().is_some() && setting == tls.ca_setting() {
+        reason += ", and give the CA file to the runtime (NODE_EXTRA_CA_CERTS in Node and Bun, DENO_CERT in Deno)";
+    }
     if !with_tls.is_undefined() {
         let refusal: &Refusal = with_tls.unchecked_ref();
         setting = match refusal.part().as_deref() {
