@@ -121,6 +121,8 @@ def _test(part, project, programs, environment):
     for lib in LIBS:
         tsc = ["node", FACE / "node_modules" / "typescript" / "bin" / "tsc", *TYPES, "--lib", lib]
         part.check(f"tsc --strict --lib {lib}", [*tsc, "types.ts"], cwd=project)
+    strictest = [*tsc[:-1], "es2022", "--exactOptionalPropertyTypes", "--noUncheckedIndexedAccess"]
+    part.check("tsc with the strictest options, without DOM", [*strictest, "strict-types.ts"], cwd=project)
     # In a run of its own, because pg's types bring in Node's, which the package must not need.
     for scope in ("@types", "@opentelemetry"):
         (project / "node_modules" / scope).symlink_to(FACE / "node_modules" / scope)

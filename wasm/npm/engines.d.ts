@@ -12,24 +12,28 @@ export type Settled<T> =
       status: "fulfilled";
       /** The item's result. */
       value: T;
+      /** Absent, so that a result can be destructured. */
+      reason?: undefined;
     }
   | {
       /** The item failed. */
       status: "rejected";
       /** The item's error. */
       reason: BaokitError;
+      /** Absent, so that a result can be destructured. */
+      value?: undefined;
     };
 
 /** The further names and the lifetime of a certificate. */
 export interface CertificateOptions extends CallOptions {
   /** DNS names or email addresses, as subject alternative names. */
-  altNames?: readonly string[] | null;
+  altNames?: readonly string[] | null | undefined;
   /** IP addresses, as subject alternative names. */
-  ipSans?: readonly string[] | null;
+  ipSans?: readonly string[] | null | undefined;
   /** URIs, such as SPIFFE IDs, as subject alternative names. */
-  uriSans?: readonly string[] | null;
+  uriSans?: readonly string[] | null | undefined;
   /** The lifetime in seconds; by default, the role's. */
-  ttl?: number | null;
+  ttl?: number | null | undefined;
 }
 
 /** The options of `client.keep`. A PKI URI needs `commonName`. */
@@ -70,13 +74,13 @@ export class Kept {
 /** An unknown option throws a `TypeError`. One that doesn't apply to an operation makes it fail with `INVALID_VALUE`. */
 export interface TransitOptions {
   /** The context from which a derived key is computed, such as a tenant's ID. OpenBao ignores it if the key isn't derived. */
-  context?: Uint8Array | null;
+  context?: Uint8Array | null | undefined;
   /** Data that is authenticated but not encrypted. Decryption needs the same data, which binds a ciphertext to its owner. */
-  associatedData?: Uint8Array | null;
+  associatedData?: Uint8Array | null | undefined;
   /** The hash function for signatures and HMACs. The default is `sha2-256`. */
-  hashAlgorithm?: string | null;
+  hashAlgorithm?: string | null | undefined;
   /** The padding of RSA signatures: `pss` or `pkcs1v15`. */
-  signatureAlgorithm?: string | null;
+  signatureAlgorithm?: string | null | undefined;
 }
 
 /** A transit key, returned by `client.transit`. Batches return one result per item, in order. */

@@ -3,7 +3,8 @@
 
 import type { ReportedOptions, SharedOptions, Variables } from "./client-settings.js";
 import type { Code } from "./codes.js";
-import type { KeepOptions, Kept, RotationSteps, Transit, TransitOptions } from "./engines.js";
+import type { KeepOptions, Kept, RotationSteps, Settled, Transit, TransitOptions } from "./engines.js";
+import type { AbortSignal, CryptoKey, Headers, RequestInit, Response, ResultsFor } from "./helper-types.js";
 import type { Observer } from "./observer-types.js";
 import type { Entry, Rotated, Stats, Versions as VersionsFields, Watched } from "./results.js";
 import type { Sys } from "./sys.js";
@@ -45,21 +46,21 @@ export interface AwsCredentials {
  */
 export interface LoginFunctions {
   /** Returns the login request for any auth method or plugin. The client renews and replaces the token. */
-  login?: (() => LoginRequest | Promise<LoginRequest>) | null;
+  login?: (() => LoginRequest | Promise<LoginRequest>) | null | undefined;
   /** Returns the JWT. Requires `authRole`. */
-  jwt?: (() => string | Promise<string>) | null;
+  jwt?: (() => string | Promise<string>) | null | undefined;
   /** Replaces `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and `AWS_SESSION_TOKEN`. Requires `authMethod: "aws"`. */
-  awsCredentials?: (() => AwsCredentials | Promise<AwsCredentials>) | null;
+  awsCredentials?: (() => AwsCredentials | Promise<AwsCredentials>) | null | undefined;
 }
 
 export interface Options extends SharedOptions, LoginFunctions {
   /** Called instead of the runtime's `fetch`. */
-  fetch?: (input: string, init: RequestInit) => Promise<Response>;
+  fetch?: ((input: string, init: RequestInit) => Promise<Response>) | undefined;
   /**
    * `node` sends requests with `node:http` and `node:https`, which is faster than `fetch`, but bypasses its mocks and undici's
    * dispatcher and proxy. It needs Node 20.16 or later, and can't be combined with `fetch`. Default: `fetch`, unless a TLS setting is used.
    */
-  transport?: "node" | null;
+  transport?: "node" | null | undefined;
 }
 
 /** The options of `Client.viaSecretsApi`. */
@@ -68,15 +69,15 @@ export interface SecretsApiOptions extends Pick<Options, "timeout" | "maxConcurr
    * The key that the access tokens are bound to (DPoP, RFC 9449), for P-256. The client signs a proof for each request with it.
    * Make the pair with `extractable: false`, so that no script can copy the private key.
    */
-  dpopKey?: { publicKey: CryptoKey; privateKey: CryptoKey };
+  dpopKey?: { publicKey: CryptoKey; privateKey: CryptoKey } | undefined;
 }
 
 /** A misspelled option, or an option of another call, throws a `TypeError`. Any other unknown option is logged once. */
 export interface CallOptions {
   /** Aborting the signal ends the request, and the call rejects with the signal's reason. */
-  signal?: AbortSignal | null;
+  signal?: AbortSignal | null | undefined;
   /** The seconds that this call may last, instead of the client's own. A list may take as long for each page of names. */
-  timeout?: number | null;
+  timeout?: number | null | undefined;
 }
 
 /** The keys and values of an environment: `process.env`, or the bindings of a Worker. It may have any others. */
@@ -102,15 +103,15 @@ export interface Rotation {
 /** Any other option throws a `TypeError`. */
 export interface RotationOptions {
   /** The new value; a generated text by default. */
-  value?: Json | object;
+  value?: Json | object | undefined;
   /** How many characters are generated; 32 by default. */
-  length?: Whole | null;
+  length?: Whole | null | undefined;
   /** The characters to choose from; letters and digits by default. */
-  alphabet?: string | null;
+  alphabet?: string | null | undefined;
   /** Refuses to create a missing key. */
-  mustExist?: boolean | null;
+  mustExist?: boolean | null | undefined;
   /** Resumes the rotation that was begun under this id. Say again what it rotates to. */
-  operationId?: string | null;
+  operationId?: string | null | undefined;
 }
 
 /** The names in a folder. A folder's name ends in a slash. Each name can be passed back unchanged. */
@@ -126,15 +127,15 @@ export type Listed<List, Item> = Promise<List> & AsyncIterable<Item>;
 /** A change of a secret's metadata. What it doesn't name stays. */
 export interface MetadataChange {
   /** How many versions are kept; 0 leaves it to the mount. */
-  maxVersions?: number;
-  casRequired?: boolean;
-  metadataCasRequired?: boolean;
+  maxVersions?: number | undefined;
+  casRequired?: boolean | undefined;
+  metadataCasRequired?: boolean | undefined;
   /** After how many seconds a version is deleted; 0 leaves it to the mount. */
-  deleteVersionAfter?: number;
+  deleteVersionAfter?: number | undefined;
   /** A null removes its key, which only a patch can do. */
-  customMetadata?: Record<string, string | null>;
+  customMetadata?: Record<string, string | null> | undefined;
   /** Allows the change on servers that don't compare versions of metadata, such as OpenBao before 2.4. */
-  allowUnguarded?: boolean;
+  allowUnguarded?: boolean | undefined;
 }
 
 /** What is in a folder, with the metadata of each secret. */
@@ -182,17 +183,17 @@ export class ApiResponse extends SecretValue {
 }
 
 export interface SendOptions extends CallOptions {
-  query?: Record<string, string | number> | null;
+  query?: Record<string, string | number> | null | undefined;
   /** These replace the headers of the same names that baokit sends. */
-  headers?: Headers | Record<string, string> | null;
+  headers?: Headers | Record<string, string> | null | undefined;
   /** A JSON value, or bytes. For bytes, set the header `Content-Type`. */
-  body?: Json | object | Uint8Array;
+  body?: Json | object | Uint8Array | undefined;
   /** Replaces the client's token. An empty string sends none, as for a log-in. */
-  token?: string | null;
+  token?: string | null | undefined;
   /** Replaces the client's namespace. An empty string is the root namespace. */
-  namespace?: string | null;
+  namespace?: string | null | undefined;
   /** False returns error statuses instead of throwing. */
-  checked?: boolean | null;
+  checked?: boolean | null | undefined;
 }
 
 /**
@@ -203,11 +204,11 @@ export function escape(name: string): string;
 
 export interface ParseOptions {
   /** Accepts double slashes, and white space around the text. */
-  acceptLegacy?: boolean | null;
+  acceptLegacy?: boolean | null | undefined;
   /** A mount from elsewhere. A URI has its own, so that any value is refused. */
-  mount?: string | null;
+  mount?: string | null | undefined;
   /** The mounts of several names, such as `team/kv`, that the text may begin with. */
-  mounts?: readonly string[] | null;
+  mounts?: readonly string[] | null | undefined;
 }
 
 /** The canonical URI of one secret, or of one key in it. */
@@ -229,7 +230,7 @@ export class SecretUri {
 export class SecretPrefix {
   private constructor();
   /** With `wildcard`, the text may end in a slash and a star. */
-  static parse(text: string, options?: ParseOptions & { wildcard?: boolean | null }): SecretPrefix;
+  static parse(text: string, options?: ParseOptions & { wildcard?: boolean | null | undefined }): SecretPrefix;
   readonly provider: string;
   readonly mount: string;
   /** Empty for the whole mount. */
@@ -288,6 +289,8 @@ export class Client {
    * The operations for operators: the state of the nodes, unsealing, Raft, mounts, policies and AppRole.
    */
   sys(): Sys;
+  /** Reads several secrets or keys concurrently, and returns one result per URI, in order. Keys of the same secret share one request. */
+  readMany<Uris extends readonly (string | SecretUri)[] | []>(uris: Uris, options?: CallOptions): Promise<ResultsFor<Uris, Settled<Secret>>>;
   /** The KVv2 engine at a mount, for paths instead of URIs. */
   kv2(mount: string): Kv2;
   /** Parses a prefix and checks that the tenant may use its mount. Sends nothing. */
@@ -315,7 +318,7 @@ export class Client {
    * Goes over the changes of a secret, without an end: its newest version, then each new one and each deletion. It looks for
    * them every 30 seconds, or as often as `every` says. Leave the loop to end it; while it waits, abort the signal.
    */
-  watch(uri: string | SecretUri, options?: { every?: number | null; signal?: AbortSignal | null }): AsyncGenerator<Watched, never, void>;
+  watch(uri: string | SecretUri, options?: Pick<CallOptions, "signal"> & { every?: number | null | undefined }): AsyncGenerator<Watched, never, void>;
   /** Sends any request, with the failover, retries, deadline and redaction of the other calls. */
   send(method: string, path: string, options?: SendOptions): Promise<ApiResponse>;
   /**
@@ -326,13 +329,13 @@ export class Client {
   [Symbol.dispose](): void;
   [Symbol.asyncDispose](): Promise<void>;
 }
-export interface Client extends Omit<ClientOperations, "free" | "sys" | typeof Symbol.dispose> {}
+export interface Client extends Omit<ClientOperations, "free" | "sys" | "readMany" | typeof Symbol.dispose> {}
 
 export interface ResolveOptions {
   /** The default is a temporary `Client.fromEnv()`, which is created only if there are references. */
-  client?: Client | null;
+  client?: Client | null | undefined;
   /** The keys to leave alone, such as `COMMIT_MESSAGE` or `cache.url`. */
-  literal?: readonly string[] | null;
+  literal?: readonly string[] | null | undefined;
 }
 
 /**

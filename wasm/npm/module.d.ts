@@ -1,4 +1,6 @@
 // The type of baokit/baokit.wasm, for tools that import WebAssembly modules.
 
-declare const module: WebAssembly.Module;
+import type { WebAssemblyModule } from "./helper-types.js";
+
+declare const module: WebAssemblyModule;
 export default module;

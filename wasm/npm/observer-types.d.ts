@@ -41,5 +41,5 @@ export interface Observer {
   /** Called once for each started span, also if it is cancelled. A span ends before its parent does. */
   onEnd?(span: Span, outcome: Outcome): void;
   /** Adds the attributes `baokit.uri`, `url.path` and `url.full`, which name the secret. It is read once. */
-  readonly includePaths?: boolean | null;
+  readonly includePaths?: boolean | null | undefined;
 }

@@ -6,11 +6,11 @@ import type { Client } from "./index.js";
 /** Any other option throws a `TypeError`. */
 export interface InstrumentOptions {
   /** The default is the global provider, even if it is registered later. */
-  tracerProvider?: TracerProvider | null;
+  tracerProvider?: TracerProvider | null | undefined;
   /** The default is the global provider. If it is registered later, the metrics start when the next operation or attempt ends. */
-  meterProvider?: MeterProvider | null;
+  meterProvider?: MeterProvider | null | undefined;
   /** Adds the span attributes `baokit.uri`, `url.path` and `url.full`, which name the secret. */
-  includePaths?: boolean | null;
+  includePaths?: boolean | null | undefined;
 }
 
 /**

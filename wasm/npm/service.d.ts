@@ -1,5 +1,6 @@
 // The types of baokit/service.
 
+import type { Request, RequestInit, Response } from "./helper-types.js";
 import type { Environment, LoginFunctions, SecretUri, SecretValue } from "./index.js";
 export { BaokitError, SecretValue } from "./index.js";
 
@@ -28,13 +29,13 @@ export interface ServiceOptions extends LoginFunctions {
    * Called with each audit event. By default, events are written to `console.log` as lines of JSON. The request waits
    * for this function to return, but doesn't await a promise that it returns.
    */
-  audit?: (event: AuditEvent) => void;
+  audit?: ((event: AuditEvent) => void) | undefined;
   /** Returns the OpenBao token, like the `token` option of a `Client`. */
-  token?: () => string | Promise<string>;
+  token?: (() => string | Promise<string>) | undefined;
   /** Called instead of the runtime's `fetch`, for OpenBao, the issuer and the PDP. */
-  fetch?: (input: string, init: RequestInit) => Promise<Response>;
+  fetch?: ((input: string, init: RequestInit) => Promise<Response>) | undefined;
   /** `node` sends OpenBao's requests with `node:http` and `node:https`, like the option of a `Client`. */
-  transport?: "node" | null;
+  transport?: "node" | null | undefined;
 }
 
 /** The Secrets API. `export default new SecretsApi()` serves it on Workers, Deno and Bun. */

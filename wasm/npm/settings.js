@@ -3,7 +3,7 @@
 import { warn } from "./host.js";
 import { closest } from "./options.js";
 import { SETTING_TYPES } from "./setting-types.js";
-import { SETTING, boolean, mistake, optional, string, strings, wrong } from "./shapes.js";
+import { SETTING, boolean, mistake, optional, pemText, string, strings, wrong } from "./shapes.js";
 
 /** @param {unknown} value @param {string} name @param {string} code */
 function number(value, name, code) {
@@ -11,7 +11,7 @@ function number(value, name, code) {
 }
 
 /** @type {Record<string, (value: unknown, name: string, code: string) => unknown>} */
-const CHECKS = { boolean, number, string, strings };
+const CHECKS = { boolean, number, pem: pemText, string, strings };
 
 /** All option names, including those that only JavaScript has. */
 const NAMES = [...Object.keys(SETTING_TYPES), "fetch", "transport", "dpopKey", "login", "jwt", "awsCredentials"];

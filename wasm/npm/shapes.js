@@ -211,6 +211,12 @@ export function strings(value, name, code) {
 /** Also recognizes a `Uint8Array` or `Buffer` of another realm, as under jest. */
 export const isBytes = (value) => ArrayBuffer.isView(value) && value[Symbol.toStringTag] === "Uint8Array";
 
+/** Accepts PEM as a string, or as the bytes of a file. */
+export function pemText(value, name, code) {
+  if (isBytes(value)) return new TextDecoder().decode(value);
+  return typeof value === "string" ? string(value, name, code) : wrong(name, "a string or a Uint8Array", code, value);
+}
+
 export function boolean(value, name, code) {
   return typeof value === "boolean" ? value : wrong(name, "a boolean", code, value);
 }
@@ -277,6 +283,7 @@ function field(check) {
 export const number = field(count);
 export const numbers = field(counts);
 export const word = field(string);
+export const pem = field(pemText);
 export const words = (options, name) => field(strings)(options, name) ?? [];
 export const seconds = field(time);
 export const flag = (options, name) => field(boolean)(options, name) ?? false;

@@ -26,17 +26,17 @@ export interface AppRole extends Omit<AppRoleOperations, Hidden> {}
 /** The options for a new mount. */
 export interface MountOptions extends CallOptions {
   /** A description that the list of mounts shows. */
-  description?: string | null;
+  description?: string | null | undefined;
   /** The engine's own options, such as `{ version: 2 }` for KVv2. */
-  options?: Record<string, string | number> | null;
+  options?: Record<string, string | number> | null | undefined;
 }
 
 /** The options for joining a Raft cluster. */
 export interface JoinOptions extends CallOptions {
   /** The CA that signed the leader's certificate, as PEM. */
-  caPem?: string | null;
+  caPem?: string | Uint8Array | null | undefined;
   /** Joins as a non-voter. */
-  nonVoter?: boolean | null;
+  nonVoter?: boolean | null | undefined;
   /** Makes the node retry until it has joined. */
-  retry?: boolean | null;
+  retry?: boolean | null | undefined;
 }

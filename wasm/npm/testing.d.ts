@@ -1,6 +1,8 @@
 /// <reference lib="esnext.disposable" />
 // The types of baokit/testing.
 
+import type { Request, RequestInit, Response, URL } from "./helper-types.js";
+
 /** A request that reached the server, with the names of its headers. */
 export interface Logged {
   method: string;
@@ -11,7 +13,7 @@ export interface Logged {
 
 /** An OpenBao-compatible server in memory: a `fetch` function without a socket. */
 export class DevServer {
-  constructor(options?: { rootToken?: string; seed?: number });
+  constructor(options?: { rootToken?: string | undefined; seed?: number | undefined });
   readonly rootToken: string;
   /** Settings of a client for this server: `Client.fromEnv(server.env, { fetch: server.fetch })`. */
   readonly env: Record<string, string>;

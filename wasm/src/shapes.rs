@@ -12,7 +12,8 @@ use wasm_bindgen::prelude::*;
 const TYPES: &str = r#"import type {
   CallOptions, CertificateOptions, DataKey, Entries, Json, Listed, MetadataChange, Names, Plaintext, Secret,
   SecretPrefix, SecretUri, SecretValue, Settled, Whole,
-} from "../index.js";"#;
+} from "../index.js";
+import type { Optional } from "../helper-types.js";"#;
 
 #[wasm_bindgen(raw_module = "../shapes.js")]
 extern "C" {
@@ -30,7 +31,7 @@ extern "C" {
     pub type JsonArg;
     #[wasm_bindgen(typescript_type = "MetadataChange")]
     pub type MetadataFields;
-    #[wasm_bindgen(typescript_type = "Partial<Kv2Config>")]
+    #[wasm_bindgen(typescript_type = "Optional<Kv2Config>")]
     pub type ConfigFields;
     #[wasm_bindgen(typescript_type = "readonly Whole[]")]
     pub type Numbers;
@@ -41,31 +42,30 @@ extern "C" {
 
     #[wasm_bindgen(typescript_type = "CallOptions")]
     pub type CallOptions;
-    #[wasm_bindgen(typescript_type = "CallOptions & { minVersion?: Whole | null; strong?: boolean | null }")]
+    #[wasm_bindgen(typescript_type = "CallOptions & Optional<{ minVersion: Whole | null; strong: boolean | null }>")]
     pub type ReadOptions;
-    #[wasm_bindgen(
-        typescript_type = "CallOptions & { version?: Whole | null; minVersion?: Whole | null; strong?: boolean | null }"
-    )]
+    #[wasm_bindgen(typescript_type = "CallOptions & Optional<{ version: Whole | null; minVersion: Whole | null; \
+                           strong: boolean | null }>")]
     pub type PinOptions;
-    #[wasm_bindgen(
-        typescript_type = "CallOptions & { version?: Whole | null; minVersion?: Whole | null; strong?: boolean | null; \
-                           depth?: Whole | null }"
-    )]
+    #[wasm_bindgen(typescript_type = "CallOptions & Optional<{ version: Whole | null; minVersion: Whole | null; \
+                           strong: boolean | null; depth: Whole | null }>")]
     pub type SubkeysOptions;
-    #[wasm_bindgen(typescript_type = "CallOptions & { mustExist?: boolean | null }")]
+    #[wasm_bindgen(typescript_type = "CallOptions & Optional<{ mustExist: boolean | null }>")]
     pub type RotateOptions;
     pub type RotationOptions;
     #[wasm_bindgen(method, getter)]
     pub fn value(this: &RotationOptions) -> JsValue;
-    #[wasm_bindgen(typescript_type = "CallOptions & { overwrite?: boolean | null; allVersions?: boolean | null }")]
+    #[wasm_bindgen(
+        typescript_type = "CallOptions & Optional<{ overwrite: boolean | null; allVersions: boolean | null }>"
+    )]
     pub type CopyOptions;
-    #[wasm_bindgen(typescript_type = "CallOptions & { increment?: Whole | null }")]
+    #[wasm_bindgen(typescript_type = "CallOptions & Optional<{ increment: Whole | null }>")]
     pub type IncrementOptions;
-    #[wasm_bindgen(typescript_type = "CallOptions & { cas?: Whole | null }")]
+    #[wasm_bindgen(typescript_type = "CallOptions & Optional<{ cas: Whole | null }>")]
     pub type CasOptions;
-    #[wasm_bindgen(typescript_type = "CallOptions & { versions?: readonly Whole[] | null }")]
+    #[wasm_bindgen(typescript_type = "CallOptions & Optional<{ versions: readonly Whole[] | null }>")]
     pub type DeleteOptions;
-    #[wasm_bindgen(typescript_type = "CallOptions & { increment?: number | null }")]
+    #[wasm_bindgen(typescript_type = "CallOptions & Optional<{ increment: number | null }>")]
     pub type LeaseOptions;
     #[wasm_bindgen(typescript_type = "CertificateOptions")]
     pub type IssueOptions;
@@ -98,6 +98,8 @@ extern "C" {
     pub fn flag(options: Option<&JsValue>, name: &str) -> Result<bool, JsValue>;
     #[wasm_bindgen(catch)]
     pub fn word(options: Option<&JsValue>, name: &str) -> Result<Option<String>, JsValue>;
+    #[wasm_bindgen(catch)]
+    pub fn pem(options: Option<&JsValue>, name: &str) -> Result<Option<String>, JsValue>;
     #[wasm_bindgen(catch)]
     pub fn words(options: Option<&JsValue>, name: &str) -> Result<Vec<String>, JsValue>;
     #[wasm_bindgen(catch)]

@@ -16,9 +16,9 @@ extern "C" {
     pub type ByteList;
     #[wasm_bindgen(typescript_type = "readonly (readonly [input: Uint8Array, signature: string])[]")]
     pub type SignedList;
-    #[wasm_bindgen(typescript_type = "CallOptions & { contexts?: readonly Uint8Array[] | null }")]
+    #[wasm_bindgen(typescript_type = "CallOptions & Optional<{ contexts: readonly Uint8Array[] | null }>")]
     pub type BatchOptions;
-    #[wasm_bindgen(typescript_type = "CallOptions & { bits?: 128 | 256 | 512 | null }")]
+    #[wasm_bindgen(typescript_type = "CallOptions & Optional<{ bits: 128 | 256 | 512 | null }>")]
     pub type DataKeyOptions;
 
     #[wasm_bindgen(catch)]

@@ -142,3 +142,28 @@ test("caPem with a proxy variable warns unless NO_PROXY lists the nodes", (t) =>
   }
   assert.deepEqual([warnings({ HTTPS_PROXY }, {}), warnings({}, { caPem })], ["", ""]);
 });
+
+test("PEM options accept a Buffer", async (t) => {
+  const { old, next } = certificates(t);
+  const { env, peers } = await serve(t, { ...old, ca: next.cert, requestCert: true });
+  const [caPem, clientCertificatePem, clientKeyPem] = [old.cert, next.cert, next.key].map((text) => Buffer.from(text));
+  await Client.fromEnv(env, { caPem, clientCertificatePem, clientKeyPem }).read(URI);
+  assert.deepEqual(peers, ["next"]);
+
+  let sent;
+  const fetch = async (_, { body }) => {
+    sent = JSON.parse(Buffer.from(body));
+    return Response.json({ joined: true });
+  };
+  await Client.fromEnv(env, { fetch }).sys().raft().join("https://127.0.0.1:1", { caPem });
+  assert.equal(sent.leader_ca_cert, old.cert);
+});
+
+test("an unknown CA's advice names a setting that the transport accepts", async (t) => {
+  const { old } = certificates(t);
+  const { env } = await serve(t, old);
+  const read = (options) => Client.fromEnv(env, { timeout: 5, ...options }).read(URI);
+  await assert.rejects(read({}), { code: "TLS_FAILED", advice: /OPENBAO_CACERT/ });
+  await assert.rejects(read({ fetch }), { code: "TLS_FAILED", advice: /NODE_EXTRA_CA_CERTS/ });
+  assert.throws(() => read({ fetch, caPem: old.cert }), { code: "INVALID_SETTING", message: /NODE_EXTRA_CA_CERTS/ });
+});

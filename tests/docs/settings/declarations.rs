@@ -44,7 +44,11 @@ fn javascript_types_are_up_to_date() {
     let mut text = format!("// {GENERATED}\n\n/** @type {{Record<string, string>}} */\n");
     text += "export const SETTING_TYPES = {\n";
     for setting in SETTINGS {
-        let check = if setting.kind == Kind::List { "strings" } else { base_type(setting.kind) };
+        let check = match setting.kind {
+            Kind::List => "strings",
+            _ if is_pem(setting) => "pem",
+            kind => base_type(kind),
+        };
         writeln!(text, "  {}: \"{check}\",", setting.camel_case_name()).unwrap();
     }
     check_file("wasm/npm/setting-types.js", &(text + "};\n"));
@@ -57,11 +61,12 @@ fn typescript_interfaces_are_up_to_date() {
     let (mut options, mut variables, mut described) = (String::new(), String::new(), String::new());
     for setting in public() {
         let (name, doc) = (setting.camel_case_name(), typescript_doc(setting));
-        writeln!(options, "  /** {doc} */\n  {name}?: {} | null;", option_type(setting)).unwrap();
+        writeln!(options, "  /** {doc} */\n  {name}?: {} | null | undefined;", option_type(setting)).unwrap();
         if let Some(variable) = setting.variables.first() {
             // Links to other pages would be broken here, so `[text](page.md)` becomes `text (docs/page.md)`.
             let doc = super::meaning(setting).replace(" [", " ").replace("](", " (docs/");
-            writeln!(variables, "  /** {doc}. */\n  {}?: Variable;", variable.replace('*', "OPENBAO")).unwrap();
+            writeln!(variables, "  /** {doc}. */\n  {}?: Variable | undefined;", variable.replace('*', "OPENBAO"))
+                .unwrap();
         }
         if let Some(default) = defaults.get(setting.name) {
             let null = if default.is_null() { " | null" } else { "" };
@@ -105,8 +110,13 @@ fn option_type(setting: &Setting) -> String {
         _ if setting.name == "token" => "string | (() => string | Promise<string>)".to_owned(),
         Kind::Choice(choices) => choices.iter().map(|choice| format!("{choice:?}")).collect::<Vec<_>>().join(" | "),
         Kind::List => "readonly string[]".to_owned(),
+        _ if is_pem(setting) => "string | Uint8Array".to_owned(),
         kind => base_type(kind).to_owned(),
     }
+}
+
+fn is_pem(setting: &Setting) -> bool {
+    setting.name.ends_with("_pem")
 }
 
 /// Returns an option's description, including its unit and default.

@@ -8,7 +8,7 @@ use baokit_wasm_host::{js_error, pairs};
 use serde_json::{Map, Value};
 use wasm_bindgen::prelude::*;
 
-use crate::shapes::{Text, each_field, flag, word};
+use crate::shapes::{Text, each_field, flag, pem, word};
 
 #[wasm_bindgen(typescript_custom_section)]
 const TYPES: &str = r#"import type { JoinOptions, MountOptions } from "../sys.js";"#;
@@ -25,7 +25,7 @@ extern "C" {
     pub type JoinOptions;
     #[wasm_bindgen(typescript_type = "AutopilotConfiguration")]
     pub type AutopilotFields;
-    #[wasm_bindgen(typescript_type = "Partial<Role>")]
+    #[wasm_bindgen(typescript_type = "Optional<Role>")]
     pub type RoleFields;
 
     #[wasm_bindgen(catch)]
@@ -115,7 +115,7 @@ pub fn mount_config(kind: &Text, options: Option<&MountOptions>) -> Result<Mount
 /// Builds a Raft join request.
 pub fn join_request(leader: &Text, options: Option<&JsValue>) -> Result<Join, JsValue> {
     let join = Join::to(leader.text("leader")?);
-    let join = if let Some(pem) = word(options, "caPem")? { join.ca_pem(pem) } else { join };
+    let join = if let Some(pem) = pem(options, "caPem")? { join.ca_pem(pem) } else { join };
     let join = if flag(options, "nonVoter")? { join.non_voter() } else { join };
     Ok(if flag(options, "retry")? { join.retry() } else { join })
 }
