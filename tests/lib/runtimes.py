@@ -48,4 +48,6 @@ def runtimes(part: Part, tarball: Path, environment: dict[str, str], *, every: b
             only = [] if every else [f"--test-name-pattern={REPRESENTATIVE}"]
             test = ["node", "--test-reporter=tap", *only, "runtimes.test.mjs"]
             environment = environment | {"BAOKIT_RUNTIMES": str(packages)}
+            if every:
+                environment["BAOKIT_OPENNEXT"] = str(tools.npm_packages("opennext", TESTS / "opennext"))
             part.tap("runtimes and bundlers", test, cwd=project, env=environment, timeout=LIMIT)

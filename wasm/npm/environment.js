@@ -17,9 +17,20 @@ export function lookup(env) {
   return {
     /** @param {string} key */
     text(key) {
+      if (isDeniedVariant(env, key)) return undefined;
       const value = env[key];
       if (typeof value === "number" || typeof value === "boolean") return String(value);
       return optional(string)(value, key, SETTING);
     },
   };
+}
+
+/**
+ * Returns `true` if `key` has the byte-order mark that core also tries, and Deno doesn't permit it. Reading it would throw or prompt.
+ * @param {unknown} env @param {string} key
+ */
+function isDeniedVariant(env, key) {
+  const { Deno, process } = /** @type {any} */ (globalThis);
+  if (!Deno?.permissions?.querySync || !key.startsWith("\uFEFF") || env !== process?.env) return false;
+  return Deno.permissions.querySync({ name: "env", variable: key }).state !== "granted";
 }

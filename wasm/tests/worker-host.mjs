@@ -18,12 +18,26 @@ export async function waitForServer(url, child) {
   throw new Error(`no response from ${url}: ${child.log.join("\n")}`);
 }
 
+/** Bundles for a recent compatibility date, which has Node's modules but no `require`. */
+const NODE_BUNDLE = {
+  platform: "node",
+  external: ["cloudflare:*"],
+  logLevel: "error",
+  banner: {
+    js: `function require(name) {
+      const found = !name.startsWith("/") && process.getBuiltinModule(name);
+      if (!found) throw Object.assign(new Error(name), { code: "MODULE_NOT_FOUND" });
+      return found;
+    }`,
+  },
+};
+
 /** @param {string} entry The Worker's source. */
-export async function serveWorker(entry) {
+export async function serveWorker(entry, { hasNodeApis = false } = {}) {
   const folder = mkdtempSync(join(tmpdir(), "baokit-workerd-"));
   await tools("esbuild").build({
     entryPoints: [entry], bundle: true, format: "esm", outdir: folder, conditions: ["workerd", "worker", "browser"],
-    loader: { ".wasm": "copy" }, assetNames: "[name]",
+    loader: { ".wasm": "copy" }, assetNames: "[name]", ...(hasNodeApis && NODE_BUNDLE),
   });
   const modules = readdirSync(folder).map((file) =>
     file.endsWith(".wasm") ? `(name = "./${file}", wasm = embed "${file}")` : `(name = "${file}", esModule = embed "${file}")`);
@@ -32,7 +46,7 @@ export async function serveWorker(entry) {
 using Workerd = import "/workerd/workerd.capnp";
 const config :Workerd.Config = (
   services = [
-    (name = "main", worker = (compatibilityDate = "2026-01-01", modules = [${modules.sort().reverse().join(", ")}])),
+    (name = "main", worker = (compatibilityDate = "${hasNodeApis ? "2026-10-01" : "2026-01-01"}", modules = [${modules.sort().reverse().join(", ")}])),
     (name = "internet", network = (allow = ["private", "local"])),
   ],
   sockets = [(name = "http", address = "127.0.0.1:${port}", http = (), service = "main")],

@@ -45,3 +45,21 @@ test("a slow token function times out only at the request's deadline", async () 
   expect(await results).toMatchObject([{ newVersion: 1 }, "DEADLINE_EXCEEDED"]);
   expect(token).toHaveBeenCalledTimes(2);
 });
+
+test("a kept credential survives fake timers that leave the date alone", async () => {
+  const { env, fetch } = new DevServer();
+  const client = Client.fromEnv(env, { fetch, allowedMounts: ["openbao+database:database"] });
+  await client.request("POST", "sys/mounts/database", { type: "database" });
+  await client.request("POST", "database/roles/app", { default_ttl: "1h" });
+  const kept = await client.keep("openbao+database://database/app");
+  const travel = (doNotFake) => {
+    jest.useFakeTimers({ now: new Date("2020-01-01"), doNotFake });
+    kept.current();
+    jest.useRealTimers();
+    kept.current();
+  };
+  travel(["Date", "performance"]);
+  // Returning to the real date looks like years of system sleep.
+  expect(() => travel(["performance"])).toThrow("CREDENTIAL_EXPIRED");
+  client.close();
+});

@@ -1,0 +1,2 @@
+// Without this, Next queries the npm registry for advisories.
+export default { experimental: { agentUpgrade: false } };
