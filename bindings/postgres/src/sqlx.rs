@@ -4,6 +4,7 @@
 //! as the pool's connect options.
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::{Duration, Instant};
 
 use baokit::pool::{CHECK_QUERY, ConnectError, Login, MAINTENANCE_INTERVAL, PROBE_TIMEOUT, is_rejected_login};
 use baokit::{Code, Kept};
@@ -12,6 +13,9 @@ use sqlx::{Connection, Error, Executor, PgConnection, PgPool, Result, Row};
 use tokio::time::{sleep, timeout};
 
 use crate::sessions::{Sessions, conflict};
+
+/// How often the login is tested while the pool has no idle connection, and the pause after a failure.
+const TEST_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Creates a pool like [`PgPoolOptions::connect_with`], whose user and password come from `kept`.
 ///
@@ -34,8 +38,8 @@ use crate::sessions::{Sessions, conflict};
 /// - The check of a connection's user takes the place of `before_acquire` and `test_before_acquire`. Use
 ///   `after_connect` and `after_release` for your own hooks, and don't call `set_connect_options`.
 /// - The user and password of `options` are replaced, including those from `PGUSER`, `PGPASSWORD` and `.pgpass`.
-/// - The pool keeps one idle connection, on which it notices a revocation. An `acquire` that finds none before that
-///   fails with PostgreSQL's rejection.
+/// - The pool keeps one idle connection, on which it notices a revocation. While it has none, the login is tested every
+///   5 s. Until then, an `acquire` that must log in fails with PostgreSQL's rejection.
 ///
 /// # Errors
 /// Those of `connect_with`. [`Error::Configuration`] with baokit's error if `options` names a user, or if there is no
@@ -118,23 +122,20 @@ impl Connector {
     }
 
     /// Moves the pool to a new user, or finds another if the database rejects the current one.
-    async fn follow_credential(&self, pool: &PgPool) -> Result<()> {
+    async fn follow_credential(&self, pool: &PgPool, next_test: &mut Instant) -> Result<()> {
         if let Ok(Some(login)) = self.sessions.credential.probe()
             && let Ok(Ok(())) = timeout(PROBE_TIMEOUT, test_login(self.options_of(&login))).await
         {
             self.apply(pool, &login);
             self.sessions.credential.accept(&login);
         }
-        let needs_spare = pool.num_idle() == 0 && pool.size() < pool.options().get_max_connections();
-        if !self.is_retired() {
-            match if needs_spare { timeout(PROBE_TIMEOUT, pool.acquire()).await.ok() } else { None } {
-                Some(Err(error)) if is_rejection(&error) => {}
-                Some(Err(error)) => return Err(error),
-                _ => return Ok(()),
-            }
+        // Without an idle connection, an `acquire` may be logging in, and failing unnoticed.
+        let is_exhausted = pool.num_idle() == 0;
+        if self.is_retired() || (is_exhausted && (Instant::now() >= *next_test || is_spare_rejected(pool).await)) {
+            *next_test = Instant::now() + TEST_INTERVAL;
+            let login = timeout(pool.options().get_acquire_timeout(), self.find_login());
+            self.apply(pool, &login.await.map_err(|_| Error::PoolTimedOut)??);
         }
-        let login = timeout(pool.options().get_acquire_timeout(), self.find_login());
-        self.apply(pool, &login.await.map_err(|_| Error::PoolTimedOut)??);
         Ok(())
     }
 
@@ -151,10 +152,10 @@ impl Connector {
 
 /// Follows the credential and evicts idle connections of retired users, until the handle is closed.
 async fn maintain(pool: &PgPool, connector: &Connector) {
-    let mut evicted_before = 0;
+    let (mut evicted_before, mut next_test) = (0, Instant::now() + TEST_INTERVAL);
     loop {
         sleep(MAINTENANCE_INTERVAL).await;
-        let result = connector.follow_credential(pool).await;
+        let result = connector.follow_credential(pool, &mut next_test).await;
         match connector.sessions.credential.oldest_generation() {
             Ok(oldest) if oldest > evicted_before && !connector.is_retired() => {
                 evicted_before = oldest;
@@ -165,9 +166,15 @@ async fn maintain(pool: &PgPool, connector: &Connector) {
         }
         if let Err(error) = result {
             tracing::debug!(target: "baokit", "the pool can't log in: {error}");
-            sleep(PROBE_TIMEOUT).await;
+            sleep(TEST_INTERVAL).await;
         }
     }
+}
+
+/// Opens a spare connection if the pool has room. Returns `true` if the database rejects its login.
+async fn is_spare_rejected(pool: &PgPool) -> bool {
+    pool.size() < pool.options().get_max_connections()
+        && matches!(timeout(PROBE_TIMEOUT, pool.acquire()).await, Ok(Err(error)) if is_rejection(&error))
 }
 
 async fn session_user(connection: &mut PgConnection) -> Result<String> {

@@ -12,8 +12,8 @@ const REJECTED: [&str; 2] = ["28000", "28P01"];
 /// The SQLSTATE of most of PgBouncer's errors.
 const PROTOCOL_VIOLATION: &str = "08P01";
 
-/// The SQLSTATE of a missing grant, which an open connection also gets after its user was dropped.
-const INSUFFICIENT_PRIVILEGE: &str = "42501";
+/// The SQLSTATEs of a missing grant and of an unknown role, which an open connection gets after its user was dropped.
+const DENIALS: [&str; 2] = ["42501", "42704"];
 
 /// The epoch of a connection that had a query denied. A pool's epochs start at 1.
 const DENIED: usize = 0;
@@ -53,10 +53,10 @@ impl Login {
         self.value.generation
     }
 
-    /// Records a failed query. Returns `true` if it was denied: then either a grant is missing or the user was revoked,
+    /// Records a failed query. Returns `true` if it was denied: then either the query is wrong or the user was revoked,
     /// and a check tells which.
     pub fn query_failed(&self, sqlstate: &str) -> bool {
-        let is_denial = sqlstate == INSUFFICIENT_PRIVILEGE;
+        let is_denial = DENIALS.contains(&sqlstate);
         if is_denial {
             self.checked.store(DENIED, Ordering::Release);
         }

@@ -38,6 +38,7 @@ fn previous_user_serves_while_the_secret_lacks_a_password() {
         let log_in = |login: &Login| ready(Ok::<_, ()>(login.username().to_owned()));
         let (_, login) = pool.connect(log_in, |()| true).await.unwrap();
         assert!(!format!("{login:?} {pool:?}").contains("canary"));
+        assert_eq!(["23505", "42501", "42704"].map(|sqlstate| login.query_failed(sqlstate)), [false, true, true]);
 
         write(json!({"username": "second"}));
         server.world.sleep(2 * SECOND).await;

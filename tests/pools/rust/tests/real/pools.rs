@@ -68,3 +68,20 @@ async fn sqlx_survives_revocations_and_closes_with_its_handle() {
     drop(in_use);
     until(async || pool.size() == 0).await;
 }
+
+#[cfg(feature = "sqlx")]
+#[tokio::test]
+async fn full_sqlx_pool_notices_a_rejected_login() {
+    use sqlx::postgres::PgPoolOptions;
+
+    let servers = Servers::start().await;
+    let kept = servers.client(&[MAY_LEASE, MAY_REVOKE], json!({})).await.keep(URI).await.unwrap();
+    let options = PgPoolOptions::new().max_connections(1);
+    let pool = baokit_postgres::sqlx::connect(&kept, options, servers.url().parse().unwrap()).await.unwrap();
+    // Under load, logins that fail occupy the slots in the same way, and never reach a hook.
+    let _only_slot = pool.acquire().await.unwrap();
+    let first = pool.connect_options().get_username().to_owned();
+
+    servers.revoke_after_a_second(REVOKE_ALL).await;
+    crate::support::until(async || pool.connect_options().get_username() != first).await;
+}
