@@ -70,14 +70,16 @@ class Client:
         threading.Thread(target=self._receive, daemon=True).start()
 
     def read(self, oldest_current: int) -> None:
-        outcome = self._call("read", ROTATED)
+        outcome = self._call(time.monotonic(), "read", ROTATED)
         if outcome.is_ok:
             self.stale.append(int(outcome.text) < oldest_current)
 
     def write(self) -> bool:
+        # The wait for an idle secret counts, since the write was due.
+        began = time.monotonic()
         path, value = self._idle_paths.get(), f"write-{next(self._numbers)}"
         try:
-            outcome = self._call("write", path, value)
+            outcome = self._call(began, "write", path, value)
             if outcome.is_ok:
                 self._acknowledged[path][int(outcome.text)] = value
             return outcome.is_ok
@@ -109,8 +111,8 @@ class Client:
         newest = api.send("GET", f"secret/metadata/{path}")["data"]["current_version"]
         return sum(versions > 1 for versions in Counter(map(value, range(1, newest + 1))).values())
 
-    def _call(self, kind: str, *fields: str) -> Outcome:
-        began, pause = time.monotonic(), 0.1
+    def _call(self, began: float, kind: str, *fields: str) -> Outcome:
+        pause = 0.1
         outcome = self._attempt(*fields)
         while self._has_retry_loop and not outcome.is_ok and time.monotonic() - began < DEADLINE:
             time.sleep(pause)
