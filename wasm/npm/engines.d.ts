@@ -12,16 +12,12 @@ export type Settled<T> =
       status: "fulfilled";
       /** The item's result. */
       value: T;
-      /** Absent, so that a result can be destructured. */
-      reason?: undefined;
     }
   | {
       /** The item failed. */
       status: "rejected";
       /** The item's error. */
       reason: BaokitError;
-      /** Absent, so that a result can be destructured. */
-      value?: undefined;
     };
 
 /** The further names and the lifetime of a certificate. */

@@ -35,13 +35,15 @@ const HANDSHAKE = new Set([
 // mocks use plain errors, and wrappers have their own, such as node-fetch's `FetchError`.
 const NETWORK_CLASS = /^(Error|TypeError|AggregateError|DOMException|Object)$|abort|connect|fetch|http|network|request|socket|timed?out/i;
 
+// The digests of the exceptions that Next's `fetch` throws instead of sending a request.
+const RENDER_SIGNALS = new Set(["DYNAMIC_SERVER_USAGE", "HANGING_PROMISE_REJECTION", "NEXT_PRERENDER_INTERRUPTED"]);
+
 /**
  * Returns the outcome for an exception with which Next stops a render, for example to make the page dynamic.
  * @param {any} error @returns {Failure | undefined}
  */
 export function interruption(error) {
-  // Ordinary errors get a digest too, which is a number.
-  const isNext = /^[A-Z]+_[A-Z]/.test(error?.digest) || error?.code === "NEXT_STATIC_GEN_BAILOUT";
+  const isNext = RENDER_SIGNALS.has(error?.digest) || error?.code === "NEXT_STATIC_GEN_BAILOUT";
   const isReact = error?.$$typeof === Symbol.for("react.postpone");
   return isNext || isReact ? { failure: "interrupted", reason: "the framework stopped the render", exception: error } : undefined;
 }
@@ -54,7 +56,10 @@ export function unrelatedException(error) {
   const mayBeNetwork = (/** @type {any} */ cause) =>
     typeof cause !== "object" || !cause?.constructor || cause instanceof TypeError || NETWORK_CLASS.test(cause.constructor.name) ||
     (cause.name !== "Error" && NETWORK_CLASS.test(cause.name)) || (cause.code !== undefined && cause.code !== "ERR_ASSERTION");
-  return causes(error).some(mayBeNetwork) ? undefined : { failure: "thrown", reason: `fetch threw ${name(error)}`, exception: error };
+  // Next uses plain errors, as for `redirect()`. The digest of an ordinary error is a number.
+  const { digest, message } = /** @type {any} */ (error) ?? {};
+  const isOfNext = /^[A-Z]+_[A-Z]/.test(digest) || /export const fetchCache/.test(message);
+  return !isOfNext && causes(error).some(mayBeNetwork) ? undefined : { failure: "thrown", reason: `fetch threw ${name(error)}`, exception: error };
 }
 
 /**

@@ -38,15 +38,17 @@ class Effect {
   #outcome;
   #task;
   #stop;
+  #isChange;
 
-  constructor(start) {
+  constructor(start, isChange = false) {
+    this.#isChange = isChange;
     this.#stop = start((outcome) => this.#settle(outcome));
   }
 
   #settle(outcome) {
     if (this.#outcome) return;
     this.#outcome = outcome;
-    if (outcome.exception) tasks.get(this.#task)?.caught(outcome);
+    tasks.get(this.#task)?.settled(outcome, this.#isChange);
     wake(this.#task);
   }
 
@@ -131,7 +133,7 @@ export function send(transport, method, address, target, headers, body, limit) {
     const request = { method, url, headers, body: content, limit };
     const start = () => (typeof transport === "object" ? transport.send(request, settle) : sendWithFetch(transport, request, settle));
     return has("traceparent") ? aroundTraced(start) : start();
-  });
+  }, method !== "GET");
 }
 
 /** Parses a URL. Returns `undefined` if that fails or changes its path, which would address a different secret. */
@@ -236,9 +238,14 @@ export function run(task, signal, token, isBackground = isNextInBackground) {
     };
     /** The latest exception of `fetch` that wasn't a network failure. */
     let thrown;
-    const caught = (outcome) => {
-      thrown = outcome;
-      if (outcome.failure !== "interrupted") return;
+    let hasSentChange = false;
+    const settled = (outcome, isChange) => {
+      // Core must report a change that may have been applied.
+      if (outcome.failure === "interrupted" && hasSentChange && !isBackground) outcome.failure = "thrown";
+      hasSentChange ||= isChange;
+      if (outcome.exception) thrown = outcome;
+      // A background task has no caller, and retries.
+      if (outcome.failure !== "interrupted" || isBackground) return;
       // It concerns only this caller. As after an abort, the calls that wait for this one's login or read take over.
       finish();
       reject(outcome.exception);
@@ -283,7 +290,7 @@ export function run(task, signal, token, isBackground = isNextInBackground) {
         woken.then(step);
       }
     };
-    const own = { wake: undefined, caught, drop: () => busy || finish(), round, timer: undefined };
+    const own = { wake: undefined, settled, drop: () => busy || finish(), round, timer: undefined };
     if (!wakesAcrossTasks()) own.timer = setInterval(beat, BEAT, own);
     tasks.set(number, own);
     const unwatch = signal ? onAbort(signal, abort) : undefined;

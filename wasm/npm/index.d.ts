@@ -290,7 +290,7 @@ export class Client {
    */
   sys(): Sys;
   /** Reads several secrets or keys concurrently, and returns one result per URI, in order. Keys of the same secret share one request. */
-  readMany<Uris extends readonly (string | SecretUri)[] | []>(uris: Uris, options?: CallOptions): Promise<ResultsFor<Uris, Settled<Secret>>>;
+  readMany<Uris extends readonly (string | SecretUri)[] | []>(uris: Uris, options?: CallOptions | null): Promise<ResultsFor<Uris, Settled<Secret>>>;
   /** The KVv2 engine at a mount, for paths instead of URIs. */
   kv2(mount: string): Kv2;
   /** Parses a prefix and checks that the tenant may use its mount. Sends nothing. */

@@ -77,6 +77,8 @@ const SIGNALS = {
 const BUGS = {
   "a ReferenceError": new ReferenceError("x is not defined"),
   "a mock's assertion": new assert.AssertionError({ message: "unexpected request" }),
+  "Next's redirect": withFields(new Error("NEXT_REDIRECT"), { digest: "NEXT_REDIRECT;replace;/login;307;" }),
+  "Next's conflict of settings": new Error("cache: 'no-store' used on fetch with 'export const fetchCache = 'only-cache'"),
   "the application's own error": new WrapperError(),
 };
 for (const [name, exception] of Object.entries({ ...SIGNALS, ...BUGS })) {
@@ -104,7 +106,31 @@ test("a write is indeterminate after any exception but Next's signal, which prec
   }
 });
 
-test("a token renewal is tried again after an exception", async (t) => {
+test("a write whose response was lost is indeterminate after Next's signal", async () => {
+  const { client, state } = await setUp();
+  await read(client);
+  state.before = (url, { method }) => {
+    if (method !== "POST" || !url.includes("/data/")) return;
+    state.before = () => Promise.reject(dynamicUsage());
+    throw new TypeError("fetch failed");
+  };
+  await assert.rejects(client.write(URI, { token: "new" }), { code: "INDETERMINATE" });
+});
+
+test("Next's signal doesn't stop the upkeep of a kept secret", async (t) => {
+  const warnings = [];
+  t.mock.method(console, "warn", (text) => warnings.push(text));
+  const { client, state } = await setUp({ timeout: 30 });
+  const kept = await client.keep(URI);
+  await client.write(URI, { token: "new" });
+  throwOnce(state, dynamicUsage());
+  await kept.refresh();
+  await client.write(URI, { token: "newer" });
+  assert.deepEqual([(await kept.refresh()).value.expose(), warnings], [{ token: "newer" }, []]);
+  await kept.close();
+});
+
+test("a token renewal is retried after an exception", async (t) => {
   const { client, state } = await setUp();
   await read(client);
   let now = Date.now();

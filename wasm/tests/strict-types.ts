@@ -31,12 +31,13 @@ export async function undefinedOptions(uri: string): Promise<void> {
 }
 
 export async function destructuring(uris: string[]): Promise<(string | undefined)[]> {
-  const [first, { status, value, reason }] = await client.readMany(["openbao+kv2://secret/a#b", "openbao+kv2://secret/a#c"]);
+  const [first, second] = await client.readMany(["openbao+kv2://secret/a#b", "openbao+kv2://secret/a#c"], null);
   const all: Settled<Secret>[] = await client.readMany(uris);
   const [unknown] = await client.readMany(uris);
   // @ts-expect-error: the list may be empty.
   void unknown.status;
   // @ts-expect-error: the read may have failed.
   first.value.expose();
-  return [status === "fulfilled" ? value.exposeString() : reason.code, ...all.map(({ value }) => value?.exposeString())];
+  const text = second.status === "fulfilled" ? second.value.exposeString() : second.reason.code;
+  return [text, ...all.map((result) => ("value" in result ? result.value.exposeString() : result.reason.code))];
 }
