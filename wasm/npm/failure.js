@@ -59,7 +59,11 @@ export function unrelatedException(error) {
   // Next uses plain errors, as for `redirect()`. The digest of an ordinary error is a number.
   const { digest, message } = /** @type {any} */ (error) ?? {};
   const isOfNext = /^[A-Z]+_[A-Z]/.test(digest) || /export const fetchCache/.test(message);
-  return !isOfNext && causes(error).some(mayBeNetwork) ? undefined : { failure: "thrown", reason: `fetch threw ${name(error)}`, exception: error };
+  const chain = causes(error);
+  const isDenied = chain.some((cause) => cause?.code === "ERR_ACCESS_DENIED" || cause?.name === "NotCapable");
+  if (!isOfNext && !isDenied && chain.some(mayBeNetwork)) return undefined;
+  const reason = isDenied ? "the runtime denies network access without --allow-net" : `fetch threw ${name(error)}`;
+  return { failure: "thrown", reason, exception: error };
 }
 
 /**

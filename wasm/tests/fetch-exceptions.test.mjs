@@ -79,6 +79,7 @@ const BUGS = {
   "a mock's assertion": new assert.AssertionError({ message: "unexpected request" }),
   "Next's redirect": withFields(new Error("NEXT_REDIRECT"), { digest: "NEXT_REDIRECT;replace;/login;307;" }),
   "Next's conflict of settings": new Error("cache: 'no-store' used on fetch with 'export const fetchCache = 'only-cache'"),
+  "Node's missing permission": new TypeError("fetch failed", { cause: withFields(new Error(), { code: "ERR_ACCESS_DENIED" }) }),
   "the application's own error": new WrapperError(),
 };
 for (const [name, exception] of Object.entries({ ...SIGNALS, ...BUGS })) {
