@@ -3,6 +3,7 @@
 //! sqlx has no hook for logins. So this module finds a user that works with a connection of its own, and then sets it
 //! as the pool's connect options.
 
+use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
@@ -91,7 +92,10 @@ impl Connector {
     }
 
     async fn find_login(&self) -> Result<Login> {
-        match self.sessions.credential.connect(|login| test_login(self.options_of(login)), is_rejection).await {
+        // Erase the type, which is deep enough to exceed the compiler's recursion limit in the application.
+        let connect: Pin<Box<dyn Future<Output = _> + Send>> =
+            Box::pin(self.sessions.credential.connect(|login| test_login(self.options_of(login)), is_rejection));
+        match connect.await {
             Ok(((), login)) => Ok(login),
             Err(ConnectError::Driver(error)) => Err(error),
             Err(ConnectError::Rejected { error, cause }) => {
