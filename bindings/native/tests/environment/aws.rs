@@ -222,6 +222,9 @@ async fn outages_are_told_from_denials() {
     let socket = tokio::net::TcpSocket::new_v4().unwrap();
     socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
     let down = format!("http://{}", socket.local_addr().unwrap());
+    // macOS doesn't refuse connections to a bound port, but lets them time out.
+    #[cfg(target_os = "macos")]
+    drop(socket);
     for (url, is_outage) in [(down, true), (at("503"), true), (at("429"), true), (at("403"), false)] {
         check(&url, &web, is_outage, "the web identity");
         check(&url, &[("AWS_CONTAINER_CREDENTIALS_FULL_URI", &url)], is_outage, "the container's role");

@@ -14,7 +14,7 @@ use baokit_devserver::DevServer;
 use baokit_openbao::{Server, Version};
 use rustix::fs::{Mode, OFlags};
 use rustix::process::{Pid, Signal};
-use rustix::pty::{self, OpenptFlags};
+use rustix::pty;
 use rustix::termios::{self, LocalModes};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -234,7 +234,8 @@ impl Launch for Command {
             let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC;
             File::from(rustix::fs::open(path, flags, Mode::empty()).unwrap())
         };
-        let master = File::from(pty::openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC).unwrap());
+        // On macOS, `openpt` has no flag for `CLOEXEC`.
+        let master = open(c"/dev/ptmx");
         pty::grantpt(&master).unwrap();
         pty::unlockpt(&master).unwrap();
         let slave = open(&pty::ptsname(&master, Vec::new()).unwrap());

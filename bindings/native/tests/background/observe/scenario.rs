@@ -99,6 +99,9 @@ async fn spans_and_metrics_match_other_languages() {
         .cache(CacheConfig::new(Duration::from_secs(60)))
         .build()
         .unwrap();
+    // macOS doesn't refuse connections to a bound port, but lets them time out.
+    #[cfg(target_os = "macos")]
+    drop(closed);
     let telemetry = Telemetry::new();
     let _default = tracing::dispatcher::set_default(&telemetry.subscriber);
     client.observe(Tracing::new()).unwrap();
