@@ -162,6 +162,7 @@ impl Bearer {
     ///   4.3).
     /// - [`Code::SenderKeyMismatch`]: the token is bound to a different key or client certificate.
     /// - [`Code::KeysUnreachable`]: the issuer's keys can't be fetched. The error includes a retry delay.
+    /// - [`Code::Overloaded`]: too many requests are waiting for the issuer's new keys.
     pub async fn authenticate<H: Host>(&self, host: &H, presented: &Presented<'_>) -> Result<Authenticated> {
         if self.issuers.is_empty() {
             return self.anonymous("OIDC_ISSUER is not set, so no token can be verified");
@@ -257,9 +258,10 @@ impl Bearer {
         })?;
         let fetch_count = keys.fetch_count();
         let mut set = keys.get(host, 0).await?;
-        if kid.is_some_and(|kid| !set.has(kid)) {
-            // Refetch, since the issuer may have rotated its keys. Keys that this request just fetched are reused.
-            set = keys.get(host, fetch_count).await?;
+        // The issuer may have rotated its keys. A fetch in flight may bring the new one, but only a fetch that started
+        // after this request proves that there is none.
+        while kid.is_some_and(|kid| !set.has(kid)) && set.generation <= fetch_count {
+            set = keys.get(host, set.generation).await?;
         }
         // A concurrent request may have verified this token in the meantime.
         let known = known.or_else(|| self.lock().get(&hash));
@@ -278,7 +280,7 @@ impl Bearer {
                 set = newer;
                 thumbprint = Box::pin(self.signer(&jws, kid, &set)).await;
             }
-            let thumbprint = thumbprint?.into();
+            let thumbprint = thumbprint.inspect_err(|_| keys.count_rejection(host.now().monotonic))?.into();
             self.lock().put(hash, Verified { claims: claims.clone(), thumbprint, bytes: token.len() });
         }
         Ok((claims, set.fetched))

@@ -11,9 +11,12 @@
 //! | fetch timeout, including discovery | [`FETCH_TIMEOUT`], 5 s |
 //! | minimum interval after a cancelled fetch | [`MIN_INTERVAL`], 1 s |
 //!
-//! These limits keep one caller from starving the others. Bogus key IDs trigger at most one shared fetch per second,
-//! and at most [`MAX_WAITERS`] callers wait for it. The rest are told to retry in a second.
+//! These limits keep one caller from starving the others. Bogus key IDs trigger at most one shared fetch per second.
+//! Up to [`MAX_WAITERS`] callers wait for it, because after a key rotation every request has an unknown key ID. Each
+//! occupies a request slot, so only [`MAX_WAITERS_IN_FLOOD`] do while forged tokens keep arriving. The rest are told to
+//! retry in a second.
 
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -31,8 +34,11 @@ pub(super) const FAILURE_BACKOFF: Duration = Duration::from_secs(5);
 /// The minimum time between the starts of two fetches, if the first was cancelled or the second is for an unknown key
 /// ID. It keeps disconnecting callers and forged tokens from flooding the issuer.
 pub(super) const MIN_INTERVAL: Duration = Duration::from_secs(1);
-/// The maximum number of callers with an unknown key ID that wait for the next fetch. Each occupies a request slot.
-const MAX_WAITERS: usize = 32;
+/// The maximum number of callers that wait for newer keys.
+const MAX_WAITERS: usize = 1024;
+/// The same during a flood, which means that more tokens than this have failed to verify within [`FLOOD_WINDOW`].
+const MAX_WAITERS_IN_FLOOD: usize = 32;
+const FLOOD_WINDOW: Duration = Duration::from_secs(10);
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of keys tried per token.
 const MAX_CANDIDATES: usize = 4;
@@ -105,7 +111,8 @@ impl Keys {
     /// the one in flight.
     pub async fn get<H: Host>(&self, host: &H, after: u64) -> crate::Result<KeySet> {
         let _slot = (after > 0).then(|| self.waiting.clone());
-        let is_crowded = after > 0 && Arc::strong_count(&self.waiting) > MAX_WAITERS + 1;
+        let is_crowded =
+            after > 0 && Arc::strong_count(&self.waiting) > self.lock().max_waiters(host.now().monotonic) + 1;
         loop {
             // The lock is released before anything is awaited.
             let next = self.lock().next(host.now().monotonic, after, is_crowded);
@@ -134,6 +141,13 @@ impl Keys {
         self.get(host, set.generation).await.ok()
     }
 
+    /// Records a token that no key verifies.
+    pub fn count_rejection(&self, now: Duration) {
+        let mut state = self.lock();
+        state.rejections.push_front(now);
+        state.rejections.truncate(MAX_WAITERS_IN_FLOOD + 1);
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         // Every update leaves the state consistent, so poisoning can be ignored.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
@@ -156,6 +170,8 @@ struct State {
     began: Duration,
     /// When the last fetch failed, and why.
     failed: Option<(Duration, Error)>,
+    /// When the most recent tokens failed to verify, newest first.
+    rejections: VecDeque<Duration>,
 }
 
 /// The caller's next step.
@@ -171,6 +187,12 @@ enum Next {
 }
 
 impl State {
+    fn max_waiters(&self, now: Duration) -> usize {
+        let oldest = self.rejections.get(MAX_WAITERS_IN_FLOOD);
+        let is_flooded = oldest.is_some_and(|time| now.saturating_sub(*time) < FLOOD_WINDOW);
+        if is_flooded { MAX_WAITERS_IN_FLOOD } else { MAX_WAITERS }
+    }
+
     fn next(&mut self, now: Duration, after: u64, is_crowded: bool) -> Next {
         let age = |set: &KeySet| now.saturating_sub(set.fetched);
         let current = self.set.clone().filter(|set| set.generation > after && age(set) < KEYS_MAX_AGE);
@@ -188,7 +210,7 @@ impl State {
         }
         if is_crowded && !can_fetch {
             let reason = "too many requests are waiting for the issuer's keys to refresh";
-            return Next::Fail(keys_error(reason).with_retry_after(MIN_INTERVAL));
+            return Next::Fail(Error::new(Code::Overloaded).because(reason).with_retry_after(MIN_INTERVAL));
         }
         if let Some((waiter, left)) = in_flight {
             return Next::Wait(waiter, left);

@@ -287,6 +287,38 @@ fn next_caller_takes_over_cancelled_fetch() {
 }
 
 #[test]
+fn requests_with_a_new_key_wait_for_one_fetch() {
+    // The issuer may publish its new key just after a fetch, or long after it.
+    for (pause, count, served) in [(0, 100, 100), (10, 100, 100), (10, 1024, 1024), (10, 1025, 1024)] {
+        let (world, bearer, new) = (World::new([jwk(1)]), service(), token(2));
+        world.state().delay = Duration::from_millis(30);
+        assert!(world.bearer(&bearer, &token(1)).is_ok());
+        world.pass(pause);
+        world.state().keys.push(jwk(2));
+        let callers = world.run_all((0..count).map(|_| world.authenticate(&bearer, &new)));
+        let rejected: Vec<_> = callers.into_iter().filter_map(Result::err).map(|error| error.code()).collect();
+        assert_eq!((rejected, world.fetches()), (vec![Code::Overloaded; count - served], 2), "{pause} s, {count}");
+    }
+}
+
+#[test]
+fn fewer_requests_wait_only_during_a_flood_of_forged_tokens() {
+    let unknown_key = Key::ec(1).token("x", &claims());
+    let wrong_signature = Key::ec(9).token("k1", &claims());
+    for forged in [unknown_key, wrong_signature] {
+        for (forgeries, pause, served) in [(32, 1, 100), (33, 1, 32), (33, 11, 100)] {
+            let (world, bearer, new) = (World::new([jwk(1)]), service(), token(2));
+            world.state().delay = Duration::from_millis(30);
+            world.run_all((0..forgeries).map(|_| world.authenticate(&bearer, &forged)));
+            world.pass(pause);
+            world.state().keys.push(jwk(2));
+            let callers = world.run_all((0..100).map(|_| world.authenticate(&bearer, &new)));
+            assert_eq!(callers.iter().flatten().count(), served, "{forgeries} forgeries, {pause} s");
+        }
+    }
+}
+
+#[test]
 fn unknown_key_ids_cause_one_fetch_per_second_without_delaying_new_keys() {
     let (world, bearer) = (World::new([jwk(1)]), service());
     // The first request has just fetched the keys, so its unknown `kid` doesn't trigger a second fetch.
@@ -300,6 +332,7 @@ fn unknown_key_ids_cause_one_fetch_per_second_without_delaying_new_keys() {
     assert!(world.elapsed() <= Duration::from_secs(3));
     // Under a flood of unknown IDs, there is one fetch per second, and callers with a known key don't wait.
     let others: Vec<_> = (0..20).map(junk).collect();
+    world.run_all((0..40).map(|number| world.authenticate(&bearer, &others[number % 20])));
     for second in 0..100 {
         let (before, began) = (world.fetches(), world.elapsed());
         assert!(world.bearer(&bearer, &token(1)).is_ok());
@@ -309,13 +342,14 @@ fn unknown_key_ids_cause_one_fetch_per_second_without_delaying_new_keys() {
         let codes: Vec<_> = callers.into_iter().map(|caller| rejection(caller).0).collect();
         let waited = codes.iter().filter(|code| **code == Code::TokenInvalid).count();
         assert!((1..=33).contains(&waited), "{second}: {waited}");
-        assert!(codes.iter().all(|code| matches!(code, Code::TokenInvalid | Code::KeysUnreachable)));
+        assert!(codes.iter().all(|code| matches!(code, Code::TokenInvalid | Code::Overloaded)));
         assert!(world.fetches() <= before + 2 && world.elapsed() <= began + Duration::from_secs(2), "{second}");
     }
     assert!(world.fetches() as u64 <= world.elapsed().as_secs() + 2, "{} in {:?}", world.fetches(), world.elapsed());
     // The limit on waiting callers also applies when the issuer is slow.
     let (world, bearer) = (World::new([jwk(1)]), service());
     assert!(world.bearer(&bearer, &token(1)).is_ok());
+    world.run_all((0..40).map(|number| world.authenticate(&bearer, &others[number % 20])));
     world.state().delay = Duration::from_secs(2);
     world.pass(1);
     let mut first = Box::pin(world.authenticate(&bearer, &others[0]));
