@@ -232,6 +232,13 @@ impl ServerResponse {
             && matches!(self.error_response, Some(ErrorResponse::Document | ErrorResponse::Foreign))
     }
 
+    /// Returns `true` if the body should be JSON, but is cut short. That says nothing about the server or a proxy's
+    /// configuration, so the client must not draw lasting conclusions from it.
+    pub fn is_truncated(&self) -> bool {
+        let is_empty = self.response.status() == 200 && self.response.body().is_empty();
+        self.response.is_json() && (is_empty || self.response.value().is_err())
+    }
+
     /// Returns `true` if transit rejected the request, or an item of a batch, because the node doesn't know the key or
     /// its version.
     pub fn lacks_transit_key(&self) -> bool {

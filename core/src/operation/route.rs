@@ -45,6 +45,8 @@ impl<H: Host> Operation<'_, H> {
             match self.session(|session| routing.review(session, now, spec, &response)) {
                 Review::Accept => break,
                 Review::Survey => drop(Box::pin(self.survey()).await),
+                // A search without time would find no leader, and send the following reads to standbys.
+                Review::Search if now >= self.deadline => routing.served_by = ServedBy::Fallback,
                 Review::Search => routing.leader = Box::pin(self.find_listed_leader(now)).await,
                 Review::Repeat => match Box::pin(self.send_request(spec.clone(), routing)).await {
                     Ok(repeated) => (routing.served_by, (response, run)) = (repeated.1.served_by, repeated),
@@ -121,9 +123,7 @@ impl<H: Host> Operation<'_, H> {
     /// Sends a status request. Returns `None` if no node responds, and an error if the response is unusable.
     async fn query<T>(&self, call: Call<T>) -> Option<Result<T>> {
         let (response, _) = self.send_request(call.spec.clone(), Routing::default()).await.ok()?;
-        // A truncated response says nothing about the server or a proxy, so it must not be remembered.
-        let is_truncated = response.response.is_json() && response.response.value().is_err();
-        (!is_truncated).then(|| call.parse(response))
+        (!response.is_truncated()).then(|| call.parse(response))
     }
 
     /// Returns the listed node that a read that started at `began` should go to.

@@ -77,6 +77,13 @@ impl<'a, H: Host> StrongRead<'a, H> {
                 None
             };
             let (response, run) = match read {
+                // Without its token, this would look like a proxy that blocks wrapping.
+                Some(Ok((response, run))) if response.is_truncated() => {
+                    if operation.pause().await {
+                        continue;
+                    }
+                    return Err(operation.with_node(&run, stale(spec.path(), "the leader's response was truncated")));
+                }
                 Some(Ok((response, run))) if !response.is_not_found() => (response, run),
                 Some(Err(error)) if error.code() != Code::ServerError => return Err(leader_read_failed(spec, error)),
                 // Either there was nothing to wrap, so a stale node may have responded, or no node could wrap the read.

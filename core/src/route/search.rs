@@ -14,7 +14,8 @@ use crate::shared_request::{Requester, SharedRequest, Waiter};
 /// How long a node's report that it is the leader is trusted. No successor is ready this soon: it takes at least 0.6 s.
 const LEADER_LEASE: Duration = Duration::from_millis(250);
 
-/// The interval between searches if standbys forward reads. A former leader then only costs an extra hop.
+/// The interval between searches if standbys forward reads, when a former leader only costs an extra hop, or if the
+/// last search got no usable response.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Queries `sys/health` on each listed node until one reports being the leader. Concurrent reads share the search.
@@ -36,12 +37,14 @@ impl HealthSearch {
     /// Returns the next step of a read that started at `began`, and may search `until` then.
     pub fn next_step(session: &mut Session, began: Duration, now: Duration, until: Duration) -> SearchStep {
         let way = Way::of(session);
-        if matches!(way, Way::AnyNode | Way::WrappedOnly) || session.tokens.has_limited_uses() {
+        if way == Way::AnyNode || session.tokens.has_limited_uses() {
             return SearchStep::Done(None);
         }
         if let Some((sent, leader)) = session.leader.search.last {
             let validity = match leader {
                 _ if way == Way::Forwarded && !session.leader.is_unavailable(now) => SEARCH_INTERVAL,
+                // A proxy may have blocked `sys/health` only while it restarted.
+                _ if way == Way::WrappedOnly => SEARCH_INTERVAL,
                 Some(_) => LEADER_LEASE,
                 None => RETRY_INTERVAL,
             };

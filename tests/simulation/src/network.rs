@@ -395,6 +395,7 @@ async fn deliver(
                 // Simulate a proxy that truncates the body and sets a matching `Content-Length`.
                 let length = world.draw(|random| random.index(response.body.len().saturating_sub(2)));
                 response.body.truncate(length);
+                world.trace(|| format!("FAULT a response is truncated to {length} bytes"));
                 world.record(send, |sent| sent.ending = Ending::Failed);
                 Ok(response)
             }

@@ -192,3 +192,74 @@ fn strong_read_gives_slow_probes_more_time_in_each_round() {
     let error = world.run(client.kv2_read("secret", "app", None, ReadOptions::new().strong())).unwrap_err();
     assert_eq!(error.code(), Code::SecretNotFound, "{error}");
 }
+
+/// Bodies that a proxy has cut short, with a matching `Content-Length`.
+const TRUNCATED: [&str; 2] = ["", r#"{"request_id":"#];
+
+#[test]
+fn truncated_wrapped_response_does_not_disable_strong_reads() {
+    for body in TRUNCATED {
+        let (cluster, client) = deposed(Server::V2_6, 3, 0, None);
+        cluster.intercept([scenario::holding(1, "destroyed", scenario::EPOCH), scenario::json(200, body)]);
+        cluster.world.run(client.write(format!("{URI}#new"), "1")).unwrap();
+        assert_eq!((cluster.stored(), codes(&cluster)), (json!({"new": "1"}), vec![]), "{body:?}");
+    }
+}
+
+/// Returns a world in which node 3 leads and has version 2, and the standbys have version 1. `replace` can substitute
+/// any reply.
+fn lagging_without_index(mut replace: impl FnMut(&Seen) -> Option<Reply> + 'static) -> (World, Client<World>) {
+    let serve = |seen: &Seen| match seen.node_index() {
+        node if seen.target.starts_with("/v1/sys/health") => scenario::health(node != 3, "primary"),
+        3 => scenario::secret(2),
+        _ => scenario::secret(1),
+    };
+    World::new(move |seen| replace(seen).unwrap_or_else(|| serve(seen))).with_health().and_client(3)
+}
+
+#[test]
+fn truncated_health_response_does_not_stop_the_search_for_the_leader() {
+    for body in TRUNCATED {
+        let (world, client) = lagging_without_index(move |seen| {
+            (seen.at < SECOND && seen.target.contains("health")).then(|| scenario::json(200, body))
+        });
+        world.run(client.read(URI)).unwrap();
+        world.pass(5);
+        assert_eq!(world.run(client.read(URI)).unwrap().version(), 2, "{body:?}");
+    }
+}
+
+#[test]
+fn search_for_the_leader_resumes_after_a_proxy_has_blocked_health_checks() {
+    let (world, client) = lagging_without_index(|seen| {
+        let is_blocked = seen.at < 20 * SECOND && seen.target.contains("health");
+        is_blocked.then(|| scenario::raw(404, "text/plain", b"404 page not found".to_vec()))
+    });
+    for _ in 0..31 {
+        world.run(client.read(URI)).unwrap();
+        world.pass(1);
+    }
+    let checks = world.seen().into_iter().filter(|seen| seen.at < 20 * SECOND && seen.target.contains("health"));
+    assert_eq!(checks.count(), 3, "each node is queried once while the endpoint is blocked");
+    assert_eq!(world.run(client.read(URI)).unwrap().version(), 2);
+}
+
+#[test]
+fn read_without_time_to_search_does_not_make_the_leader_unavailable() {
+    let mut rejection = Some(errors(404, r#"no handler for route "secret/data/new". route entry not found."#));
+    let (world, client) = lagging_without_index(move |seen| match seen.target.as_str() {
+        "/v1/auth/token/lookup-self" => Some(Reply::Fail(FailureKind::Connect)),
+        "/v1/secret/data/new" => Some(rejection.take().unwrap_or(Reply::Never)),
+        _ => None,
+    });
+    world.run(client.read(URI)).unwrap();
+    // After an outage, the next read skips the search. Confirming its rejection then takes all of its time.
+    world.run(client.timeout(SECOND).lookup_self()).unwrap_err();
+    world.pass(5);
+    let error = world.run(client.timeout(SECOND / 2).read("openbao+kv2://secret/new")).unwrap_err();
+    assert_eq!(error.code(), Code::MountNotFound);
+
+    let fallbacks = client.stats().fallback_reads;
+    assert_eq!(world.run(client.read(URI)).unwrap().version(), 2);
+    assert_eq!(client.stats().fallback_reads, fallbacks);
+}
