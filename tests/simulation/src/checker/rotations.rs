@@ -51,6 +51,12 @@ fn is_late(case: &Case<'_>, pos: usize) -> bool {
     })
 }
 
+/// Returns `true` if the entry was committed after the call that requested it had ended.
+fn outlived_its_call(case: &Case<'_>, pos: usize) -> bool {
+    let op = case.log.get(pos).and_then(|entry| case.history.get(case.history.operation_of(entry.by?)?));
+    op.is_some_and(|op| op.end.is_some() && op.end_length <= pos)
+}
+
 /// Returns the call that wrote the entry at `pos` and the ID of the rotation it was for. The ID comes from the call's
 /// most recent intent record, because a call may finish another rotation before its own.
 fn writer_of(case: &Case<'_>, pos: usize) -> Option<(usize, String)> {
@@ -213,10 +219,16 @@ pub(crate) fn external(case: &Case<'_>, held: &BTreeMap<String, Value>, tally: &
     let is_disrupted = tally.of_fault(Fault::ClockJump) + tally.of_fault(Fault::ForeignRestore) > 0;
     let last = case.log.len().saturating_sub(1);
     for (key, value) in held.iter().filter(|_| !is_disrupted) {
-        let is_open = case.timeline.record(key, last).is_none_or(|record| record.phase == Phase::Begun);
-        let newest = case.timeline.writes(key, last).last().and_then(|pos| case.wrote(*pos));
-        let wanted = newest.map_or(&Value::Null, |(.., value)| value);
-        if value != wanted && !is_open {
+        let phase = case.timeline.record(key, last).map(|record| record.phase);
+        let newest = case.timeline.writes(key, last).last().copied();
+        let wanted = newest.and_then(|pos| case.wrote(pos)).map_or(&Value::Null, |(.., value)| value);
+        let may_differ = match phase {
+            None | Some(Phase::Begun) => true,
+            // docs/rotation.md: an interrupted call's write may arrive after a resumed call has undone the change.
+            Some(Phase::Unclear) => newest.is_some_and(|pos| outlived_its_call(case, pos)),
+            Some(Phase::Finished | Phase::Abandoned) => false,
+        };
+        if value != wanted && !may_differ {
             let text = format!("{key} holds {wanted}, but the external system has {value}");
             case.found.borrow_mut().push(Violation { invariant: Invariant::ExternalMismatch, text });
         }

@@ -13,6 +13,8 @@ pub(crate) enum Phase {
     Begun,
     Finished,
     Abandoned,
+    /// It has ended, but its version may exist or may still be written.
+    Unclear,
 }
 
 /// The fields of a rotation record that the checker needs.
@@ -33,6 +35,7 @@ impl Record {
         let phase = match record.get("phase")?.as_str()? {
             "begun" => Phase::Begun,
             "finished" => Phase::Finished,
+            "unclear" => Phase::Unclear,
             _ => Phase::Abandoned,
         };
         Some(Self { id: record.get("op")?.as_str()?.to_owned(), base: record.get("base")?.as_u64()?, phase })

@@ -308,3 +308,16 @@ fn external_value_mismatch_is_reported() {
         assert_eq!(history.violations_from(|case| external(case, &held, &tally)), found);
     }
 }
+
+#[test]
+fn external_value_may_differ_only_after_a_late_write_of_an_unclear_rotation() {
+    let held = BTreeMap::from([("k0".to_owned(), json!({ "w": "k0-1" }))]);
+    for (events, found) in [
+        ("a -> INDETERMINATE, b rotate, b records unclear=1, a commits 2", &[][..]),
+        ("a -> INDETERMINATE, b rotate, b records abandoned=1, a commits 2", &["external-mismatch"]),
+        ("a commits 2, a -> INDETERMINATE, b rotate, b records unclear=1", &["external-mismatch"]),
+    ] {
+        let history = TestHistory::parse(&format!("x commits 1, a rotate, a records begun=1, {events}"));
+        assert_eq!(history.violations_from(|case| external(case, &held, &Tally::default())), found, "{events}");
+    }
+}

@@ -339,7 +339,9 @@ impl TestHistory {
             "limits" => self.enter(op, Sent::default(), Effect::Metadata { key, max_versions: number, record: None }),
             "restores" => self.enter(op, Sent::default(), Effect::Restored { length: number.unwrap() as usize }),
             "records" => {
-                let phase = if words.options.contains_key("begun") { Phase::Begun } else { Phase::Finished };
+                let phases = [("begun", Phase::Begun), ("abandoned", Phase::Abandoned), ("unclear", Phase::Unclear)];
+                let named = phases.into_iter().find(|(name, _)| words.options.contains_key(*name));
+                let phase = named.map_or(Phase::Finished, |(_, phase)| phase);
                 let base = words.options.values().sum();
                 let record = Some(Record { id: self.rotation[0].id().to_owned(), base, phase });
                 let effect = Effect::Metadata { key, max_versions: None, record: record.clone() };
