@@ -27,6 +27,7 @@ mod metadata;
 mod mount;
 mod observed;
 mod patch;
+mod progress;
 mod read;
 mod read_many;
 mod references;

@@ -11,10 +11,12 @@ pub(crate) struct Observation {
     pub created: Option<u64>,
     /// Whether the version is deleted or destroyed, if known.
     pub gone: Option<bool>,
+    /// Whether no response has shown this state: a copy only requires that its destination is missing.
+    pub is_assumed: bool,
 }
 
 impl Observation {
     pub fn of(version: u64, created_time: &str, gone: Option<bool>) -> Self {
-        Self { version, created: Some(fnv1a(EMPTY, created_time.as_bytes())), gone }
+        Self { version, created: Some(fnv1a(EMPTY, created_time.as_bytes())), gone, is_assumed: false }
     }
 }

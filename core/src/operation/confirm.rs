@@ -10,6 +10,7 @@ use std::cmp::Ordering;
 use serde_json::Value;
 
 use super::change::{Created, require_existing};
+use super::progress::Progress;
 use super::rounds::Rounds;
 use super::{Change, Operation, ReadOptions};
 use crate::call::kv2::{self, Address, VersionChange, VersionState, WriteResponse, Written};
@@ -236,6 +237,10 @@ impl<H: Host> Operation<'_, H> {
                 break 'unknown "the version that it may have written is deleted, destroyed or pruned";
             };
             if is_stored_as(data.expose(), secret.value.expose()) {
+                // A move would delete its source, although the destination has long had another value.
+                if base.is_assumed && secret.version < version {
+                    break 'unknown "an older version has this value, but may be an earlier copy";
+                }
                 return Ok(Some(Written::new(secret.version, secret.created_time.clone())));
             }
             // The version after `cas` has a different value. Compare the creation time of version `cas` to tell whether
@@ -374,8 +379,11 @@ impl<H: Host> Operation<'_, H> {
     ) -> Result<Option<VersionState>> {
         let options = ReadOptions { or_caught_up: true, ..ReadOptions::new().strong() };
         let named = versions.iter().rev().copied().map(Some);
-        for version in named.chain(versions.is_empty().then_some(None)) {
-            let (held, _) = self.read_version(at, version, options).await?;
+        let (mut progress, total) = (Progress::new(self), versions.len() as u64);
+        for (done, version) in (0..).zip(named.chain(versions.is_empty().then_some(None))) {
+            let read = self.read_version(at, version, options).await;
+            let (held, _) = read.map_err(|error| progress.explain(error, done, total, "versions were verified"))?;
+            progress.advance();
             if !change.is_done(&held) {
                 return Ok(Some(held));
             }

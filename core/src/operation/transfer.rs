@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::backend::on_backend;
 use super::confirm::Purpose;
+use super::progress::Progress;
 use super::read::require_data;
 use super::{Client, Operation, ReadOptions};
 use crate::call::Observation;
@@ -142,7 +143,8 @@ impl<H: Host> Client<H> {
                 }
                 let operation = self.begin();
                 let source = operation.read_kv1(&from.0).await?;
-                return operation.write_copies(vec![source], None, to.uri(), options.all_versions(false)).await;
+                let (options, progress) = (options.all_versions(false), Progress::new(&operation));
+                return operation.write_copies(vec![source], None, to.uri(), options, progress).await;
             }
             let from = if options.all_versions { self.admit_bare(from) } else { self.admit_without_fragment(from) }?;
             let to = self.admit_bare(to)?;
@@ -281,10 +283,11 @@ impl<H: Host> Operation<'_, H> {
         let created = held.observation().created;
         let source = require_data(held, at, from, pin).map_err(|error| self.with_node(&run, error))?;
         let mut sources = vec![source];
+        let mut progress = Progress::new(self);
         if options.all_versions {
-            self.read_older(at, &mut sources).await?;
+            self.read_older(at, &mut sources, &mut progress).await?;
         }
-        self.write_copies(sources, created, to, options).await
+        self.write_copies(sources, created, to, options, progress).await
     }
 
     /// Writes `sources`, which start with the newest, as versions of `to`.
@@ -294,25 +297,30 @@ impl<H: Host> Operation<'_, H> {
         created: Option<u64>,
         to: &SecretUri,
         options: CopyOptions,
+        mut progress: Progress<'_, H>,
     ) -> Result<Copied> {
+        let total = sources.len() as u64;
         let source_version = sources.first().map_or(0, Secret::version);
         let older: Vec<_> = sources.iter().skip(1).rev().map(Secret::version).collect();
         let (mut old_version, mut new_version) = (0, 0);
         while let Some(source) = sources.pop() {
             let (is_first, data) = (new_version == 0, source.into_value());
+            let explain = |error| progress.explain(error, new_version - old_version, total, "versions were written");
             if is_first && options.overwrite {
-                let change = self.replace_newest(to, Purpose::Write, |_| Ok(data.clone())).await?;
+                let change = self.replace_newest(to, Purpose::Write, |_| Ok(data.clone())).await.map_err(explain)?;
                 (old_version, new_version) = (change.old_version, change.new_version);
+                progress.advance();
                 continue;
             }
-            let base = Observation { version: new_version, ..Observation::default() };
-            let written = self.write(Address::of(to), &data, Some(base)).await;
+            let base = Observation { version: new_version, is_assumed: is_first, ..Observation::default() };
+            let written = self.write(Address::of(to), &data, Some(base)).await.map_err(explain);
             let written = written.map_err(|error| match error.code() {
                 _ if !is_first => error.about(format!("{to}, which has the older copies up to version {new_version}")),
                 Code::CasConflict => error.because("the destination already has versions; overwrite adds one"),
                 _ => error,
             })?;
             new_version = written.version();
+            progress.advance();
         }
         let copied = Copied { source_version, old_version, new_version, created, older };
         if options.all_versions {
@@ -345,10 +353,18 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Appends the readable older versions to `sources`, newest first.
-    async fn read_older(&self, at: Address<'_>, sources: &mut Vec<Secret>) -> Result<()> {
+    async fn read_older(
+        &self,
+        at: Address<'_>,
+        sources: &mut Vec<Secret>,
+        progress: &mut Progress<'_, H>,
+    ) -> Result<()> {
         let newest = sources.first().map_or(0, Secret::version);
         for version in (1..newest).rev() {
-            match self.version_at_leader(at, Some(version)).await? {
+            let held = self.version_at_leader(at, Some(version)).await;
+            let held = held.map_err(|error| progress.explain(error, newest - version, newest, "versions were read"))?;
+            progress.advance();
+            match held {
                 VersionState::Data(secret) => sources.push(secret),
                 VersionState::Deleted { .. } | VersionState::Destroyed { .. } => {}
                 // This version was pruned, and so were all earlier ones.

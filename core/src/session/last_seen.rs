@@ -42,7 +42,7 @@ pub(crate) struct LastSeen {
 impl LastSeen {
     /// Returns `true` if a response for the newest version, or for the version `pin`, is no older than this state.
     pub fn admits(&self, observed: &Observation, pin: Option<u64>) -> bool {
-        let Observation { version, created, gone } = *observed;
+        let Observation { version, created, gone, .. } = *observed;
         if self.is_uncertain {
             return false;
         }
@@ -64,7 +64,7 @@ impl LastSeen {
     }
 
     fn add(&mut self, observed: &Observation) {
-        let Observation { version, created, gone } = *observed;
+        let Observation { version, created, gone, .. } = *observed;
         if version >= self.version {
             self.version = version;
             self.created = created;
@@ -192,7 +192,7 @@ impl SeenVersions {
             }
             return None;
         }
-        let Observation { version, created, gone } = *observed;
+        let Observation { version, created, gone, .. } = *observed;
         let is_less = pin.is_none() && version < last.version;
         let is_another = version > 0 && version == last.version && last.created.is_some() && created != last.created;
         let is_recreated = is_less || is_another;

@@ -18,6 +18,7 @@ mod keep;
 mod kv1;
 mod kv2;
 mod kv2_lists;
+mod large_calls;
 mod login_backoff;
 mod login_from;
 mod login_outage;

@@ -117,6 +117,18 @@ fn copy_with_lost_response_is_written_once() {
 }
 
 #[test]
+fn move_with_lost_response_does_not_take_an_earlier_copy_for_its_own() {
+    let mut is_lost = true;
+    let world = world(3, move |seen| match seen.method {
+        Method::Get => secret(1),
+        _ if std::mem::take(&mut is_lost) => Reply::Fail(FailureKind::AfterSend),
+        _ => errors(400, MISMATCH),
+    });
+    assert_eq!(code(world.run(client(&world).move_to(FROM, TO, false))), Code::Indeterminate);
+    assert_eq!(sent(&world), [COPY; 2], "the source isn't deleted");
+}
+
+#[test]
 fn overwriting_copy_uses_cas_and_restarts_after_concurrent_write() {
     let mut newest = 7;
     let world = World::wrapping(move |seen| match (seen.method, newest) {

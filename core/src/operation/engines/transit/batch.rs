@@ -1,5 +1,6 @@
 //! Transit batches, with one result per item.
 
+use futures_util::stream::{FuturesOrdered, StreamExt};
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
@@ -10,7 +11,9 @@ use crate::call::{RequestSpec, ServerResponse};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::http::Response;
+use crate::operation::Operation;
 use crate::operation::engines::parse;
+use crate::operation::progress::Progress;
 use crate::secret::{SecretValue, from_json, json_object};
 
 /// The maximum number of items in a batch.
@@ -20,8 +23,12 @@ pub const MAX_BATCH: usize = 100_000;
 const ITEMS_PER_REQUEST: usize = 100;
 const BYTES_PER_REQUEST: usize = 4 * 1024 * 1024;
 
+/// How many requests of one batch are in flight, unless `max_concurrent` is lower. Browsers and Workers allow six
+/// connections.
+const CONCURRENT_REQUESTS: usize = 4;
+
 /// Each batch method returns one result per item, in order, so a bad item doesn't affect the others. A long batch is
-/// split into several requests, which share one deadline. A Secrets API offers no batches.
+/// split into several requests, which overlap and share one deadline. A Secrets API offers no batches.
 impl<H: Host> Transit<'_, H> {
     /// Encrypts several plaintexts.
     pub async fn encrypt_batch(&self, plaintexts: &[impl AsRef<[u8]>]) -> Result<Vec<Result<String>>> {
@@ -78,37 +85,66 @@ impl<H: Host> Transit<'_, H> {
         self.add_contexts(action, &mut items)?;
         items.iter_mut().for_each(|item| self.add_options(action, item, |option| option.is_per_item));
         let (name, uri) = (action.operation_name(), self.uri.to_string());
-        self.client.span(name, &uri).run(self.send_batch(action, &items, parser)).await
+        let work = async {
+            let responses = self.send_batch(action, &items).await?.into_iter().enumerate();
+            Ok(responses.map(|(index, response)| self.item_result(index, response?, parser)).collect())
+        };
+        self.client.span(name, &uri).run(work).await
     }
 
-    /// Sends the items in as few requests as their size allows.
-    async fn send_batch<T>(
+    /// Sends the items in as few requests as their size allows, a few at a time.
+    async fn send_batch(&self, action: EngineAction, items: &[SecretValue]) -> Result<Vec<Result<SecretValue>>> {
+        let operation = self.client.begin();
+        let mut progress = Progress::new(&operation);
+        let mut responses = Vec::with_capacity(items.len());
+        let mut running = FuturesOrdered::new();
+        let mut unsent = items;
+        // The first request runs alone, so that a denial or a request for approval happens only once.
+        let mut concurrency = 1;
+        loop {
+            while running.len() < concurrency && !unsent.is_empty() {
+                let chunk = next_chunk(unsent, ITEMS_PER_REQUEST);
+                unsent = unsent.get(chunk.len()..).unwrap_or_default();
+                running.push_back(self.send_chunk(&operation, action, chunk));
+            }
+            match running.next().await {
+                Some(Ok(chunk)) => responses.extend(chunk),
+                Some(Err(error)) => {
+                    return Err(progress.explain(error, responses.len() as u64, items.len() as u64, "items"));
+                }
+                None => return Ok(responses),
+            }
+            progress.advance();
+            concurrency = CONCURRENT_REQUESTS.min(self.client.settings.max_concurrent());
+        }
+    }
+
+    /// Sends items that fit into one request, and returns the response to each.
+    async fn send_chunk(
         &self,
+        operation: &Operation<'_, H>,
         action: EngineAction,
         items: &[SecretValue],
-        parser: ResultParser<T>,
-    ) -> Result<Vec<Result<T>>> {
-        let operation = self.client.begin();
-        let mut results = Vec::with_capacity(items.len());
+    ) -> Result<Vec<Result<SecretValue>>> {
+        let mut responses = Vec::with_capacity(items.len());
         let mut limit = ITEMS_PER_REQUEST;
-        while let Some(rest) = items.get(results.len()..).filter(|rest| !rest.is_empty()) {
-            let chunk = next_chunk(rest, limit);
-            let call = action.call(&self.uri, &self.batch_body(action, chunk), batch_response)?;
+        while let Some(rest) = items.get(responses.len()..).filter(|rest| !rest.is_empty()) {
+            let part = next_chunk(rest, limit);
+            let call = action.call(&self.uri, &self.batch_body(action, part), batch_response)?;
             match operation.run_on_engine(call).await {
                 // `rewrap` gives up at a damaged RSA ciphertext, so halve the request until that item is alone.
-                Err(error) if action == Rewrap && is_about_one_item(&error) => match chunk.len() {
-                    1 => results.push(Err(error)),
+                Err(error) if action == Rewrap && is_about_one_item(&error) => match part.len() {
+                    1 => responses.push(Err(error)),
                     length => limit = length / 2,
                 },
                 document => {
-                    for response in parse(&self.uri, document?, |document| item_responses(document, chunk.len()))? {
-                        results.push(self.item_result(results.len(), response, parser));
-                    }
+                    let parsed = parse(&self.uri, document?, |document| item_responses(document, part.len()))?;
+                    responses.extend(parsed.into_iter().map(Ok));
                     limit = (limit * 2).min(ITEMS_PER_REQUEST);
                 }
             }
         }
-        Ok(results)
+        Ok(responses)
     }
 
     fn add_contexts(&self, action: EngineAction, items: &mut [SecretValue]) -> Result<()> {
