@@ -2,6 +2,7 @@
 
 import re
 import shutil
+import time
 
 import built
 import downloads
@@ -133,6 +134,16 @@ def simulation_short(part: Part) -> None:
     command = [built.program("simulation"), "--seeds", "20"]
     for title, options in {"simulation": [], "kept credentials": ["--leases"]}.items():
         part.check(title, [*command, *options], expect=says("20 seeds, 0 violations"))
+
+
+def simulation_long(part: Part) -> None:
+    """50,000 runs on a simulated cluster, and as many with kept credentials, with seeds that change each day"""
+    count = 50_000
+    first = int(time.strftime("%Y%m%d", time.gmtime())) * 100_000
+    command = ["cargo", "run", "--release", "--locked", "-p", "simulation", "--", "--survey"]
+    command += [f"--first-seed={first}", f"--seeds={count}"]
+    for title, options in {"simulation": [], "kept credentials": ["--leases"]}.items():
+        part.check(title, [*command, *options], expect=says(f"{count} seeds, 0 violations"), timeout=2 * built.LIMIT)
 
 
 def simulation(part: Part) -> None:
