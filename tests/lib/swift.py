@@ -16,7 +16,7 @@ from pathlib import Path
 import built
 import downloads
 import tools
-from children import ROOT, CannotRun, run
+from children import ROOT, CannotRun, output, run
 
 FOLDER = ROOT / "target" / "swift"
 PACKAGE = FOLDER / "baokit"
@@ -25,6 +25,8 @@ SCRATCH = FOLDER / "build"
 # Has Swift 6.0.3.
 DEBIAN = "trixie"
 DEBIAN_PACKAGES = "swiftlang,swiftlang-dev,libc6-dev,libstdc++-14-dev,dash,coreutils,openssl"
+# swift-format is part of the toolchain, and its findings change between versions.
+FORMAT_VERSION = "6.0.3"
 CA_BUNDLE = "/etc/ssl/certs/ca-certificates.crt"
 LIMIT = 900
 # Arguments: pairs of a source and its mount point, `--`, and the command.
@@ -45,7 +47,8 @@ def toolchain() -> Path | None:
             shutil.rmtree(work, ignore_errors=True)
             # Only unpack: that runs no package scripts, needs no root, and takes a third of an installation's time.
             unpack = ["mmdebstrap", "--mode=chrootless", "--variant=extract", f"--include={DEBIAN_PACKAGES}"]
-            _require("installing Swift", [*unpack, DEBIAN, work])
+            if run([*unpack, DEBIAN, work], timeout=downloads.INSTALL_LIMIT)[0] != 0:
+                raise CannotRun("installing Swift failed")
             work.rename(root)
     return root
 
@@ -61,6 +64,16 @@ def command(*words: str | Path, ca: Path | None = None) -> list[str]:
         return line
     user = [] if os.geteuid() == 0 else ["--map-root-user"]
     return ["unshare", "--mount", *user, "sh", "-c", _MOUNT, "sh", *mounts, "--", *line]
+
+
+def formatter() -> list[str]:
+    """Returns the command line of the pinned swift-format: the toolchain's, or else that of Swift's official image."""
+    if f"Swift version {FORMAT_VERSION} " in output(command("swiftc", "--version")):
+        return command("swift", "format")
+    if not shutil.which("docker"):
+        raise CannotRun(f"the lint needs the swift-format of Swift {FORMAT_VERSION}: install that version, or Docker")
+    checkout = [f"--volume={ROOT}:{ROOT}:ro", f"--workdir={ROOT}"]
+    return ["docker", "run", "--rm", "--network=none", *checkout, f"swift:{FORMAT_VERSION}", "swift", "format"]
 
 
 def mobile_library() -> Path:
