@@ -1,6 +1,6 @@
 // What the module asks of the platform: one request, timers, both clocks, randomness. Nothing is decided here.
 //
-// The module has no loop of its own: `run` polls its tasks, and each `Effect` wakes the task that
+// The module has no loop of its own: `run` polls its tasks, and each `Effect` wakes the future that
 // waits for it.
 
 import { isNode, isWorker, sendWithFetch } from "./exchange.js";
@@ -33,32 +33,42 @@ export function fingerprintKey(buffer) {
   buffer.set(key);
 }
 
+/** The kinds of effects. A change is a request that may modify the server's state, and a query is any other request or function call. */
+const [TIMER, QUERY, CHANGE] = ["timer", "query", "change"];
+
 /** What a task waits for. It settles once, through the platform or through `end`. */
 class Effect {
   #outcome;
   #task;
+  #wake;
   #stop;
-  #isChange;
+  #kind;
 
-  constructor(start, isChange = false) {
-    this.#isChange = isChange;
+  constructor(kind, start) {
+    this.#kind = kind;
     this.#stop = start((outcome) => this.#settle(outcome));
   }
 
   #settle(outcome) {
     if (this.#outcome) return;
     this.#outcome = outcome;
-    tasks.get(this.#task)?.settled(outcome, this.#isChange);
-    wake(this.#task);
+    this.#task?.settled(outcome, this.#kind === CHANGE);
+    // `settled` may have dropped the task, and with it the function.
+    this.#wake?.();
   }
 
-  poll(task) {
-    this.#task = task;
+  poll(number, wake) {
+    if (!this.#task) {
+      this.#task = tasks.get(number);
+      this.#task.effects[this.#kind] += 1;
+    }
+    this.#wake = wake;
     return this.#outcome;
   }
 
   end() {
-    this.#task = undefined;
+    if (this.#task) this.#task.effects[this.#kind] -= 1;
+    this.#task = this.#wake = undefined;
     if (this.#outcome) return;
     this.#outcome = {};
     try {
@@ -72,8 +82,30 @@ class Effect {
 /** Whether a background task is being polled. */
 let inBackground = false;
 
+/**
+ * On Workers, the timers that the current poll has started, by duration. Sleeps share them, because a request may have only 10,000,
+ * which the largest `readMany` would exceed.
+ */
+let sharedTimers;
+
+/** Calls `settle` after `milliseconds`. Returns a function that cancels this. */
+function joinTimer(milliseconds, settle) {
+  let shared = sharedTimers.get(milliseconds);
+  if (!shared?.sleepers.size) {
+    const sleepers = new Set();
+    shared = { sleepers, timer: setTimeout(() => sleepers.forEach((each) => each({})), milliseconds) };
+    sharedTimers.set(milliseconds, shared);
+  }
+  shared.sleepers.add(settle);
+  return () => {
+    shared.sleepers.delete(settle);
+    if (!shared.sleepers.size) clearTimeout(shared.timer);
+  };
+}
+
 export function sleep(milliseconds) {
-  return new Effect((settle) => {
+  return new Effect(TIMER, (settle) => {
+    if (sharedTimers) return joinTimer(Math.ceil(milliseconds), settle);
     const timer = setTimeout(settle, Math.ceil(milliseconds), {});
     // In Deno, a timer may be a number.
     if (inBackground) timer.unref ? timer.unref() : globalThis.Deno?.unrefTimer(timer);
@@ -94,7 +126,7 @@ function withCause(error, token) {
 
 /** Calls a function, such as the one that returns the token. The outcome is `{ value }` or `{ failure, reason }`. */
 export function obtain(token) {
-  return new Effect((settle) => {
+  return new Effect(QUERY, (settle) => {
     const returned = (value) => settle({ value });
     let isAbandoned = false;
     const failed = (cause) => {
@@ -117,6 +149,9 @@ export function wrapTracedRequests(around) {
   aroundTraced = around;
 }
 
+/** The target of a login, which is safe to repeat. */
+const LOGIN = /\/v1\/auth\/.+\/login(\/|$)/;
+
 /**
  * Sends a request to `address`, whose path and query are `target`. `transport` is a `NodeTransport`, a `fetch` function, or
  * undefined for the global one. exchange.js describes the request and its outcome.
@@ -127,13 +162,19 @@ export function send(transport, method, address, target, headers, body, limit) {
   if (isNode && typeof transport !== "function" && !has("user-agent")) headers.push(["user-agent", "baokit"]);
   // Drop the body of a GET or HEAD request: `fetch` rejects it, and OpenBao ignores it. Copy any other out of the module's memory.
   const content = method === "GET" || method === "HEAD" ? undefined : body?.slice();
-  return new Effect((settle) => {
+  const isLogin = !has("x-vault-token") && LOGIN.test(target);
+  return new Effect(method === "GET" || isLogin ? QUERY : CHANGE, (settle) => {
     const url = parseUnchanged(address, target);
     if (!url) return settle({ failure: "before-send", reason: "the runtime's URL parser changes this path" });
     const request = { method, url, headers, body: content, limit };
     const start = () => (typeof transport === "object" ? transport.send(request, settle) : sendWithFetch(transport, request, settle));
     return has("traceparent") ? aroundTraced(start) : start();
-  }, method !== "GET");
+  });
+}
+
+/** Closes the connections that only the client with this transport uses. */
+export function disconnect(transport) {
+  if (typeof transport === "object") transport.close();
 }
 
 /** Parses a URL. Returns `undefined` if that fails or changes its path, which would address a different secret. */
@@ -169,14 +210,28 @@ export function wake(number) {
  * Where each request lives in a context of its own, what a task waits for ends with its request, and nothing would wake the
  * task any more. So each shows by a timer that it lives, and one that lags behind the others is dropped: they take over what it
  * did for all. A round ends when a task shows itself twice, so that a runtime that is held up loses nobody.
+ *
+ * A task also lags while its Durable Object runs `blockConcurrencyWhile`, and there is no way to tell. So it is dropped early only
+ * if another task may be waiting for it. If its timer fires again after that, its promise is rejected.
  */
 const BEAT = 40;
+/** How many rounds a task may lag while another is waiting, and otherwise. Workers allow `blockConcurrencyWhile` 30 seconds. */
+const [SHORT_LAG, LONG_LAG] = [2, 35_000 / BEAT];
 let round = 0;
+/** Whether a task had nothing but timers in this round. That is how it waits for another's login or read. */
+let isAnyWaiting = false;
 
 function beat(own) {
+  if (own.rejectStalled) {
+    clearInterval(own.timer);
+    return own.rejectStalled();
+  }
+  isAnyWaiting ||= own.effects[QUERY] + own.effects[CHANGE] === 0;
   if (own.round === round) {
     round += 1;
-    for (const task of tasks.values()) if (task.round < round - 2) task.drop();
+    const oldest = round - (isAnyWaiting ? SHORT_LAG : LONG_LAG);
+    isAnyWaiting = false;
+    for (const task of tasks.values()) if (task.round < oldest) task.drop();
   }
   own.round = round;
 }
@@ -251,8 +306,18 @@ export function run(task, signal, token, isBackground = isNextInBackground) {
       reject(outcome.exception);
     };
     const finish = () => {
-      tasks.delete(number);
       clearInterval(own.timer);
+      release();
+    };
+    // Runs in another request's context, which must not settle this promise. The timer stays for that.
+    const drop = () => {
+      if (busy) return;
+      const error = task.stalledError(hasSentChange || own.effects[CHANGE] > 0);
+      own.rejectStalled = () => reject(error);
+      release();
+    };
+    const release = () => {
+      tasks.delete(number);
       unwatch?.();
       try {
         task.free();
@@ -267,8 +332,9 @@ export function run(task, signal, token, isBackground = isNextInBackground) {
       const woken = new Promise((wake) => (own.wake = wake));
       busy = true;
       // One task may start another.
-      const outer = inBackground;
+      const [wasInBackground, outerTimers] = [inBackground, sharedTimers];
       inBackground = isBackground;
+      sharedTimers = isWorker ? new Map() : undefined;
       try {
         result = task.poll(number, PENDING);
       } catch (error) {
@@ -278,7 +344,8 @@ export function run(task, signal, token, isBackground = isNextInBackground) {
         return reject(isThrown ? thrown.exception : withCause(error, token));
       } finally {
         busy = false;
-        inBackground = outer;
+        inBackground = wasInBackground;
+        sharedTimers = outerTimers;
       }
       if (result !== PENDING) {
         finish();
@@ -290,7 +357,9 @@ export function run(task, signal, token, isBackground = isNextInBackground) {
         woken.then(step);
       }
     };
-    const own = { wake: undefined, settled, drop: () => busy || finish(), round, timer: undefined };
+    /** The number of the task's effects of each kind. */
+    const effects = { [TIMER]: 0, [QUERY]: 0, [CHANGE]: 0 };
+    const own = { wake: undefined, settled, drop, rejectStalled: undefined, effects, round, timer: undefined };
     if (!wakesAcrossTasks()) own.timer = setInterval(beat, BEAT, own);
     tasks.set(number, own);
     const unwatch = signal ? onAbort(signal, abort) : undefined;

@@ -16,6 +16,17 @@ after(stop);
 const connect = (options) => new Client({ url, token: "root", allowedMounts: mounts, ...options });
 for (const [method, path, body] of setup) await connect().request(method, path, body ?? undefined);
 
+for (const count of [31, 300]) {
+  test(`references to ${count} secrets are resolved`, { timeout: 120_000 }, async () => {
+    const client = connect();
+    const names = Array.from({ length: count }, (_, index) => `many-${index}`);
+    await Promise.all(names.map((name) => client.write(`openbao+kv2://secret/${name}`, { name })));
+    const settings = Object.fromEntries(names.map((name) => [name, `openbao+kv2://secret/${name}#name`]));
+    await resolveReferences(settings, { client });
+    assert.deepEqual(Object.values(settings), names);
+  });
+}
+
 for (const shared of cases) {
   test(shared.name, async (t) => {
     const warn = t.mock.method(console, "warn", () => {});

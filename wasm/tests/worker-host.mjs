@@ -32,8 +32,11 @@ const NODE_BUNDLE = {
   },
 };
 
-/** @param {string} entry The Worker's source. */
-export async function serveWorker(entry, { hasNodeApis = false } = {}) {
+/**
+ * @param {string} entry The Worker's source.
+ * @param {{ hasNodeApis?: boolean, durableObject?: string }} options `durableObject` names a class, which is bound as `OBJECTS`.
+ */
+export async function serveWorker(entry, { hasNodeApis = false, durableObject } = {}) {
   const folder = mkdtempSync(join(tmpdir(), "baokit-workerd-"));
   await tools("esbuild").build({
     entryPoints: [entry], bundle: true, format: "esm", outdir: folder, conditions: ["workerd", "worker", "browser"],
@@ -41,12 +44,16 @@ export async function serveWorker(entry, { hasNodeApis = false } = {}) {
   });
   const modules = readdirSync(folder).map((file) =>
     file.endsWith(".wasm") ? `(name = "./${file}", wasm = embed "${file}")` : `(name = "${file}", esModule = embed "${file}")`);
+  const objects = `,
+      durableObjectNamespaces = [(className = "${durableObject}", uniqueKey = "test")],
+      durableObjectStorage = (inMemory = void),
+      bindings = [(name = "OBJECTS", durableObjectNamespace = "${durableObject}")]`;
   const port = await freePort();
   writeFileSync(join(folder, "config.capnp"), `
 using Workerd = import "/workerd/workerd.capnp";
 const config :Workerd.Config = (
   services = [
-    (name = "main", worker = (compatibilityDate = "${hasNodeApis ? "2026-10-01" : "2026-01-01"}", modules = [${modules.sort().reverse().join(", ")}])),
+    (name = "main", worker = (compatibilityDate = "${hasNodeApis ? "2026-10-01" : "2026-01-01"}", modules = [${modules.sort().reverse().join(", ")}]${durableObject ? objects : ""})),
     (name = "internet", network = (allow = ["private", "local"])),
   ],
   sockets = [(name = "http", address = "127.0.0.1:${port}", http = (), service = "main")],

@@ -52,6 +52,13 @@ const ROUTES = {
     }
     return versions.join();
   },
+  /** Reads `count` secrets in one call, and returns how many have the right value. */
+  async many({ count }) {
+    const fetch = async (url) => Response.json({ data: { data: { name: url.split("/").pop() }, metadata: { version: 1, created_time: "" } } });
+    const client = new Client({ url: "http://127.0.0.1:8200", token: "root", allowedMounts: ["secret"], fetch, timeout: 120 });
+    const results = await client.readMany(Array.from({ length: Number(count) }, (_, index) => `openbao+kv2://secret/${index}#name`));
+    return `${results.filter(({ value }, index) => value?.exposeString() === `${index}`).length}`;
+  },
   /** The errors of the logins that need Node. */
   async refused({ url }) {
     const logins = [{ identity: "gcp", identityAudience: "bao", identityUrl: url, authRole: "app" }, { roleId: "role", secretIdFile: "/secret" }];

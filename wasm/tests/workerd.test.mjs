@@ -64,6 +64,12 @@ test("a secret is watched", async (t) => {
   assert.equal(await ask("watch", { url }), "1,2");
 });
 
+for (const count of [31, 10_000]) {
+  test(`readMany reads ${count} secrets`, async () => {
+    assert.equal(await ask("many", { count }, AbortSignal.timeout(150_000)), `${count}`);
+  });
+}
+
 test("an abort leaves no request running", async (t) => {
   const silent = await silentServer();
   t.after(silent.stop);

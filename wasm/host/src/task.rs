@@ -6,10 +6,14 @@
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::Pin;
+use std::rc::Rc;
 use std::sync::Arc;
-use std::task::{Context, Poll, Wake};
+use std::task::{Context, Poll, Wake, Waker};
 
+use baokit_core::{Code, Error};
 use wasm_bindgen::prelude::*;
+
+use crate::values::js_error;
 
 /// The value that an operation returns to JavaScript, or the exception that it throws.
 pub type Promise = Result<JsValue, JsValue>;
@@ -29,11 +33,11 @@ extern "C" {
     /// A pending request, timer or function call.
     pub type Effect;
 
-    /// Returns the outcome if it is ready. Otherwise, registers `task` to be woken.
+    /// Returns the outcome if it is ready. Otherwise, the effect belongs to `task`, and calls `wake` when it settles.
     #[wasm_bindgen(method)]
-    fn poll(this: &Effect, task: u32) -> Option<Outcome>;
+    fn poll(this: &Effect, task: u32, wake: &Closure<dyn Fn()>) -> Option<Outcome>;
 
-    /// Cancels the effect.
+    /// Cancels the effect, which then no longer calls `wake`.
     #[wasm_bindgen(method)]
     fn end(this: &Effect);
 
@@ -104,6 +108,15 @@ impl RawTask {
             Poll::Pending => Ok(pending),
         }
     }
+
+    /// Returns the error of an operation that is dropped because its request seemed to have ended.
+    #[wasm_bindgen(js_name = stalledError)]
+    pub fn stalled_error(&self, may_have_changed: bool) -> JsValue {
+        let code = if may_have_changed { Code::Indeterminate } else { Code::DeadlineExceeded };
+        let reason = "the runtime suspended it, as blockConcurrencyWhile does, and it was cancelled so that other \
+                      calls could continue";
+        js_error(Error::new(code).about("the call").because(reason))
+    }
 }
 
 /// Cancels the effect when it is dropped.
@@ -117,10 +130,15 @@ impl Drop for CancelOnDrop {
 
 /// Awaits the outcome of an effect.
 pub(crate) async fn outcome_of(effect: Effect) -> Outcome {
+    // Waking the task isn't enough: a combinator such as `FuturesUnordered` polls only the futures whose own waker fired.
+    let waker = Rc::new(Cell::new(None::<Waker>));
+    let latest = Rc::clone(&waker);
+    let wake = Closure::<dyn Fn()>::new(move || latest.take().into_iter().for_each(Waker::wake));
+    // Declared after `wake`, so that the effect is cancelled before the closure is freed.
     let running = CancelOnDrop(effect);
-    poll_fn(|_| match running.0.poll(CURRENT.get()) {
-        Some(outcome) => Poll::Ready(outcome),
-        None => Poll::Pending,
+    poll_fn(|context| {
+        waker.set(Some(context.waker().clone()));
+        running.0.poll(CURRENT.get(), &wake).map_or(Poll::Pending, Poll::Ready)
     })
     .await
 }
