@@ -11,10 +11,20 @@ export const loadBuiltin = isNode ? /** @type {any} */ (globalThis).process.getB
 /** Sends requests on the connections of an agent. */
 export class NodeTransport {
   #open;
+  #ownAgents;
 
-  /** @param {(options: { protocol: string }) => any} open Chooses the agent, and creates the `http.ClientRequest`. */
-  constructor(open) {
+  /**
+   * @param {(options: { protocol: string }) => any} open Chooses the agent, and creates the `http.ClientRequest`.
+   * @param {() => any[]} ownAgents Returns the agents that belong to one client.
+   */
+  constructor(open, ownAgents = () => []) {
     this.#open = open;
+    this.#ownAgents = ownAgents;
+  }
+
+  /** Closes the connections of the client's own agents. */
+  close() {
+    for (const agent of this.#ownAgents()) closeWhenIdle(agent);
   }
 
   /**
@@ -155,7 +165,7 @@ function watchConnect(socket) {
 /**
  * Creates an agent that keeps connections for their `idleTime`. The client's `maxConcurrent` limits their number.
  * @param {any} module `node:http` or `node:https`. @param {object} [options]
- * @param {number} longest Limits the idle time. The default is short, because an agent's connections outlive its client.
+ * @param {number} longest Limits the idle time. The default is short, because a client may never be closed.
  */
 export function createAgent(module, options, longest = IDLE_TIME) {
   const agent = new module.Agent({ keepAlive: true, maxFreeSockets: Number.POSITIVE_INFINITY, ...options });
@@ -170,6 +180,15 @@ export function createAgent(module, options, longest = IDLE_TIME) {
     return true;
   };
   return agent;
+}
+
+/**
+ * Closes an agent's idle connections, and the others after their responses. `agent.destroy` would also end the requests in flight.
+ * @param {any} agent
+ */
+function closeWhenIdle(agent) {
+  agent.keepSocketAlive = () => false;
+  for (const socket of Object.values(agent.freeSockets).flat()) socket.destroy();
 }
 
 /** @type {NodeTransport | undefined} */

@@ -101,7 +101,7 @@ export function connected(ca, certificate, key, servername, rejectUnauthorized) 
   };
   let agent = connect();
   const plainAgent = createAgent(http);
-  return new NodeTransport((options) => {
+  const open = (/** @type {{ protocol: string }} */ options) => {
     if (options.protocol === "http:") return http.request({ ...options, agent: plainAgent });
     const now = combinedStamp(own);
     if (now !== clientStamp) {
@@ -110,5 +110,6 @@ export function connected(ca, certificate, key, servername, rejectUnauthorized) 
       agent = connect();
     }
     return https.request({ ...options, agent });
-  });
+  };
+  return new NodeTransport(open, () => [agent, plainAgent]);
 }

@@ -89,10 +89,11 @@ impl Client {
         to_js(&parts_of_prefix(admitted.prefix()))
     }
 
-    /// Wipes the token and the credential.
+    /// Wipes the token and the credential, and closes the client's own connections.
     #[wasm_bindgen(skip_typescript)]
     pub fn close(&self) {
         self.0.close();
+        self.0.host().disconnect();
     }
 
     /// Returns the KVv2 engine at `mount`.

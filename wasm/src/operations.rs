@@ -262,13 +262,21 @@ impl Client {
     /// Revokes the client's own token, and closes the client.
     #[wasm_bindgen(js_name = revokeSelf, unchecked_return_type = "Promise<void>")]
     pub fn revoke_self(&self, options: Option<CallOptions>) -> Promise {
-        self.run(options, |core| async move { js_result(core.revoke_self().await) })
+        self.run(options, |core| async move {
+            let result = core.revoke_self().await;
+            core.host().disconnect();
+            js_result(result)
+        })
     }
 
     /// Revokes the token if it came from a login, then closes the client. A token that was passed in stays valid.
     #[wasm_bindgen(js_name = logOut, unchecked_return_type = "Promise<void>")]
     pub fn log_out(&self, options: Option<CallOptions>) -> Promise {
-        self.run(options, |core| async move { js_result(core.log_out().await) })
+        self.run(options, |core| async move {
+            let result = core.log_out().await;
+            core.host().disconnect();
+            js_result(result)
+        })
     }
 }
 

@@ -1,8 +1,10 @@
-// Tests that a write succeeds, and is sent once, after the server has closed the idle connection.
+// Tests that a write succeeds, and is sent once, after the server has closed the idle connection, and that closing
+// a client closes its own connections.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
+import { Agent, createServer } from "node:https";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Worker } from "node:worker_threads";
@@ -36,6 +38,45 @@ for (const [transport, pem] of Object.entries(TRANSPORTS)) {
     });
   }
 }
+
+/** Starts a server that leaves responding to the test, and returns it with a client that has its own connections. */
+async function serverAndClient(t) {
+  const server = createServer({ key: KEY_AND_CERTIFICATE, cert: KEY_AND_CERTIFICATE, keepAliveTimeout: 60_000 });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => server.close().closeAllConnections());
+  const caPem = KEY_AND_CERTIFICATE.slice(KEY_AND_CERTIFICATE.indexOf("-----BEGIN CERTIFICATE"));
+  return { server, client: new Client({ url: `https://127.0.0.1:${server.address().port}`, token: "token", caPem }) };
+}
+
+/** Records the client's sockets. Their state shows what `close` did, whereas the server can't tell that from the idle timeout. */
+function clientSockets(t) {
+  const connect = t.mock.method(Agent.prototype, "createConnection");
+  return () => connect.mock.calls.map((call) => call.result);
+}
+
+for (const method of ["close", "logOut", "revokeSelf"]) {
+  test(`${method} closes the client's idle connection`, async (t) => {
+    const sockets = clientSockets(t);
+    const { server, client } = await serverAndClient(t);
+    server.on("request", (_, response) => response.writeHead(204).end());
+    await client.request("GET", "sys/mounts");
+    await client[method]();
+    await sleep(20);
+    assert.deepEqual(new Set(sockets().map((socket) => socket.destroyed)), new Set([true]));
+  });
+}
+
+test("a request in flight completes before its connection closes", async (t) => {
+  const sockets = clientSockets(t);
+  const { server, client } = await serverAndClient(t);
+  server.on("request", (_, response) => {
+    client.close();
+    response.setHeader("Content-Type", "application/json").end('{"data":1}');
+  });
+  assert.deepEqual((await client.request("GET", "sys/mounts")).expose(), { data: 1 });
+  await sleep(20);
+  assert.deepEqual(new Set(sockets().map((socket) => socket.destroyed)), new Set([true]));
+});
 
 test("a call that is aborted before its connection is checked sends nothing", async (t) => {
   const fetch = t.mock.fn(async (url) => Object.defineProperty(new Response("{}"), "url", { value: url }));

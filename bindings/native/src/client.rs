@@ -1,5 +1,5 @@
 //! The Rust client, which runs the core client on the native host. This module has its constructors and the methods
-//! whose signatures differ from the core's, except for `watch`, which is in [`crate::watch`].
+//! that differ from the core's, except for `watch`, which is in [`crate::watch`].
 
 mod send;
 
@@ -315,6 +315,45 @@ impl Client {
     /// ```
     pub fn send(&self, method: impl Into<String>, path: impl Into<String>) -> Request {
         Request { client: self.clone(), request: ApiRequest::new(method, path) }
+    }
+
+    /// Closes the client and its connections, and wipes its token and credential. Later operations of all its clones
+    /// fail with [`ClientClosed`](crate::Code::ClientClosed). [`baokit_core::Client::close`] describes what happens to
+    /// operations in flight; the connections stay open until their requests end.
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let server = baokit_devserver::DevServer::start().await?;
+    /// # let client = baokit::Client::builder().url(server.url()).token(server.root_token()).build()?;
+    /// client.close();
+    /// assert_eq!(client.lookup_self().await.unwrap_err().code(), baokit::Code::ClientClosed);
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn close(&self) {
+        self.core().close();
+        self.host().disconnect();
+    }
+
+    /// Revokes the client's token, if it has one, and closes the client like [`Client::close`].
+    ///
+    /// # Errors
+    /// Those of [`baokit_core::Client::revoke_self`]. The client is closed anyway.
+    pub async fn revoke_self(&self) -> Result<()> {
+        let result = self.core().revoke_self().await;
+        self.host().disconnect();
+        result
+    }
+
+    /// Closes the client like [`Client::close`], and first revokes the token if it came from a login.
+    ///
+    /// # Errors
+    /// Those of [`baokit_core::Client::log_out`]. The client is closed anyway.
+    pub async fn log_out(&self) -> Result<()> {
+        let result = self.core().log_out().await;
+        self.host().disconnect();
+        result
     }
 }
 

@@ -7,7 +7,7 @@ mod failure;
 mod identity;
 mod request_log;
 
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use baokit_core::config::{DpopKey, Origin};
@@ -37,7 +37,8 @@ const BODY_CAPACITY: usize = 4 * 1024;
 /// construct it; it is public because it appears in [`Sys`](crate::Sys).
 #[derive(Clone)]
 pub struct NativeHost {
-    clients: Arc<Reloading<HttpClients>>,
+    /// The connection pools, until the client is closed. Each request in flight holds its own reference.
+    clients: Arc<RwLock<Option<Arc<Reloading<HttpClients>>>>>,
     /// The parsed URL of each configured node.
     urls: Arc<[(Origin, Url)]>,
     dpop_key: Option<DpopKey>,
@@ -56,8 +57,20 @@ impl NativeHost {
             }
         };
         let urls = settings.nodes().iter().map(parse).collect::<Result<_>>()?;
-        let (clients, dpop_key) = (Arc::new(HttpClients::of(settings)?), settings.dpop_key().cloned());
-        Ok(Self { clients, urls, dpop_key, logs_sends: false })
+        let clients = Arc::new(RwLock::new(Some(Arc::new(HttpClients::of(settings)?))));
+        Ok(Self { clients, urls, dpop_key: settings.dpop_key().cloned(), logs_sends: false })
+    }
+
+    /// Closes the connections as soon as no request is in flight. Later requests fail.
+    pub(crate) fn disconnect(&self) {
+        let clients = self.clients.write().unwrap_or_else(PoisonError::into_inner).take();
+        // Dropped after the lock is released: the HTTP libraries may log, and the application's logger may block.
+        drop(clients);
+    }
+
+    fn clients(&self) -> Result<Arc<HttpClients>, Failure> {
+        let clients = self.clients.read().unwrap_or_else(PoisonError::into_inner).clone();
+        Ok(clients.ok_or_else(|| unsendable("the client is closed"))?.current())
     }
 
     /// Logs each request in [`Host::send`], for requests that no client sends.
@@ -101,7 +114,7 @@ impl NativeHost {
     /// Sends the request once. Streams a successful download into its sink, and buffers any other response body.
     async fn send_once(&self, request: &Request) -> Result<Response, Failure> {
         require_runtime()?;
-        let clients = self.clients.current();
+        let clients = self.clients()?;
         let (client, server_name) = clients.for_node(request.node());
         let mut outgoing = to_reqwest(request, self.url(request)?, server_name)?;
         if let Some(Transfer::Upload(source)) = request.transfer() {

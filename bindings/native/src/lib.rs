@@ -158,7 +158,6 @@
 //! request. Logs never contain a token, a header or a body. [`observe::Tracing`] adds spans.
 //!
 //! [`Client::cache_metrics`]: baokit_core::Client::cache_metrics
-//! [`Client::close`]: baokit_core::Client::close
 //! [`Client::copy`]: baokit_core::Client::copy
 //! [`Client::copy_with`]: baokit_core::Client::copy_with
 //! [`Client::delete`]: baokit_core::Client::delete
@@ -172,7 +171,6 @@
 //! [`Client::read_uri`]: baokit_core::Client::read_uri
 //! [`Client::read_with`]: baokit_core::Client::read_with
 //! [`Client::renew_self`]: baokit_core::Client::renew_self
-//! [`Client::revoke_self`]: baokit_core::Client::revoke_self
 //! [`Client::rotate`]: baokit_core::Client::rotate
 //! [`Client::rotate_applied`]: baokit_core::Client::rotate_applied
 //! [`Client::rotate_with`]: baokit_core::Client::rotate_with

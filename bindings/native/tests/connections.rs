@@ -1,5 +1,5 @@
 //! Tests path prefixes, proxies, TLS server names and CA directories; the errors for a wrong protocol or a missing
-//! runtime; and request logging.
+//! runtime; request logging; and that closing a client closes its connections.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -27,6 +27,61 @@ async fn node_url_can_have_path_prefix() {
     let client = builder(&format!("{}/apps/openbao/", server.url)).build().unwrap();
     client.read("openbao+kv2://secret/a%20b?version=1").await.unwrap();
     assert!(server.seen()[0].starts_with("GET /apps/openbao/v1/secret/data/a%20b?version=1 HTTP/1.1\r\n"));
+}
+
+/// Accepts a connection, and receives the start of a request on it.
+async fn accept_request(listener: &TcpListener) -> TcpStream {
+    let (mut stream, _) = listener.accept().await.unwrap();
+    assert!(stream.read(&mut [0; 4096]).await.unwrap() > 0);
+    stream
+}
+
+async fn respond(stream: &mut TcpStream) {
+    let head = "HTTP/1.1 200 OK\r\nContent-Type: application/json";
+    let response = format!("{head}\r\nContent-Length: {}\r\n\r\n{SECRET}", SECRET.len());
+    stream.write_all(response.as_bytes()).await.unwrap();
+}
+
+async fn assert_closed_by_client(mut stream: TcpStream, method: &str) {
+    let end = tokio::time::timeout(Duration::from_secs(20), stream.read_to_end(&mut Vec::new())).await;
+    assert!(end.is_ok(), "the connection is still open after {method}");
+}
+
+#[tokio::test]
+async fn closing_a_client_closes_its_idle_connection() {
+    for method in ["close", "log_out", "revoke_self"] {
+        let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
+        let client = builder(&format!("http://{}", listener.local_addr().unwrap())).build().unwrap();
+        let server = async {
+            let mut stream = accept_request(&listener).await;
+            respond(&mut stream).await;
+            assert_closed_by_client(stream, method).await;
+        };
+        let application = async {
+            let clone = client.timeout(Duration::from_secs(20));
+            if method == "revoke_self" {
+                return clone.revoke_self().await.unwrap();
+            }
+            clone.read(URI).await.unwrap();
+            if method == "log_out" { clone.log_out().await.unwrap() } else { clone.close() }
+        };
+        tokio::join!(server, application);
+        assert_eq!(client.read(URI).await.unwrap_err().code(), Code::ClientClosed);
+    }
+}
+
+#[tokio::test]
+async fn request_in_flight_completes_before_its_connection_closes() {
+    let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
+    let client = builder(&format!("http://{}", listener.local_addr().unwrap())).build().unwrap();
+    let server = async {
+        let mut stream = accept_request(&listener).await;
+        client.close();
+        respond(&mut stream).await;
+        assert_closed_by_client(stream, "close").await;
+    };
+    let ((), response) = tokio::join!(server, client.request("GET", "sys/mounts", None));
+    assert!(response.unwrap().expose()["data"].is_object());
 }
 
 /// Accepts one `CONNECT` and tunnels it to the local `port`, regardless of its target. Returns the request head.

@@ -40,6 +40,8 @@ extern "C" {
         body: Option<&[u8]>,
         limit: usize,
     ) -> Effect;
+    /// Closes the connections of a transport that belongs to one client.
+    fn disconnect(transport: &JsValue);
     /// Copies a response's body into `buffer`, which has its length.
     #[wasm_bindgen(catch, js_name = copyBody)]
     fn copy_body(outcome: &Outcome, buffer: &mut [u8]) -> Result<(), JsValue>;
@@ -114,6 +116,11 @@ impl FetchHost {
     /// Applies the connection settings. Fails if the runtime doesn't support one of them.
     pub fn with_connection_settings(self, settings: &Settings) -> Result<Self, JsValue> {
         Ok(Self { transport: connect(settings, self.transport)?, ..self })
+    }
+
+    /// Closes the client's own connections, each as soon as it is idle. Those that clients share stay open.
+    pub fn disconnect(&self) {
+        disconnect(&self.transport);
     }
 
     /// Sends the request with this body, and reads a response of at most `limit` bytes.
