@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from vector_engines import OPS, Engines
+from vector_engines import MAX_THREADS, OPS, Engines
 
 import baokit
 
@@ -195,7 +195,7 @@ def run_blocking(case, env):
         results = []
         for step in case["steps"]:
             if "parallel" in step:
-                with ThreadPoolExecutor(step["parallel"]) as pool:
+                with ThreadPoolExecutor(MAX_THREADS) as pool:
                     results.append(list(pool.map(lambda step: caught(one, step), [step] * step["parallel"])))
             else:
                 results.append(caught(one, step))

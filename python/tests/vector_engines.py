@@ -1,8 +1,10 @@
-"""The vector ops for engines, kept credentials, `read_many` and `rotate_applied`."""
+"""The vector ops for engines, kept credentials, `read_many`, `watch` and `rotate_applied`."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import asyncio
+from collections.abc import Callable, Iterable
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from inspect import isawaitable
 from types import SimpleNamespace
@@ -13,7 +15,9 @@ from baokit import AsyncClient, BaokitError, Client, Plaintext, SecretValue
 Json = dict[str, Any]
 
 OPS = {"read_many", "rotate_applied", "lease", "renew_lease", "revoke_lease", "issue", "transit", "transit_batch", "keep"}
-OPS |= {"kept_current", "kept_refresh", "kept_change", "kept_close"}
+OPS |= {"kept_current", "kept_refresh", "kept_change", "kept_close", "watch"}
+# The most threads that the blocking runner starts for concurrent calls.
+MAX_THREADS = 500
 
 
 class Engines:
@@ -26,6 +30,9 @@ class Engines:
         self.handles: list[Any] = []
 
     def run(self, step: Json) -> Json:
+        if step["op"] == "watch":
+            with ThreadPoolExecutor(MAX_THREADS) as pool:
+                return first_versions(pool.map(next, self.watches(step)))
         if step["op"] == "kept_change":
             changes = self.handles[step["handle"]].changes()
             return next((fields(it) for it in changes if it.generation >= step["generation"]), {"ended": True})
@@ -36,6 +43,8 @@ class Engines:
             return {**self.failure(error), "calls": calls}
 
     async def run_async(self, step: Json) -> Json:
+        if step["op"] == "watch":
+            return first_versions(await asyncio.gather(*map(anext, self.watches(step))))
         if step["op"] == "kept_change":
             async for value in self.handles[step["handle"]].changes():
                 if value.generation >= step["generation"]:
@@ -47,6 +56,9 @@ class Engines:
             return {**self.result(step, await result if isawaitable(result) else result), "calls": calls}
         except BaokitError as error:
             return {**self.failure(error), "calls": calls}
+
+    def watches(self, step: Json) -> list[Any]:
+        return [self.client.watch(uri) for uri in step["uris"]]
 
     def call(self, step: Json, calls: list[Json]) -> object:
         client, uri = self.client, step.get("uri", "")
@@ -70,7 +82,7 @@ class Engines:
                 if op == "transit":
                     return getattr(key, step["action"])(*arguments(step["item"]))
                 items = [it if len(it) > 1 else it[0] for it in map(arguments, step["items"])]
-                return getattr(key, f"{step['action']}_batch")(items)
+                return getattr(key, f"{step['action']}_batch")(items * step["copies"])
         return getattr(self.handles[step["handle"]], op.removeprefix("kept_"))()
 
     def result(self, step: Json, result: object) -> Json:
@@ -86,6 +98,10 @@ class Engines:
             case "keep":
                 self.handles.append(result)
         return fields(result)
+
+
+def first_versions(changes: Iterable[Any]) -> Json:
+    return {"items": [{"version": change.version} for change in changes]}
 
 
 def fields(result: object) -> Json:

@@ -84,10 +84,13 @@ def new_report(name: str) -> Path:
 
 
 @contextmanager
-def flow_server(part: Part, binding: str) -> Iterator[str]:
-    """Yields the URL of a server for the shared vectors, and afterwards checks that all of them have run and passed."""
+def flow_server(part: Part, binding: str, sizes: str = "large") -> Iterator[str]:
+    """Yields the URL of a server for the shared vectors, and afterwards checks that all of them have run and passed.
+
+    `sizes` selects the flows with large counts: `none`, `large` or `limit`.
+    """
     report = new_report(binding)
-    with listening([built.program("flow-server"), "--face", binding, "--report", report]) as url:
+    with listening([built.program("flow-server"), "--face", binding, "--report", report], {"VECTORS_SIZES": sizes}) as url:
         yield url
     kinds = json.loads(report.read_text())["kinds"].values() if report.exists() else []
     passed, cases = (sum(kind[count] for kind in kinds) for count in ("passed", "cases"))

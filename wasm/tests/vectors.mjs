@@ -114,6 +114,12 @@ const OPERATIONS = {
   close: (client) => nothing(client.close()),
   admit_prefix: (client, step) => nothing(client.admitPrefix(step.uri)),
   read_many: async (client, step) => items(await client.readMany(step.uris), secret),
+  async watch(client, step) {
+    const first = async (uri) => {
+      for await (const { version } of client.watch(uri)) return { version };
+    };
+    return items(await Promise.allSettled(step.uris.map(first)), (it) => it);
+  },
   async rotate_applied(client, { uri, value, failing }) {
     const calls = [];
     const record = (step) => (old, next) => {
@@ -140,7 +146,7 @@ const OPERATIONS = {
   transit: async (client, step) => transitValue(await transitKey(client, step)[step.action](...transitArguments(step.item))),
   async transit_batch(client, step) {
     const inputs = step.items.map(transitArguments).map((it) => (step.action === "verify" ? it : it[0]));
-    return items(await transitKey(client, step)[`${step.action}Batch`](inputs), transitValue);
+    return items(await transitKey(client, step)[`${step.action}Batch`](Array(step.copies).fill(inputs).flat()), transitValue);
   },
   async keep(client, step, handles) {
     return nothing(handles.push(await client.keep(step.uri, { commonName: step.certificate?.common_name, ...certificate(step.certificate) })));

@@ -16,6 +16,7 @@ use baokit::{
 };
 use baokit_core::uri::{ParseOptions, SecretRef};
 use baokit_vectors::Suite;
+use futures_util::future::join_all;
 use serde_json::{Value, json};
 
 use engines::Handles;
@@ -26,12 +27,14 @@ const LANES: usize = 8;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_vector_holds() {
     let suite = std::sync::Arc::new(Suite::load("rust").unwrap());
-    let cases = suite.cases(None);
-    let lanes: Vec<_> = (0..LANES)
+    let cases = std::sync::Arc::new(suite.cases(None));
+    // A case at a limit occupies a thread for so long that the others would miss their deadlines.
+    let count = if std::env::var("VECTORS_SIZES").is_ok_and(|sizes| sizes == "limit") { 1 } else { LANES };
+    let lanes: Vec<_> = (0..count)
         .map(|lane| {
             let (suite, cases) = (suite.clone(), cases.clone());
             tokio::spawn(async move {
-                for case in cases.iter().skip(lane).step_by(LANES) {
+                for case in cases.iter().skip(lane).step_by(count) {
                     let id = case["id"].as_str().unwrap();
                     let outcome = run(&suite, case).await;
                     suite.finish(id, outcome).unwrap();
@@ -236,6 +239,11 @@ async fn call(client: &Client, handles: &Handles, step: &Value) -> Result<Value>
             client.settings().tenant().admit_prefix(prefix).map(|_| json!({}))
         }
         "read_many" => Ok(items(client.read_many(&strings(step, "uris")).await?, |secret| read(&secret))),
+        "watch" => {
+            let first = |uri: String| async move { client.watch(uri)?.next_change().await };
+            let changes = join_all(strings(step, "uris").into_iter().map(first)).await;
+            Ok(items(changes, |change| json!({"version": change.version})))
+        }
         "rotate_applied" => Ok(rotation::rotate_applied(client, step).await),
         _ => engines::call(client, handles, step).await,
     }

@@ -1,10 +1,12 @@
 //! Loads the cases from all vector files, each split into the binding's input and the expected result.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
 use crate::flow::{Call, Exchange, Expectation, File, Flow, Node, Response, Step};
+use crate::sizes::{self, Selection};
 
 /// The kinds of cases, in report order.
 pub(crate) const KINDS: [&str; 6] = ["uri", "pointer", "path", "tenant", "config", "flow"];
@@ -57,6 +59,8 @@ pub(crate) struct Scenario {
     pub nodes: usize,
     pub unreachable: Vec<usize>,
     pub any_order: bool,
+    /// The longest time from the start of the case to its outcome.
+    pub within: Option<Duration>,
     /// The error code with which client creation must fail, or `None` if it must succeed.
     pub refusal: Option<String>,
     pub steps: Vec<Step>,
@@ -72,8 +76,14 @@ impl Case {
     }
 }
 
-/// Loads all cases, or describes the error in a vector file.
-pub(crate) fn load() -> Result<Vec<Case>, String> {
+/// Loads the selected cases, or describes the error in a vector file.
+pub(crate) fn load(selection: Selection) -> Result<Vec<Case>, String> {
+    let mut cases = if selection == Selection::Limit { Vec::new() } else { written_cases()? };
+    cases.extend(flow_cases("sizes", sizes::file(selection)?)?);
+    Ok(cases)
+}
+
+fn written_cases() -> Result<Vec<Case>, String> {
     let mut flows = Vec::new();
     for (file, text) in FLOWS {
         let parsed: File = serde_json::from_str(text).map_err(|error| format!("flows/{file}.json: {error}"))?;
@@ -99,13 +109,18 @@ pub(crate) fn load() -> Result<Vec<Case>, String> {
         }
     }
     for (file, flows) in flows {
-        for (index, raw) in flows.cases.into_iter().enumerate() {
-            let (name, needs) = (raw.name.clone(), raw.needs.clone());
-            let scenario =
-                flow(raw, &flows.defaults.env).map_err(|error| format!("flows/{file}.json: {name}: {error}"))?;
-            let (input, expected) = (object(scenario.input()), Expected::Scenario(scenario));
-            cases.push(Case { id: format!("flow-{file}-{index}"), kind: "flow", name, needs, input, expected });
-        }
+        cases.extend(flow_cases(file, flows)?);
+    }
+    Ok(cases)
+}
+
+fn flow_cases(file: &str, flows: File) -> Result<Vec<Case>, String> {
+    let mut cases = Vec::new();
+    for (index, raw) in flows.cases.into_iter().enumerate() {
+        let (name, needs) = (raw.name.clone(), raw.needs.clone());
+        let scenario = flow(raw, &flows.defaults.env).map_err(|error| format!("{file}.json: {name}: {error}"))?;
+        let (input, expected) = (object(scenario.input()), Expected::Scenario(scenario));
+        cases.push(Case { id: format!("flow-{file}-{index}"), kind: "flow", name, needs, input, expected });
     }
     Ok(cases)
 }
@@ -261,6 +276,7 @@ fn flow(flow: Flow, defaults: &BTreeMap<String, String>) -> Result<Scenario, Str
         nodes: flow.nodes,
         unreachable: flow.unreachable,
         any_order: flow.any_order,
+        within: flow.within.map(Duration::from_secs),
         steps,
         exchanges: flow.exchanges,
         ..Scenario::with(env)
@@ -293,6 +309,7 @@ impl Scenario {
             nodes: 1,
             unreachable: Vec::new(),
             any_order: false,
+            within: None,
             refusal: None,
             steps: Vec::new(),
             exchanges: Vec::new(),

@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 #[serde(deny_unknown_fields)]
 pub(crate) struct File {
     #[serde(rename = "about")]
-    _about: String,
+    pub _about: String,
     pub defaults: Defaults,
     pub cases: Vec<Flow>,
 }
@@ -39,6 +39,8 @@ pub(crate) struct Flow {
     pub any_order: bool,
     #[serde(default)]
     pub needs: Vec<String>,
+    /// The most seconds from the start of the case to its outcome.
+    pub within: Option<u64>,
     pub steps: Vec<Value>,
     #[serde(default)]
     pub exchanges: Vec<Exchange>,
@@ -134,6 +136,9 @@ pub(crate) enum Call {
     ReadMany {
         uris: Vec<String>,
     },
+    Watch {
+        uris: Vec<String>,
+    },
     RotateApplied {
         uri: String,
         value: Value,
@@ -169,6 +174,9 @@ pub(crate) enum Call {
         options: TransitOptions,
         action: String,
         items: Vec<TransitItem>,
+        /// How often the runner repeats `items`, so that a long batch needn't be transferred.
+        #[serde(default = "one")]
+        copies: usize,
     },
     Keep {
         uri: String,
@@ -306,6 +314,9 @@ pub(crate) struct Exchange {
     pub body: Option<Value>,
     #[serde(default)]
     pub times: Times,
+    /// How long to wait before responding, in milliseconds.
+    #[serde(default)]
+    pub delay: u64,
     #[serde(rename = "answer")]
     pub response: Option<Response>,
     pub fault: Option<Fault>,

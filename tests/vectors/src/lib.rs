@@ -10,6 +10,7 @@ mod flow;
 mod http;
 mod play;
 mod script;
+mod sizes;
 mod suite;
 
 pub use suite::{Misuse, Suite};

@@ -3,7 +3,7 @@
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
@@ -26,6 +26,7 @@ const STRANGER: &str = "{stranger}";
 pub(crate) struct MockCluster {
     script: Arc<Shared>,
     tasks: Vec<AbortHandle>,
+    started: Instant,
     /// The unreachable nodes' sockets. They are bound but not listening, so that connections are refused and no other
     /// process takes the port.
     _unreachable: Vec<TcpSocket>,
@@ -72,7 +73,8 @@ impl MockCluster {
             stranger: origin(&stranger)?,
             no_keep_alive: scenario.exchanges.iter().any(|exchange| exchange.fault.is_some()),
         });
-        let mut cluster = Self { script: shared.clone(), tasks: Vec::new(), _unreachable: Vec::new() };
+        let mut cluster =
+            Self { script: shared.clone(), tasks: Vec::new(), started: Instant::now(), _unreachable: Vec::new() };
         for (node, socket) in sockets.into_iter().enumerate() {
             if scenario.unreachable.contains(&node) {
                 cluster._unreachable.push(socket);
@@ -80,6 +82,9 @@ impl MockCluster {
                 cluster.serve(Some(node), socket)?;
             }
         }
+        // macOS doesn't refuse connections to a bound port, but lets them time out.
+        #[cfg(target_os = "macos")]
+        cluster._unreachable.clear();
         cluster.serve(None, stranger)?;
         Ok(cluster)
     }
@@ -98,6 +103,11 @@ impl MockCluster {
     /// Replaces the node placeholders in a setting's value with the nodes' origins.
     pub fn resolve(&self, value: &str) -> String {
         resolve(value, &self.script)
+    }
+
+    /// Returns the time since the case started.
+    pub fn elapsed(&self) -> Duration {
+        self.started.elapsed()
     }
 
     /// Returns the mismatches between expected and received requests.
@@ -153,6 +163,9 @@ async fn handle_connection(stream: TcpStream, node: Option<usize>, shared: Arc<S
 
 /// Sends the exchange's response or injects its fault. Returns the connection if it stays open.
 async fn perform(mut connection: Connection, exchange: &Exchange, shared: &Shared) -> Option<Connection> {
+    if exchange.delay > 0 {
+        tokio::time::sleep(Duration::from_millis(exchange.delay)).await;
+    }
     match exchange.fault {
         Some(Fault::Close) => return None,
         Some(Fault::Reset) => {

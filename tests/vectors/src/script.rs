@@ -8,12 +8,15 @@ use crate::compare::matches;
 use crate::flow::{Exchange, Node};
 use crate::http::Request;
 
+/// How many unexpected and how many missing requests are reported. The first few are enough to diagnose a failure.
+const MAX_PROBLEMS: usize = 8;
+
 /// The expected requests of one flow, and how many of them have arrived.
 #[derive(Debug)]
 pub(crate) struct Script {
     expected: Vec<Expected>,
     any_order: bool,
-    /// The index of the first exchange that can still match, if order matters.
+    /// The index of the first exchange that can still match.
     cursor: usize,
     /// The default token for exchanges that don't specify one.
     token: Option<String>,
@@ -49,19 +52,22 @@ impl Script {
             return Some(exchange);
         }
         self.seen += 1;
+        // A flow may have thousands of exchanges, so don't visit the used ones again.
+        while self.expected.get(self.cursor).is_some_and(|expected| !expected.has_room()) {
+            self.cursor += 1;
+        }
         let mut reason = None;
-        for (index, expected) in self.expected.iter_mut().enumerate().skip(self.cursor) {
+        let open = self.expected.iter_mut().enumerate().skip(self.cursor).filter(|(_, expected)| expected.has_room());
+        for (index, expected) in open {
             let difference = difference(&expected.exchange, self.token.as_deref(), node, request);
-            if difference.is_none() && expected.has_room() {
+            if difference.is_none() {
                 expected.seen += 1;
                 if !self.any_order {
                     self.cursor = index;
                 }
                 return Some(expected.exchange.clone());
             }
-            if expected.has_room() {
-                reason = reason.or(difference);
-            }
+            reason = reason.or(difference);
             if !self.any_order && !expected.is_satisfied() {
                 break;
             }
@@ -100,8 +106,7 @@ impl Script {
     }
 
     pub fn problem(&mut self, problem: String) {
-        // Keep only the first few problems, which are enough to diagnose a failure.
-        if self.problems.len() < 8 {
+        if self.problems.len() < MAX_PROBLEMS {
             self.problems.push(problem);
         }
     }
@@ -117,7 +122,7 @@ impl Script {
                 expected.seen
             )
         });
-        self.problems.iter().cloned().chain(missing).collect()
+        self.problems.iter().cloned().chain(missing.take(MAX_PROBLEMS)).collect()
     }
 }
 
@@ -129,6 +134,13 @@ fn difference(exchange: &Exchange, default: Option<&str>, node: usize, request: 
     {
         return Some(format!("node {index} expected"));
     }
+    unlike("method", &exchange.method, &request.method)
+        .or_else(|| exchange.target.as_ref().and_then(|target| unlike("target", target, &request.target)))
+        .or_else(|| headers(exchange, default, request))
+        .or_else(|| body(exchange.body.as_ref(), request))
+}
+
+fn headers(exchange: &Exchange, default: Option<&str>, request: &Request) -> Option<String> {
     // The headers implied by the exchange's fields. Its `headers` can override them.
     let token = exchange.token.as_ref().map_or(default, Option::as_deref);
     let mut headers = BTreeMap::from([
@@ -139,15 +151,11 @@ fn difference(exchange: &Exchange, default: Option<&str>, node: usize, request: 
         ("x-vault-inconsistent".to_owned(), exchange.index.as_ref().map(|_| "forward-active-node")),
     ]);
     headers.extend(exchange.headers.iter().map(|(name, want)| (name.to_ascii_lowercase(), want.as_deref())));
-    unlike("method", &exchange.method, &request.method)
-        .or_else(|| exchange.target.as_ref().and_then(|target| unlike("target", target, &request.target)))
-        .or_else(|| headers.iter().find_map(|(name, want)| header(request, name, *want)))
-        .or_else(|| {
-            // Only check that the header is present: the client chooses the TTL.
-            let is_wrapped = request.header("x-vault-wrap-ttl").is_some();
-            (is_wrapped != exchange.wrap).then(|| format!("x-vault-wrap-ttl: {} expected", exchange.wrap))
-        })
-        .or_else(|| body(exchange.body.as_ref(), request))
+    headers.iter().find_map(|(name, want)| header(request, name, *want)).or_else(|| {
+        // Only check that the header is present: the client chooses the TTL.
+        let is_wrapped = request.header("x-vault-wrap-ttl").is_some();
+        (is_wrapped != exchange.wrap).then(|| format!("x-vault-wrap-ttl: {} expected", exchange.wrap))
+    })
 }
 
 fn header(request: &Request, name: &str, want: Option<&str>) -> Option<String> {

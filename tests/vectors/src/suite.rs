@@ -8,6 +8,7 @@ use crate::cases::{Case, Expected, KINDS, Scenario, load};
 use crate::compare::{Outcome, check, check_parse, check_settings, check_steps};
 use crate::flow::Expectation;
 use crate::play::MockCluster;
+use crate::sizes::Selection;
 
 /// Runs the test cases for one binding. Rust tests call it directly; other bindings use the control API.
 ///
@@ -20,6 +21,9 @@ pub struct Suite {
 
 /// The counters reported for each kind of case.
 const COUNTS: [&str; 5] = ["cases", "passed", "failed", "skipped", "missing"];
+
+/// The most characters of one problem, which may quote a result with 100,000 items.
+const MAX_PROBLEM: usize = 1000;
 
 enum State {
     Open,
@@ -47,12 +51,12 @@ impl std::fmt::Debug for Suite {
 }
 
 impl Suite {
-    /// Loads all cases for the binding named `binding`.
+    /// Loads the cases for the binding named `binding`. The variable `VECTORS_SIZES` selects them; see README.md.
     ///
     /// # Errors
-    /// Fails with a description if a vector file is invalid.
+    /// Fails with a description if a vector file or that variable is invalid.
     pub fn load(binding: impl Into<String>) -> Result<Self, String> {
-        let cases = load()?;
+        let cases = load(Selection::from_env()?)?;
         let states = Mutex::new(cases.iter().map(|_| State::Open).collect());
         Ok(Self { binding: binding.into(), cases, states })
     }
@@ -187,7 +191,11 @@ fn verdict(case: &Case, outcome: Outcome, cluster: Option<&MockCluster>) -> Resu
             let cluster = cluster.ok_or("it was not started")?;
             // List request mismatches first, since they usually explain a wrong result.
             let mut problems = cluster.verdict();
+            if let Some(limit) = scenario.within.filter(|limit| cluster.elapsed() > *limit) {
+                problems.push(format!("it took {:.1?}, expected at most {limit:?}", cluster.elapsed()));
+            }
             problems.extend(check_scenario(scenario, outcome).err());
+            let problems: Vec<String> = problems.iter().map(|it| it.chars().take(MAX_PROBLEM).collect()).collect();
             if problems.is_empty() { Ok(()) } else { Err(problems.join("; ")) }
         }
     }

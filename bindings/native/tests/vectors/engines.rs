@@ -114,6 +114,7 @@ async fn transit(client: &Client, step: &Value) -> Result<Value> {
             action => panic!("unknown action {action}"),
         });
     };
+    let batch: &Vec<_> = &(0..step["copies"].as_u64().unwrap()).flat_map(|_| batch).collect();
     Ok(match text(step, "action") {
         "encrypt" => items(key.encrypt_batch(&each(batch, bytes)).await?, value),
         "decrypt" => items(key.decrypt_batch(&each(batch, string)).await?, |plaintext| value(plaintext.expose())),
@@ -128,8 +129,8 @@ fn optional_bytes(fields: &Value, name: &str) -> Option<Vec<u8>> {
     serde_json::from_value(fields[name].clone()).unwrap()
 }
 
-fn each<T>(batch: &[Value], input: impl Fn(&Value) -> T) -> Vec<T> {
-    batch.iter().map(input).collect()
+fn each<T>(batch: &[&Value], input: impl Fn(&Value) -> T) -> Vec<T> {
+    batch.iter().copied().map(input).collect()
 }
 
 fn value(value: impl Into<Value>) -> Value {

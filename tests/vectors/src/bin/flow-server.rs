@@ -16,6 +16,9 @@ usage: flow-server [--face NAME] [--report FILE] [--watch-stdin]
   --watch-stdin    end the run when stdin closes, so that the server doesn't outlive its parent
   --help           print this help
 
+VECTORS_SIZES selects the flows with large counts: `large` (the default), `none`, or `limit`, which
+leaves out all other cases.
+
 The first line on stdout is `listening http://127.0.0.1:PORT`. The run ends on POST /end, on SIGTERM,
 or after 15 minutes without a request. The exit status is 0 if every case passed or was skipped.";
 

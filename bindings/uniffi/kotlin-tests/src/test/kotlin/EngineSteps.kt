@@ -1,6 +1,10 @@
-// The vectors' steps for leases, certificates, transit, kept credentials, read_many and rotate_applied.
+// The vectors' steps for leases, certificates, transit, kept credentials, read_many, watch and rotate_applied.
 
 import com.fasterxml.jackson.databind.JsonNode
+import kotlinx.coroutines.async
+import kotlinx.coroutines.awaitAll
+import kotlinx.coroutines.coroutineScope
+import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.flow.firstOrNull
 import org.baokit.BaokitException
 import org.baokit.Client
@@ -26,6 +30,7 @@ internal class EngineSteps(private val client: Client) {
         fun kept() = handles[step["handle"].asInt()]
         return when (val op = step.text("op")) {
             "read_many" -> items(client.readMany(step.strings("uris")), ::secret)
+            "watch" -> mapOf("items" to firstVersions(step.strings("uris")))
             "rotate_applied" -> rotateApplied(step)
             "lease" -> leased(client.lease(uri()))
             "renew_lease" -> lease(client.renewLease(uri(), step.text("lease_id")!!, step.duration("increment")))
@@ -40,6 +45,10 @@ internal class EngineSteps(private val client: Client) {
             "kept_close" -> kept().close().let { EMPTY }
             else -> error("the runner does not know $op")
         }
+    }
+
+    private suspend fun firstVersions(uris: List<String>) = coroutineScope {
+        uris.map { uri -> async { mapOf("version" to client.watch(uri).first().version.toLong()) } }.awaitAll()
     }
 
     private suspend fun keep(uri: String, names: JsonNode): Kept = with(names) {
@@ -80,7 +89,8 @@ internal class EngineSteps(private val client: Client) {
     }
 
     private suspend fun transitBatch(step: JsonNode): List<Result<Any>> {
-        val (bytes, texts) = step["items"].mapNotNull { it.bytes("bytes") } to step["items"].mapNotNull { it.text("text") }
+        val items = List(step["copies"].asInt()) { step["items"] }.flatten()
+        val (bytes, texts) = items.mapNotNull { it.bytes("bytes") } to items.mapNotNull { it.text("text") }
         return when (val action = step.text("action")) {
             "encrypt" -> key(step).encryptBatch(bytes)
             "decrypt" -> key(step).decryptBatch(texts)

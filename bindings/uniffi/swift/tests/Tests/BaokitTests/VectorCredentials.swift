@@ -30,7 +30,9 @@ func callCredentials(_ client: Client, _ step: Value, handles: Log<Kept>) async 
             "serial_number": issued.serialNumber, "expiration": issued.expiration,
         ])
     case "transit": return try await run(step["action"].text, on: key(client, step), item: step["item"])
-    case "transit_batch": return try await run(step["action"].text, on: key(client, step), items: step["items"].items)
+    case "transit_batch":
+        let items = repeatElement(step["items"].items, count: Int(step["copies"].number ?? 1)).flatMap { $0 }
+        return try await run(step["action"].text, on: key(client, step), items: items)
     case "keep" where names == .null: handles.append(try await client.keep(uri: uri))
     case "keep":
         handles.append(

@@ -129,9 +129,19 @@ private func call(_ client: Client, _ step: Value, handles: Log<Kept>) async thr
     case "admit_prefix": _ = try client.admitPrefix(uri: uri)
     case "close": client.close()
     case "read_many": return try batch(await client.readMany(uris: step["uris"].texts)) { try describe($0) }
+    case "watch": return try await firstVersions(client, uris: step["uris"].texts)
     default: return try await callCredentials(client, step, handles: handles)
     }
     return [:]
+}
+
+private func firstVersions(_ client: Client, uris: [String]) async throws -> Value {
+    let tasks = uris.map { uri in Task { try await client.watch(uri: uri).next().version } }
+    var items: [Value] = []
+    for task in tasks {
+        items.append(["version": .unsigned(value: try await task.value)])
+    }
+    return ["items": .array(items: items)]
 }
 
 func batch<T>(_ results: [Result<T, BaokitError>], _ success: (T) throws -> Value) throws -> Value {
