@@ -1,5 +1,8 @@
 # Builds, tests and attests the release packages. On a tag it also publishes them, if the repository variable PUBLISH is
 # "true" and a reviewer approves the environment `release`. See docs/releasing.md.
+#
+# The variables SKIP_AAR and SKIP_XCFRAMEWORK leave out a phone package. They skip steps, because a skipped job would also skip
+# all jobs that depend on it.
 name: release
 on:
   push:
@@ -86,8 +89,10 @@ jobs:
         with:
           python-version: "3.13"
       - uses: ./.github/actions/rust
-      - run: tests/run xcframework
-      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+      - if: vars.SKIP_XCFRAMEWORK != 'true'
+        run: tests/run xcframework
+      - if: vars.SKIP_XCFRAMEWORK != 'true'
+        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: part-apple
           # The wildcard makes `target` the artifact's root, as in the other parts.
@@ -99,6 +104,8 @@ jobs:
     runs-on: ubuntu-24.04
     permissions:
       contents: read
+    outputs:
+      platforms: ${{ steps.platforms.outputs.matrix }}
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -112,13 +119,48 @@ jobs:
         run: sudo rm -rf /usr/share/dotnet /usr/local/.ghcup /opt/hostedtoolcache/CodeQL
       - uses: ./.github/actions/rust
       - run: release/stamp.py "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
-      # `release` alone would leave out the AAR if the runner had no NDK.
-      - run: tests/run packages release aar
+      # Without an NDK, `release` leaves out the AAR, unless `aar` is named too.
+      - if: vars.SKIP_AAR != 'true'
+        run: tests/run packages release aar
+      - if: vars.SKIP_AAR == 'true'
+        run: env -u ANDROID_NDK_HOME tests/run packages release
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: packages
           path: target/packages
           if-no-files-found: error
+      - id: platforms
+        run: |
+          matrix=$(release/platforms.py matrix target/packages)
+          echo "matrix=$matrix" >> "$GITHUB_OUTPUT"
+
+  # Runs each binary, wheel and library of the jar on its own system and processor.
+  quickstarts:
+    name: quickstarts (${{ matrix.platform }})
+    needs: packages
+    strategy:
+      fail-fast: false
+      matrix:
+        include: ${{ fromJSON(needs.packages.outputs.platforms) }}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 30
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          name: packages
+          path: target/packages
+      - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
+        with:
+          python-version: "3.13"
+      - shell: bash
+        run: python release/platforms.py quickstarts target/packages "$PLATFORM"
+        env:
+          PLATFORM: ${{ matrix.platform }}
 
   # Runs the AAR in a minified application: on the oldest supported Android, and on one with 16 KB pages.
   android:
@@ -144,9 +186,12 @@ jobs:
       - name: Free disk space for the system image
         run: sudo rm -rf /usr/share/dotnet /usr/local/.ghcup /opt/hostedtoolcache/CodeQL
       - uses: ./.github/actions/rust
+      # This looks for the file instead of SKIP_AAR, which could be set between two attempts and let an untested AAR pass.
       - name: Let the emulator use KVM
+        if: hashFiles('target/packages/*.aar') != ''
         run: sudo chmod 0666 /dev/kvm
-      - uses: reactivecircus/android-emulator-runner@e89f39f1abbbd05b1113a29cf4db69e7540cae5a # v2.37.0
+      - if: hashFiles('target/packages/*.aar') != ''
+        uses: reactivecircus/android-emulator-runner@e89f39f1abbbd05b1113a29cf4db69e7540cae5a # v2.37.0
         with:
           api-level: ${{ matrix.api-level }}
           target: ${{ matrix.target }}
@@ -155,7 +200,7 @@ jobs:
 
   # A separate job, so that build steps have no permission to sign.
   provenance:
-    needs: [packages, android]
+    needs: [packages, quickstarts, android]
     runs-on: ubuntu-24.04
     permissions:
       id-token: write

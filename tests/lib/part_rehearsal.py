@@ -3,6 +3,7 @@
 import filecmp
 import json
 import os
+import re
 import shutil
 import sys
 import tarfile
@@ -32,6 +33,7 @@ VERSION = repository.version()
 URL = "{GITHUB_SERVER_URL}/{GITHUB_REPOSITORY}".format_map(os.environ) if "GITHUB_REPOSITORY" in os.environ else ""
 GITHUB = "https://127.0.0.1/owner/baokit"
 PUBLISH = ROOT / "release" / "publish.py"
+PLATFORMS = ROOT / "release" / "platforms.py"
 NO_RUST = {"PATH": os.pathsep.join(it for it in os.get_exec_path() if not any(Path(it, x).exists() for x in ("cargo", "rustc")))}
 
 
@@ -57,7 +59,12 @@ def rehearsal(part: Part) -> None:
     part_release.pack_jars(part, programs)
     part_android.build_with(part, programs, programs / "deps" / part_android.LIBRARY)
     part_android.pack(part)
+    # The debug binary takes the place of the static one.
+    with tarfile.open(OUT / f"baokit-{VERSION}-x86_64-unknown-linux-musl.tar.gz", "w:gz", compresslevel=1) as archive:
+        archive.add(built.program("baokit"), "baokit")
     part_release.write_checksums()
+    command = [PLATFORMS, "quickstarts", OUT, "linux-x86_64"]
+    part.check("release/platforms.py", command, env={"MAVEN_OPTS": jvm.REPOSITORY}, expect=says("linux-x86_64: ok"))
     registries(part)
 
 
@@ -121,6 +128,9 @@ def _publish(part: Part, folder: Path, env: dict[str, str], registries: dict[str
     expect("current user token", "maven", *registries["maven"], MAVEN_CENTRAL_PASSWORD="wrong")
     for name, message in {"crates": "too many new crates", "maven": "not on a key server", "github": "interrupted"}.items():
         expect(message, name, *registries[name])
+    expect("", "maven", _without_phone_packages(folder), registries["maven"][1], fails=False)
+    artifacts = sorted(it.name for it in (folder / "maven").glob("org/baokit/*"))
+    part.verdict("a release without the AAR", artifacts != ["baokit", "baokit-spring-boot-starter"] and f"it has {artifacts}")
     # The state of PyPI after an interrupted upload.
     shutil.copy(OUT / f"baokit-{VERSION}.tar.gz", folder / "pypi")
     for name, arguments in registries.items():
@@ -136,6 +146,18 @@ def _publish(part: Part, folder: Path, env: dict[str, str], registries: dict[str
         for digest, reason in {"0": "doesn't match SHA256SUMS", output(["sha256sum", file])[:64]: message}.items():
             (folder / "SHA256SUMS").write_text(f"{digest}  {file.name}\n")
             expect(reason, name, folder, registries[name][1])
+
+
+def _without_phone_packages(folder: Path) -> Path:
+    """Returns a folder with the packages of a release that leaves out the AAR and the Swift package."""
+    packages = folder / "without-phones"
+    packages.mkdir()
+    lines = (OUT / "SHA256SUMS").read_text().splitlines(keepends=True)
+    lines = [line for line in lines if not re.search(r"baokit-android-|-swift\.zip|-(aar|xcframework)\.cdx", line)]
+    for line in lines:
+        (packages / line.split()[1]).symlink_to(OUT / line.split()[1])
+    (packages / "SHA256SUMS").write_text("".join(lines))
+    return packages
 
 
 def _install_npm(part: Part, project: Path, env: dict[str, str]) -> None:
