@@ -8,6 +8,7 @@
 
 #![allow(clippy::result_large_err, reason = "UniFFI passes records by value, and each error is only converted once")]
 
+mod arguments;
 mod background;
 mod cancellation;
 mod client;
@@ -46,6 +47,7 @@ mod value;
 mod warnings;
 mod watch;
 
+pub use arguments::{ClientArguments, SendArguments, TransitArguments};
 pub use cancellation::Cancellation;
 pub use client::Client;
 pub use detailed::{DetailedSecret, PathRead, UriRead};

@@ -15,6 +15,7 @@ import kotlinx.coroutines.currentCoroutineContext
 import kotlinx.coroutines.ensureActive
 import kotlinx.coroutines.suspendCancellableCoroutine
 import org.baokit.BlockingCall
+import org.baokit.isMusl
 import org.baokit.translate
 import java.util.concurrent.CompletableFuture
 import java.util.concurrent.CountDownLatch
@@ -27,7 +28,8 @@ internal val threads: CoroutineDispatcher = Dispatchers.IO.limitedParallelism(In
 
 /** Keeps native threads attached to the JVM, as daemons. By default, JNA creates a `Thread` for every result that they report. */
 internal fun keepNativeThreadsAttached() {
-    val initializer = CallbackThreadInitializer(true, false, "baokit-native")
+    // JNA's library copies a thread's name with glibc's `__strdup`. musl lacks that function, so a name would crash the JVM.
+    val initializer = CallbackThreadInitializer(true, false, if (isMusl) null else "baokit-native")
     Native.setCallbackThreadInitializer(Polls, initializer)
     Native.setCallbackThreadInitializer(uniffiCallbackInterfaceClientObserver.onStart, initializer)
     Native.setCallbackThreadInitializer(uniffiCallbackInterfaceClientObserver.onEnd, initializer)
