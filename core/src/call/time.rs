@@ -19,8 +19,20 @@ pub(super) fn timestamp<'de, D: Deserializer<'de>>(deserializer: D) -> Result<St
 pub(super) fn since_epoch(text: &str) -> Option<Duration> {
     // Reject an offset, a second `Z` and a dot without a fraction, all of which humantime would accept.
     text.strip_suffix('Z').filter(|time| !time.contains(['+', 'Z']) && !time.ends_with('.'))?;
-    let time = humantime::parse_rfc3339(text).ok()?;
-    Some(Duration::from_secs(time.duration_since(UNIX_EPOCH).ok()?.as_secs()))
+    let (year, rest) = text.split_at_checked(4)?;
+    let year = year.parse().ok().filter(|year| *year >= 1970)?;
+    // On 32-bit Unix, humantime rejects times after 2038. So it parses the same date in an early year of equal length.
+    let is_leap = days_before(year + 1) - days_before(year) == 366;
+    let early_year = if is_leap { 1972 } else { 1970 };
+    let early = humantime::parse_rfc3339(&format!("{early_year}{rest}")).ok()?.duration_since(UNIX_EPOCH).ok()?;
+    let skipped_days = days_before(year) - days_before(early_year);
+    Some(Duration::from_secs(early.as_secs() + skipped_days * 86_400))
+}
+
+/// Counts the days from the start of the year 1 to the start of `year`.
+fn days_before(year: u64) -> u64 {
+    let years = year - 1;
+    years * 365 + years / 4 - years / 100 + years / 400
 }
 
 #[cfg(test)]
@@ -39,6 +51,16 @@ mod tests {
             ("9999-12-31T23:59:59Z", 253_402_300_799),
         ] {
             assert_eq!(since_epoch(text), Some(Duration::from_secs(seconds)), "{text}");
+        }
+    }
+
+    #[test]
+    fn parses_formatted_times_of_every_year() {
+        // A step of 97 days and a second reaches every month, and leap days.
+        for seconds in (0..253_402_300_800).step_by(97 * 86_400 + 1) {
+            let time = Duration::from_secs(seconds);
+            let text = humantime::format_rfc3339_seconds(UNIX_EPOCH + time).to_string();
+            assert_eq!(since_epoch(&text), Some(time), "{text}");
         }
     }
 
