@@ -37,7 +37,13 @@ BINARIES = ("x86_64-unknown-linux-musl", "aarch64-unknown-linux-musl")
 # The jar's native libraries, in folders with JNA's platform names. Libraries built on other systems go here too.
 LIBRARIES = ROOT / "target" / "libraries"
 HOST = "x86_64-unknown-linux-gnu"
-SYSTEMS = {HOST: "linux-x86-64", "aarch64-unknown-linux-gnu": "linux-aarch64"}
+# Each target, and its library's name in the jar. JNA's folders don't distinguish the C libraries.
+SYSTEMS = {
+    HOST: "linux-x86-64/libbaokit_uniffi.so",
+    "aarch64-unknown-linux-gnu": "linux-aarch64/libbaokit_uniffi.so",
+    "x86_64-unknown-linux-musl": "linux-x86-64/libbaokit_uniffi_musl.so",
+    "aarch64-unknown-linux-musl": "linux-aarch64/libbaokit_uniffi_musl.so",
+}
 # Each SBOM's name, and the crate that it describes. The npm package has three modules.
 SBOMS = {
     "crate": "baokit", "cli": "baokit-cli", "wheel": "baokit-python", "jar": "baokit-uniffi",
@@ -134,18 +140,27 @@ def npm(part: Part) -> None:
 
 
 def jar(part: Part) -> None:
-    """the jar, with the native libraries for Linux and those of other systems in target/libraries; the Spring Boot starter"""
-    build = ["cargo-zigbuild", "build", "--release", "--locked", "-p", "baokit-uniffi"]
+    """the jar, with the native libraries for Linux (glibc and musl) and those of other systems in target/libraries; the Spring Boot starter"""
     # UniFFI generates the Kotlin sources from the library's symbols, which Zig strips along with debug information.
-    build += ["--config", "profile.release.package.baokit-uniffi.strip=false"]
-    for triple, system in SYSTEMS.items():
-        tools.rust_target(triple)
+    options = ["--release", "--config", "profile.release.package.baokit-uniffi.strip=false"]
+    for triple, entry in SYSTEMS.items():
         generator = ["--features", "cli"] if triple == HOST else []
-        command = [*build, *generator, "--target", f"{triple}.2.28"]
-        part.require(f"the library for {system}", command, env=builders(), timeout=LIMIT)
-        (LIBRARIES / system).mkdir(parents=True, exist_ok=True)
-        shutil.copy(tools.target_folder() / triple / "release" / "libbaokit_uniffi.so", LIBRARIES / system)
+        jar_library(part, triple, *options, *generator)
+        (LIBRARIES / entry).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(tools.target_folder() / triple / "release" / "libbaokit_uniffi.so", LIBRARIES / entry)
     pack_jars(part, tools.target_folder() / HOST / "release")
+
+
+def jar_library(part: Part, triple: str, *options: str | Path) -> None:
+    """Builds the jar's library for Linux with Zig, which links the unwinder statically, so that it needs no libgcc."""
+    tools.rust_target(triple)
+    env, target = builders(), f"{triple}.2.28"
+    if triple.endswith("-musl"):
+        # By default these targets link musl statically, which rules out a shared library.
+        env["RUSTFLAGS"] += " -Ctarget-feature=-crt-static"
+        target = triple
+    command = ["cargo-zigbuild", "build", "--locked", "-p", "baokit-uniffi", *options, "--target", target]
+    part.require(f"the library for {triple}", command, env=env, timeout=LIMIT)
 
 
 def pack_jars(part: Part, built: Path) -> None:
