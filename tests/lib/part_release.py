@@ -140,7 +140,7 @@ def npm(part: Part) -> None:
 
 
 def jar(part: Part) -> None:
-    """the jar, with the native libraries for Linux (glibc and musl) and those of other systems in target/libraries; the Spring Boot starter"""
+    """the jar, with libraries for glibc, for musl, and for the other systems in target/libraries; the Spring Boot starter"""
     # UniFFI generates the Kotlin sources from the library's symbols, which Zig strips along with debug information.
     options = ["--release", "--config", "profile.release.package.baokit-uniffi.strip=false"]
     for triple, entry in SYSTEMS.items():
