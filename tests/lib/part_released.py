@@ -22,8 +22,9 @@ from report import COLOUR, Part, says
 from servers import listening
 
 # Each release was compared with the one before it, so the latest covers the items of all.
-COMMIT = "e79e3c5a"
-CRATES = ["baokit_core", "baokit_service", "baokit"]
+COMMIT = "71c713b8"
+CRATES = ["baokit_core", "baokit_service", "baokit", "baokit_postgres"]
+FEATURES = "baokit/axum,baokit-postgres/deadpool,baokit-postgres/sqlx"
 PROGRAMS = ROOT / "tests" / "released"
 
 
@@ -31,7 +32,7 @@ def released(part: Part) -> None:
     """programs written for earlier releases still compile and run"""
     _items(part)
     with released_servers() as servers:
-        built.test(part, "baokit-released".__eq__, env=servers)
+        _rust(part, servers)
         _python_and_command(part, servers)
         _javascript(part, servers)
         _kotlin(part, servers)
@@ -62,13 +63,19 @@ def _baseline() -> Path:
             shutil.unpack_archive(f"{name}/released.tar", name)
             environment = {"RUSTDOC": str(built.RUSTDOC), "CARGO_TARGET_DIR": str(tools.target_folder())}
             scope = [word for crate in CRATES for word in ("-p", crate.replace("_", "-"))]
-            command = ["cargo", "doc", "--no-deps", "--lib", *scope, "--features", "baokit/axum"]
+            command = ["cargo", "doc", "--no-deps", "--lib", *scope, "--features", FEATURES]
             if run(command, timeout=built.LIMIT, cwd=name, env=environment)[0] != 0:
                 raise CannotRun(f"cargo doc failed for commit {COMMIT}")
         for crate in CRATES:
             shutil.copy(tools.target_folder() / "doc" / f"{crate}.json", folder)
 
     return downloads.cached(f"rustdoc-{COMMIT}-{output(['rustc', '--version']).split()[1]}", [], document)
+
+
+def _rust(part: Part, servers: dict[str, str]) -> None:
+    built.test(part, "baokit-released".__eq__, env=servers)
+    postgres = ["cargo", "test", *built.WORKSPACE, "--features", "baokit-released/postgres", "--test", "released_postgres"]
+    part.libtest("baokit-postgres", postgres, env=servers | built.LINTED)
 
 
 def _python_and_command(part: Part, servers: dict[str, str]) -> None:
@@ -104,5 +111,5 @@ def _kotlin(part: Part, servers: dict[str, str]) -> None:
 
 def _all_ran(text: str) -> str:
     """Returns what is missing from the output of AllReleases.kt."""
-    lines = ["released: ok", *(f"released {commit}: ok" for commit in ("854dc26", "9a56cf04", "e79e3c5a"))]
+    lines = ["released: ok", *(f"released {commit}: ok" for commit in ("854dc26", "9a56cf04", "e79e3c5a", "71c713b8"))]
     return ", ".join(filter(None, (says(line)(text) for line in lines)))

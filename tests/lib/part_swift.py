@@ -19,7 +19,7 @@ from servers import flow_server, listening
 SOURCE = ROOT / "bindings" / "uniffi" / "swift"
 RELEASED = ROOT / "tests" / "released" / "swift" / "quickstart.swift"
 # The commits that have a program `released_COMMIT.swift`, each with its own target below.
-RELEASES = ("9a56cf04", "e79e3c5a")
+RELEASES = ("9a56cf04", "e79e3c5a", "71c713b8")
 ROTATED = says("rotated: version 1 -> 2")
 TEST_CASE = re.compile(r"^Test Case '(.+)' (passed|failed|skipped) \(", re.MULTILINE)
 QUICKSTARTS = """// swift-tools-version: 6.0
@@ -35,6 +35,7 @@ let package = Package(
         .executableTarget(name: "Released", dependencies: [baokit], swiftSettings: [.swiftLanguageMode(.v5)]),
         .executableTarget(name: "Released9a56cf04", dependencies: [baokit]),
         .executableTarget(name: "Releasede79e3c5a", dependencies: [baokit]),
+        .executableTarget(name: "Released71c713b8", dependencies: [baokit]),
     ]
 )
 """
@@ -49,8 +50,7 @@ def swift_package(part: Part) -> None:
     """the Swift package in new projects, in language modes 5 and 6, with the shared vectors"""
     binaries = built.programs("baokit-bindgen", "baokit-devserver")
     files = [name for name in part_lint.new_files(".swift") if not name.startswith("tests/released/")]
-    lint = ["swift", "format", "lint", "--strict", "--configuration", str(SOURCE / ".swift-format")]
-    part.check("swift-format", swift.command(*lint, *files))
+    part.check("swift-format", [*swift.formatter(), "lint", "--strict", "--configuration", SOURCE / ".swift-format", *files])
     with tempfile.TemporaryDirectory() as folder, released_servers() as servers:
         _xctest(part, binaries, Path(folder), servers["RELEASED_REAL_URL"])
         _privacy_manifest(part)

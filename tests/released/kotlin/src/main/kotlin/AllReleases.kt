@@ -2,8 +2,9 @@
 
 fun main() {
     // By reflection, because the first program's `main` is in this package too.
-    val programs = listOf("854dc26", "9a56cf04").map { "released$it.Released${it}Kt" }
-    for (name in listOf("ReleasedKt") + programs + "releasede79e3c5a.ReleasedE79e3c5aKt") {
+    val commits = listOf("854dc26", "9a56cf04", "e79e3c5a", "71c713b8")
+    val programs = commits.map { "released$it.Released${it.replaceFirstChar(Char::uppercase)}Kt" }
+    for (name in listOf("ReleasedKt") + programs) {
         Class.forName(name).getMethod("main", Array<String>::class.java).invoke(null, emptyArray<String>())
     }
 }
