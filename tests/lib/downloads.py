@@ -43,10 +43,16 @@ def conda_command() -> str:
     return command
 
 
-def conda(package: str, *options: str) -> Path:
-    """Installs a package such as `vault=2.0.1` from conda-forge, and returns the folder of its commands."""
+def conda(package: str, *options: str, platform: str = "") -> Path:
+    """Installs a package such as `vault=2.0.1` from conda-forge, and returns the folder of its commands.
+
+    `platform`, such as `linux-aarch64`, selects the build for another system.
+    """
+    name = package.replace("=", "-")
+    if platform:
+        name, options = f"{name}-{platform}", (*options, f"--platform={platform}")
     create = [conda_command(), "create", "--quiet", "--yes", "--override-channels", "--channel=conda-forge", *options, package]
-    return cached(package.replace("=", "-"), [], lambda folder: retry([*create, "--prefix", folder / "env"])) / "env" / "bin"
+    return cached(name, [], lambda folder: retry([*create, "--prefix", folder / "env"])) / "env" / "bin"
 
 
 def maven(artifact: str) -> Path:

@@ -5,7 +5,10 @@ the tests in a project outside the tree that finds nothing but that jar. All tha
 target/uniffi, Maven's own repository too.
 """
 
+import atexit
+import functools
 import os
+import shutil
 import sys
 import tempfile
 import zipfile
@@ -42,11 +45,10 @@ REQUIRED_JARS = ("baokit-", "jna-", "kotlin-stdlib-", "kotlinx-coroutines-")
 def uniffi(part):
     """the Kotlin library in a new project, with the Rust transport and with OkHttp"""
     jvm.install_jar()
-    with tempfile.TemporaryDirectory() as folder:
-        project = jvm.copy_project(BINDING / "kotlin-tests", folder)
-        _run_tests(part, project, "kotlin", "-Dtest=*Test,!LoadTest", "test")
-        # Two JVMs, because the vectors mostly wait.
-        _run_tests(part, project, "kotlin-okhttp", OKHTTP_5, f"-Dtest={ON_MOBILE}", "-DforkCount=2", "surefire:test")
+    project = _test_project()
+    _run_tests(part, project, "kotlin", "-Dtest=*Test,!LoadTest", "test")
+    # Two JVMs, because the vectors mostly wait.
+    _run_tests(part, project, "kotlin-okhttp", OKHTTP_5, f"-Dtest={ON_MOBILE}", "-DforkCount=2", "surefire:test")
     commands.follow(part)
     part_guide.java(part)
     _modular_app(part, built.programs("baokit-devserver"))
@@ -65,7 +67,7 @@ def jvms(part: Part) -> None:
     """the jar on Java 8 and 25, and without a writable folder; the Javadoc jar"""
     jvm.install_jar()
     programs = built.programs("baokit-devserver")
-    with _java_app(part) as (project, jars):
+    with java_app(part) as (project, jars):
         _optional_modules(part, programs, project, jars)
         _java_8(part, programs, project, _required(jars))
         _native_access(part, programs, project, _required(jars))
@@ -81,6 +83,22 @@ def javadoc(part: Part) -> Path:
     with zipfile.ZipFile(jar) as archive:
         part.verdict("the Javadoc jar has the Java classes", ", ".join(sorted(pages - set(archive.namelist()))))
     return jar
+
+
+def test_class_path(part: Part) -> list[Path]:
+    """Returns the classes of kotlin-tests and their jars. They are compiled once in a run."""
+    jvm.install_jar()
+    classes = _test_project() / "target" / "test-classes"
+    goals = [] if classes.exists() else ["test-compile"]
+    return [classes, *jvm.class_path(part, _test_project(), *goals)]
+
+
+@functools.cache
+def _test_project() -> Path:
+    """Returns a copy of kotlin-tests, which is removed at the end of the run."""
+    folder = tempfile.mkdtemp()
+    atexit.register(shutil.rmtree, folder, ignore_errors=True)
+    return jvm.copy_project(BINDING / "kotlin-tests", folder)
 
 
 def _run_tests(part, project, face, *arguments):
@@ -104,7 +122,7 @@ def _run_tests(part, project, face, *arguments):
 
 
 @contextmanager
-def _java_app(part: Part) -> Iterator[tuple[Path, list[Path]]]:
+def java_app(part: Part) -> Iterator[tuple[Path, list[Path]]]:
     """Compiles java-app outside the tree. Yields its folder and its jars."""
     with tempfile.TemporaryDirectory() as folder:
         project = jvm.copy_project(BINDING / "java-app", folder)
@@ -113,7 +131,7 @@ def _java_app(part: Part) -> Iterator[tuple[Path, list[Path]]]:
 
 def _modular_app(part: Part, programs: Path) -> None:
     """Runs java-app on the module path, without the optional dependencies."""
-    with _java_app(part) as (project, jars):
+    with java_app(part) as (project, jars):
         java = [programs / "baokit-devserver", "java", *jvm.OPTIONS, "--module-path"]
         required = _path(project, _required(jars))
         # Without the descriptor, the jar would be an automatic module of the same name.

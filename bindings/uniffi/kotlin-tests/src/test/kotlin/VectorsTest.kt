@@ -3,11 +3,8 @@
 import com.fasterxml.jackson.databind.JsonNode
 import com.fasterxml.jackson.databind.ObjectMapper
 import java.math.BigInteger
+import java.net.HttpURLConnection
 import java.net.URI
-import java.net.http.HttpClient
-import java.net.http.HttpRequest
-import java.net.http.HttpResponse.BodyHandlers
-import java.time.Duration
 import kotlinx.coroutines.Dispatchers
 import kotlinx.coroutines.async
 import kotlinx.coroutines.awaitAll
@@ -50,20 +47,22 @@ class VectorsTest {
     }
 }
 
+/** Uses HttpURLConnection, which runs far less code than java.net.http. That matters in an emulator. */
 private class Flows(private val url: String) {
-    private val http = HttpClient.newHttpClient()
-
-    fun get(path: String): JsonNode = send(HttpRequest.newBuilder(URI(url + path)))
+    fun get(path: String): JsonNode = response(open(path))
 
     fun post(path: String, body: Any?): JsonNode {
-        val text = if (body == null) "" else json.writeValueAsString(body)
-        return send(HttpRequest.newBuilder(URI(url + path)).POST(HttpRequest.BodyPublishers.ofString(text)))
+        val connection = open(path).apply { doOutput = true }
+        connection.outputStream.use { if (body != null) it.write(json.writeValueAsBytes(body)) }
+        return response(connection)
     }
 
-    private fun send(request: HttpRequest.Builder): JsonNode {
-        val answer = http.send(request.timeout(Duration.ofSeconds(30)).build(), BodyHandlers.ofString())
-        check(answer.statusCode() == 200) { "the flow server answers ${answer.statusCode()}: ${answer.body()}" }
-        return json.readTree(answer.body())
+    private fun open(path: String) = (URI(url + path).toURL().openConnection() as HttpURLConnection).apply { readTimeout = 30_000 }
+
+    private fun response(connection: HttpURLConnection): JsonNode {
+        val status = connection.responseCode
+        check(status == 200) { "the flow server answers $status: ${connection.errorStream?.readBytes()?.decodeToString()}" }
+        return json.readTree(connection.inputStream.use { it.readBytes() })
     }
 }
 
