@@ -16,7 +16,7 @@ const MAX_PROBLEMS: usize = 8;
 pub(crate) struct Script {
     expected: Vec<Expected>,
     any_order: bool,
-    /// The index of the first exchange that can still match.
+    /// The index of the exchange to compare first. If order matters, the earlier ones can no longer match.
     cursor: usize,
     /// The default token for exchanges that don't specify one.
     token: Option<String>,
@@ -52,13 +52,19 @@ impl Script {
             return Some(exchange);
         }
         self.seen += 1;
-        // A flow may have thousands of exchanges, so don't visit the used ones again.
-        while self.expected.get(self.cursor).is_some_and(|expected| !expected.has_room()) {
+        // A flow may have thousands of exchanges, so start at the first one that still awaits a request.
+        while self.any_order && self.expected.get(self.cursor).is_some_and(Expected::is_satisfied) {
             self.cursor += 1;
         }
+        let earlier = if self.any_order { 0..self.cursor } else { 0..0 };
         let mut reason = None;
-        let open = self.expected.iter_mut().enumerate().skip(self.cursor).filter(|(_, expected)| expected.has_room());
-        for (index, expected) in open {
+        for index in (self.cursor..self.expected.len()).chain(earlier) {
+            let Some(expected) = self.expected.get_mut(index).filter(|expected| expected.has_room()) else { continue };
+            // Only the first difference is reported, and describing thousands would delay the response.
+            let is_other_target = expected.exchange.target.as_ref().is_some_and(|target| *target != request.target);
+            if self.any_order && is_other_target && reason.is_some() {
+                continue;
+            }
             let difference = difference(&expected.exchange, self.token.as_deref(), node, request);
             if difference.is_none() {
                 expected.seen += 1;
@@ -209,6 +215,7 @@ mod tests {
         assert_eq!(replay(&script, false, &[]), (0, 3));
         assert_eq!(replay(&[], false, &["/a"]), (1, 1));
         assert_eq!(replay(&script, true, &["/d", "/b", "/c", "/a", "/b"]), (0, 0));
+        assert_eq!(replay(&script, true, &["/a", "/b", "/b", "/d", "/c", "/d"]), (0, 0));
         assert_eq!(replay(&script, true, &["/d", "/b", "/a", "/a"]), (1, 2));
         assert_eq!(replay(&[("/a", json!({"at_most": 1}))], false, &["/a", "/a"]).0, 1);
     }
