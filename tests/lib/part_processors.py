@@ -64,8 +64,7 @@ def aarch64(part: Part) -> None:
             packages = {"PYTHONPATH": str(folder / "python")}
             part.check("the wheel's quickstart", python, env=settings | packages, timeout=LIMIT, expect=quickstarts.ROTATED)
             read = emulation.command(ARM64, binaries / "baokit", "read", "openbao+kv2://secret/quickstart/python#token")
-            mounts = {"TENANT_ALLOWED_MOUNTS": "secret"}
-            part.check("the command", read, env=settings | mounts, timeout=LIMIT, expect=says("new-value"))
+            part.check("the command", read, env=settings, timeout=LIMIT, expect=says("new-value"))
 
 
 def musl(part: Part) -> None:
@@ -139,7 +138,12 @@ def _tls_server(folder: Path) -> Iterator[dict[str, str]]:
     command = [servers.BAO, "server", "-dev-tls", "-dev-root-token-id=root", "-dev-no-store-token"]
     with server([*command, f"-dev-listen-address={address}", f"-dev-tls-cert-dir={folder}"]):
         servers.request(f"https://{address}/v1/secret/config", ca=ca)
-        yield {"OPENBAO_URL": f"https://{address}", "OPENBAO_TOKEN": "root", "OPENBAO_CACERT": str(ca)}
+        yield {
+            "OPENBAO_URL": f"https://{address}",
+            "OPENBAO_TOKEN": "root",
+            "OPENBAO_CACERT": str(ca),
+            "TENANT_ALLOWED_MOUNTS": "secret",
+        }
 
 
 def _python() -> Path:
