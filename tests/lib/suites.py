@@ -17,9 +17,11 @@ import part_flow
 import part_guide
 import part_install
 import part_lint
+import part_macos
 import part_mobile
 import part_parity
 import part_pools
+import part_processors
 import part_production
 import part_python
 import part_rehearsal
@@ -28,6 +30,7 @@ import part_released
 import part_rust
 import part_service
 import part_site
+import part_sizes
 import part_spring
 import part_swift
 import part_uniffi
@@ -126,13 +129,14 @@ MORE = {
     "vectors": Suite(part_vectors.vectors, "", "", CORE + "tests/vectors", LAST),
     "released": Suite(part_released.released, "all-languages", "OpenBao Maven Node", EVERY_LANGUAGE + "tests/released", LAST),
     "parity": Suite(part_parity.parity, "javascript", "OpenBao Node", PYTHON + JS + "tests/parity", LAST),
+    "arm64": Suite(part_processors.arm64, "jvm", "Linux x86-64 Maven", FFI, LAST),
     "broken-rules": Suite(part_rust.broken_rules, "rust", "", CORE, FILLER),
     "wasm-core": Suite(part_rust.wasm_core, "rust", "Node", CORE, FILLER),
     "others": Suite(part_rust.others, "rust", "", WORKSPACE + "examples tests/inputs tests/fuzz tests/vectors", FILLER),
     "deny": Suite(part_rust.deny, "checks", "", "*.toml *.lock deny.toml", FILLER),
     "mobile": Suite(part_mobile.mobile, "checks", "", "*.toml", FILLER),
     "packages": Suite(part_release.packages, "checks", "", CLI + "bindings release *.xml", FILLER),
-    "workflows": Suite(part_lint.workflows, "checks", "conda", ".github", FILLER),
+    "workflows": Suite(part_lint.workflows, "checks", "conda", ".github release/platforms.py", FILLER),
 }
 NIGHTLY = {
     "msrv": Suite(part_rust.msrv, "compile", "", WORKSPACE),
@@ -143,6 +147,7 @@ NIGHTLY = {
     "proxies": Suite(part_deploy.proxies, "servers", "OpenBao HAProxy Go", CLUSTER + "tests/proxies"),
     "vault-aws": Suite(part_vault.vault_aws, "servers", "Linux Python-3.11 conda", CLI + "tests/vault tests/logins"),
     "browser": Suite(part_vault.browser, "servers", "OpenBao Node conda chromium", CLI + "tests/browser-login tests/identity"),
+    "simulation-long": Suite(part_rust.simulation_long, "simulation", "", CORE + "tests/simulation"),
     "chaos-long": Suite(part_clusters.chaos_long, "chaos", "OpenBao HAProxy Go", CLUSTER),
     "pythons": Suite(part_python.all_pythons, "python", "OpenBao", PYTHON),
     "runtimes": Suite(part_wasm.all_runtimes, "javascript", "OpenBao Node", JS),
@@ -166,6 +171,11 @@ NIGHTLY = {
     "android": Suite(part_android.android, "android", "Maven conda", FFI),
     "targets": Suite(part_mobile.targets, "android", "", FFI),
     "windows": Suite(part_windows.windows, "windows", "Linux x86-64 OpenBao Maven conda", PYTHON + FFI + "tests/windows"),
+    "macos": Suite(part_macos.macos, "compile", "", WORKSPACE),
+    "armv7": Suite(part_processors.armv7, "processors", "Linux x86-64 Maven", FFI + "tests/processors"),
+    "aarch64": Suite(part_processors.aarch64, "processors", "Linux x86-64 OpenBao Maven conda", PYTHON + FFI),
+    "musl": Suite(part_processors.musl, "processors", "Linux x86-64 Maven conda", FFI + "tests/processors"),
+    "sizes-limit": Suite(part_sizes.sizes_limit, "apps", "Linux Maven Node", EVERY_LANGUAGE),
     "times": Suite(part_rust.times, "benchmarks", "", RUST + "tests/bench"),
     "peers": Suite(part_rust.peers, "benchmarks", "OpenBao HAProxy Maven Node", EVERY_LANGUAGE + "tests/bench"),
     "cli-times": Suite(part_cli.times, "benchmarks", "OpenBao", CLI + "tests/bench"),
