@@ -34,9 +34,9 @@ pub(super) const FAILURE_BACKOFF: Duration = Duration::from_secs(5);
 /// The minimum time between the starts of two fetches, if the first was cancelled or the second is for an unknown key
 /// ID. It keeps disconnecting callers and forged tokens from flooding the issuer.
 pub(super) const MIN_INTERVAL: Duration = Duration::from_secs(1);
-/// The maximum number of callers that wait for newer keys.
-const MAX_WAITERS: usize = 1024;
-/// The same during a flood, which means that more tokens than this have failed to verify within [`FLOOD_WINDOW`].
+/// The maximum number of callers that wait for newer keys: half of the server's default number of request slots.
+const MAX_WAITERS: usize = 128;
+/// The same during a flood, which means that more tokens than this were rejected within [`FLOOD_WINDOW`].
 const MAX_WAITERS_IN_FLOOD: usize = 32;
 const FLOOD_WINDOW: Duration = Duration::from_secs(10);
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -118,7 +118,13 @@ impl Keys {
             let next = self.lock().next(host.now().monotonic, after, is_crowded);
             match next {
                 Next::Use(set) => return Ok(set),
-                Next::Fail(error) => return Err(error),
+                Next::Fail(error) => {
+                    // While the issuer hangs, forged tokens end here after holding their slots.
+                    if after > 0 && error.code() != Code::Overloaded {
+                        self.count_rejection(host.now().monotonic);
+                    }
+                    return Err(error);
+                }
                 // Cap the wait: a cancelled fetch wakes only one waiter, which may be cancelled too.
                 Next::Wait(waiter, limit) => waiter.wait(host, limit.min(MIN_INTERVAL)).await,
                 Next::Pause(time) => host.sleep(time).await,
@@ -170,7 +176,7 @@ struct State {
     began: Duration,
     /// When the last fetch failed, and why.
     failed: Option<(Duration, Error)>,
-    /// When the most recent tokens failed to verify, newest first.
+    /// When the most recent tokens were rejected, newest first.
     rejections: VecDeque<Duration>,
 }
 

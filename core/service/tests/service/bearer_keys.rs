@@ -289,7 +289,7 @@ fn next_caller_takes_over_cancelled_fetch() {
 #[test]
 fn requests_with_a_new_key_wait_for_one_fetch() {
     // The issuer may publish its new key just after a fetch, or long after it.
-    for (pause, count, served) in [(0, 100, 100), (10, 100, 100), (10, 1024, 1024), (10, 1025, 1024)] {
+    for (pause, count, served) in [(0, 100, 100), (10, 100, 100), (10, 128, 128), (10, 1000, 128)] {
         let (world, bearer, new) = (World::new([jwk(1)]), service(), token(2));
         world.state().delay = Duration::from_millis(30);
         assert!(world.bearer(&bearer, &token(1)).is_ok());
@@ -315,6 +315,19 @@ fn fewer_requests_wait_only_during_a_flood_of_forged_tokens() {
             let callers = world.run_all((0..100).map(|_| world.authenticate(&bearer, &new)));
             assert_eq!(callers.iter().flatten().count(), served, "{forgeries} forgeries, {pause} s");
         }
+    }
+}
+
+#[test]
+fn flood_of_forged_tokens_is_noticed_while_the_issuer_hangs() {
+    let (world, bearer, forged) = (World::new([jwk(1)]), service(), Key::ec(1).token("x", &claims()));
+    assert!(world.bearer(&bearer, &token(1)).is_ok());
+    world.state().delay = Duration::from_secs(60);
+    for waiting in [100, 32] {
+        world.pass(5);
+        let callers = world.run_all((0..100).map(|_| world.authenticate(&bearer, &forged)));
+        let codes = callers.into_iter().map(|caller| rejection(caller).0);
+        assert_eq!(codes.filter(|code| *code == Code::KeysUnreachable).count(), waiting);
     }
 }
 
