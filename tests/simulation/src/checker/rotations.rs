@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{Case, CheckedOp};
 use crate::cluster::effect::{Effect, Phase, Record};
-use crate::history::{Invariant, Kind, Outcome, Violation};
+use crate::history::{Invariant, Kind, Outcome, Sent, Violation};
 use crate::rotations::Recorded;
 use crate::tally::{Fault, Tally};
 
@@ -51,10 +51,13 @@ fn is_late(case: &Case<'_>, pos: usize) -> bool {
     })
 }
 
-/// Returns `true` if the entry was committed after the call that requested it had ended.
-fn outlived_its_call(case: &Case<'_>, pos: usize) -> bool {
-    let op = case.log.get(pos).and_then(|entry| case.history.get(case.history.operation_of(entry.by?)?));
-    op.is_some_and(|op| op.end.is_some() && op.end_length <= pos)
+/// Returns `true` if the entry at `pos` is the write of rotation `id`, and arrived only after another call had taken
+/// that rotation over.
+fn is_write_of_interrupted_call(case: &Case<'_>, pos: usize, id: &str) -> bool {
+    let Some((writer, _)) = writer_of(case, pos).filter(|(_, written)| written == id) else { return false };
+    let is_intent = |sent: &&Sent| sent.record.as_ref().is_some_and(|it| it.id == id && it.phase == Phase::Begun);
+    let last_intent = case.history.sent.iter().rfind(is_intent);
+    last_intent.is_some_and(|sent| sent.op.is_some_and(|op| op.0 != writer) && sent.length <= pos)
 }
 
 /// Returns the call that wrote the entry at `pos` and the ID of the rotation it was for. The ID comes from the call's
@@ -219,14 +222,14 @@ pub(crate) fn external(case: &Case<'_>, held: &BTreeMap<String, Value>, tally: &
     let is_disrupted = tally.of_fault(Fault::ClockJump) + tally.of_fault(Fault::ForeignRestore) > 0;
     let last = case.log.len().saturating_sub(1);
     for (key, value) in held.iter().filter(|_| !is_disrupted) {
-        let phase = case.timeline.record(key, last).map(|record| record.phase);
+        let Some(record) = case.timeline.record(key, last) else { continue };
         let newest = case.timeline.writes(key, last).last().copied();
         let wanted = newest.and_then(|pos| case.wrote(pos)).map_or(&Value::Null, |(.., value)| value);
-        let may_differ = match phase {
-            None | Some(Phase::Begun) => true,
+        let may_differ = match record.phase {
+            Phase::Begun => true,
             // docs/rotation.md: an interrupted call's write may arrive after a resumed call has undone the change.
-            Some(Phase::Unclear) => newest.is_some_and(|pos| outlived_its_call(case, pos)),
-            Some(Phase::Finished | Phase::Abandoned) => false,
+            Phase::Unclear => newest.is_some_and(|pos| is_write_of_interrupted_call(case, pos, &record.id)),
+            Phase::Finished | Phase::Abandoned => false,
         };
         if value != wanted && !may_differ {
             let text = format!("{key} holds {wanted}, but the external system has {value}");

@@ -313,11 +313,13 @@ fn external_value_mismatch_is_reported() {
 fn external_value_may_differ_only_after_a_late_write_of_an_unclear_rotation() {
     let held = BTreeMap::from([("k0".to_owned(), json!({ "w": "k0-1" }))]);
     for (events, found) in [
-        ("a -> INDETERMINATE, b rotate, b records unclear=1, a commits 2", &[][..]),
-        ("a -> INDETERMINATE, b rotate, b records abandoned=1, a commits 2", &["external-mismatch"]),
-        ("a commits 2, a -> INDETERMINATE, b rotate, b records unclear=1", &["external-mismatch"]),
+        ("b rotate, b records begun=1, b records unclear=1, a commits 2", &[][..]),
+        ("b rotate, b records begun=1, b records abandoned=1, a commits 2", &["external-mismatch"]),
+        ("b rotate, b records begun=1, b records unclear=1, x commits 2", &["external-mismatch"]),
+        ("a commits 2, b rotate, b records begun=1, b records unclear=1", &["external-mismatch"]),
     ] {
-        let history = TestHistory::parse(&format!("x commits 1, a rotate, a records begun=1, {events}"));
+        let history =
+            TestHistory::parse(&format!("x commits 1, a rotate, a records begun=1, a -> INDETERMINATE, {events}"));
         assert_eq!(history.violations_from(|case| external(case, &held, &Tally::default())), found, "{events}");
     }
 }
