@@ -11,7 +11,7 @@ pub(crate) struct Observation {
     pub created: Option<u64>,
     /// Whether the version is deleted or destroyed, if known.
     pub gone: Option<bool>,
-    /// Whether no response has shown this state: a copy only requires that its destination is missing.
+    /// Whether a copy builds on this state of its destination, although the leader hasn't shown it.
     pub is_assumed: bool,
 }
 

@@ -29,6 +29,8 @@ use crate::uri::SecretUri;
 pub(super) enum Purpose {
     /// The last writer wins: a conflict restarts the write.
     Write,
+    /// Like `Write`, with a value that an older version of the secret may hold already.
+    Copy,
     /// A conflict is an error.
     Rotate,
     /// Like `Rotate`, and the key or secret must already exist.
@@ -57,8 +59,8 @@ impl<H: Host> Operation<'_, H> {
         let at = Address::of(uri);
         let mut options = match purpose {
             // Nothing is carried over, and a stale version only costs another round.
-            Purpose::Write if uri.fragment().is_none() => ReadOptions::new(),
-            Purpose::Write | Purpose::Rotate => ReadOptions::OR_MISSING,
+            Purpose::Write | Purpose::Copy if uri.fragment().is_none() => ReadOptions::new(),
+            Purpose::Write | Purpose::Copy | Purpose::Rotate => ReadOptions::OR_MISSING,
             Purpose::RotateExisting => ReadOptions::EXACT,
         };
         loop {
@@ -66,12 +68,14 @@ impl<H: Host> Operation<'_, H> {
             if purpose == Purpose::RotateExisting {
                 held = require_existing(uri, held).map_err(|error| self.with_node(&run, error))?;
             }
-            let (base, created) = (held.observation(), Created::by(uri, &held));
+            let is_assumed = purpose == Purpose::Copy && run.served_by < ServedBy::Leader;
+            let base = Observation { is_assumed, ..held.observation() };
+            let created = Created::by(uri, &held);
             match self.write(at, &make(held)?, Some(base)).await {
                 Ok(written) => {
                     return Ok(Change { old_version: base.version, new_version: written.version(), created });
                 }
-                Err(error) if purpose == Purpose::Write => {
+                Err(error) if matches!(purpose, Purpose::Write | Purpose::Copy) => {
                     rounds.retry_on_conflict(error)?;
                     // A strong read has confirmed the conflict. Another would give the other writers time to win again.
                     options.or_caught_up = true;
@@ -379,10 +383,10 @@ impl<H: Host> Operation<'_, H> {
     ) -> Result<Option<VersionState>> {
         let options = ReadOptions { or_caught_up: true, ..ReadOptions::new().strong() };
         let named = versions.iter().rev().copied().map(Some);
-        let (mut progress, total) = (Progress::new(self), versions.len() as u64);
-        for (done, version) in (0..).zip(named.chain(versions.is_empty().then_some(None))) {
+        let mut progress = Progress::new(self);
+        for (done, version) in named.chain(versions.is_empty().then_some(None)).enumerate() {
             let read = self.read_version(at, version, options).await;
-            let (held, _) = read.map_err(|error| progress.explain(error, done, total, "versions were verified"))?;
+            let (held, _) = read.map_err(|error| progress.explain(error, &format!("{done} versions were verified")))?;
             progress.advance();
             if !change.is_done(&held) {
                 return Ok(Some(held));

@@ -299,7 +299,8 @@ impl<H: Host> Operation<'_, H> {
     /// the page after the last possible name returns 200; see [`PageSize::Allowed`].
     async fn check_dropped(&self, folder: &Folder, part: Part) -> Result<()> {
         if folder.is_kv1
-            || (self.survey().await != Way::Forwarded && self.session(|it| it.leader.version) < Some([2, 7, 0]))
+            || (self.survey().await.ok() != Some(Way::Forwarded)
+                && self.session(|it| it.leader.version) < Some([2, 7, 0]))
         {
             return Ok(());
         }

@@ -52,6 +52,7 @@ impl<H: Host> Operation<'_, H> {
         }
         let find = mount::find(mount);
         let found = self.send_read(&find.spec, Route::Read, None).await;
+        let is_truncated = found.as_ref().is_ok_and(|(response, _)| response.is_truncated());
         let is_kv2 = match found.and_then(|(response, run)| self.name_node_on_error(find.parse(response), run)) {
             Ok((found, run)) if !self.is_at(&found, mount) => {
                 let error = Error::new(Code::MountNotFound).about(at.key()).because(found.instead_of(mount));
@@ -74,7 +75,9 @@ impl<H: Host> Operation<'_, H> {
         if is_kv2 == Some(false) {
             return Err(mount::wrong_engine(at));
         }
-        self.session(|session| session.mounts.note(mount, is_kv2.is_some()));
+        if is_kv2.is_some() || !is_truncated {
+            self.session(|session| session.mounts.note(mount, is_kv2.is_some()));
+        }
         Ok(is_kv2.is_some())
     }
 

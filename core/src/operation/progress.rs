@@ -8,6 +8,9 @@ use super::{Operation, PAUSE};
 use crate::error::{Code, Error};
 use crate::host::Host;
 
+/// The longest silence that counts as a slow step. An earlier step may have been slow only because it had to log in.
+const MAX_SILENCE: Duration = Duration::from_secs(5);
+
 /// The pace of an operation's steps.
 pub(super) struct Progress<'a, H> {
     operation: &'a Operation<'a, H>,
@@ -22,33 +25,35 @@ impl<'a, H: Host> Progress<'a, H> {
         Self { operation, last: operation.now(), slowest: None }
     }
 
-    /// Records that a step has finished.
-    pub fn advance(&mut self) {
+    /// Records that a step has finished, and returns the time since the previous one did.
+    pub fn advance(&mut self) -> Duration {
         let now = self.operation.now();
-        self.slowest = self.slowest.max(Some(now.saturating_sub(self.last)));
+        let step = now.saturating_sub(self.last);
+        self.slowest = self.slowest.max(Some(step));
         self.last = now;
+        step
     }
 
-    /// Replaces `error` if the deadline interrupted a step that was no slower than usual. The message counts `done` of
-    /// `total`, followed by `unit`, such as "versions were read".
-    pub fn explain(&self, error: Error, done: u64, total: u64, unit: &str) -> Error {
+    /// Replaces `error` if the deadline interrupted a step that was no slower than usual. `done` says how far the
+    /// operation got, as in "12 versions were read".
+    pub fn explain(&self, error: Error, done: &str) -> Error {
         let now = self.operation.now();
         // A host's timer may fire slightly early.
         let has_expired = now.saturating_add(PAUSE) >= self.operation.deadline;
-        let is_on_pace = self.slowest.is_some_and(|slowest| now.saturating_sub(self.last) <= slowest * 2 + PAUSE);
+        let silence = now.saturating_sub(self.last);
+        let is_on_pace = self.slowest.is_some_and(|slowest| silence <= MAX_SILENCE.min(slowest * 2 + PAUSE));
         // A strong read reports a timeout as `StaleRead`, and a change as `Indeterminate`.
         let is_timeout = matches!(error.code(), Code::DeadlineExceeded | Code::StaleRead | Code::Indeterminate);
         if !(has_expired && is_on_pace && is_timeout) {
             return error;
         }
-        let reason = format!("the deadline passed after {done} of {total} {unit}, although the server kept responding");
-        let subject = error.subject().unwrap_or_default().to_owned();
-        let timeout = Error::new(Code::DeadlineExceeded).about(subject).because(reason);
-        if error.code() == Code::Indeterminate {
-            return timeout
-                .into_indeterminate()
-                .with_advice("read the current state, and raise the timeout for a retry");
+        let mut timeout = Error::new(Code::DeadlineExceeded)
+            .about(error.subject().unwrap_or_default().to_owned())
+            .because(format!("the timeout is too short: {done}, and the server was still responding"))
+            .with_advice("raise the timeout (timeout, OPENBAO_TIMEOUT)");
+        if let Some(node) = error.node() {
+            timeout = timeout.at(node, error.tries());
         }
-        timeout.with_advice("raise the timeout (timeout, OPENBAO_TIMEOUT)")
+        timeout.indeterminate_if(error.code() == Code::Indeterminate)
     }
 }

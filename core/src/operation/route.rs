@@ -44,10 +44,17 @@ impl<H: Host> Operation<'_, H> {
             let now = self.now();
             match self.session(|session| routing.review(session, now, spec, &response)) {
                 Review::Accept => break,
-                Review::Survey => drop(Box::pin(self.survey()).await),
-                // A search without time would find no leader, and send the following reads to standbys.
-                Review::Search if now >= self.deadline => routing.served_by = ServedBy::Fallback,
-                Review::Search => routing.leader = Box::pin(self.find_listed_leader(now)).await,
+                Review::Survey => match Box::pin(self.survey()).await {
+                    // A rate limit is no reason to accept a standby's response. A change confirms it anyway.
+                    Err(error) if route == Route::Read => return Err(error),
+                    _ => {}
+                },
+                Review::Search => {
+                    routing.leader = Box::pin(self.find_listed_leader(now)).await;
+                    if routing.leader.is_none() && self.cuts_search_short(now) {
+                        routing.served_by = ServedBy::Fallback;
+                    }
+                }
                 Review::Repeat => match Box::pin(self.send_request(spec.clone(), routing)).await {
                     Ok(repeated) => (routing.served_by, (response, run)) = (repeated.1.served_by, repeated),
                     // The first request may have been the token's last use, and then the leader has served it.
@@ -81,7 +88,7 @@ impl<H: Host> Operation<'_, H> {
         spec: &Arc<RequestSpec>,
         rejected: CallResponse,
     ) -> Result<CallResponse> {
-        let way = self.survey().await;
+        let way = self.survey().await.unwrap_or(Way::Unknown);
         if way == Way::AnyNode {
             return Ok(rejected);
         }
@@ -100,8 +107,9 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Finds out the way, unless it is known. The requests have no token, so they don't spend a use of it.
-    pub(super) async fn survey(&self) -> Way {
+    /// Finds out the way, unless it is known. The requests have no token, so they don't spend a use of it. Fails
+    /// only if a rate limit outlasts the deadline.
+    pub(super) async fn survey(&self) -> Result<Way> {
         let operation = self.limited(None, self.leader_wait());
         let known = || self.session(|session| (Way::of(session), session.leader.standbys));
         if known() == (Way::Unknown, Standbys::Unknown)
@@ -112,18 +120,27 @@ impl<H: Host> Operation<'_, H> {
         if known() == (Way::Unknown, Standbys::Serve) {
             let spec = status::with_index().spec;
             let sent = operation.send_request(spec.clone(), Routing::default()).await;
-            if sent.is_err_and(|error| error.code() == Code::RateLimited) {
-                // Waiting for `Retry-After` doesn't count against the leader.
-                drop(self.send_request(spec, Routing::default()).await);
+            // Waiting for `Retry-After` doesn't count against the leader.
+            if sent.is_err_and(|error| error.code() == Code::RateLimited)
+                && let Err(error) = self.send_request(spec, Routing::default()).await
+                && error.code() == Code::RateLimited
+            {
+                return Err(error);
             }
         }
-        known().0
+        Ok(known().0)
     }
 
     /// Sends a status request. Returns `None` if no node responds, and an error if the response is unusable.
     async fn query<T>(&self, call: Call<T>) -> Option<Result<T>> {
         let (response, _) = self.send_request(call.spec.clone(), Routing::default()).await.ok()?;
         (!response.is_truncated()).then(|| call.parse(response))
+    }
+
+    /// Returns `true` if the deadline leaves too little time for a search that starts at `began`. Its failure then says
+    /// nothing about the cluster, and must not send other reads to standbys.
+    fn cuts_search_short(&self, began: Duration) -> bool {
+        self.deadline < began.saturating_add(self.leader_wait())
     }
 
     /// Returns the listed node that a read that started at `began` should go to.
@@ -146,10 +163,17 @@ impl<H: Host> Operation<'_, H> {
             let Some(left) = until.checked_sub(sent).filter(|left| !left.is_zero()) else { break };
             // A node that hangs must leave time for the others.
             let status = self.limited(Some(node), left.min((left / 2).max(latency * 4))).query(status::of_node()).await;
+            if status.is_none() && self.cuts_search_short(began) {
+                continue;
+            }
             if self.session(|session| HealthSearch::record(session, node, status)) {
                 found = Some(node);
                 break;
             }
+        }
+        if found.is_none() && self.cuts_search_short(began) {
+            // Dropping `requester` lets a waiting read take over the search.
+            return None;
         }
         self.session(|session| HealthSearch::finish(session, &requester, sent, found))
     }

@@ -75,7 +75,7 @@ impl<H: Host> ViaSecretsApi<'_, H> {
 
     pub async fn change(&self, purpose: Purpose, uri: &SecretUri, value: SecretValue) -> Result<Change> {
         let endpoint = match purpose {
-            Purpose::Write => "",
+            Purpose::Write | Purpose::Copy => "",
             Purpose::Rotate => "/rotate",
             Purpose::RotateExisting => return Err(not_offered("a rotation that requires an existing value")),
         };

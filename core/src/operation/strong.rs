@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{CallResponse, Operation};
-use crate::call::{Needs, RequestSpec, approval, wrapping};
+use crate::call::{Needs, RequestSpec, ServerResponse, approval, wrapping};
 use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
 use crate::route::search::{NextRound, PROBED_READ_LIMIT, ProbeSearch};
@@ -22,6 +22,9 @@ const WRAP_SECONDS: u64 = 61;
 
 /// How many times a wrapped read is repeated behind one address, to confirm the result of the search.
 const CONFIRMATIONS: u32 = 5;
+
+/// How many times a wrapped read is repeated after a damaged response. Each may leave a copy of the secret behind.
+const DAMAGED_RETRIES: u32 = 3;
 
 /// The result of a search for the leader.
 enum SearchOutcome {
@@ -49,13 +52,15 @@ pub(super) struct StrongRead<'a, H> {
     /// Whether two requests may reach different nodes, because the only address may be a load balancer.
     is_balanced: bool,
     probes: ProbeSearch,
+    /// The number of responses to wrapped reads that were truncated or not JSON.
+    damaged: u32,
 }
 
 impl<'a, H: Host> StrongRead<'a, H> {
     /// Creates a read that searches among nodes that can't write for at most `standby_limit`, if that is given.
     pub fn new(operation: &'a Operation<'a, H>, spec: &'a Arc<RequestSpec>, standby_limit: Option<Duration>) -> Self {
         let probes = ProbeSearch::new(standby_limit.map(|limit| operation.now().saturating_add(limit)));
-        Self { operation, spec, is_balanced: operation.client.settings.nodes().len() == 1, probes }
+        Self { operation, spec, is_balanced: operation.client.settings.nodes().len() == 1, probes, damaged: 0 }
     }
 
     /// Reads from the leader. Returns `None` if the only responses come from standbys that can't forward the request,
@@ -77,13 +82,6 @@ impl<'a, H: Host> StrongRead<'a, H> {
                 None
             };
             let (response, run) = match read {
-                // Without its token, this would look like a proxy that blocks wrapping.
-                Some(Ok((response, run))) if response.is_truncated() => {
-                    if operation.pause().await {
-                        continue;
-                    }
-                    return Err(operation.with_node(&run, stale(spec.path(), "the leader's response was truncated")));
-                }
                 Some(Ok((response, run))) if !response.is_not_found() => (response, run),
                 Some(Err(error)) if error.code() != Code::ServerError => return Err(leader_read_failed(spec, error)),
                 // Either there was nothing to wrap, so a stale node may have responded, or no node could wrap the read.
@@ -111,7 +109,8 @@ impl<'a, H: Host> StrongRead<'a, H> {
                 return Ok(Some((response, run)));
             }
             let Some(Ok(token)) = response.is_success().then(|| wrapping::token_of(&wrapped, &response)) else {
-                return Err(operation.with_node(&run, no_leader_read(spec).with_reason(Reason::NotWrapped)));
+                self.retry_unwrapped(&response).await.map_err(|error| operation.with_node(&run, error))?;
+                continue;
             };
             // A proxy that forces its own token replaces the wrapping token, which must then be in the body.
             let in_body =
@@ -143,6 +142,27 @@ impl<'a, H: Host> StrongRead<'a, H> {
                 return Err(last);
             }
         }
+    }
+
+    /// Pauses if a wrapped read whose `response` has no wrapping token should be repeated, and fails otherwise.
+    ///
+    /// [`Reason::NotWrapped`] makes changes skip strong reads for a while. So one damaged response, or the error page of
+    /// a proxy that restarts, must not cause it.
+    async fn retry_unwrapped(&mut self, response: &ServerResponse) -> Result<()> {
+        let not_wrapped = no_leader_read(self.spec).with_reason(Reason::NotWrapped);
+        let is_truncated = response.is_truncated();
+        if response.response.is_json() && !is_truncated {
+            return Err(not_wrapped);
+        }
+        self.damaged += 1;
+        let is_persistent = self.damaged > DAMAGED_RETRIES;
+        if is_persistent && !is_truncated {
+            return Err(not_wrapped);
+        }
+        if is_persistent || !self.operation.pause().await {
+            return Err(stale(self.spec.path(), "the response to the wrapped read is truncated or isn't OpenBao's"));
+        }
+        Ok(())
     }
 
     /// Reads from the node that passes a probe. Stores each failure in `last`.
@@ -186,7 +206,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             }
             if self.probes.rounds == 1 {
                 // With an index, a standby forwards the probe.
-                operation.survey().await;
+                drop(operation.survey().await);
             }
             let now = operation.now();
             match self.probes.next_round(now, operation.client.host.closes_connections()) {

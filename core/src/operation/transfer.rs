@@ -299,15 +299,16 @@ impl<H: Host> Operation<'_, H> {
         options: CopyOptions,
         mut progress: Progress<'_, H>,
     ) -> Result<Copied> {
-        let total = sources.len() as u64;
+        let total = sources.len();
         let source_version = sources.first().map_or(0, Secret::version);
         let older: Vec<_> = sources.iter().skip(1).rev().map(Secret::version).collect();
         let (mut old_version, mut new_version) = (0, 0);
         while let Some(source) = sources.pop() {
             let (is_first, data) = (new_version == 0, source.into_value());
-            let explain = |error| progress.explain(error, new_version - old_version, total, "versions were written");
+            let done = total - sources.len() - 1;
+            let explain = |error| progress.explain(error, &format!("{done} of {total} versions were written"));
             if is_first && options.overwrite {
-                let change = self.replace_newest(to, Purpose::Write, |_| Ok(data.clone())).await.map_err(explain)?;
+                let change = self.replace_newest(to, Purpose::Copy, |_| Ok(data.clone())).await.map_err(explain)?;
                 (old_version, new_version) = (change.old_version, change.new_version);
                 progress.advance();
                 continue;
@@ -362,7 +363,8 @@ impl<H: Host> Operation<'_, H> {
         let newest = sources.first().map_or(0, Secret::version);
         for version in (1..newest).rev() {
             let held = self.version_at_leader(at, Some(version)).await;
-            let held = held.map_err(|error| progress.explain(error, newest - version, newest, "versions were read"))?;
+            let held =
+                held.map_err(|error| progress.explain(error, &format!("{} versions were read", newest - version)))?;
             progress.advance();
             match held {
                 VersionState::Data(secret) => sources.push(secret),

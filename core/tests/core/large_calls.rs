@@ -34,10 +34,10 @@ fn rewrap(world: &World, client: &Client<World>, items: &[String]) -> Result<Vec
 }
 
 #[track_caller]
-fn assert_blames_size(error: &Error, unit: &str) {
+fn assert_blames_size(error: &Error, done: &str) {
     let message = error.to_string();
-    assert!(message.contains(&format!("{unit}, although the server kept responding")), "{message}");
-    assert!(message.contains("raise the timeout") && !message.contains("check that"), "{message}");
+    assert!(message.contains(&format!("{done}, and the server was still responding")), "{message}");
+    assert!(message.contains("the timeout is too short") && !message.contains("check that"), "{message}");
 }
 
 #[test]
@@ -63,6 +63,13 @@ fn batch_keeps_its_order_and_respects_max_concurrent() {
 }
 
 #[test]
+fn slow_requests_of_a_batch_do_not_overlap() {
+    let world = World::slow(|seen| (3 * SECOND, echo(seen)));
+    rewrap(&world, &transit_client(&world, 50), &ciphertexts(500)).unwrap();
+    assert_eq!(world.most_in_flight(), 1);
+}
+
+#[test]
 fn denied_batch_sends_one_request() {
     let world = World::new(|_| permission_denied());
     let error = rewrap(&world, &transit_client(&world, 50), &ciphertexts(1000)).unwrap_err();
@@ -74,13 +81,20 @@ fn batch_that_runs_out_of_time_reports_its_progress() {
     let world = World::slow(|seen| (LATENCY, echo(seen)));
     let error = rewrap(&world, &transit_client(&world, 50).timeout(SECOND), &ciphertexts(20_000)).unwrap_err();
     assert_eq!(error.code(), Code::DeadlineExceeded);
-    assert_blames_size(&error, "12900 of 20000 items");
+    assert_blames_size(&error, "12900 of 20000 items were done");
 }
 
 #[test]
 fn batch_that_stalls_blames_the_node() {
     let world = World::slow(|seen| (LATENCY, if seen.at < SECOND / 4 { echo(seen) } else { Reply::Never }));
     let error = rewrap(&world, &transit_client(&world, 50).timeout(SECOND), &ciphertexts(20_000)).unwrap_err();
+    assert!(error.to_string().contains("check that the node responds"), "{error}");
+}
+
+#[test]
+fn slow_start_does_not_excuse_a_long_stall() {
+    let world = World::slow(|seen| (4 * SECOND, if seen.at < SECOND { echo(seen) } else { Reply::Never }));
+    let error = rewrap(&world, &transit_client(&world, 50).timeout(11 * SECOND), &ciphertexts(200)).unwrap_err();
     assert!(error.to_string().contains("check that the node responds"), "{error}");
 }
 
@@ -101,14 +115,13 @@ fn with_versions(count: u64) -> (World, Client<World>) {
 #[test]
 fn copy_of_all_versions_that_runs_out_of_time_reports_its_progress() {
     let all = CopyOptions::new().all_versions(true);
-    for (seconds, code, unit) in [
-        (1, Code::DeadlineExceeded, "of 50 versions were read"),
-        (4, Code::Indeterminate, "of 50 versions were written"),
-    ] {
+    for (seconds, code, done) in
+        [(1, Code::DeadlineExceeded, "versions were read"), (4, Code::Indeterminate, "of 50 versions were written")]
+    {
         let (world, client) = with_versions(50);
         let error = world.run(client.timeout(seconds * SECOND).copy_with(FROM, TO, all)).unwrap_err();
         assert_eq!(error.code(), code, "{error}");
-        assert_blames_size(&error, unit);
+        assert_blames_size(&error, done);
     }
 }
 
@@ -118,5 +131,5 @@ fn change_of_many_versions_that_runs_out_of_time_reports_its_progress() {
     let versions: Vec<_> = (1..=50).collect();
     let error = world.run(client.timeout(SECOND).destroy(FROM, &versions)).unwrap_err();
     assert_eq!(error.code(), Code::Indeterminate);
-    assert!(error.to_string().contains("of 50 versions were verified, although the server kept responding"), "{error}");
+    assert_blames_size(&error, "versions were verified");
 }

@@ -5,7 +5,7 @@
 
 use baokit_core::sys::MountConfig;
 use baokit_core::{Client, Code, Error, Host, MetadataChange, ReadOptions, SecretValue};
-use baokit_core_testing::{World, run, server};
+use baokit_core_testing::{World, run, scenario, server};
 use serde_json::{Value, json};
 
 const URI: &str = "openbao+kv2://secret/app";
@@ -229,4 +229,19 @@ fn not_found_error_hints_at_api_prefix_in_path() {
         }
         Ok(())
     });
+}
+
+#[test]
+fn truncated_mount_lookup_is_not_remembered() {
+    let mut lookups =
+        [r#"{"data":"#, r#"{"data":{"path":"secret/","type":"kv","options":{"version":"2"}}}"#].into_iter();
+    let world = World::new(move |seen| match seen.target.as_str() {
+        "/v1/sys/internal/ui/mounts/secret" => scenario::json(200, lookups.next().unwrap()),
+        "/v1/secret/data/data/app" => scenario::secret(1),
+        _ => scenario::permission_denied(),
+    });
+    let (world, client) = world.with_mounts().and_client(1);
+    let read = || world.run(client.read("openbao+kv2://secret/data/app"));
+    assert_eq!(read().unwrap_err().code(), Code::MountNotFound);
+    assert_eq!(read().unwrap().version(), 1);
 }

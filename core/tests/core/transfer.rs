@@ -6,6 +6,7 @@
 
 use crate::scenario;
 
+use baokit_core::config::Consistency;
 use baokit_core::http::{FailureKind, Method};
 use baokit_core::{Client, Code, Copied, CopyOptions, Error};
 use baokit_devserver::model::Model;
@@ -126,6 +127,21 @@ fn move_with_lost_response_does_not_take_an_earlier_copy_for_its_own() {
     });
     assert_eq!(code(world.run(client(&world).move_to(FROM, TO, false))), Code::Indeterminate);
     assert_eq!(sent(&world), [COPY; 2], "the source isn't deleted");
+}
+
+#[test]
+fn overwriting_move_from_a_stale_base_does_not_take_an_earlier_copy_for_its_own() {
+    let mut is_lost = true;
+    let world = World::wrapping(move |seen| match (seen.method, seen.target.as_str()) {
+        (Method::Get, target) if target.starts_with("/v1/secret/data/from") => secret(3),
+        (Method::Get, "/v1/secret/data/to") => holding(if seen.is_wrapped() { 3 } else { 1 }, "there", EPOCH),
+        (Method::Get, _) => secret(2),
+        _ if std::mem::take(&mut is_lost) => Reply::Fail(FailureKind::AfterSend),
+        _ => errors(400, MISMATCH),
+    });
+    let client = world.client(World::settings(1).consistency(Consistency::Session));
+    assert_eq!(code(world.run(client.move_to(FROM, TO, true))), Code::Indeterminate);
+    assert!(sent(&world).iter().all(|change| change.starts_with("data/to")), "the source isn't deleted");
 }
 
 #[test]

@@ -196,14 +196,44 @@ fn strong_read_gives_slow_probes_more_time_in_each_round() {
 /// Bodies that a proxy has cut short, with a matching `Content-Length`.
 const TRUNCATED: [&str; 2] = ["", r#"{"request_id":"#];
 
+fn error_page() -> Reply {
+    scenario::raw(404, "text/plain", b"404 page not found".to_vec())
+}
+
+/// Writes one key of a secret that was destroyed. A deposed leader still serves it, and `replies` follow.
+fn write_after_destroy(replies: impl IntoIterator<Item = Reply>) -> (Cluster, Result<(), Code>) {
+    let (cluster, client) = deposed(Server::V2_6, 3, 0, None);
+    cluster.intercept([scenario::holding(1, "destroyed", scenario::EPOCH)].into_iter().chain(replies));
+    let result = cluster.world.run(client.write(format!("{URI}#new"), "1"));
+    (cluster, result.map(drop).map_err(|error| error.code()))
+}
+
 #[test]
-fn truncated_wrapped_response_does_not_disable_strong_reads() {
-    for body in TRUNCATED {
-        let (cluster, client) = deposed(Server::V2_6, 3, 0, None);
-        cluster.intercept([scenario::holding(1, "destroyed", scenario::EPOCH), scenario::json(200, body)]);
-        cluster.world.run(client.write(format!("{URI}#new"), "1")).unwrap();
-        assert_eq!((cluster.stored(), codes(&cluster)), (json!({"new": "1"}), vec![]), "{body:?}");
+fn damaged_wrapped_response_does_not_disable_strong_reads() {
+    let web_page = scenario::raw(200, "text/html", b"<html>Starting</html>".to_vec());
+    let truncated = TRUNCATED.map(|body| scenario::json(200, body));
+    for (index, reply) in truncated.into_iter().chain([error_page(), web_page]).enumerate() {
+        let (cluster, result) = write_after_destroy([reply]);
+        assert_eq!((result, cluster.stored(), codes(&cluster)), (Ok(()), json!({"new": "1"}), vec![]), "{index}");
     }
+}
+
+#[test]
+fn wrapped_read_is_repeated_only_a_few_times() {
+    let (_, result) = write_after_destroy((0..4).map(|_| scenario::json(200, "{")));
+    assert_eq!(result, Err(Code::StaleRead));
+    let (cluster, result) = write_after_destroy((0..4).map(|_| error_page()));
+    assert_eq!((result, codes(&cluster)), (Ok(()), vec!["WRAPPING_UNAVAILABLE".to_owned()]));
+}
+
+#[test]
+fn first_read_fails_if_a_rate_limit_keeps_it_from_the_leader() {
+    let cluster = Cluster::new(Server::V2_7);
+    cluster.write(json!({"a": "1"}));
+    let throttled = || retry_after(errors(429, "rate limit quota exceeded"), "5");
+    cluster.intercept([scenario::nothing(), throttled(), throttled()]);
+    let client = cluster.client(1, Consistency::Leader).timeout(SECOND);
+    assert_eq!(cluster.world.run(client.read(URI)).unwrap_err().code(), Code::RateLimited);
 }
 
 /// Returns a world in which node 3 leads and has version 2, and the standbys have version 1. `replace` can substitute
@@ -233,7 +263,7 @@ fn truncated_health_response_does_not_stop_the_search_for_the_leader() {
 fn search_for_the_leader_resumes_after_a_proxy_has_blocked_health_checks() {
     let (world, client) = lagging_without_index(|seen| {
         let is_blocked = seen.at < 20 * SECOND && seen.target.contains("health");
-        is_blocked.then(|| scenario::raw(404, "text/plain", b"404 page not found".to_vec()))
+        is_blocked.then(error_page)
     });
     for _ in 0..31 {
         world.run(client.read(URI)).unwrap();
@@ -262,4 +292,25 @@ fn read_without_time_to_search_does_not_make_the_leader_unavailable() {
     let fallbacks = client.stats().fallback_reads;
     assert_eq!(world.run(client.read(URI)).unwrap().version(), 2);
     assert_eq!(client.stats().fallback_reads, fallbacks);
+}
+
+#[test]
+fn search_that_the_deadline_cuts_short_does_not_divert_other_reads() {
+    let latency = SECOND / 20;
+    let world = World::slow(move |seen| match seen.node_index() {
+        node if seen.target.starts_with("/v1/sys/health") => (latency, scenario::health(node != 3, "primary")),
+        _ if seen.target.starts_with("/v1/transit/") => (SECOND - latency / 2, scenario::json(200, "{}")),
+        _ => (latency, scenario::secret(1)),
+    });
+    let world = world.with_health();
+    let client = world.client(World::settings(3).max_concurrent(1));
+    world.run(client.read(URI)).unwrap();
+    // The read gets the only slot just before its deadline.
+    let mut other = Box::pin(client.request("POST", "transit/keys/key", None));
+    world.poll_once(&mut other);
+    let (_, late) = world.run(futures_util::future::join(other, client.timeout(SECOND).read(URI)));
+    assert_eq!(late.unwrap_err().code(), Code::DeadlineExceeded);
+
+    world.run(client.read(URI)).unwrap();
+    assert_eq!((world.node_indexes().pop(), client.stats().fallback_reads), (Some(3), 0));
 }

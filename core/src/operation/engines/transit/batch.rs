@@ -1,5 +1,7 @@
 //! Transit batches, with one result per item.
 
+use std::time::Duration;
+
 use futures_util::stream::{FuturesOrdered, StreamExt};
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
@@ -26,6 +28,10 @@ const BYTES_PER_REQUEST: usize = 4 * 1024 * 1024;
 /// How many requests of one batch are in flight, unless `max_concurrent` is lower. Browsers and Workers allow six
 /// connections.
 const CONCURRENT_REQUESTS: usize = 4;
+
+/// Only requests that are quicker than this overlap. Slower ones may be limited by the link, and sharing it would make
+/// all of them exceed the time limit of an attempt.
+const QUICK_REQUEST: Duration = Duration::from_secs(1);
 
 /// Each batch method returns one result per item, in order, so a bad item doesn't affect the others. A long batch is
 /// split into several requests, which overlap and share one deadline. A Secrets API offers no batches.
@@ -85,18 +91,19 @@ impl<H: Host> Transit<'_, H> {
         self.add_contexts(action, &mut items)?;
         items.iter_mut().for_each(|item| self.add_options(action, item, |option| option.is_per_item));
         let (name, uri) = (action.operation_name(), self.uri.to_string());
-        let work = async {
-            let responses = self.send_batch(action, &items).await?.into_iter().enumerate();
-            Ok(responses.map(|(index, response)| self.item_result(index, response?, parser)).collect())
-        };
-        self.client.span(name, &uri).run(work).await
+        self.client.span(name, &uri).run(self.send_batch(action, &items, parser)).await
     }
 
     /// Sends the items in as few requests as their size allows, a few at a time.
-    async fn send_batch(&self, action: EngineAction, items: &[SecretValue]) -> Result<Vec<Result<SecretValue>>> {
+    async fn send_batch<T>(
+        &self,
+        action: EngineAction,
+        items: &[SecretValue],
+        parser: ResultParser<T>,
+    ) -> Result<Vec<Result<T>>> {
         let operation = self.client.begin();
         let mut progress = Progress::new(&operation);
-        let mut responses = Vec::with_capacity(items.len());
+        let mut results = Vec::with_capacity(items.len());
         let mut running = FuturesOrdered::new();
         let mut unsent = items;
         // The first request runs alone, so that a denial or a request for approval happens only once.
@@ -107,15 +114,14 @@ impl<H: Host> Transit<'_, H> {
                 unsent = unsent.get(chunk.len()..).unwrap_or_default();
                 running.push_back(self.send_chunk(&operation, action, chunk));
             }
-            match running.next().await {
-                Some(Ok(chunk)) => responses.extend(chunk),
-                Some(Err(error)) => {
-                    return Err(progress.explain(error, responses.len() as u64, items.len() as u64, "items"));
-                }
-                None => return Ok(responses),
+            let Some(responses) = running.next().await else { return Ok(results) };
+            let explain =
+                |error| progress.explain(error, &format!("{} of {} items were done", results.len(), items.len()));
+            for response in responses.map_err(explain)? {
+                results.push(response.and_then(|response| self.item_result(results.len(), response, parser)));
             }
-            progress.advance();
-            concurrency = CONCURRENT_REQUESTS.min(self.client.settings.max_concurrent());
+            let is_quick = progress.advance() < QUICK_REQUEST;
+            concurrency = if is_quick { CONCURRENT_REQUESTS.min(self.client.settings.max_concurrent()) } else { 1 };
         }
     }
 
