@@ -273,6 +273,7 @@ pub struct Request {
     pub(crate) body: Option<Body>,
     pub(crate) transfer: Option<Transfer>,
     pub(crate) closes: bool,
+    pub(crate) is_change: bool,
 }
 
 impl Request {
@@ -293,7 +294,9 @@ impl Request {
     /// ```
     #[must_use]
     pub fn new(method: Method, node: Origin, target: impl Into<Arc<str>>) -> Self {
-        Self { method, node, target: target.into(), headers: Vec::new(), body: None, transfer: None, closes: false }
+        let target = target.into();
+        let is_change = !method.is_read();
+        Self { method, node, target, headers: Vec::new(), body: None, transfer: None, closes: false, is_change }
     }
 
     /// Adds a header whose value may be logged. `name` must be in lower case.
@@ -385,6 +388,13 @@ impl Request {
     #[must_use]
     pub fn closes_connection(&self) -> bool {
         self.closes
+    }
+
+    /// Returns `true` if the request may change the server's state in a way that the caller must know about. The method
+    /// doesn't tell: a login or a decryption is a `POST`, and a `GET` can create a credential.
+    #[must_use]
+    pub fn is_change(&self) -> bool {
+        self.is_change
     }
 
     /// The streamed body, if any.

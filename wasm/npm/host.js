@@ -149,21 +149,17 @@ export function wrapTracedRequests(around) {
   aroundTraced = around;
 }
 
-/** The target of a login, which is safe to repeat. */
-const LOGIN = /\/v1\/auth\/.+\/login(\/|$)/;
-
 /**
  * Sends a request to `address`, whose path and query are `target`. `transport` is a `NodeTransport`, a `fetch` function, or
  * undefined for the global one. exchange.js describes the request and its outcome.
  */
-export function send(transport, method, address, target, headers, body, limit) {
+export function send(transport, method, address, target, headers, body, limit, isChange = false) {
   const has = (wanted) => headers.some(([name]) => name === wanted);
   // Audit logs would otherwise show Node's default, `node`.
   if (isNode && typeof transport !== "function" && !has("user-agent")) headers.push(["user-agent", "baokit"]);
   // Drop the body of a GET or HEAD request: `fetch` rejects it, and OpenBao ignores it. Copy any other out of the module's memory.
   const content = method === "GET" || method === "HEAD" ? undefined : body?.slice();
-  const isLogin = !has("x-vault-token") && LOGIN.test(target);
-  return new Effect(method === "GET" || isLogin ? QUERY : CHANGE, (settle) => {
+  return new Effect(isChange ? CHANGE : QUERY, (settle) => {
     const url = parseUnchanged(address, target);
     if (!url) return settle({ failure: "before-send", reason: "the runtime's URL parser changes this path" });
     const request = { method, url, headers, body: content, limit };

@@ -60,6 +60,8 @@ test("a suspended read is rejected if another call needs its login", async (t) =
   assert.deepEqual(await run(t, "read", { roleId: "role", secretId: "secret" }), ["BaokitError DEADLINE_EXCEEDED", "ok", "ok"]);
 });
 
-test("a suspended write is indeterminate if another call is waiting", async (t) => {
-  assert.deepEqual(await run(t, "write", TOKEN, true), ["BaokitError INDETERMINATE", "ok", "ok"]);
-});
+for (const [call, code] of Object.entries({ write: "INDETERMINATE", credential: "INDETERMINATE", decrypt: "DEADLINE_EXCEEDED" })) {
+  test(`a suspended ${call} call fails with ${code} if another call is waiting`, async (t) => {
+    assert.deepEqual(await run(t, call, TOKEN, true), [`BaokitError ${code}`, "ok", "ok"]);
+  });
+}

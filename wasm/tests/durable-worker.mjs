@@ -8,6 +8,8 @@ const outcome = (call) => call.then(() => "ok", (error) => `${error.name} ${erro
 const CALLS = {
   read: (client) => client.read("openbao+kv2://secret/first"),
   write: (client) => client.request("POST", "secret/data/first", {}),
+  credential: (client) => client.request("GET", "database/creds/app"),
+  decrypt: (client) => client.transit("openbao+transit://transit/key").decrypt("vault:v1:AAAA"),
 };
 
 export class Blocking {
@@ -20,7 +22,7 @@ export class Blocking {
   /** Starts a call, and makes a second one inside `blockConcurrencyWhile`. Returns the outcomes of both, and of a third. */
   async fetch(request) {
     const { url, call, options } = await request.json();
-    const client = new Client({ url, allowedMounts: ["secret"], ...options });
+    const client = new Client({ url, allowedMounts: ["secret", "openbao+transit:transit"], ...options });
     const first = outcome(CALLS[call](client));
     // The server responds once it has the first call's request.
     await (await fetch(`${url}/received`)).text();

@@ -318,6 +318,7 @@ impl RetriedRequest {
             transfer: self.spec.transfer.clone(),
             // A single address may be a load balancer, so use a new connection for the next attempt.
             closes: self.spec.closes || (session.nodes.len() == 1 && (self.cause.is_some() || self.met_outage)),
+            is_change: self.spec.replay != Replay::Harmless,
         };
         self.node = Some(node);
         self.tried.push(node);

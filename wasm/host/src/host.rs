@@ -31,6 +31,7 @@ extern "C" {
     fn wakes_across_tasks() -> bool;
 
     /// Sends a request, and reads a response of at most `limit` bytes.
+    #[allow(clippy::too_many_arguments, reason = "an object would cost a call into JavaScript for each field")]
     fn send(
         transport: &JsValue,
         method: &str,
@@ -39,6 +40,7 @@ extern "C" {
         headers: Vec<Header>,
         body: Option<&[u8]>,
         limit: usize,
+        is_change: bool,
     ) -> Effect;
     /// Closes the connections of a transport that belongs to one client.
     fn disconnect(transport: &JsValue);
@@ -128,7 +130,8 @@ impl FetchHost {
         let (method, url) = (request.method(), request.url());
         let target = [request.node().prefix(), request.target()].concat();
         let headers = request.headers().iter().map(|header| Header::new(header.name(), header.expose())).collect();
-        let outcome = outcome_of(send(&self.transport, method.as_str(), &url, &target, headers, body, limit)).await;
+        let effect = send(&self.transport, method.as_str(), &url, &target, headers, body, limit, request.is_change());
+        let outcome = outcome_of(effect).await;
         response(&outcome).map_err(|failure| match failure.kind() {
             FailureKind::Tls if !accepts_tls_settings(&self.transport) => failure.with_advice(TLS_ADVICE),
             _ => failure,
