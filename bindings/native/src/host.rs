@@ -62,7 +62,8 @@ impl NativeHost {
     }
 
     /// Closes the connections as soon as no request is in flight. Later requests fail.
-    pub(crate) fn disconnect(&self) {
+    #[doc(hidden)]
+    pub fn disconnect(&self) {
         let clients = self.clients.write().unwrap_or_else(PoisonError::into_inner).take();
         // Dropped after the lock is released: the HTTP libraries may log, and the application's logger may block.
         drop(clients);

@@ -59,6 +59,13 @@ impl Client {
         // Boxing compiles `until_cancelled` once per result type instead of once per operation, for a smaller library.
         until_cancelled(self.cancellation.as_deref(), operation.boxed())
     }
+
+    /// Awaits a call that closes core's client, and then releases the transport.
+    async fn disconnect_after<T>(&self, closing: impl Future<Output = T>) -> T {
+        let result = closing.await;
+        self.core.host().disconnect();
+        result
+    }
 }
 
 #[uniffi::export]
@@ -296,12 +303,12 @@ impl Client {
     /// Revokes the client's own token, and closes the client.
     #[uniffi::method(default(timeout = None))]
     pub async fn revoke_self(&self, timeout: Option<Seconds>) -> Result<()> {
-        self.run(self.core(timeout).revoke_self()).await
+        self.run(self.disconnect_after(self.core(timeout).revoke_self())).await
     }
 
     /// Revokes the token if the client obtained it by logging in, and closes the client. A supplied token stays valid.
     pub async fn log_out(&self) -> Result<()> {
-        self.run(self.core.log_out()).await
+        self.run(self.disconnect_after(self.core.log_out())).await
     }
 
     /// Wipes the token and credential. Calls in flight send no further requests, and later calls fail with

@@ -29,22 +29,22 @@ pub(crate) struct FfiHost {
 
 #[derive(Clone)]
 enum Io {
-    App(Closable<Arc<dyn Transport>>),
+    App(Closable),
     /// Its futures need tokio, which `Compat` runs on a background thread.
     #[cfg(feature = "rust-transport")]
-    Rust(Closable<baokit::NativeHost>),
+    Rust(baokit::NativeHost),
 }
 
 /// A transport, until the client is closed. Each request in flight holds its own reference.
 #[derive(Clone)]
-struct Closable<T>(Arc<RwLock<Option<T>>>);
+struct Closable(Arc<RwLock<Option<Arc<dyn Transport>>>>);
 
-impl<T: Clone> Closable<T> {
-    fn new(transport: T) -> Self {
+impl Closable {
+    fn new(transport: Arc<dyn Transport>) -> Self {
         Self(Arc::new(RwLock::new(Some(transport))))
     }
 
-    fn get(&self) -> Result<T, Failure> {
+    fn get(&self) -> Result<Arc<dyn Transport>, Failure> {
         let transport = self.0.read().unwrap_or_else(PoisonError::into_inner).clone();
         transport.ok_or_else(|| Failure::new(FailureKind::BeforeSend, "the client is closed"))
     }
@@ -71,7 +71,7 @@ impl FfiHost {
                 return Err(Error::new(Code::InvalidSetting).about(setting.to_owned()).because(reason));
             }
             #[cfg(feature = "rust-transport")]
-            (None, _) => Io::Rust(Closable::new(baokit::NativeHost::new(settings)?)),
+            (None, _) => Io::Rust(baokit::NativeHost::new(settings)?),
             #[cfg(not(feature = "rust-transport"))]
             (None, _) => {
                 let reason = "the mobile library has no HTTP stack of its own";
@@ -87,7 +87,7 @@ impl FfiHost {
         match &self.io {
             Io::App(transport) => transport.close(),
             #[cfg(feature = "rust-transport")]
-            Io::Rust(transport) => transport.close(),
+            Io::Rust(host) => host.disconnect(),
         }
     }
 }
@@ -112,8 +112,8 @@ impl Host for FfiHost {
         match &self.io {
             Io::App(app) => transport::send(app.get()?.as_ref(), &request).await,
             #[cfg(feature = "rust-transport")]
-            Io::Rust(transport) => {
-                let host = transport.get()?;
+            Io::Rust(host) => {
+                let host = host.clone();
                 crate::runtime::spawn(async move { host.send(request).await }).await
             }
         }
@@ -123,7 +123,7 @@ impl Host for FfiHost {
         match &self.io {
             Io::App(_) => baokit_os::read_credential(path),
             #[cfg(feature = "rust-transport")]
-            Io::Rust(transport) => Compat::new(transport.get()?.load(path)).await,
+            Io::Rust(host) => Compat::new(host.load(path)).await,
         }
     }
 

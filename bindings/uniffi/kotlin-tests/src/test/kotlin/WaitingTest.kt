@@ -112,18 +112,33 @@ class WaitingTest {
     }
 
     @Test
-    fun `close releases the idle connection while the client is still reachable`() {
+    fun `close releases the idle connection while the client is still reachable`() = assertReleasesConnection { client, _ ->
+        client.close()
+    }
+
+    @Test
+    fun `revokeSelf releases the connection too`() = assertReleasesConnection { client, respond ->
+        val call = CompletableFuture.runAsync { client.revokeSelf() }
+        respond()
+        call.get()
+    }
+
+    /** [close] gets a client with an idle connection, and a function that responds to the next request on it. */
+    private fun assertReleasesConnection(close: (BlockingClient, () -> Unit) -> Unit) {
         ServerSocket(0, 1, InetAddress.getByName("127.0.0.1")).use { server ->
             val client = BlockingClient(Client(url = "http://127.0.0.1:${server.localPort}", token = "t", allowedMounts = MOUNTS))
             val call = CompletableFuture.runAsync { client.request("GET", "sys/mounts").close() }
             server.accept().use { socket ->
                 socket.soTimeout = 30_000
                 val request = socket.getInputStream().bufferedReader()
-                request.lineSequence().first { it.isEmpty() }
                 val response = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}"
-                socket.getOutputStream().write(response.toByteArray())
+                val respond = {
+                    request.lineSequence().first { it.isEmpty() }
+                    socket.getOutputStream().write(response.toByteArray())
+                }
+                respond()
                 call.get()
-                client.close()
+                close(client, respond)
                 assertEquals(-1, request.read())
             }
             assertEquals("CLIENT_CLOSED", assertThrows<BaokitException> { client.read(URI) }.code)
