@@ -57,8 +57,8 @@ jobs:
         with:
           node-version: "20"
           package-manager-cache: false
-      - name: Install micromamba, which fetches Python and OpenJDK for Windows
-        if: contains(inputs.suites, 'windows')
+      - name: Install micromamba, which fetches Python and OpenJDK for other platforms
+        if: contains(inputs.suites, 'windows') || contains(inputs.suites, 'aarch64')
         run: |
           conda create --yes --prefix "$RUNNER_TEMP/micromamba" --override-channels --channel conda-forge micromamba=2.9.0
           sudo ln -s "$RUNNER_TEMP/micromamba/bin/micromamba" /usr/local/bin/

@@ -2,6 +2,7 @@
 
 import os
 import platform
+import re
 import tempfile
 from pathlib import Path
 from typing import NamedTuple
@@ -11,8 +12,8 @@ import jvm
 import tools
 from children import ROOT, output
 
-# The JVM, and the libraries that it loads without a display.
-PACKAGES = (f"openjdk-{jvm.JAVA}-jre-headless", "libc6", "libgcc-s1", "libstdc++6", "zlib1g")
+# The libraries that the JVM loads without a display.
+LIBRARIES = ("libc6", "libgcc-s1", "libstdc++6", "zlib1g")
 JAVA_OPTIONS = (
     *jvm.OPTIONS,
     # The same classes are verified in the suite `uniffi`.
@@ -61,7 +62,7 @@ def command(processor: Processor, *words: str | Path) -> list[str | Path]:
 def java(processor: Processor) -> list[str | Path]:
     """Returns the `java` command of a JRE for `processor`."""
     preload = ["-E", f"LD_PRELOAD={_wide_readdir(processor)}"] if processor == ARMV7 else []
-    return command(processor, *preload, _java(processor, _root(processor)), *JAVA_OPTIONS)
+    return command(processor, *preload, _java(_root(processor)), *JAVA_OPTIONS)
 
 
 def _wide_readdir(processor: Processor) -> Path:
@@ -76,30 +77,32 @@ def _wide_readdir(processor: Processor) -> Path:
 
 
 def _root(processor: Processor) -> Path:
-    """Installs the emulator and `PACKAGES`, and returns the folder that the emulator uses as /."""
+    """Installs the emulator and a JRE, and returns the folder that the emulator uses as /."""
     tools.system_package(processor.qemu, "qemu-user")
 
     def install(root: Path) -> None:
         _unpack(processor.debian, root)
         # The JRE's installation script would create this archive of its classes, which speeds up each start.
-        output([processor.qemu, "-L", root, _java(processor, root), *JAVA_OPTIONS, "-Xshare:dump"])
+        output([processor.qemu, "-L", root, _java(root), *JAVA_OPTIONS, "-Xshare:dump"])
 
-    return downloads.cached(f"jre-{jvm.JAVA}-{processor.debian}", [], install)
+    return downloads.cached(f"jre-{processor.debian}", [], install)
 
 
-def _java(processor: Processor, root: Path) -> Path:
-    return root / "usr" / "lib" / "jvm" / f"java-{jvm.JAVA}-openjdk-{processor.debian}" / "bin" / "java"
+def _java(root: Path) -> Path:
+    return next(root.glob("usr/lib/jvm/java-*/bin/java"))
 
 
 def _unpack(architecture: str, root: Path) -> None:
-    """Unpacks the current version of `PACKAGES` into `root`, without their dependencies. Needs no privileges.
+    """Unpacks the distribution's default JRE and `LIBRARIES` into `root`, without their dependencies. Needs no privileges.
 
     The versions aren't pinned, because the archive removes a package when it is updated.
     """
     with tempfile.TemporaryDirectory() as folder:
         apt = _apt(architecture, Path(folder))
         downloads.retry([*apt, "update"])
-        downloads.retry([*apt, "download", *PACKAGES], cwd=folder)
+        default = output(["apt-cache", *apt[2:], "depends", "default-jre-headless"])
+        jre = re.findall(r"Depends: (openjdk-\d+-jre-headless)", default)
+        downloads.retry([*apt, "download", *jre, *LIBRARIES], cwd=folder)
         for package in Path(folder).glob("*.deb"):
             output(["dpkg-deb", "--extract", package, root])
     # Newer packages expect /lib to be a link, and older ones install into it.
