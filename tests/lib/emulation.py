@@ -61,8 +61,11 @@ def command(processor: Processor, *words: str | Path) -> list[str | Path]:
 
 def java(processor: Processor) -> list[str | Path]:
     """Returns the `java` command of a JRE for `processor`."""
-    preload = ["-E", f"LD_PRELOAD={_wide_readdir(processor)}"] if processor == ARMV7 else []
-    return command(processor, *preload, _java(_root(processor)), *JAVA_OPTIONS)
+    binary = _java(processor, _root(processor))
+    if processor != ARMV7:
+        return command(processor, binary, *JAVA_OPTIONS)
+    # Android's stack size. In this JVM's smaller default, an unoptimised library overflows at 100 levels of nesting.
+    return command(processor, "-E", f"LD_PRELOAD={_wide_readdir(processor)}", binary, *JAVA_OPTIONS, "-Xss1m")
 
 
 def _wide_readdir(processor: Processor) -> Path:
