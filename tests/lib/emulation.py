@@ -61,7 +61,7 @@ def command(processor: Processor, *words: str | Path) -> list[str | Path]:
 
 def java(processor: Processor) -> list[str | Path]:
     """Returns the `java` command of a JRE for `processor`."""
-    binary = _java(processor, _root(processor))
+    binary = _java(_root(processor))
     if processor != ARMV7:
         return command(processor, binary, *JAVA_OPTIONS)
     # Android's stack size. In this JVM's smaller default, an unoptimised library overflows at 100 levels of nesting.
