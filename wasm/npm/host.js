@@ -53,16 +53,16 @@ class Effect {
     if (this.#outcome) return;
     this.#outcome = outcome;
     this.#task?.settled(outcome, this.#kind === CHANGE);
-    // `settled` may have dropped the task, and with it the function.
+    // `settled` may have dropped the task, which ends this effect.
     this.#wake?.();
   }
 
-  poll(number, wake) {
+  poll(number, wake, key) {
     if (!this.#task) {
       this.#task = tasks.get(number);
       this.#task.effects[this.#kind] += 1;
     }
-    this.#wake = wake;
+    this.#wake ??= () => wake(key);
     return this.#outcome;
   }
 

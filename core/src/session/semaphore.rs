@@ -200,8 +200,7 @@ mod tests {
         let mut queues = Queues::new(51);
         let mut queue = |method, target: &str| {
             let node = crate::config::Origin::parse("http://127.0.0.1:1").unwrap();
-            let (target, headers) = (target.into(), Vec::new());
-            queues.queue(&Request { method, node, target, headers, body: None, transfer: None, closes: false })
+            queues.queue(&Request::new(method, node, target))
         };
         let first = queue(Method::Post, "/v1/team/kv/data/a").unwrap();
         let second = queue(Method::Delete, "/v1/team/kv/metadata/a?x=1").unwrap();

@@ -3,10 +3,10 @@
 //! There is no executor here: `run` in `npm/host.js` wraps a task in a promise and polls it whenever it is woken, so
 //! each task runs in the context of its own request. Dropping a task drops its future, which cancels its pending I/O.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
@@ -33,9 +33,9 @@ extern "C" {
     /// A pending request, timer or function call.
     pub type Effect;
 
-    /// Returns the outcome if it is ready. Otherwise, the effect belongs to `task`, and calls `wake` when it settles.
+    /// Returns the outcome if it is ready. Otherwise, the effect belongs to `task`, and calls `wake(key)` later.
     #[wasm_bindgen(method)]
-    fn poll(this: &Effect, task: u32, wake: &Closure<dyn Fn()>) -> Option<Outcome>;
+    fn poll(this: &Effect, task: u32, wake: &Closure<dyn Fn(u32)>, key: u32) -> Option<Outcome>;
 
     /// Cancels the effect, which then no longer calls `wake`.
     #[wasm_bindgen(method)]
@@ -119,26 +119,41 @@ impl RawTask {
     }
 }
 
-/// Cancels the effect when it is dropped.
-struct CancelOnDrop(Effect);
+thread_local! {
+    /// The waker that last polled each pending effect. Waking only its task isn't enough: a combinator such as
+    /// `FuturesUnordered` polls only the futures whose own waker has fired.
+    static WAKERS: RefCell<BTreeMap<u32, Waker>> = const { RefCell::new(BTreeMap::new()) };
+    /// The last key of [`WAKERS`] that was assigned.
+    static LAST_KEY: Cell<u32> = const { Cell::new(0) };
+    /// The function that an effect calls with its key when it settles.
+    static WAKE: Closure<dyn Fn(u32)> = Closure::new(|key| {
+        if let Some(waker) = WAKERS.with_borrow_mut(|wakers| wakers.remove(&key)) {
+            waker.wake();
+        }
+    });
+}
 
-impl Drop for CancelOnDrop {
+/// An effect that is awaited. Dropping it cancels the effect.
+struct Awaited {
+    effect: Effect,
+    key: u32,
+}
+
+impl Drop for Awaited {
     fn drop(&mut self) {
-        self.0.end();
+        WAKERS.with_borrow_mut(|wakers| wakers.remove(&self.key));
+        self.effect.end();
     }
 }
 
 /// Awaits the outcome of an effect.
 pub(crate) async fn outcome_of(effect: Effect) -> Outcome {
-    // Waking the task isn't enough: a combinator such as `FuturesUnordered` polls only the futures whose own waker fired.
-    let waker = Rc::new(Cell::new(None::<Waker>));
-    let latest = Rc::clone(&waker);
-    let wake = Closure::<dyn Fn()>::new(move || latest.take().into_iter().for_each(Waker::wake));
-    // Declared after `wake`, so that the effect is cancelled before the closure is freed.
-    let running = CancelOnDrop(effect);
+    let key = LAST_KEY.get().wrapping_add(1);
+    LAST_KEY.set(key);
+    let awaited = Awaited { effect, key };
     poll_fn(|context| {
-        waker.set(Some(context.waker().clone()));
-        running.0.poll(CURRENT.get(), &wake).map_or(Poll::Pending, Poll::Ready)
+        WAKERS.with_borrow_mut(|wakers| wakers.insert(key, context.waker().clone()));
+        WAKE.with(|wake| awaited.effect.poll(CURRENT.get(), wake, key)).map_or(Poll::Pending, Poll::Ready)
     })
     .await
 }
