@@ -71,6 +71,7 @@ const LOCAL_METHODS: &[&str] = &[
     "close",
     "constructor",
     "describe_settings",
+    "from_arguments",
     "from_env",
     "kv2",
     "new",
@@ -350,8 +351,12 @@ impl Language {
     fn require_rows(&self, operations: &[Operation]) {
         for (class, methods) in &self.classes {
             let is_known = |method: &str| {
-                // Kotlin's `read_detailed` is `read` with fewer native calls.
-                let method = method.trim_end_matches("_detailed");
+                // Kotlin's `read_detailed` is `read` with fewer native calls, and `send_with` is `send` with a record.
+                let method = match method {
+                    "send_with" => "send",
+                    "transit_with" => "transit",
+                    method => method.trim_end_matches("_detailed"),
+                };
                 method.starts_with("__")
                     || LOCAL_METHODS.contains(&method)
                     || operations.iter().any(|it| it.name() == method && class_of(it.table) == *class)
