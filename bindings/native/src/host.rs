@@ -71,7 +71,8 @@ impl NativeHost {
 
     fn clients(&self) -> Result<Arc<HttpClients>, Failure> {
         let clients = self.clients.read().unwrap_or_else(PoisonError::into_inner).clone();
-        Ok(clients.ok_or_else(|| unsendable("the client is closed"))?.current())
+        // After a failure that could be retried, core reports `ClientClosed`. A final one would be reported as a bug.
+        Ok(clients.ok_or_else(|| Failure::new(FailureKind::Connect, "the client is closed"))?.current())
     }
 
     /// Logs each request in [`Host::send`], for requests that no client sends.

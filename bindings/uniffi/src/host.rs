@@ -46,7 +46,8 @@ impl Closable {
 
     fn get(&self) -> Result<Arc<dyn Transport>, Failure> {
         let transport = self.0.read().unwrap_or_else(PoisonError::into_inner).clone();
-        transport.ok_or_else(|| Failure::new(FailureKind::BeforeSend, "the client is closed"))
+        // After a failure that could be retried, core reports `ClientClosed`. A final one would be reported as a bug.
+        transport.ok_or_else(|| Failure::new(FailureKind::Connect, "the client is closed"))
     }
 
     fn close(&self) {
