@@ -345,7 +345,7 @@ impl TestHistory {
                 let base = words.options.values().sum();
                 let record = Some(Record { id: self.rotation[0].id().to_owned(), base, phase });
                 let effect = Effect::Metadata { key, max_versions: None, record: record.clone() };
-                self.enter(op, Sent { record, ..Sent::default() }, effect);
+                self.enter(op, Sent { record, length: self.log.len(), ..Sent::default() }, effect);
             }
             "refused" => self.history.sent.last_mut().unwrap().refused = true,
             "sends" | "looks" | "tries" | "gets" | "wraps" | "probes" => self.request(op, verb, words),
