@@ -157,6 +157,11 @@ impl RequestSpec {
         self.is_read() || self.replay == Replay::Guarded
     }
 
+    /// Returns `true` if the time that the request takes says something about other requests.
+    pub fn is_ordinary(&self) -> bool {
+        !self.is_expensive && self.replay != Replay::Unsafe
+    }
+
     /// Returns `true` if the result describes the client's token, or may be a lease that expires with it.
     pub fn is_tied_to_token(&self) -> bool {
         self.replay == Replay::Unsafe || self.path().starts_with("auth/token/")

@@ -30,6 +30,7 @@ mod consistency;
 mod credential;
 mod dpop_key;
 mod draft;
+mod headers;
 mod login;
 mod lookup;
 mod options;
@@ -60,6 +61,7 @@ pub use self::proxy::Proxy;
 use self::table::SETTINGS;
 pub use self::warning::{Warning, WarningCode};
 use crate::error::Result;
+use crate::http::Header;
 pub use crate::login::{MAX_CREDENTIAL, TokenFunction};
 use crate::secret::json_object;
 use crate::uri::tenant::{TenantGuard, TenantPrefix};
@@ -106,6 +108,7 @@ struct Values {
     is_for_page: bool,
     tls: Tls,
     proxy: Option<Proxy>,
+    headers: Vec<Header>,
     deadline: Duration,
     renewal_threshold: Duration,
     pool_size: Option<usize>,
@@ -126,6 +129,7 @@ impl Values {
             is_for_page: false,
             tls: Tls::default(),
             proxy: None,
+            headers: Vec::new(),
             deadline: Duration::from_secs(30),
             renewal_threshold: Duration::from_secs(600),
             pool_size: None,
@@ -209,6 +213,10 @@ impl Settings {
 
     pub(crate) fn is_for_page(&self) -> bool {
         self.values.is_for_page
+    }
+
+    pub(crate) fn headers(&self) -> &[Header] {
+        &self.values.headers
     }
 
     /// The TLS settings.

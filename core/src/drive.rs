@@ -95,12 +95,15 @@ pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut C
     let mut login = None;
     loop {
         let now = host.now();
-        let (step, must_wait) = shared.with(|session| {
+        let (step, must_wait, disconnect) = shared.with(|session| {
             let step = run.step(session, now, input);
             // Don't queue or share on Workers, where a task may be cut off and never release its slot.
             let must_wait = host.wakes_across_tasks() && turn.claim(session, run, &step, now.monotonic);
-            (step, must_wait)
+            (step, must_wait, session.nodes.disconnect.take())
         });
+        if let Some(node) = disconnect {
+            host.close_idle_connections(&node);
+        }
         follow_login(host, shared, run, &mut login);
         if !matches!(step, Step::Send(..)) {
             turn.leave_queue();

@@ -25,6 +25,9 @@ use zeroize::Zeroizing;
 /// ```
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
+/// The advice for a call that was making progress when its deadline passed.
+pub(crate) const RAISE_TIMEOUT: &str = "raise the timeout (timeout, OPENBAO_TIMEOUT)";
+
 /// The category of an error, by who can fix it.
 ///
 /// ```
@@ -317,6 +320,8 @@ pub(crate) enum Reason {
     BareIpv6,
     /// No node serves requests, although the code may not say so: a load balancer reports that as a server error.
     Outage(Cow<'static, str>),
+    /// The platform or a proxy refused to send the request, which says nothing about the secret or the token.
+    NotSent(Cow<'static, str>),
     Message(Cow<'static, str>),
 }
 
@@ -331,7 +336,7 @@ impl Reason {
             Self::NotWrapped => "the response isn't wrapped: check whether a proxy drops X-Vault-Wrap-TTL",
             Self::UnwrapBlocked => "sys/wrapping/unwrap was refused: check whether a proxy blocks it",
             Self::BareIpv6 => "an IPv6 address must be in brackets, as in https://[2001:db8::1]:8200",
-            Self::Outage(message) | Self::Message(message) => message,
+            Self::Outage(message) | Self::NotSent(message) | Self::Message(message) => message,
         }
     }
 }
@@ -376,6 +381,11 @@ impl Error {
         code.family() == Family::Transport
             || matches!(code, Code::ServerSealed | Code::NoLeader)
             || (code == Code::ServerError && matches!(self.0.reason, Some(Reason::Outage(_))))
+    }
+
+    /// Returns `true` for [`Reason::NotSent`].
+    pub(crate) fn was_not_sent(&self) -> bool {
+        matches!(self.0.reason, Some(Reason::NotSent(_)))
     }
 
     pub(crate) fn has_reason(&self, reason: &Reason) -> bool {

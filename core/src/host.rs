@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use secrecy::SecretString;
 
+use crate::config::Origin;
 use crate::error::{Code, Error, Result};
 use crate::http::{Failure, FailureKind, Request, Response};
 use crate::identity::{AwsCredentials, IdentityRequest};
@@ -140,6 +141,12 @@ pub trait Host {
     /// Returns `true` if the host honours [`Request::closes_connection`].
     fn closes_connections(&self) -> bool {
         false
+    }
+
+    /// Closes the idle connections to `node`, after a request to it has timed out or lost its connection. A firewall
+    /// may have dropped them all silently, and each would then cost another attempt.
+    fn close_idle_connections(&self, node: &Origin) {
+        let _ = node;
     }
 
     /// Returns `true` if one task may wake another, as a finished login wakes the tasks waiting for it.

@@ -25,7 +25,7 @@ use crate::error::{Code, Error};
 /// A host stops reading at this limit and reports [`FailureKind::TooLarge`].
 pub const MAX_ANSWER_BYTES: usize = 32 * 1024 * 1024;
 
-/// The timeout for opening a connection.
+/// The usual timeout for opening a connection. A host should apply [`Request::connect_timeout`] instead.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The HTTP methods of OpenBao's API.
@@ -274,6 +274,7 @@ pub struct Request {
     pub(crate) transfer: Option<Transfer>,
     pub(crate) closes: bool,
     pub(crate) is_change: bool,
+    pub(crate) connect_timeout: Duration,
 }
 
 impl Request {
@@ -294,9 +295,17 @@ impl Request {
     /// ```
     #[must_use]
     pub fn new(method: Method, node: Origin, target: impl Into<Arc<str>>) -> Self {
-        let target = target.into();
-        let is_change = !method.is_read();
-        Self { method, node, target, headers: Vec::new(), body: None, transfer: None, closes: false, is_change }
+        Self {
+            method,
+            node,
+            target: target.into(),
+            headers: Vec::new(),
+            body: None,
+            transfer: None,
+            closes: false,
+            is_change: !method.is_read(),
+            connect_timeout: CONNECT_TIMEOUT,
+        }
     }
 
     /// Adds a header whose value may be logged. `name` must be in lower case.
@@ -397,6 +406,13 @@ impl Request {
         self.is_change
     }
 
+    /// The timeout for opening a connection, including DNS, a proxy and the TLS handshake. It grows if connections are
+    /// slow. When it expires, the host should fail with [`FailureKind::Connect`].
+    #[must_use]
+    pub fn connect_timeout(&self) -> Duration {
+        self.connect_timeout
+    }
+
     /// The streamed body, if any.
     ///
     /// A host that doesn't support streaming must fail the request with [`FailureKind::BeforeSend`].
@@ -436,6 +452,8 @@ pub enum FailureKind {
     NoRuntime,
     /// The browser blocked the response, because the server doesn't allow the page's origin.
     Cors,
+    /// The HTTP proxy rejected its credentials (407). Nothing was sent to the server.
+    ProxyDenied,
 }
 
 /// The failure of a request that got no response.

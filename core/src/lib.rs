@@ -53,6 +53,7 @@ mod rules;
 mod secret;
 mod session;
 mod shared_request;
+mod timeouts;
 
 /// Parameter and result types of the administrative calls; see [`Sys`].
 pub mod sys {

@@ -26,6 +26,7 @@ mod manage;
 mod metadata;
 mod mount;
 mod observed;
+mod overlap;
 mod patch;
 mod progress;
 mod read;
@@ -59,6 +60,7 @@ use crate::session::Session;
 use crate::session::cache::ReadId;
 use crate::session::nodes::NodeId;
 use crate::session::semaphore::{Semaphore, Slot};
+use crate::timeouts::Timeouts;
 use crate::uri::tenant::TenantGuard;
 
 pub use change::{Change, Created};
@@ -329,7 +331,7 @@ impl<H: Host> Client<H> {
     /// Like [`Self::begin`], with an explicit deadline.
     fn begin_by(&self, deadline: Duration) -> Operation<'_, H> {
         let slot = self.queue(&self.slots);
-        Operation { client: self, node: None, shared_read: ReadId::default(), deadline, slot }
+        Operation { client: self, node: None, shared_read: ReadId::default(), deadline, attempt_limit: None, slot }
     }
 
     /// Takes a slot or queues for one. Returns `None` on Workers, where a request whose caller disconnects is neither
@@ -351,7 +353,14 @@ impl<H: Host> Client<H> {
     /// Starts an operation that bypasses the concurrency limit. Health checks matter most when all slots are taken.
     fn begin_without_slot(&self) -> Operation<'_, H> {
         let deadline = self.host.now().monotonic.saturating_add(self.timeout);
-        Operation { client: self, node: None, shared_read: ReadId::default(), deadline, slot: None }
+        Operation {
+            client: self,
+            node: None,
+            shared_read: ReadId::default(),
+            deadline,
+            attempt_limit: None,
+            slot: None,
+        }
     }
 
     /// Stops the upkeep of all kept credentials. Returns the URIs whose leases weren't revoked.
@@ -435,6 +444,8 @@ struct Operation<'a, H> {
     /// The shared read that this operation performs, if any.
     shared_read: ReadId,
     deadline: Duration,
+    /// Replaces the first time limit of each attempt.
+    attempt_limit: Option<Duration>,
     slot: Option<Slot>,
 }
 
@@ -494,6 +505,7 @@ impl<H: Host> Operation<'_, H> {
         self.client.check_backend(&spec)?;
         let mut run = CallRun::new(spec, self.node, self.deadline, shared.next_seed(host));
         run.request.routing = routing;
+        run.request.attempt_limit = self.attempt_limit;
         let response = drive(host, shared, &mut run).await?;
         Ok((response, run.summary()))
     }
@@ -502,7 +514,26 @@ impl<H: Host> Operation<'_, H> {
     /// in this operation's slot.
     fn limited(&self, node: Option<NodeId>, limit: Duration) -> Self {
         let deadline = self.deadline.min(self.now().saturating_add(limit));
-        Self { client: self.client, node, shared_read: ReadId::default(), deadline, slot: None }
+        Self { client: self.client, node, shared_read: ReadId::default(), deadline, attempt_limit: None, slot: None }
+    }
+
+    /// Returns a part of this operation whose attempts get `limit`, even if they can't be repeated. It runs in this
+    /// operation's slot, which must be [taken](Self::enter).
+    fn with_attempt_limit(&self, limit: Duration) -> Self {
+        Self { attempt_limit: Some(limit), ..self.limited(self.node, Duration::MAX) }
+    }
+
+    /// Returns a part of this operation for a change that can't be repeated, and that a read checks if it times out.
+    async fn keeping_time_to_check(&self) -> Result<Self> {
+        self.enter().await?;
+        Ok(self.with_attempt_limit(Timeouts::before_check(self.deadline.saturating_sub(self.now()))))
+    }
+
+    /// Like [`Self::send`] to the leader, for a change that can't be repeated. If `is_checkable`, it keeps time for a
+    /// read that finds out whether the change was applied.
+    async fn send_once<T>(&self, call: &Call<T>, is_checkable: bool) -> Result<(T, CallSummary)> {
+        let checked = if is_checkable { Some(self.keeping_time_to_check().await?) } else { None };
+        checked.as_ref().unwrap_or(self).send(call, Route::Leader).await
     }
 
     fn now(&self) -> Duration {

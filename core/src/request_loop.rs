@@ -17,6 +17,7 @@ mod login_attempts;
 mod redirect;
 mod refusal;
 mod retry;
+mod timing;
 mod verdict;
 
 use std::ops::ControlFlow;
@@ -38,6 +39,7 @@ use crate::session::flights::Key;
 use crate::session::nodes::NodeId;
 use crate::session::token::{Generation, Need, Purpose, Renewed};
 use crate::shared_request::{Requester, Waiter};
+use crate::timeouts::{ATTEMPT_TIMEOUT, RequestKind};
 use login::{LoginProgress, LoginRun};
 use login_attempts::LoginAttempts;
 use retry::{Progress, RetriedRequest};
@@ -47,9 +49,6 @@ use retry::{Progress, RetriedRequest};
 pub(crate) fn grace(time: Duration) -> Duration {
     Duration::from_secs(1).min(time / 4)
 }
-
-/// The longest a call waits for a renewal. Its current token is still valid.
-const RENEWAL_LIMIT: Duration = Duration::from_secs(2);
 
 /// What happened since the last step.
 #[derive(Debug)]
@@ -79,6 +78,18 @@ pub(crate) enum Step {
     Load(Loader, Duration),
     /// The call is complete.
     Done(Result<ServerResponse>),
+}
+
+impl Step {
+    /// Returns how much longer than an ordinary attempt the step may take. Calls that share a login wait that long too,
+    /// instead of starting another.
+    fn extra_time(&self) -> Duration {
+        match self {
+            Self::Send(_, limit) => limit.saturating_sub(ATTEMPT_TIMEOUT),
+            Self::Load(Loader::File(_), _) | Self::Done(_) => Duration::ZERO,
+            Self::Sleep(time) | Self::Wait(_, time) | Self::Load(_, time) => *time,
+        }
+    }
 }
 
 /// A call in progress.
@@ -258,8 +269,13 @@ impl CallRun {
                     let mut until = self.request.deadline;
                     if let Some((proof, generation)) = token {
                         self.use_token(session, proof, generation);
-                        // Leave time for the request that follows the renewal.
-                        until = now.saturating_add(RENEWAL_LIMIT.min(until.saturating_sub(now) / 2));
+                        // The token is still valid, so leave time for the request that follows the renewal.
+                        let mut limit = until.saturating_sub(now) / 2;
+                        // More time wouldn't help while reads, too, find the leader silent.
+                        if session.leader.is_unavailable(now) || !session.tokens.extends_renewal(now) {
+                            limit = limit.min(session.timeouts.optional(RequestKind::Other, 1));
+                        }
+                        until = now.saturating_add(limit);
                     }
                     let mut login = Box::new(LoginRun::new(requester, purpose, now, until));
                     let progress = login.begin(session, now, &mut self.request, Ok(step));
@@ -313,8 +329,11 @@ impl CallRun {
             (Some(trial), Progress::Next(step))
                 if matches!(step, Step::Send(..) | Step::Sleep(_)) || session.tokens.backoff.forbids_failover() =>
             {
-                let pause = if let Step::Sleep(time) | Step::Wait(_, time) = step { *time } else { Duration::ZERO };
-                session.tokens.extend(&trial, now.saturating_add(pause));
+                // Neither must an attempt that may last until the deadline.
+                let is_unlimited = matches!(step, Step::Send(..)) && !self.request.spec.is_ordinary();
+                let may_be_overtaken = is_unlimited && !session.tokens.backoff.forbids_failover();
+                let extra = if may_be_overtaken { Duration::ZERO } else { step.extra_time() };
+                session.tokens.extend(&trial, now.saturating_add(extra));
                 self.trial = Some(trial);
             }
             (Some(trial), _) => {
@@ -338,11 +357,7 @@ impl CallRun {
         self.has_managed_token = true;
         let result = match progress {
             ControlFlow::Continue(step) => {
-                if let Step::Sleep(time) | Step::Wait(_, time) | Step::Load(_, time) = &step
-                    && !matches!(step, Step::Load(Loader::File(_), _))
-                {
-                    session.tokens.extend(&login.requester, now.saturating_add(*time));
-                }
+                session.tokens.extend(&login.requester, now.saturating_add(step.extra_time()));
                 self.phase = Phase::GettingToken(login);
                 return step;
             }
@@ -352,6 +367,9 @@ impl CallRun {
         // Re-check the token after a login, or if its lease has only now become known and may be about to expire.
         let mut must_recheck = login.purpose == Purpose::Login;
         let mut failure = None;
+        if login.purpose != Purpose::Login {
+            session.tokens.note_renewal(result.as_ref().err().map(Error::code));
+        }
         match (login.purpose, result) {
             (Purpose::Login | Purpose::Replacement, Ok((grant, sent))) => {
                 session.tokens.obtained(&login.requester, grant, sent);
@@ -376,8 +394,8 @@ impl CallRun {
                 let renewed = match result {
                     Ok((grant, sent)) => Renewed::Lease(grant, sent),
                     Err(error) if error.is_retryable() || purpose == Purpose::Replacement => Renewed::NoResponse,
-                    // The application's own code failed, which says nothing about the token.
-                    Err(error) if error.code() == Code::LocalIo => Renewed::NoResponse,
+                    // The application's own code or a proxy failed, which says nothing about the token.
+                    Err(error) if error.code() == Code::LocalIo || error.was_not_sent() => Renewed::NoResponse,
                     Err(_) => Renewed::Refused,
                 };
                 must_recheck = self

@@ -14,8 +14,9 @@
 //!                       └─ Unknown ──────► any node; if that may have been a standby, find the way and repeat
 //! ```
 //!
-//! A read gives up after 1 s with a list of nodes, or 4 s behind one address, which makes the leader unavailable for all
-//! reads. Then one read per second tries it, until it responds to any request, or no read has given up for 3 s.
+//! A read gives up after 1 s with a list of nodes, or 4 s behind one address, or later if the link is
+//! [slow](crate::timeouts). That makes the leader unavailable for all reads. Then one read per second tries it, until it
+//! responds to any request, or no read has given up for 3 s.
 //! [`leader`] has that state, [`routing`] follows one request's attempts, and [`search`] finds the leader among the nodes.
 //!
 //! Behind one address, a client's first read is repeated if its response brings the first index, because a standby may

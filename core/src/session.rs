@@ -23,9 +23,11 @@ use std::time::Duration;
 use crate::call::{Needs, Observation};
 use crate::config::{Credential, Settings};
 use crate::error::Error;
+use crate::http::Header;
 use crate::route::leader::Leader;
 use crate::rules::{Rule, Rules};
 use crate::shared_request::Requester;
+use crate::timeouts::Timeouts;
 use breaker::CircuitBreaker;
 use cache::{Cache, ReadId};
 use flights::Flights;
@@ -48,6 +50,7 @@ const RETRY_BUDGET: TokenBucket = TokenBucket::new(100, Duration::from_millis(50
 #[derive(Debug)]
 pub(crate) struct Session {
     pub nodes: Nodes,
+    pub timeouts: Timeouts,
     pub tokens: Tokens,
     pub index: IndexTracker,
     pub leader: Leader,
@@ -64,6 +67,8 @@ pub(crate) struct Session {
     /// The active safety rules. Only the simulator disables any.
     pub rules: Rules,
     pub namespace: Option<Arc<str>>,
+    /// The setting `headers`.
+    pub headers: Vec<Header>,
     pub closed: bool,
     /// Completed shared requests. Their waiters are woken after the lock is released.
     pub finished: Vec<Requester>,
@@ -75,6 +80,7 @@ impl Session {
     pub fn new(settings: &Settings, credential: Option<Credential>) -> Self {
         Self {
             nodes: Nodes::new(settings.nodes().iter().cloned()),
+            timeouts: Timeouts::default(),
             tokens: Tokens::new(credential, settings.renewal_threshold()),
             index: IndexTracker::new(settings.is_for_page()),
             leader: Leader::new(settings),
@@ -90,6 +96,7 @@ impl Session {
             queues: Queues::new(settings.max_concurrent()),
             rules: Rules::default(),
             namespace: settings.namespace().map(Into::into),
+            headers: settings.headers().to_vec(),
             closed: false,
             finished: Vec::new(),
             first_outage: None,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::error::{Error, Result};
 use crate::host::{Host, Signal};
 
-/// How long waiters wait for a requester that makes no progress. It exceeds the timeout of a single request.
+/// How long waiters wait for a requester that makes no progress. It exceeds the first time limit of a request.
 pub const LEASE: Duration = Duration::from_secs(6);
 
 /// Coordinates callers that need the same result. Keep it under a lock. Times are on the host's monotonic clock.

@@ -150,6 +150,11 @@ fn pairs(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Vec<(Str
     })
 }
 
+/// Converts a mapping of str to str to a JSON object.
+pub fn json_object(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<String> {
+    Ok(serde_json::Value::from_iter(items(label, value, code, text)?).to_string())
+}
+
 /// Converts `custom_metadata`. A value of `None` removes its key.
 pub fn custom_metadata(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Vec<(String, Option<String>)>> {
     items(

@@ -9,7 +9,7 @@ use pyo3::exceptions::{PyKeyError, PyTypeError, PyUnicodeEncodeError};
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString, PyTuple};
 
-use crate::arguments::{Converter, count, file_path, flag, is_path_like, strings, text};
+use crate::arguments::{Converter, count, file_path, flag, is_path_like, json_object, strings, text};
 use crate::durations::float_seconds;
 use crate::errors::{Causes, raise, with_cause, with_code, wrong_type};
 use crate::{login, token};
@@ -108,6 +108,7 @@ fn builder(env: Option<&Bound<'_, PyAny>>, keywords: &Keywords<'_>) -> PyResult<
 fn reader(kind: Kind) -> Converter<String> {
     match kind {
         Kind::Text | Kind::Choice(_) | Kind::List => text,
+        Kind::Map => json_object,
         Kind::Path => file_path,
         Kind::Bool => |name, value, code| flag(name, value, code).map(|flag| flag.to_string()),
         Kind::Count => |name, value, code| count(name, value, code).map(|count| count.to_string()),

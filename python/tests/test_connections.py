@@ -122,3 +122,21 @@ def test_closed_async_client_keeps_no_connection(keep_alive: KeepAliveServer, re
 
     asyncio.run(main())
     keep_alive.wait_until_closed(1)
+
+
+def test_headers_take_a_mapping() -> None:
+    sent = []
+
+    class Gateway(Handler):
+        def do_POST(self) -> None:
+            sent.append(self.headers["x-gateway"])
+            super().do_POST()
+
+    with Server() as server:
+        server.RequestHandlerClass = Gateway
+        Thread(target=server.handle_request, daemon=True).start()
+        with Client(url=server.url, token="token", headers={"X-Gateway": "key"}) as client:
+            client.request("POST", "a/b", {})
+    assert sent == ["key"]
+    with pytest.raises(TypeError, match="headers"):
+        Client(url=server.url, token="token", headers="X-Gateway: key")  # type: ignore[arg-type]

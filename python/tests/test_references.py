@@ -178,3 +178,10 @@ def test_wrong_arguments_are_rejected(settings: dict[str, str], options: dict[st
 def test_depth_is_limited() -> None:
     with pytest.raises(ValueError, match="64 levels"):
         resolve_references({"A": json.loads("[" * 70 + "]" * 70)})
+
+
+def test_error_of_many_failed_references_stays_short(client: Client) -> None:
+    settings = {f"KEY_{index}": f"openbao+kv2://secret/missing/{index % 300}#a" for index in range(900)}
+    with pytest.raises(BaokitError) as raised:
+        resolve_references(settings, client=client)
+    assert str(raised.value).splitlines()[20:] == ["840 more references failed"]

@@ -60,6 +60,8 @@ export interface SharedOptions {
   namespace?: string | null | undefined;
   /** With `leader`, a read sees the completed changes of all clients. With `session`, standbys serve reads, which see at least what this client has changed or seen. Default: leader. */
   consistency?: "leader" | "session" | null | undefined;
+  /** Headers for a gateway in front of the nodes, such as Cloudflare Access. They are treated as credentials, and sent only to the configured addresses. */
+  headers?: Readonly<Record<string, string>> | null | undefined;
   /** The name to expect in the nodes' certificates. Default: the URL's host. Only in Node: other runtimes refuse it for `https` addresses. */
   tlsServerName?: string | null | undefined;
   /** An HTTP proxy: `http://host:port` or `http://user:password@host:port`. Refused in JavaScript: `fetch` uses the runtime's proxy settings. */
@@ -143,6 +145,8 @@ export interface Variables {
   OPENBAO_NAMESPACE?: Variable | undefined;
   /** With `leader`, a read sees the completed changes of all clients. With `session`, standbys serve reads, which see at least what this client has changed or seen. See reads (docs/reads.md). A web page of another origin uses `session`. */
   OPENBAO_CONSISTENCY?: Variable | undefined;
+  /** Headers for a gateway in front of the nodes, such as Cloudflare Access. They are treated as credentials, and sent only to the configured addresses. As text, it is a JSON object of up to 32 strings. Headers that baokit sets, such as `X-Vault-…`, are rejected. */
+  OPENBAO_HEADERS?: Variable | undefined;
   /** The name to expect in the nodes' certificates. */
   OPENBAO_TLS_SERVER_NAME?: Variable | undefined;
   /** An HTTP proxy: `http://host:port` or `http://user:password@host:port`. `HTTP_PROXY` and `HTTPS_PROXY` are ignored. */

@@ -1,12 +1,12 @@
 // Sends one request with `fetch`. Also has the types and checks that the Node transport shares.
 
 import { monotonic } from "./clock.js";
-import { bodyFailure, classify, interruption, tooLarge, unrelatedException } from "./failure.js";
+import { bodyFailure, classify, interruption, refusal, tooLarge, unrelatedException } from "./failure.js";
 
 /**
  * A response's `headers` are `name:value` lines with lower-case names, and its body is `length` bytes in `chunks`.
  * @typedef {[name: string, value: string]} Header
- * @typedef {{ method: string, url: URL, headers: Header[], body?: Uint8Array<ArrayBuffer>, limit: number }} Request
+ * @typedef {{ method: string, url: URL, headers: Header[], body?: Uint8Array<ArrayBuffer>, limit: number, connectTimeout?: number }} Request
  * @typedef {{ status: number, headers: string, chunks: Uint8Array[], length: number } | import("./failure.js").Failure} Outcome
  */
 /**
@@ -45,8 +45,24 @@ const NodeAbortController = isNode && /** @type {any} */ (globalThis).process.ge
 export function sendWithFetch(fetch, request, settle) {
   const controller = new ((!fetch && NodeAbortController) || AbortController)();
   const failWithoutReason = () => settle({ failure: "after-send", reason: "fetch gave no reason" });
-  exchange(fetch ?? globalThis.fetch, request, controller.signal).then(settle, failWithoutReason);
+  const sent = fetch ? { ...request, headers: spreadable(request.headers) } : request;
+  exchange(fetch ?? globalThis.fetch, sent, controller.signal).then(settle, failWithoutReason);
   return () => controller.abort();
+}
+
+/**
+ * Returns the headers as an array of pairs whose enumerable properties are the headers by name. Wrappers of `fetch` assume either
+ * form, and `{ ...init.headers }` would drop the token from a plain array.
+ * @param {Header[]} pairs
+ */
+function spreadable(pairs) {
+  const headers = [...pairs];
+  for (const [index, [name, value]] of pairs.entries()) {
+    Object.defineProperty(headers, index, { enumerable: false });
+    // A name such as `length` or `0` would break the array.
+    if (!(name in headers) && !/^\d+$/.test(name)) Object.assign(headers, { [name]: value });
+  }
+  return headers;
 }
 
 /** @param {Fetch | undefined} fetch @param {Request} request @param {AbortSignal} signal @returns {Promise<Outcome>} */
@@ -60,12 +76,12 @@ async function exchange(fetch, { method, url: { href: url }, headers, body, limi
   try {
     response = await fetch(url, { ...INIT, method, headers, body, signal });
   } catch (error) {
-    const thrown = interruption(error) ?? unrelatedException(error);
+    const thrown = interruption(error) ?? refusal(error) ?? unrelatedException(error);
     if (thrown) return thrown;
     if (isPage() && isForeign(url) && !signal.aborted && (await isReachable(fetch, url, signal))) {
       return { failure: "cors", reason: "the browser blocked the request or its response" };
     }
-    return classify(error);
+    return withProxyHint(classify(error));
   }
   if (response?.url) networked.add(fetch);
   // Browsers hide the status and location of a redirect, so report one without a location.
@@ -75,6 +91,13 @@ async function exchange(fetch, { method, url: { href: url }, headers, body, limi
   } catch (error) {
     return bodyFailure(error);
   }
+}
+
+/** Names a proxy that the environment sets, but that Node's `fetch` ignores by default. @param {import("./failure.js").Failure} outcome */
+function withProxyHint(outcome) {
+  const env = isNode && outcome.failure === "connect" ? /** @type {any} */ (globalThis).process.env : {};
+  if (!(env.HTTPS_PROXY || env.https_proxy) || env.NODE_USE_ENV_PROXY) return outcome;
+  return { ...outcome, reason: `${outcome.reason}; HTTPS_PROXY is set, but fetch needs NODE_USE_ENV_PROXY=1 or a dispatcher to use it` };
 }
 
 /**

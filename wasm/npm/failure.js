@@ -48,6 +48,26 @@ export function interruption(error) {
   return isNext || isReact ? { failure: "interrupted", reason: "the framework stopped the render", exception: error } : undefined;
 }
 
+/** The messages with which a runtime refuses to send anything, each with the cause and what to do. @type {[RegExp, string][]} */
+const REFUSALS = [
+  [/^Too many subrequests/, "the Worker has used up its subrequests: cache secrets, read fewer, or raise limits.subrequests"],
+  [
+    /^Illegal invocation|^Failed to execute 'fetch'.*Illegal invocation/,
+    "the option fetch is a method without its object: pass (url, init) => binding.fetch(url, init)",
+  ],
+];
+
+/**
+ * Returns the outcome for an exception that every retry would repeat, although it has the class of a network failure.
+ * @param {any} error @returns {Failure | undefined}
+ */
+export function refusal(error) {
+  // undici's message for the response to `CONNECT`.
+  if (causes(error).some((cause) => /^Proxy response \(407\)/.test(cause?.message))) return { failure: "proxy-denied", reason: "407" };
+  const reason = REFUSALS.find(([message]) => message.test(error?.message))?.[1];
+  return reason ? { failure: "refused", reason } : undefined;
+}
+
 /**
  * Returns the outcome for an exception of `fetch` that isn't a network failure. If in doubt, it counts as one.
  * @param {unknown} error @returns {Failure | undefined}

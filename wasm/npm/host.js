@@ -17,10 +17,27 @@ export const wakesAcrossTasks = () => !isWorker && typeof EdgeRuntime === "undef
 export const wall = () => Date.now();
 export const warn = (text) => console.warn(`baokit: ${text}`);
 
+/** While `withoutPlatform` runs, the function that responds to each request. */
+let fixedResponse;
+
+/**
+ * Runs `work` without requests, timers or randomness, which a Worker's global scope forbids. `respond` returns each request's
+ * outcome, so that a call finishes in its first poll.
+ */
+export function withoutPlatform(respond, work) {
+  fixedResponse = respond;
+  try {
+    return work();
+  } finally {
+    fixedResponse = undefined;
+  }
+}
+
 /** The most bytes that one call of `getRandomValues` fills. */
 const RANDOM_LIMIT = 65_536;
 
 export function random(buffer) {
+  if (fixedResponse) return;
   for (let at = 0; at < buffer.length; at += RANDOM_LIMIT) crypto.getRandomValues(buffer.subarray(at, at + RANDOM_LIMIT));
 }
 
@@ -153,7 +170,7 @@ export function wrapTracedRequests(around) {
  * Sends a request to `address`, whose path and query are `target`. `transport` is a `NodeTransport`, a `fetch` function, or
  * undefined for the global one. exchange.js describes the request and its outcome.
  */
-export function send(transport, method, address, target, headers, body, limit, isChange = false) {
+export function send(transport, method, address, target, headers, body, limit, isChange = false, connectTimeout = undefined) {
   const has = (wanted) => headers.some(([name]) => name === wanted);
   // Audit logs would otherwise show Node's default, `node`.
   if (isNode && typeof transport !== "function" && !has("user-agent")) headers.push(["user-agent", "baokit"]);
@@ -162,7 +179,8 @@ export function send(transport, method, address, target, headers, body, limit, i
   return new Effect(isChange ? CHANGE : QUERY, (settle) => {
     const url = parseUnchanged(address, target);
     if (!url) return settle({ failure: "before-send", reason: "the runtime's URL parser changes this path" });
-    const request = { method, url, headers, body: content, limit };
+    const request = { method, url, headers, body: content, limit, connectTimeout };
+    if (fixedResponse) return settle(fixedResponse(request));
     const start = () => (typeof transport === "object" ? transport.send(request, settle) : sendWithFetch(transport, request, settle));
     return has("traceparent") ? aroundTraced(start) : start();
   });
@@ -171,6 +189,11 @@ export function send(transport, method, address, target, headers, body, limit, i
 /** Closes the connections that only the client with this transport uses. */
 export function disconnect(transport) {
   if (typeof transport === "object") transport.close();
+}
+
+/** Closes the idle connections to the node at `url`. `fetch` offers no way, but keeps them only for seconds in most runtimes. */
+export function closeIdleConnections(transport, url) {
+  if (typeof transport === "object") transport.closeIdle(new URL(url));
 }
 
 /** Parses a URL. Returns `undefined` if that fails or changes its path, which would address a different secret. */
@@ -356,7 +379,7 @@ export function run(task, signal, token, isBackground = isNextInBackground) {
     /** The number of the task's effects of each kind. */
     const effects = { [TIMER]: 0, [QUERY]: 0, [CHANGE]: 0 };
     const own = { wake: undefined, settled, drop, rejectStalled: undefined, effects, round, timer: undefined };
-    if (!wakesAcrossTasks()) own.timer = setInterval(beat, BEAT, own);
+    if (!wakesAcrossTasks() && !fixedResponse) own.timer = setInterval(beat, BEAT, own);
     tasks.set(number, own);
     const unwatch = signal ? onAbort(signal, abort) : undefined;
     step();

@@ -11,20 +11,31 @@ export const loadBuiltin = isNode ? /** @type {any} */ (globalThis).process.getB
 /** Sends requests on the connections of an agent. */
 export class NodeTransport {
   #open;
-  #ownAgents;
+  #agents;
+  #isShared;
 
   /**
    * @param {(options: { protocol: string }) => any} open Chooses the agent, and creates the `http.ClientRequest`.
-   * @param {() => any[]} ownAgents Returns the agents that belong to one client.
+   * @param {() => any[]} agents Returns the agents that keep connections.
+   * @param {boolean} isShared Whether several clients use them.
    */
-  constructor(open, ownAgents = () => []) {
+  constructor(open, agents = () => [], isShared = false) {
     this.#open = open;
-    this.#ownAgents = ownAgents;
+    this.#agents = agents;
+    this.#isShared = isShared;
   }
 
   /** Closes the connections of the client's own agents. */
   close() {
-    for (const agent of this.#ownAgents()) closeWhenIdle(agent);
+    if (!this.#isShared) for (const agent of this.#agents()) closeWhenIdle(agent);
+  }
+
+  /** Closes the idle connections to a node. @param {URL} url */
+  closeIdle(url) {
+    // An agent names a pool by its host, its port and further options.
+    const prefix = `${hostOf(url)}:${url.port || (url.protocol === "https:" ? 443 : 80)}:`;
+    const pools = this.#agents().flatMap((agent) => Object.entries(agent.freeSockets));
+    for (const [name, sockets] of pools) if (name.startsWith(prefix)) for (const socket of [...sockets]) socket.destroy();
   }
 
   /**
@@ -81,7 +92,7 @@ function withTlsCode(error) {
 }
 
 /** @param {Request} request */
-function requestOptions({ method, url, headers: pairs, body }) {
+function requestOptions({ method, url, headers: pairs, body, connectTimeout }) {
   /** @type {Record<string, string | string[]>} */
   const headers = Object.create(null);
   for (const [name, value] of pairs) headers[name] = name in headers ? [headers[name], value].flat() : value;
@@ -89,10 +100,13 @@ function requestOptions({ method, url, headers: pairs, body }) {
   headers["accept-encoding"] ??= "identity";
   // Node would send the body of a DELETE request without a length.
   if (body) headers["content-length"] = String(body.length);
-  const { protocol, hostname, port, pathname, search } = url;
-  const host = hostname.startsWith("[") ? hostname.slice(1, -1) : hostname;
-  return { protocol, host, port, method, path: pathname + search, headers };
+  const { protocol, port, pathname, search } = url;
+  // The agent passes `connectTimeout` on to `createConnection`.
+  return { protocol, host: hostOf(url), port, method, path: pathname + search, headers, connectTimeout };
 }
+
+/** @param {URL} url */
+const hostOf = ({ hostname }) => (hostname.startsWith("[") ? hostname.slice(1, -1) : hostname);
 
 /**
  * Reads an `http.IncomingMessage`, and closes its connection if the body exceeds the limit.
@@ -144,17 +158,18 @@ function idleTime(keepAlive) {
   return seconds ? (Number(seconds) - 1) * 1000 : IDLE_TIME;
 }
 
-/** Core's `CONNECT_TIMEOUT`, in milliseconds. */
-const CONNECT_TIMEOUT = 2000;
 /** Node's own timers, which fake timers don't replace. */
 const timers = loadBuiltin?.("node:timers");
 /** The sockets that are connecting or in their TLS handshake, and so have sent no request. @type {WeakSet<object>} */
 const connecting = new WeakSet();
 
-/** Limits the time to connect, so that a write can go to another node if this one is frozen. @param {any} socket */
-function watchConnect(socket) {
+/**
+ * Limits the time to connect, so that a write can go to another node if this one is frozen.
+ * @param {any} socket @param {number} limit In milliseconds.
+ */
+function watchConnect(socket, limit) {
   const expire = () => socket.destroy(Object.assign(new Error(), { code: "ETIMEDOUT", syscall: "connect" }));
-  const timer = timers.setTimeout(expire, CONNECT_TIMEOUT).unref();
+  const timer = timers.setTimeout(expire, limit).unref();
   connecting.add(socket);
   return socket.once(socket.encrypted ? "secureConnect" : "connect", () => {
     connecting.delete(socket);
@@ -170,7 +185,8 @@ function watchConnect(socket) {
 export function createAgent(module, options, longest = IDLE_TIME) {
   const agent = new module.Agent({ keepAlive: true, maxFreeSockets: Number.POSITIVE_INFINITY, ...options });
   const { createConnection } = agent;
-  agent.createConnection = (/** @type {unknown[]} */ ...args) => watchConnect(createConnection.apply(agent, args));
+  agent.createConnection = (/** @type {{ connectTimeout: number }} */ request, /** @type {unknown[]} */ ...rest) =>
+    watchConnect(createConnection.call(agent, request, ...rest), request.connectTimeout);
   agent.keepSocketAlive = (/** @type {any} */ socket) => {
     const time = Math.min(idleTimes.get(socket) ?? 0, longest);
     if (time <= 0) return false;
@@ -199,9 +215,9 @@ export function sharedTransport() {
   if (!shared && loadBuiltin) {
     const [http, https] = ["node:http", "node:https"].map(loadBuiltin);
     const [plain, secure] = [http, https].map((module) => createAgent(module, { rejectUnauthorized: true }, SHARED_IDLE_TIME));
-    shared = new NodeTransport((options) =>
-      options.protocol === "http:" ? http.request({ ...options, agent: plain }) : https.request({ ...options, agent: secure }),
-    );
+    const open = (/** @type {{ protocol: string }} */ options) =>
+      options.protocol === "http:" ? http.request({ ...options, agent: plain }) : https.request({ ...options, agent: secure });
+    shared = new NodeTransport(open, () => [plain, secure], true);
   }
   return shared;
 }

@@ -12,6 +12,9 @@ import { mistake, wrong } from "./shapes.js";
 
 const REVOKE_SECONDS = 2;
 
+/** How many distinct failures an error describes, and how many keys it names for each. */
+const MAX_LISTED = 20;
+
 /** @param {Api} api @param {any} settings @param {any} options */
 export async function resolve(api, settings, options) {
   if (!isObject(settings)) wrong("settings", "an object with keys, such as process.env", undefined, settings);
@@ -109,9 +112,17 @@ function throwFailures(results) {
     if (!names.has(error.message)) names.set(error.message, []);
     names.get(error.message)?.push(name);
   }
-  const message = [...names].map(([text, keys]) => `can't resolve ${keys.join(", ")}: ${text}`).join("\n");
+  const lines = [...names].slice(0, MAX_LISTED).map(([text, keys]) => `can't resolve ${list(keys)}: ${text}`);
+  const omitted = [...names.values()].slice(MAX_LISTED).flat().length;
+  const message = [...lines, ...(omitted > 0 ? [`${omitted} more references failed`] : [])].join("\n");
   const [{ name, error: cause }] = failures;
   const { code, family, httpStatus, retryable, advice, node, tries, approval } = cause;
   const error = new BaokitError(message, code, family, httpStatus, retryable, advice, name, node, tries, [], /** @type {any} */ (approval));
   throw Object.defineProperty(error, "cause", { value: cause, configurable: true, writable: true });
+}
+
+/** @param {string[]} keys */
+function list(keys) {
+  const listed = keys.slice(0, MAX_LISTED).join(", ");
+  return keys.length > MAX_LISTED ? `${listed} and ${keys.length - MAX_LISTED} more` : listed;
 }

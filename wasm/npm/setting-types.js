@@ -31,6 +31,7 @@ export const SETTING_TYPES = {
   keepTokenAlive: "boolean",
   namespace: "string",
   consistency: "string",
+  headers: "map",
   tlsServerName: "string",
   proxy: "string",
   caPem: "pem",

@@ -3,15 +3,22 @@
 import { warn } from "./host.js";
 import { closest } from "./options.js";
 import { SETTING_TYPES } from "./setting-types.js";
-import { SETTING, boolean, mistake, optional, pemText, string, strings, wrong } from "./shapes.js";
+import { SETTING, boolean, mistake, object, optional, pemText, string, strings, wrong } from "./shapes.js";
 
 /** @param {unknown} value @param {string} name @param {string} code */
 function number(value, name, code) {
   return typeof value === "number" ? value : wrong(name, "a number", code, value);
 }
 
+/** Converts an object of strings to the JSON that core parses. @param {any} value @param {string} name @param {string} code */
+function map(value, name, code) {
+  // A `Headers` or a `Map` has no enumerable properties, so it would count as empty.
+  const entries = Symbol.iterator in object(value, name, code) ? [...value] : Object.entries(value);
+  return JSON.stringify(Object.fromEntries(entries.map(([key, text]) => [key, string(text, `each of ${name}`, code)])));
+}
+
 /** @type {Record<string, (value: unknown, name: string, code: string) => unknown>} */
-const CHECKS = { boolean, number, pem: pemText, string, strings };
+const CHECKS = { boolean, map, number, pem: pemText, string, strings };
 
 /** All option names, including those that only JavaScript has. */
 const NAMES = [...Object.keys(SETTING_TYPES), "fetch", "transport", "dpopKey", "login", "jwt", "awsCredentials"];

@@ -3,6 +3,7 @@
 #[cfg(feature = "aws")]
 mod aws;
 mod clients;
+mod connect;
 mod failure;
 mod identity;
 mod request_log;
@@ -15,7 +16,7 @@ use baokit_core::http::{Failure, FailureKind, MAX_ANSWER_BYTES, Request, Respons
 use baokit_core::identity::IdentityRequest;
 use baokit_core::observe::{Attempt, Outcome};
 use baokit_core::{Code, Error, Host, Notice, Now, Result, Settings};
-use baokit_os::read_credential;
+use baokit_os::{may_need_proxy, read_credential};
 use bytes::Bytes;
 use reqwest::Url;
 use reqwest::header::{CONNECTION, HOST, HeaderMap, HeaderName, HeaderValue};
@@ -32,6 +33,9 @@ use crate::transfer::{Upload, download, run_blocking};
 
 /// Initial capacity of a response buffer if there is no `Content-Length`.
 const BODY_CAPACITY: usize = 4 * 1024;
+
+const PROXY_ADVICE: &str = "check the address and that the server is running; HTTPS_PROXY is set, but baokit ignores \
+                            it, so set proxy (OPENBAO_PROXY_ADDR) if the server is only reachable through it";
 
 /// The I/O layer of a client: reqwest, tokio's timer, and the system's clocks and randomness. Applications don't
 /// construct it; it is public because it appears in [`Sys`](crate::Sys).
@@ -117,12 +121,22 @@ impl NativeHost {
     async fn send_once(&self, request: &Request) -> Result<Response, Failure> {
         require_runtime()?;
         let clients = self.clients()?;
-        let (client, server_name) = clients.for_node(request.node());
+        let (client, server_name) = clients
+            .for_node(request.node(), request.connect_timeout())
+            .map_err(|error| Failure::new(FailureKind::BeforeSend, error.to_string()))?;
         let mut outgoing = to_reqwest(request, self.url(request)?, server_name)?;
         if let Some(Transfer::Upload(source)) = request.transfer() {
             *outgoing.body_mut() = Some(reqwest::Body::wrap(Upload::new(source).await?));
         }
-        let response = client.execute(outgoing).await.map_err(|error| failure(&error))?;
+        let response = connect::TIMEOUT.scope(request.connect_timeout(), client.execute(outgoing)).await;
+        let response = response.map_err(|error| {
+            let failure = failure(&error);
+            if failure.kind() == FailureKind::Connect {
+                clients.connect_failed(request.node(), request.connect_timeout());
+            }
+            let could_use_proxy = !clients.has_proxy() && request.node().socket().is_none();
+            if could_use_proxy && may_need_proxy(&failure) { failure.with_advice(PROXY_ADVICE) } else { failure }
+        })?;
         let mut reply = Response::new(response.status().as_u16(), Zeroizing::new(Vec::new()));
         for (name, value) in response.headers() {
             reply = reply.header(name.as_str(), value.as_bytes());
@@ -203,6 +217,12 @@ impl Host for NativeHost {
 
     fn notice(&self, notice: &Notice<'_>) {
         tracing::warn!("{notice}");
+    }
+
+    fn close_idle_connections(&self, node: &Origin) {
+        if let Ok(clients) = self.clients() {
+            clients.close_idle_connections(node);
+        }
     }
 
     fn closes_connections(&self) -> bool {

@@ -18,3 +18,10 @@ pub use files::{open_regular, read_credential, read_text};
 pub fn random(buffer: &mut [u8]) -> Result<(), Failure> {
     getrandom::fill(buffer).map_err(|error| Failure::new(FailureKind::Caller, error.to_string()))
 }
+
+/// Returns `true` if `failure` may be due to a proxy that the environment names for other applications.
+#[must_use]
+pub fn may_need_proxy(failure: &Failure) -> bool {
+    let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
+    failure.kind() == FailureKind::Connect && ["HTTPS_PROXY", "https_proxy"].into_iter().any(is_set)
+}

@@ -6,6 +6,8 @@ use std::time::Duration;
 #[cfg(feature = "rust-transport")]
 use async_compat::Compat;
 use baokit_core::config::DpopKey;
+#[cfg(feature = "rust-transport")]
+use baokit_core::config::Origin;
 use baokit_core::http::{Failure, FailureKind, Request, Response};
 use baokit_core::identity::AwsCredentials;
 #[cfg(feature = "rust-transport")]
@@ -169,6 +171,14 @@ impl Host for FfiHost {
 
     fn notice(&self, notice: &Notice<'_>) {
         log::warn!("{notice}");
+    }
+
+    // OkHttp's transport replaces its connections when a request is cancelled.
+    #[cfg(feature = "rust-transport")]
+    fn close_idle_connections(&self, node: &Origin) {
+        if let Io::Rust(host) = &self.io {
+            host.close_idle_connections(node);
+        }
     }
 
     fn closes_connections(&self) -> bool {

@@ -85,6 +85,12 @@ fn text(name: &str, kind: Kind, value: Value) -> Result<String> {
         (Kind::Count | Kind::Seconds, Value::Unsigned { value }) => Ok(value.to_string()),
         (Kind::Count, Value::Number { value }) => Ok(value.to_string()),
         (Kind::Seconds, Value::Number { value }) => Ok(parse::seconds_text(value)),
+        (Kind::Map, Value::Object { entries }) => {
+            let entry = |(key, value)| Ok((key, text(name, Kind::Text, value)?));
+            let entries = entries.0.into_iter().map(entry).collect::<Result<Vec<(String, String)>>>()?;
+            Ok(serde_json::Value::from_iter(entries).to_string())
+        }
+        (Kind::Map, _) => Err(invalid(name, "it must be a map of strings")),
         (Kind::Bool, _) => Err(invalid(name, "it must be a boolean")),
         (Kind::Count, _) => Err(invalid(name, "it must be a whole number")),
         (Kind::Seconds, _) => Err(invalid(name, "it must be a duration, or a number of seconds")),

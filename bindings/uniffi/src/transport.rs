@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use baokit_core::http::{self, CONNECT_TIMEOUT, Failure, MAX_ANSWER_BYTES, Request, Response, Source, Transfer};
+use baokit_core::http::{self, Failure, MAX_ANSWER_BYTES, Request, Response, Source, Transfer};
 use uniffi::UnexpectedUniFFICallbackError;
 use zeroize::Zeroizing;
 
@@ -12,6 +12,13 @@ use crate::tls_advice::tls_advice;
 
 /// The size limit of a snapshot. A transport buffers whole bodies, whereas the Rust transport streams them.
 const MAX_SNAPSHOT_BYTES: usize = 512 * 1024 * 1024;
+
+const PROXY_ADVICE: &str = "check the address and that the server is running; HTTPS_PROXY is set, so configure that \
+                            proxy on the OkHttpClient or URLSession if the server is only reachable through it";
+
+/// How OkHttp and libcurl report a 407 response to `CONNECT`. [`FailureKind`] can't get a variant for it, because that
+/// would break applications that match on all of them.
+const PROXY_DENIED: [&str; 2] = ["Failed to authenticate with proxy", "CONNECT tunnel failed, response 407"];
 
 /// Sends HTTP requests for a client.
 #[uniffi::export(with_foreign)]
@@ -38,7 +45,7 @@ pub struct HttpRequest {
     pub body: Option<Vec<u8>>,
     /// The size limit of the response body. Beyond it, stop reading and fail with `TooLarge`.
     pub max_response_bytes: u64,
-    /// The timeout for opening a connection. The client enforces all other timeouts.
+    /// The timeout for opening a connection, which grows if connections are slow. The client enforces all other timeouts.
     pub connect_timeout: Seconds,
 }
 
@@ -129,6 +136,7 @@ fn with_platform_advice(failure: Failure, request: &Request) -> Failure {
         http::FailureKind::Tls | http::FailureKind::NotTls => {
             failure.with_advice(tls_advice(std::env::consts::OS, &request.url()))
         }
+        _ if baokit_os::may_need_proxy(&failure) => failure.with_advice(PROXY_ADVICE),
         _ => failure,
     }
 }
@@ -162,7 +170,7 @@ impl HttpRequest {
             headers: headers.map(|(name, value)| HttpHeader { name: name.into(), value: value.into() }).collect(),
             body,
             max_response_bytes: max_response_bytes as u64,
-            connect_timeout: Seconds(CONNECT_TIMEOUT),
+            connect_timeout: Seconds(request.connect_timeout()),
         }
     }
 }
@@ -170,6 +178,7 @@ impl HttpRequest {
 impl From<TransportError> for Failure {
     fn from(TransportError::Failed { kind, reason }: TransportError) -> Self {
         let kind = match kind {
+            _ if PROXY_DENIED.iter().any(|phrase| reason.contains(phrase)) => http::FailureKind::ProxyDenied,
             FailureKind::Connect => http::FailureKind::Connect,
             FailureKind::Tls => http::FailureKind::Tls,
             FailureKind::NotTls => http::FailureKind::NotTls,

@@ -1,6 +1,7 @@
 //! Connects to a remote cluster, given only its addresses.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use baokit::sys::{HaNode, Leader};
 use baokit::{Builder, Client, Origin};
@@ -11,6 +12,9 @@ use crate::cluster::PROBE_TIMEOUT;
 
 /// How many new connections must all reach the leader before an address is taken for its own.
 const CONNECTIONS: usize = 10;
+
+/// How long a node that hangs delays the query of the next one.
+const LEADER_QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Creates a client for the cluster at `urls`, which may be nodes or a load balancer. The credential, the CA and all
 /// other settings come from `OPENBAO_*`, as for every baokit client.
@@ -24,6 +28,7 @@ pub async fn connect<U: AsRef<str>>(urls: impl IntoIterator<Item = U>) -> Result
     let settings = Client::builder_from_env().urls(urls);
     let client = settings.clone().build()?;
     let given = client.settings().nodes().to_vec();
+    let settings = for_advertised_address(settings);
     let Some(status) = leader_of(&client, &given).await else { return Ok(client) };
     let at_api_addr = settings.clone().urls([&status.leader_address]).deadline(PROBE_TIMEOUT).build();
     let has_own_api_addr = match &at_api_addr {
@@ -51,6 +56,11 @@ pub async fn connect<U: AsRef<str>>(urls: impl IntoIterator<Item = U>) -> Result
     if nodes.is_empty() { Ok(client) } else { Ok(settings.urls(nodes.iter().map(Origin::as_str)).build()?) }
 }
 
+/// Removes the setting `headers`, which is a credential for the addresses that the user has given.
+pub(crate) fn for_advertised_address(settings: Builder) -> Builder {
+    settings.option("headers", "{}")
+}
+
 /// Returns those of the advertised `nodes` that belong to the client's cluster. A misconfigured `api_addr`, such as
 /// `https://127.0.0.1:8200`, may lead to a different server from this host.
 async fn confirmed(client: &Client, settings: &Builder, mut nodes: Vec<Origin>) -> Vec<Origin> {
@@ -66,6 +76,7 @@ async fn confirmed(client: &Client, settings: &Builder, mut nodes: Vec<Origin>) 
 
 /// Returns the status of the first node that knows the leader.
 async fn leader_of(client: &Client, nodes: &[Origin]) -> Option<Leader> {
+    let client = client.timeout(LEADER_QUERY_TIMEOUT);
     for node in nodes {
         if let Ok(sys) = client.sys().at(node.as_str())
             && let Ok(response) = sys.leader().await

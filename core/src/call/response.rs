@@ -158,7 +158,7 @@ impl ErrorResponse {
                 (Code::AuthenticationFailed, reason.to_owned())
             }
             (Self::MissingCapability, _) => (Code::PermissionDenied, "the token's policies don't allow it".to_owned()),
-            (_, 502..=504) => {
+            _ if is_outage(status) => {
                 let message = format!("the server, or a proxy in front of it, returned {status}");
                 return error(Code::ServerError).with_reason(Reason::Outage(message.into()));
             }
@@ -174,6 +174,11 @@ impl ErrorResponse {
         };
         error(code).because(reason)
     }
+}
+
+/// Returns `true` for the status of a sealed node, or of a proxy without a backend. Cloudflare has its own, from 520.
+pub(crate) fn is_outage(status: u16) -> bool {
+    matches!(status, 502..=504 | 520..=530)
 }
 
 impl Error {

@@ -232,6 +232,18 @@ impl<T> Builder<T> {
         self.option("proxy", url)
     }
 
+    /// Adds a header that a gateway in front of the nodes requires. Its value is treated as a credential: it is
+    /// redacted, and sent only to the configured addresses. Headers that baokit sets itself are rejected.
+    ///
+    /// ```
+    /// # let builder = baokit_core::Settings::builder(baokit_core::uri::Provider::OpenBao).token("hvs.example");
+    /// let built = builder.url("https://openbao.example").header("CF-Access-Client-Id", "id.access").build();
+    /// # assert!(built.is_ok());
+    /// ```
+    pub fn header(self, name: &str, value: impl Into<SecretString>) -> Self {
+        self.attempt(|draft| draft.put_header("headers", name, value.into()))
+    }
+
     /// Sets the deadline for a whole operation, including retries and logins: 30 s by default, above 0 and at most a
     /// day. When it passes, the operation fails with [`DeadlineExceeded`](crate::Code::DeadlineExceeded), or with the
     /// error that it was retrying.

@@ -99,6 +99,9 @@ impl Draft {
             if login.logs_in() || login.is_inline {
                 return Err(invalid("secrets_api", "it needs an access token, not an OpenBao login"));
             }
+            if self.values.headers.iter().any(|header| header.name() == "authorization") {
+                return Err(invalid("headers", "authorization carries the access token of a Secrets API client"));
+            }
             if self.values.cache.is_some() {
                 return Err(invalid("cache_ttl", "a Secrets API client has no cache"));
             }

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use self::DefaultValue::{Literal, Words};
 use self::Group::{Cache, Cluster, Internal, Load, Login, Tenant, Tls};
-use self::Kind::{Bool, Choice, Count, List, Path, Seconds, Text};
+use self::Kind::{Bool, Choice, Count, List, Map, Path, Seconds, Text};
 use super::draft::Draft;
 use super::lookup::{self, RawSetting, Variables};
 use super::origin::name_or_v4;
@@ -179,6 +179,14 @@ pub const SETTINGS: &[Setting] = &[
         .default(Literal("leader"))
         .set(|draft, raw| store(&mut draft.values.consistency, raw.parse(Consistency::parse)?))
         .get(|settings| settings.consistency().as_str().into()),
+    Setting::new("headers", Cluster, Map)
+        .doc("Headers for a gateway in front of the nodes, such as Cloudflare Access. They are treated as credentials, \
+              and sent only to the configured addresses")
+        .variables(&["*_HEADERS"])
+        .note("As text, it is a JSON object of up to 32 strings. Headers that baokit sets, such as `X-Vault-…`, are \
+               rejected")
+        .own_prefix_only()
+        .set(|draft, raw| draft.put_headers(&raw)),
     Setting::new("tls_server_name", Tls, Text)
         .doc("The name to expect in the nodes' certificates")
         .variables(&["*_TLS_SERVER_NAME"])
@@ -341,6 +349,8 @@ pub enum Kind {
     Path,
     /// A list of strings.
     List,
+    /// Strings by name. As text, it is a JSON object.
+    Map,
     /// A boolean.
     Bool,
     /// An integer.

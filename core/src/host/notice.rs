@@ -141,6 +141,14 @@ notices! {
         /// The likely mistake.
         hint: &'a str,
     },
+    /// The cache has begun to serve expired values, as `stale_if_error` allows. It is reported again only after a
+    /// secret was read from the server.
+    ///
+    /// Fix the cause that the message names before `stale_if_error` runs out.
+    StaleValues = "STALE_VALUES" {
+        /// The code of the error that prevented the refresh.
+        code: Code,
+    },
 }
 
 impl fmt::Display for Notice<'_> {
@@ -189,6 +197,11 @@ impl fmt::Display for Notice<'_> {
             Self::OptionalSecretMissing { uri, hint } => {
                 write!(f, "{uri} is left unset: {hint}")
             }
+            Self::StaleValues { code } => write!(
+                f,
+                "the cache serves expired values, because a refresh failed with {code}; they may miss changes by other \
+                 clients"
+            ),
             Self::LeaderBypassed => f.write_str(
                 "reads through this address may not reach the leader, and miss recent changes by other clients; \
                  unless a leader was just deposed, let proxies pass X-Vault-Index, and on OpenBao 2.5 and 2.6 list \

@@ -221,7 +221,7 @@ impl Outcome<'_> {
 
 fn failure_name(kind: FailureKind) -> &'static str {
     match kind {
-        FailureKind::Connect => "connect",
+        FailureKind::Connect | FailureKind::ProxyDenied => "connect",
         FailureKind::Tls | FailureKind::NotTls => "tls",
         FailureKind::AfterSend | FailureKind::Body => "connection_lost",
         FailureKind::Timeout => "timeout",

@@ -60,7 +60,7 @@ pub(super) struct Direct<'a, H>(pub &'a Client<H>);
 impl<H: Host> Direct<'_, H> {
     pub async fn read(&self, admitted: TenantUriRef<'_>, options: ReadOptions) -> Result<Secret> {
         if self.0.settings.cache().is_some() {
-            return self.0.read_cached(admitted, options).await;
+            return self.0.read_cached(admitted, options, None).await;
         }
         let (operation, uri) = (self.0.begin(), admitted.uri());
         let (secret, run) = operation.read_secret(uri, options).await?;

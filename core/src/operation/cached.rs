@@ -7,18 +7,15 @@ use super::read::no_such_key;
 use super::{Client, ReadOptions};
 use crate::drive::SharedSession;
 use crate::error::{Code, Error, Result};
-use crate::host::{Host, fill_random};
+use crate::host::{Host, Notice, fill_random};
 use crate::observe::count_cache_hit;
 use crate::request_loop::grace;
 use crate::route::Route;
 use crate::rules::Rule;
 use crate::secret::Secret;
-use crate::session::cache::{CacheMetrics, CachedSecret, Lookup, Partition, Query, SharedRead};
+use crate::session::cache::{CacheMetrics, CachedSecret, Hit, Lookup, Partition, Query, Shared, SharedRead};
 use crate::uri::SecretUri;
 use crate::uri::tenant::TenantUriRef;
-
-/// The time limit of a read that can fall back on a stale entry.
-const FALLBACK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The cache-related part of [`ReadOptions`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,8 +77,14 @@ impl<H: Host> Client<H> {
         self.shared.with(|session| session.cache.metrics())
     }
 
-    /// Reads from the cache, and fills it on a miss.
-    pub(super) async fn read_cached(&self, uri: TenantUriRef<'_>, options: ReadOptions) -> Result<Secret> {
+    /// Reads from the cache, and fills it on a miss. The `deadline` defaults to that of a call that begins now.
+    pub(super) async fn read_cached(
+        &self,
+        uri: TenantUriRef<'_>,
+        options: ReadOptions,
+        deadline: Option<Duration>,
+    ) -> Result<Secret> {
+        let mut at = self.host.now();
         let uri = uri.uri();
         let pin = uri.version().map_or(0, u64::from);
         let mut query = Query {
@@ -92,16 +95,17 @@ impl<H: Host> Client<H> {
             min_version: if pin == 0 { options.min_version } else { 0 },
             strong: options.strong || options.route != Route::Read,
             max_age: options.cached.max_age,
+            began: at.monotonic,
+            timeout: self.timeout,
         };
-        let mut at = self.host.now();
-        let deadline = at.monotonic.saturating_add(self.timeout);
+        let deadline = deadline.unwrap_or_else(|| at.monotonic.saturating_add(self.timeout));
         let mut uses_full_deadline = false;
         loop {
             let lookup = self.shared.with(|session| {
                 if !session.rules.is_active(Rule::CacheIsPartitioned) {
                     query.partition = Partition::default();
                 }
-                session.cache.look_up(&query, at)
+                session.cache.look_up(&query, &session.timeouts, at)
             });
             let now = at.monotonic;
             let outcome = match lookup {
@@ -110,10 +114,10 @@ impl<H: Host> Client<H> {
                     None
                 }
                 Some(Lookup::Hit(hit)) => {
-                    count_cache_hit(hit.is_stale);
+                    self.record_hit(&hit);
                     Some(Ok(hit.secret))
                 }
-                Some(Lookup::Wait(waiter, limit, shares_error)) => {
+                Some(Lookup::Wait(waiter, limit, shared)) => {
                     let left = deadline.saturating_sub(now);
                     if left.is_zero() {
                         let error = Error::new(Code::DeadlineExceeded).about(uri.to_string());
@@ -121,14 +125,13 @@ impl<H: Host> Client<H> {
                     }
                     waiter.wait(&self.host, limit.min(left)).await;
                     waiter.result(deadline).filter(|shared_result| match shared_result {
-                        Ok(secret) => secret.version() >= query.min_version,
-                        Err(_) => shares_error,
+                        Ok(secret) => shared != Shared::Nothing && secret.version() >= query.min_version,
+                        Err(_) => shared == Shared::SecretOrError,
                     })
                 }
                 Some(Lookup::Read(read)) => {
-                    let is_time_limited = read.has_fallback && !uses_full_deadline;
-                    let by =
-                        if is_time_limited { deadline.min(now.saturating_add(FALLBACK_TIMEOUT)) } else { deadline };
+                    let limit = read.fallback_after.filter(|_| !uses_full_deadline);
+                    let by = limit.map_or(deadline, |limit| deadline.min(now.saturating_add(limit)));
                     match self.read_shared(uri, options, &query, read, by).await {
                         // Retry with the full deadline: the fallback entry was purged, or is too old to serve.
                         Err(error) if error.is_retryable() && by < deadline => {
@@ -146,6 +149,16 @@ impl<H: Host> Client<H> {
                 return secret.ok_or_else(|| no_such_key(uri, cached.version()));
             }
             at = self.host.now();
+        }
+    }
+
+    /// Counts a hit, and warns if it begins a series of stale values.
+    fn record_hit(&self, hit: &Hit) {
+        count_cache_hit(hit.is_stale);
+        if hit.is_stale
+            && let Some(code) = self.shared.with(|session| session.cache.report_stale())
+        {
+            self.host.notice(&Notice::StaleValues { code });
         }
     }
 
@@ -174,6 +187,8 @@ impl<H: Host> Client<H> {
         let guard = SharedReadGuard { shared: &self.shared, read };
         let mut operation = self.begin_by(deadline);
         operation.shared_read = Some(guard.read.requester.waiter());
+        // An extended refresh uses one long attempt, since short ones have timed out.
+        operation.attempt_limit = guard.read.fallback_after.filter(|_| guard.read.is_extended);
         let entered = operation.enter().await;
         // Measure the entry's age from the earliest request that could have returned it.
         let fetched = self.host.now().monotonic;
@@ -199,9 +214,11 @@ impl<H: Host> Client<H> {
                 // retry.
                 let until =
                     if error.is_retryable() { deadline.saturating_add(grace(self.timeout)) } else { Duration::MAX };
-                let served = self.shared.with(|session| session.cache.fail(&guard.read, query, &error, until, now));
+                let served = self
+                    .shared
+                    .with(|session| session.cache.fail(&guard.read, query, &error, until, &session.timeouts, now));
                 let hit = served.ok_or(error)?;
-                count_cache_hit(hit.is_stale);
+                self.record_hit(&hit);
                 Ok(hit.secret)
             }
         }

@@ -164,7 +164,7 @@ impl<H: Host> Operation<'_, H> {
         data: &SecretValue,
     ) -> Result<Written> {
         let (before, seen_revision) = self.session(|session| session.last_seen(key));
-        let written = match self.send(call, Route::Leader).await {
+        let written = match self.send_once(call, before.version > 0).await {
             Ok((WriteResponse::Version(written), _)) => written,
             Ok((WriteResponse::Mismatch(error), run)) => return Err(self.with_node(&run, error)),
             Err(error) if error.code() == Code::Indeterminate => match self.version_at_leader(at, None).await {
@@ -323,12 +323,20 @@ impl<H: Host> Operation<'_, H> {
         self.check_mount(at).await?;
         let key = &at.key();
         let _changes = self.changes(at);
-        let before = self.session(|session| session.last_seen(key).0.version);
+        let seen = self.session(|session| session.last_seen(key).0);
+        let before = seen.version;
         let call = match versions {
             [] => kv2::delete_latest(at),
             _ => kv2::change_versions(at, change, versions)?,
         };
-        let ((), mut run) = self.send(&call, Route::Leader).await?;
+        let sent = match change {
+            VersionChange::Undelete => self.send_once(&call, versions.iter().any(|it| seen.is_gone(*it))).await,
+            _ => self.send(&call, Route::Leader).await,
+        };
+        let ((), mut run) = sent.map_err(|error| match error.code() {
+            Code::ValueTooLarge => error.with_advice("name fewer versions in one call"),
+            _ => error,
+        })?;
         self.session(|session| session.seen.changed(key, versions, change != VersionChange::Undelete));
         if run.is_current {
             return Ok(());

@@ -73,7 +73,12 @@ impl<H: Host> Operation<'_, H> {
         {
             response = Box::pin(self.confirm_rejection(&call.spec, response)).await?;
         }
-        Ok(self.name_node_on_error(call.parse(response.0), response.1)?.0)
+        let result = call.parse(response.0).map_err(|error| match error.code() {
+            // The usual advice names KVv2's paths.
+            Code::PermissionDenied => error.with_advice("grant the capability on this path"),
+            _ => error,
+        });
+        Ok(self.name_node_on_error(result, response.1)?.0)
     }
 }
 

@@ -170,7 +170,7 @@ impl<H: Host> Operation<'_, H> {
     pub(super) async fn write_config(&self, mount: &Mount, wanted: &Kv2Config) -> Result<()> {
         // A KVv1 mount would store the settings as a secret named `config`.
         self.check_mount(Address::new(mount, &SecretPath::parse("config")?)).await?;
-        match self.run(config::write(mount, wanted)?).await {
+        match self.keeping_time_to_check().await?.run(config::write(mount, wanted)?).await {
             Err(error) if error.code() == Code::Indeterminate => {
                 let read: Call<Kv2Config> = config::read(mount);
                 match self.read_strong(&read.spec).await.and_then(|(response, _)| read.parse(response)) {

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use super::{Operation, PAUSE};
-use crate::error::{Code, Error};
+use crate::error::{Code, Error, RAISE_TIMEOUT};
 use crate::host::Host;
 
 /// The longest silence that counts as a slow step. An earlier step may have been slow only because it had to log in.
@@ -50,7 +50,7 @@ impl<'a, H: Host> Progress<'a, H> {
         let mut timeout = Error::new(Code::DeadlineExceeded)
             .about(error.subject().unwrap_or_default().to_owned())
             .because(format!("the timeout is too short: {done}, and the server was still responding"))
-            .with_advice("raise the timeout (timeout, OPENBAO_TIMEOUT)");
+            .with_advice(RAISE_TIMEOUT);
         if let Some(node) = error.node() {
             timeout = timeout.at(node, error.tries());
         }

@@ -1,11 +1,11 @@
 //! Reads several URIs concurrently, with one request per secret.
 
 use std::collections::BTreeMap;
-
-use futures_util::future::join_all;
+use std::time::Duration;
 
 use super::read::no_such_key;
-use super::{Client, ReadOptions, kv1};
+use super::secrets_api::ViaSecretsApi;
+use super::{Client, Operation, ReadOptions, kv1};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::observe::count_as_failed;
@@ -20,6 +20,8 @@ impl<H: Host> Client<H> {
     ///
     /// Keys of the same secret share one request, and so come from the same version. Through a Secrets API, only equal
     /// URIs do, because its policies may allow one key but not the whole secret.
+    ///
+    /// A few reads overlap, and more if the link is slow. They share one deadline.
     ///
     /// Endpoint: `GET mount/data/path`, once per secret.
     ///
@@ -46,8 +48,9 @@ impl<H: Host> Client<H> {
             let plans: Vec<_> = uris.iter().map(|uri| self.plan_read(uri.as_ref())).collect();
             let mut secrets = BTreeMap::<&SecretUri, Option<Result<Secret>>>::new();
             secrets.extend(plans.iter().flatten().map(|(_, request)| (request, None)));
-            let reads: Vec<_> = secrets.keys().map(|request| self.read_parsed(request, ReadOptions::new())).collect();
-            let results = join_all(reads).await;
+            let call = self.begin_without_slot();
+            let reads: Vec<_> = secrets.keys().map(|request| self.read_by(request, call.deadline)).collect();
+            let results = call.overlap(reads).await;
             secrets.values_mut().zip(results).for_each(|(slot, result)| *slot = Some(result));
             let result = |plan: &Result<(SecretUri, SecretUri)>| {
                 let (uri, request) = plan.as_ref().map_err(Error::clone)?;
@@ -58,7 +61,7 @@ impl<H: Host> Client<H> {
             };
             let mut results: Vec<_> = plans.iter().map(result).collect();
             if plans.iter().any(Result::is_err) {
-                Box::pin(self.read_many_kv1(uris, &mut results)).await;
+                Box::pin(self.read_many_kv1(&call, uris, &mut results)).await;
             }
             // A missing secret may be optional.
             let mut codes = results.iter().filter_map(|result| Some(result.as_ref().err()?.code()));
@@ -70,8 +73,21 @@ impl<H: Host> Client<H> {
         self.span("read_many", "").run(work).await
     }
 
+    /// Reads a URI that [`Self::plan_read`] has returned, by a deadline that it shares with other reads.
+    async fn read_by(&self, uri: &SecretUri, deadline: Duration) -> Result<Secret> {
+        let admitted = self.settings.tenant().admit_borrowed(uri)?;
+        let options = ReadOptions::new();
+        if self.settings.is_via_secrets_api() {
+            ViaSecretsApi(self.begin_by(deadline)).read(admitted, options).await
+        } else if self.settings.cache().is_some() {
+            self.read_cached(admitted, options, Some(deadline)).await
+        } else {
+            Ok(self.begin_by(deadline).read_secret(uri, options).await?.0)
+        }
+    }
+
     /// Replaces the results of the KVv1 URIs, which aren't valid as [`SecretUri`]s.
-    async fn read_many_kv1(&self, uris: &[impl AsRef<str>], results: &mut [Result<Secret>]) {
+    async fn read_many_kv1(&self, call: &Operation<'_, H>, uris: &[impl AsRef<str>], results: &mut [Result<Secret>]) {
         let mut secrets = BTreeMap::<_, Vec<_>>::new();
         for (uri, result) in uris.iter().zip(results) {
             match self.as_kv1(uri.as_ref()).map(|(provider, rest)| self.settings.tenant().admit_kv1(provider, rest)) {
@@ -80,8 +96,10 @@ impl<H: Host> Client<H> {
                 None => {}
             }
         }
-        let reads: Vec<_> = secrets.keys().map(|uri| async move { self.begin().read_kv1(uri).await }).collect();
-        for (read, (uri, keys)) in join_all(reads).await.into_iter().zip(secrets) {
+        let deadline = call.deadline;
+        let reads: Vec<_> =
+            secrets.keys().map(|uri| async move { self.begin_by(deadline).read_kv1(uri).await }).collect();
+        for (read, (uri, keys)) in call.overlap(reads).await.into_iter().zip(secrets) {
             for (key, result) in keys {
                 *result = read.as_ref().map_err(Error::clone).and_then(|it| kv1::select(it, &uri, key.as_deref()));
             }

@@ -3,22 +3,36 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::stream::{FuturesUnordered, StreamExt};
+
 use super::strong::StrongRead;
 use super::{CallResponse, Operation};
-use crate::call::{Call, RequestSpec, status};
+use crate::call::status::{self, NodeStatus};
+use crate::call::{Call, RequestSpec};
 use crate::error::{Code, Reason, Result};
 use crate::host::Host;
 use crate::observe::count_fallback_read;
 use crate::route::leader::{LEADER_WAIT, Standbys};
-use crate::route::search::{HealthSearch, SearchStep};
+use crate::route::search::{HealthSearch, SearchReason, SearchStep};
 use crate::route::{Review, Route, Routing, ServedBy, Way};
 use crate::session::cache::Partition;
 use crate::session::nodes::NodeId;
+use crate::timeouts::{ATTEMPT_TIMEOUT, RequestKind};
+
+/// A node's response to the search for the leader.
+struct Report {
+    node: NodeId,
+    sent: Duration,
+    /// `None` if there was no response, and an error if it was unusable.
+    status: Option<Result<NodeStatus>>,
+    timed_out: bool,
+}
 
 impl<H: Host> Operation<'_, H> {
     /// Returns how long the operation may spend on finding the leader.
     pub(super) fn leader_wait(&self) -> Duration {
-        LEADER_WAIT.min(self.client.timeout / 2)
+        let needed = self.session(|session| session.timeouts.allowance(RequestKind::Read));
+        LEADER_WAIT.max(needed.saturating_mul(2)).min(self.client.timeout / 2)
     }
 
     /// Sends a request that is safe to repeat along `route`. Concurrent reads in `partition` may share it.
@@ -34,7 +48,7 @@ impl<H: Host> Operation<'_, H> {
         routing.partition = partition;
         // The boxes keep the rare paths from enlarging the future of every read.
         if routing.wants_leader && self.client.settings.nodes().len() > 1 {
-            routing.leader = Box::pin(self.find_listed_leader(now)).await;
+            routing.leader = Box::pin(self.find_listed_leader(SearchReason::BeforeRead, now)).await;
             routing.patience = routing.patience.map(|it| it.saturating_sub(self.now().saturating_sub(now)));
         }
         let (mut response, mut run) =
@@ -50,7 +64,7 @@ impl<H: Host> Operation<'_, H> {
                     _ => {}
                 },
                 Review::Search => {
-                    routing.leader = Box::pin(self.find_listed_leader(now)).await;
+                    routing.leader = Box::pin(self.find_listed_leader(SearchReason::NoOtherWay, now)).await;
                     if routing.leader.is_none() && self.cuts_search_short(now) {
                         routing.served_by = ServedBy::Fallback;
                     }
@@ -110,16 +124,16 @@ impl<H: Host> Operation<'_, H> {
     /// Finds out the way, unless it is known. The requests have no token, so they don't spend a use of it. Fails
     /// only if a rate limit outlasts the deadline.
     pub(super) async fn survey(&self) -> Result<Way> {
-        let operation = self.limited(None, self.leader_wait());
+        let limited = || self.limited(None, self.leader_wait());
         let known = || self.session(|session| (Way::of(session), session.leader.standbys));
         if known() == (Way::Unknown, Standbys::Unknown)
-            && let Some(status) = operation.query(status::of_any_node()).await
+            && let Some(status) = limited().query(status::of_any_node()).await
         {
             self.session(|session| session.leader.note_status(status.as_ref().ok()));
         }
         if known() == (Way::Unknown, Standbys::Serve) {
             let spec = status::with_index().spec;
-            let sent = operation.send_request(spec.clone(), Routing::default()).await;
+            let sent = limited().send_request(spec.clone(), Routing::default()).await;
             // Waiting for `Retry-After` doesn't count against the leader.
             if sent.is_err_and(|error| error.code() == Code::RateLimited)
                 && let Err(error) = self.send_request(spec, Routing::default()).await
@@ -143,38 +157,84 @@ impl<H: Host> Operation<'_, H> {
         self.deadline < began.saturating_add(self.leader_wait())
     }
 
-    /// Returns the listed node that a read that started at `began` should go to.
-    async fn find_listed_leader(&self, began: Duration) -> Option<NodeId> {
+    /// Returns when a search that started at `began` ends on a fast link.
+    fn usual_search_deadline(&self, began: Duration) -> Duration {
         // If standbys forward reads, leave them half of the time.
-        let share = if self.session(|session| Way::of(session)) == Way::Forwarded { 2 } else { 1 };
-        let until = self.deadline.min(began.saturating_add(self.leader_wait() / share));
+        let divisor = if self.session(|session| Way::of(session)) == Way::Forwarded { 2 } else { 1 };
+        self.deadline.min(began.saturating_add(LEADER_WAIT.min(self.client.timeout / 2) / divisor))
+    }
+
+    /// Returns when that search must end. Responses that show a slow link postpone that.
+    fn search_deadline(&self, reason: SearchReason, began: Duration) -> Duration {
+        let needed = self.session(|session| HealthSearch::allowance(session, reason, None)).saturating_mul(2);
+        let on_slow_link = began.saturating_add(needed.min(self.client.timeout / 2));
+        self.usual_search_deadline(began).max(on_slow_link.min(self.deadline))
+    }
+
+    /// Returns the listed node that a read that started at `began` should go to.
+    async fn find_listed_leader(&self, reason: SearchReason, began: Duration) -> Option<NodeId> {
         let requester = loop {
-            let now = self.now();
-            match self.session(|session| HealthSearch::next_step(session, began, now, until)) {
+            let (now, until) = (self.now(), self.search_deadline(reason, began));
+            match self.session(|session| HealthSearch::next_step(session, reason, began, now, until)) {
                 SearchStep::Done(leader) => return leader,
                 SearchStep::Wait(waiter, limit) => waiter.wait(&self.client.host, limit).await,
                 SearchStep::Run(requester) => break requester,
             }
         };
-        let (nodes, latency) = self.session(|session| (session.nodes.in_order(), session.nodes.latency()));
-        let (mut sent, mut found) = (began, None);
-        for node in nodes {
-            sent = self.now();
-            let Some(left) = until.checked_sub(sent).filter(|left| !left.is_zero()) else { break };
-            // A node that hangs must leave time for the others.
-            let status = self.limited(Some(node), left.min((left / 2).max(latency * 4))).query(status::of_node()).await;
+        let (nodes, concurrency) = self.session(|session| HealthSearch::plan(session, reason));
+        let mut unqueried = nodes.into_iter();
+        let mut running = FuturesUnordered::new();
+        let mut last_sent = began;
+        let mut is_silent = true;
+        loop {
+            let until = self.search_deadline(reason, began);
+            self.session(|session| HealthSearch::extend(session, &requester, until));
+            let now = self.now();
+            let left = until.saturating_sub(now);
+            while !left.is_zero()
+                && running.len() < concurrency
+                && let Some(node) = unqueried.next()
+            {
+                // A node that hangs must leave time for the others.
+                let share = self.usual_search_deadline(began).saturating_sub(now) / 2;
+                let needed = self.session(|session| HealthSearch::allowance(session, reason, Some(node)));
+                running.push(self.query_role(node, left.min(share.max(needed))));
+            }
+            let Some(Report { node, sent, status, timed_out }) = running.next().await else { break };
+            last_sent = sent;
+            is_silent &= timed_out;
             if status.is_none() && self.cuts_search_short(began) {
                 continue;
             }
             if self.session(|session| HealthSearch::record(session, node, status)) {
-                found = Some(node);
-                break;
+                return self.session(|session| HealthSearch::finish(session, &requester, sent, Some(node)));
+            }
+            if !self.session(|session| HealthSearch::is_worthwhile(session, reason)) {
+                self.session(|session| HealthSearch::abandon(session, &requester));
+                return None;
             }
         }
-        if found.is_none() && self.cuts_search_short(began) {
+        if self.cuts_search_short(began) {
             // Dropping `requester` lets a waiting read take over the search.
             return None;
         }
-        self.session(|session| HealthSearch::finish(session, &requester, sent, found))
+        self.session(|session| {
+            // The link may be slow. The read finds that out, and then searches again with enough time.
+            if is_silent && reason == SearchReason::BeforeRead {
+                session.timeouts.all_nodes_expired();
+                HealthSearch::abandon(session, &requester);
+                return None;
+            }
+            HealthSearch::finish(session, &requester, last_sent, None)
+        })
+    }
+
+    /// Queries a node's role, for at most `limit`.
+    async fn query_role(&self, node: NodeId, limit: Duration) -> Report {
+        let sent = self.now();
+        let operation = self.limited(Some(node), limit).with_attempt_limit(limit.max(ATTEMPT_TIMEOUT));
+        let status = operation.query(status::of_node()).await;
+        let timed_out = status.is_none() && self.now().saturating_sub(sent) >= limit / 2;
+        Report { node, sent, status, timed_out }
     }
 }

@@ -12,9 +12,10 @@ use super::{CallResponse, Operation};
 use crate::call::{Needs, RequestSpec, ServerResponse, approval, wrapping};
 use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
-use crate::route::search::{NextRound, PROBED_READ_LIMIT, ProbeSearch};
+use crate::route::search::{NextRound, ProbeSearch};
 use crate::route::{Route, Routing};
 use crate::rules::Rule;
+use crate::timeouts::{ATTEMPT_TIMEOUT, RequestKind};
 
 /// How long OpenBao keeps a wrapped response, in seconds. It is unwrapped immediately. The value is
 /// unusual, because only another TTL reveals that a control group has deferred the read.
@@ -54,13 +55,16 @@ pub(super) struct StrongRead<'a, H> {
     probes: ProbeSearch,
     /// The number of responses to wrapped reads that were truncated or not JSON.
     damaged: u32,
+    /// The time limit of the next request that unwraps. It can't be repeated, but the whole read can.
+    unwrap_limit: Duration,
 }
 
 impl<'a, H: Host> StrongRead<'a, H> {
     /// Creates a read that searches among nodes that can't write for at most `standby_limit`, if that is given.
     pub fn new(operation: &'a Operation<'a, H>, spec: &'a Arc<RequestSpec>, standby_limit: Option<Duration>) -> Self {
         let probes = ProbeSearch::new(standby_limit.map(|limit| operation.now().saturating_add(limit)));
-        Self { operation, spec, is_balanced: operation.client.settings.nodes().len() == 1, probes, damaged: 0 }
+        let is_balanced = operation.client.settings.nodes().len() == 1;
+        Self { operation, spec, is_balanced, probes, damaged: 0, unwrap_limit: ATTEMPT_TIMEOUT }
     }
 
     /// Reads from the leader. Returns `None` if the only responses come from standbys that can't forward the request,
@@ -117,7 +121,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
                 refusals == 2 || (refusals == 0 && operation.session(|session| session.leader.unwraps_in_body));
             let unwrap = if in_body { wrapping::unwrap_in_body(&token) } else { wrapping::unwrap(&token) };
             // If this fails, the token may be spent, so the next iteration requests a new one.
-            match operation.send_request(unwrap?.spec, Routing::default()).await {
+            match self.unwrap(unwrap?.spec).await {
                 // On a path with a control group, unwrapping only repeats the wrapped request, so use a probe instead.
                 Ok((response, _)) if approval::is_wrapped(&response.response) => {
                     can_wrap = false;
@@ -142,6 +146,17 @@ impl<'a, H: Host> StrongRead<'a, H> {
                 return Err(last);
             }
         }
+    }
+
+    /// Sends the request that unwraps, whose response is as large as the secret. Doubles its limit if that expires.
+    async fn unwrap(&mut self, spec: Arc<RequestSpec>) -> Result<CallResponse> {
+        let sent = self.operation.now();
+        let result = self.operation.with_attempt_limit(self.unwrap_limit).send_request(spec, Routing::default()).await;
+        let elapsed = self.operation.now().saturating_sub(sent);
+        if result.is_err() {
+            self.unwrap_limit = self.unwrap_limit.max(elapsed.saturating_mul(2));
+        }
+        result
     }
 
     /// Pauses if a wrapped read whose `response` has no wrapping token should be repeated, and fails otherwise.
@@ -170,7 +185,8 @@ impl<'a, H: Host> StrongRead<'a, H> {
         let (operation, spec, to_leader) = (self.operation, self.spec, Routing::new(Route::Leader));
         loop {
             let nodes = operation.session(|session| session.nodes.in_order());
-            let limit = self.probes.begin_round(nodes.len());
+            let allowance = operation.session(|session| session.timeouts.allowance(RequestKind::Other));
+            let limit = self.probes.begin_round(nodes.len(), allowance);
             for &node in &nodes {
                 let probe = wrapping::probe(WRAP_SECONDS)?.spec;
                 let read = match operation.limited(Some(node), limit).send_request(probe, to_leader).await {
@@ -179,7 +195,13 @@ impl<'a, H: Host> StrongRead<'a, H> {
                             session.nodes.acknowledged(node);
                             session.served(Needs::Leader);
                         });
-                        operation.limited(Some(node), PROBED_READ_LIMIT).send_request(spec.clone(), to_leader).await
+                        let limit = self.probes.read_limit(limit);
+                        let at_node = operation.limited(Some(node), limit).with_attempt_limit(limit);
+                        let read = at_node.send_request(spec.clone(), to_leader).await;
+                        if read.as_ref().is_err_and(|error| error.code() == Code::DeadlineExceeded) {
+                            self.probes.read_expired(limit);
+                        }
+                        read
                     }
                     Ok((_, run)) => {
                         let denied = no_leader_read(spec).with_reason(Reason::ProbeDenied);
@@ -233,7 +255,11 @@ impl<'a, H: Host> StrongRead<'a, H> {
 fn leader_read_failed(spec: &RequestSpec, error: Error) -> Error {
     match error.code() {
         code if code.is_retryable() || code == Code::Indeterminate => {
-            let stale = stale(spec.path(), format!("the read from the leader failed ({code})"));
+            let mut stale = stale(spec.path(), format!("the read from the leader failed ({code})"));
+            if error.is_outage() && code != Code::Indeterminate {
+                // The usual advice would blame outdated data.
+                stale = stale.with_advice(error.advice());
+            }
             match error.node() {
                 Some(node) => stale.at(node, error.tries()),
                 None => stale,

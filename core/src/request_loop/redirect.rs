@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use secrecy::ExposeSecret;
 
-use super::retry::{ATTEMPT_TIMEOUT, Progress, RetriedRequest};
+use super::retry::{Progress, RetriedRequest};
 use super::verdict::{AttemptError, Executed, Scope};
 use super::{Input, Step};
 use crate::call::Replay;
@@ -22,6 +22,7 @@ use crate::http::{Method, Request, Response};
 use crate::rules::Rule;
 use crate::session::Session;
 use crate::session::nodes::NodeId;
+use crate::timeouts::ATTEMPT_TIMEOUT;
 
 /// The reason given in `NoLeader` errors after a redirect.
 pub(super) const LEADER_UNREACHABLE: &str = "a node redirected to the leader, which can't be reached";
@@ -52,8 +53,10 @@ impl RetriedRequest {
         let Some(node) = node.cloned() else { return self.on_attempt_error(session, now, refused) };
         session.breaker.redirected();
         self.refused = Some(refused);
-        let request = Request::new(Method::Get, node, "/v1/sys/leader").with_header("x-vault-request", "true");
-        Progress::Next(Step::Send(request, left.min(ATTEMPT_TIMEOUT)))
+        let mut request = Request::new(Method::Get, node, "/v1/sys/leader").with_header("x-vault-request", "true");
+        request.headers.extend(session.headers.iter().cloned());
+        let limit = ATTEMPT_TIMEOUT.max(now.saturating_sub(self.sent).saturating_mul(2));
+        Progress::Next(Step::Send(request, left.min(limit)))
     }
 
     /// Handles the `sys/leader` response. If it has the leader's cluster address, forwarding is enabled, so the

@@ -1,7 +1,7 @@
 //! The retry loop for one request: chooses the node for each attempt, and decides what to retry and when to give up.
 //!
-//! [`super::verdict`] classifies responses, [`super::redirect`] handles redirects, and [`super::refusal`] confirms
-//! rejections. The rules, and the failures that they address:
+//! [`super::verdict`] classifies responses, [`super::redirect`] handles redirects, [`super::refusal`] confirms
+//! rejections, and [`super::timing`] limits attempts. The rules, and the failures that they address:
 //! - Each attempt goes to a different node, with backoff only after all have failed. An election or a dead node costs
 //!   one round trip, and an outage isn't made worse. A single address gets one immediate retry, because it may be a
 //!   load balancer.
@@ -33,13 +33,7 @@ use crate::session::Session;
 use crate::session::breaker::Admission;
 use crate::session::index::{ClusterIndex, Evidence, Freshness};
 use crate::session::nodes::NodeId;
-
-/// The timeout of one attempt, unless the deadline comes first.
-pub(super) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The minimum timeout of an attempt if other nodes are available. The timeout doubles after each round without a
-/// response. It is short because OpenBao responds within milliseconds, and only a timeout can detect a hung node.
-const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
+use crate::timeouts::{ATTEMPT_TIMEOUT, Expired, Growth, Limits};
 
 /// A timeout counts as an outage only if the attempt ran for at least this long.
 const MIN_CONCLUSIVE_WAIT: Duration = Duration::from_secs(1);
@@ -74,9 +68,11 @@ pub(crate) struct RetriedRequest {
     /// The number of attempts, and when the last one was sent.
     pub attempts: u32,
     pub(super) sent: Duration,
-    /// Whether the last attempt had a shortened timeout, and how many such attempts timed out.
-    had_short_timeout: bool,
-    short_timeouts: usize,
+    /// The time limits of the last attempt, and how far timeouts have raised them.
+    pub(super) limits: Limits,
+    pub(super) growth: Growth,
+    /// The time limit of an attempt, if the operation chooses it.
+    pub attempt_limit: Option<Duration>,
     /// The cluster index that the last attempt required.
     required_index: Option<Arc<ClusterIndex>>,
     /// Whether the responding node confirmed that it has reached `required_index`.
@@ -119,8 +115,9 @@ impl RetriedRequest {
             tried: Vec::new(),
             attempts: 0,
             sent: Duration::ZERO,
-            had_short_timeout: false,
-            short_timeouts: 0,
+            limits: Limits::default(),
+            growth: Growth::default(),
+            attempt_limit: None,
             required_index: None,
             is_current: false,
             position: None,
@@ -176,10 +173,7 @@ impl RetriedRequest {
                 self.next_node(session, now)
             }
             Input::Response(response) => self.on_response(session, now, response),
-            Input::Failed(failure) => {
-                let failed = verdict::of_failure(&self.spec, failure);
-                self.on_attempt_error(session, now, failed)
-            }
+            Input::Failed(failure) => self.on_failure(session, now, failure),
             Input::Loaded(_) => {
                 Progress::Done(Err(Error::new(Code::Internal).because("a request received an unexpected input")))
             }
@@ -305,11 +299,12 @@ impl RetriedRequest {
         if self.spec.is_for_secrets_api() {
             headers = self.spec.headers_for_secrets_api(self.proof.as_ref());
         }
+        headers.extend(session.headers.iter().cloned());
         for header in &self.spec.headers {
             headers.retain(|known: &Header| known.name() != header.name());
             headers.push(header.clone());
         }
-        let request = Request {
+        let mut request = Request {
             method: self.spec.method,
             node: origin.clone(),
             target: self.spec.target.clone(),
@@ -319,13 +314,15 @@ impl RetriedRequest {
             // A single address may be a load balancer, so use a new connection for the next attempt.
             closes: self.spec.closes || (session.nodes.len() == 1 && (self.cause.is_some() || self.met_outage)),
             is_change: self.spec.replay != Replay::Harmless,
+            connect_timeout: Duration::ZERO,
         };
         self.node = Some(node);
         self.tried.push(node);
         self.attempts = self.attempts.saturating_add(1);
         self.sent = now;
-        let limit = self.limit(session, now);
-        Progress::Next(Step::Send(request, limit.min(left)))
+        self.limits = self.next_limits(session, now);
+        request.connect_timeout = self.limits.connect;
+        Progress::Next(Step::Send(request, self.limits.attempt.min(left)))
     }
 
     /// Undoes the last attempt, which wasn't sent after all.
@@ -341,23 +338,6 @@ impl RetriedRequest {
         let progress = self.send_attempt(session, now, node);
         self.is_probe = is_probe;
         progress
-    }
-
-    /// Returns the timeout for the current attempt, and records whether it is a shortened one.
-    fn limit(&mut self, session: &Session, now: Duration) -> Duration {
-        let nodes = session.nodes.len();
-        self.had_short_timeout = nodes > 1 && self.reflects_health() && self.spec.may_time_out_early();
-        match self.routing.limit(session, now, self.deadline) {
-            _ if self.spec.is_expensive => return Duration::MAX,
-            Some(limit) => return limit,
-            None => {}
-        }
-        if !self.had_short_timeout {
-            return ATTEMPT_TIMEOUT;
-        }
-        // Allow a slow cluster four times its recent latency.
-        let limit = SHORT_TIMEOUT.max(session.nodes.latency() * 4);
-        ATTEMPT_TIMEOUT.min(limit * (1 << (self.short_timeouts / nodes).min(3)))
     }
 
     /// Backs off before the next round of attempts.
@@ -379,7 +359,7 @@ impl RetriedRequest {
     }
 
     fn on_response(&mut self, session: &mut Session, now: Duration, response: Response) -> Progress {
-        session.nodes.responded(self.node);
+        self.note_response(session, now);
         match verdict::of_response(&self.spec, &response) {
             // Treat a rejected inline login like a rejected token.
             Verdict::Refused(error_response)
@@ -428,6 +408,7 @@ impl RetriedRequest {
         response: Response,
         error_response: Option<ErrorResponse>,
     ) -> Progress {
+        session.timeouts.served(&self.spec, self.elapsed(now), now);
         // A wrapped response comes from the leader. If its index is lower, the cluster was restored from a snapshot.
         let evidence = match self.routing.may_fall_back() {
             _ if self.spec.wrap_ttl.is_some() && error_response.is_none() => Evidence::Authoritative,
@@ -460,7 +441,6 @@ impl RetriedRequest {
             return self.confirm_refusal(session, now, Refusal::Final(response, error_response));
         }
         if let Some(node) = self.node.filter(|_| self.reflects_health()) {
-            session.nodes.record_latency(now.saturating_sub(self.sent));
             // Only a check-and-set write proves that a node is current: a stale node accepts other writes too.
             if error_response.is_none() && self.spec.replay == Replay::Guarded {
                 session.nodes.acknowledged(node);
@@ -499,7 +479,18 @@ impl RetriedRequest {
     /// still serve. Returns `None` for other failures, which are handled as usual.
     fn on_leader_missed(&mut self, session: &mut Session, now: Duration, failed: &AttemptError) -> Option<Progress> {
         let Routing { leader, is_forwarded, .. } = self.routing;
-        let (node, timed_out) = (self.node?, failed.error.code() == Code::DeadlineExceeded);
+        let node = self.node?;
+        let code = match failed.expired {
+            // A load balancer may have passed the TLS handshake to a node that hangs.
+            Some(Expired::Connect) if session.nodes.len() == 1 => Code::DeadlineExceeded,
+            // The link may be slow. Only a node that connects in time can show whether the leader responds.
+            Some(Expired::Connect) => {
+                self.routing.restart();
+                return None;
+            }
+            _ => failed.error.code(),
+        };
+        let timed_out = code == Code::DeadlineExceeded;
         if failed.scope == Scope::Throttled {
             self.routing.restart();
             if leader == Some(node) && !is_forwarded {
@@ -511,7 +502,7 @@ impl RetriedRequest {
         if is_unrelated || (timed_out && self.spec.is_expensive) {
             return None;
         }
-        self.routing.missed(session, now, node, failed.error.code()).then_some(())?;
+        self.routing.missed(session, now, node, code).then_some(())?;
         self.routing.check_time(session, now, self.deadline);
         self.cause = Some(failed.error.clone());
         // Stay at the only address, at the only node that can serve as the leader, and after a fallback at a standby
@@ -535,7 +526,7 @@ impl RetriedRequest {
         if let Some(progress) = self.on_leader_missed(session, now, &failed) {
             return progress;
         }
-        let AttemptError { executed, scope, mut error } = failed;
+        let AttemptError { executed, scope, mut error, expired } = failed;
         let is_handshake_failure = match error.code() {
             // A load balancer that restarts may serve its default certificate for a moment.
             Code::TlsFailed if scope == Scope::Node && self.node.is_some_and(|it| session.nodes.was_verified(it)) => {
@@ -556,16 +547,6 @@ impl RetriedRequest {
             && scope == Scope::Request
             && self.spec.method.is_read()
             && self.spec.wrap_ttl.is_some();
-        if timed_out && self.had_short_timeout {
-            self.short_timeouts += 1;
-            let nodes = session.nodes.len();
-            // During an outage each probe may come from a different call, so the breaker counts their timeouts.
-            let all_timed_out = self.is_probe && session.breaker.count_timeout(self.needs(session), nodes);
-            if all_timed_out || self.short_timeouts >= nodes {
-                // The nodes may be slow rather than dead. Allow the full timeout until responses show their latency.
-                session.nodes.record_latency(ATTEMPT_TIMEOUT);
-            }
-        }
         // Honour the `Retry-After` of a node that throttles.
         let throttled = (scope == Scope::Throttled).then(|| error.retry_after());
         let is_unreachable =
@@ -601,6 +582,13 @@ impl RetriedRequest {
         }
         if let Some(retry_after) = throttled {
             self.throttled = Some(self.throttled.flatten().max(retry_after));
+        }
+        if self.spec.is_node_status && expired.is_some() && self.may_be_slow_link(session) {
+            let is_last_node = self.only.is_some() || session.nodes.choose(&self.tried).is_none();
+            if is_last_node {
+                // A status query otherwise tries each node only once.
+                self.tried.clear();
+            }
         }
         self.next_node(session, now)
     }

@@ -3,10 +3,11 @@
 
 use std::time::Duration;
 
-use crate::call::response::ErrorResponse;
+use crate::call::response::{ErrorResponse, is_outage};
 use crate::call::{Bearer, RequestSpec, approval, secrets_api};
-use crate::error::{Code, Error};
+use crate::error::{Code, Error, RAISE_TIMEOUT, Reason};
 use crate::http::{Failure, FailureKind, Method, Response, Transfer};
+use crate::timeouts::Expired;
 
 /// The responses of OpenBao, nginx and Apache to a plain HTTP request on a TLS port.
 const PLAIN_TO_TLS: [&str; 3] = [
@@ -45,6 +46,8 @@ pub(super) struct AttemptError {
     pub executed: Executed,
     pub scope: Scope,
     pub error: Error,
+    /// The time limit that ended the attempt, if any.
+    pub expired: Option<Expired>,
 }
 
 /// What a failure affects.
@@ -61,6 +64,10 @@ pub(super) enum Scope {
 }
 
 impl AttemptError {
+    fn new(executed: Executed, scope: Scope, error: Error) -> Self {
+        Self { executed, scope, error, expired: None }
+    }
+
     pub fn at_node(executed: Executed, error: Error) -> Self {
         let is_down = matches!(
             error.code(),
@@ -72,11 +79,11 @@ impl AttemptError {
                 | Code::RedirectRefused
                 | Code::CorsRefused
         );
-        Self { executed, scope: if is_down { Scope::Node } else { Scope::Request }, error }
+        Self::new(executed, if is_down { Scope::Node } else { Scope::Request }, error)
     }
 
     pub fn at_all_nodes(executed: Executed, error: Error) -> Self {
-        Self { executed, scope: Scope::AllNodes, error }
+        Self::new(executed, Scope::AllNodes, error)
     }
 }
 
@@ -100,7 +107,7 @@ pub(super) fn of_response(spec: &RequestSpec, response: &Response) -> Verdict {
         && let Some(error) = crate::login::refusal::outage(spec, response)
     {
         // The node itself is healthy, and quick retries would only add to the identity provider's load.
-        return Verdict::AttemptError(AttemptError { executed: Executed::No, scope: Scope::Throttled, error });
+        return Verdict::AttemptError(AttemptError::new(Executed::No, Scope::Throttled, error));
     }
     // A response to HEAD has no body to parse.
     let error_response = match spec.method {
@@ -135,10 +142,10 @@ pub(super) fn of_response(spec: &RequestSpec, response: &Response) -> Verdict {
             AttemptError::at_node(executed, Error::new(Code::NoLeader).about(spec.path().to_owned()).because(reason))
         }
         (429 | 503, _) if status == 429 || retry_after.is_some() => {
-            AttemptError { executed, scope: Scope::Throttled, error: error.after(retry_after) }
+            AttemptError::new(executed, Scope::Throttled, error.after(retry_after))
         }
-        // A sealed node, or a proxy without a backend.
-        (502..=504, _) => AttemptError { executed, scope: Scope::Node, error },
+        (407, _) => AttemptError::at_all_nodes(Executed::No, proxy_denied()),
+        _ if is_outage(status) => AttemptError::new(executed, Scope::Node, error),
         (412 | 500, _) => AttemptError::at_node(executed, error),
         (400..=499, _) if executed == Executed::No => AttemptError::at_node(executed, error),
         (200..=299 | 400..=499 | 501, _) => return Verdict::Refused(error_response),
@@ -164,12 +171,14 @@ fn of_secrets_api(spec: &RequestSpec, response: &Response) -> Option<Verdict> {
         Some(_) => Scope::Throttled,
         None => Scope::Request,
     };
-    Some(Verdict::AttemptError(AttemptError { executed, scope, error }))
+    Some(Verdict::AttemptError(AttemptError::new(executed, scope, error)))
 }
 
 /// Classifies a failure to get a response.
 pub(super) fn of_failure(spec: &RequestSpec, failure: Failure) -> AttemptError {
+    let is_download = matches!(spec.transfer, Some(Transfer::Download(_)));
     let (code, executed, is_retryable) = match failure.kind() {
+        FailureKind::ProxyDenied => return AttemptError::at_all_nodes(Executed::No, proxy_denied()),
         FailureKind::NoRuntime => (Code::NoRuntime, Executed::No, false),
         FailureKind::NotTls => (Code::TlsFailed, Executed::No, true),
         FailureKind::NotHttp => (Code::ConnectionLost, Executed::Maybe, true),
@@ -179,21 +188,29 @@ pub(super) fn of_failure(spec: &RequestSpec, failure: Failure) -> AttemptError {
         FailureKind::NotSigned => (Code::LocalIo, Executed::No, false),
         FailureKind::Caller => (Code::LocalIo, Executed::Maybe, false),
         // Don't retry a download: chunks that were already written to the sink can't be taken back.
-        FailureKind::Body | FailureKind::Timeout if matches!(spec.transfer, Some(Transfer::Download(_))) => {
-            (Code::ConnectionLost, Executed::Maybe, false)
-        }
+        FailureKind::Body if is_download => (Code::ConnectionLost, Executed::Maybe, false),
+        FailureKind::Timeout if is_download => (Code::DeadlineExceeded, Executed::Maybe, false),
         FailureKind::AfterSend | FailureKind::Body => (Code::ConnectionLost, Executed::Maybe, true),
         FailureKind::Cors => (Code::CorsRefused, Executed::Maybe, true),
         FailureKind::TooLarge => (Code::AnswerTooLarge, Executed::Maybe, false),
         FailureKind::Timeout => (Code::DeadlineExceeded, Executed::Maybe, true),
     };
-    let advice = failure.advice;
+    let is_unfinished_transfer = spec.transfer.is_some() && failure.kind() == FailureKind::Timeout;
+    let advice = if is_unfinished_transfer { Some(RAISE_TIMEOUT) } else { failure.advice };
+    let to_reason = if failure.kind() == FailureKind::NotSigned { Reason::NotSent } else { Reason::Message };
     let reason = match failure.kind() {
         FailureKind::NotTls => "the port doesn't use TLS: use http://, or the TLS port".into(),
         FailureKind::NotHttp => "the server's response isn't HTTP: if it is a TLS port, use https://".into(),
+        _ if is_unfinished_transfer => "the deadline passed before the transfer was complete".into(),
         _ => failure.into_reason(),
     };
-    let error = Error::new(code).about(spec.path().to_owned()).because(reason);
+    let error = Error::new(code).about(spec.path().to_owned()).with_reason(to_reason(reason));
     let error = advice.into_iter().fold(error, Error::with_advice);
     if is_retryable { AttemptError::at_node(executed, error) } else { AttemptError::at_all_nodes(executed, error) }
+}
+
+fn proxy_denied() -> Error {
+    let reason = Reason::NotSent("the proxy requires other credentials (407)".into());
+    let error = Error::new(Code::InvalidSetting).about("proxy").with_reason(reason);
+    error.with_advice("correct the user and password in the proxy's URL")
 }

@@ -8,10 +8,11 @@ use super::search::HealthSearch;
 use crate::call::status::NodeStatus;
 use crate::config::{Consistency, Settings};
 use crate::host::Notice;
+use crate::timeouts::SHORT_TIMEOUT;
 use crate::uri::Provider;
 
-/// How long a request waits for one node that may be the leader or forward to it.
-pub(crate) const LEADER_WAIT: Duration = Duration::from_secs(1);
+/// How long a request waits for one node that may be the leader or forward to it, unless the link is slow.
+pub(crate) const LEADER_WAIT: Duration = SHORT_TIMEOUT;
 
 /// How long reads go to standbys before one of them tries the leader again.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -90,7 +91,7 @@ impl Leader {
         self.version = status.map_or(self.version, NodeStatus::version);
     }
 
-    pub(super) fn is_unavailable(&self, now: Duration) -> bool {
+    pub fn is_unavailable(&self, now: Duration) -> bool {
         self.gave_up.is_some_and(|time| now < time.saturating_add(MAX_FALLBACK))
     }
 

@@ -14,6 +14,7 @@ use crate::session::Session;
 use crate::session::cache::Partition;
 use crate::session::index::{ClusterIndex, Freshness};
 use crate::session::nodes::NodeId;
+use crate::timeouts::RequestKind;
 
 /// The most time and attempts that a read spends on the leader, given a list of nodes. One failed attempt may be that
 /// node's own problem.
@@ -37,6 +38,8 @@ pub(crate) struct Routing {
     pub patience: Option<Duration>,
     /// When a read falls back. An attempt sets it, so that a login or a backoff doesn't use up the time.
     until: Option<Duration>,
+    /// Whether the deadline left too little time before `until` to tell whether the leader responds.
+    is_inconclusive: bool,
     /// The number of attempts that found no leader.
     misses: u8,
     /// Whether the last attempt required the unreachable index.
@@ -106,21 +109,37 @@ impl Routing {
         Some((required, sent))
     }
 
-    /// Returns the time limit of the attempt that has begun, if a fallback may follow it.
-    pub fn limit(&mut self, session: &Session, now: Duration, deadline: Duration) -> Option<Duration> {
-        let patience = self.patience_at(now, deadline).filter(|_| self.is_forwarded || self.leader.is_some())?;
+    /// Returns the time limit of the attempt that has begun, if a fallback may follow it. `needed` is the time that a
+    /// healthy leader may take on this link.
+    pub fn limit(
+        &mut self,
+        session: &Session,
+        now: Duration,
+        deadline: Duration,
+        needed: Duration,
+    ) -> Option<Duration> {
+        let wanted = self.patience.filter(|_| self.is_forwarded || self.leader.is_some())?.max(needed);
+        self.patience = Some(wanted);
+        let patience = self.patience_at(session, now, deadline)?;
+        if self.until.is_none() {
+            let expected = session.timeouts.expected(RequestKind::Read);
+            self.is_inconclusive = patience < (expected + expected / 2).max(wanted.min(LEADER_WAIT) / 2);
+        }
         let left = self.until.get_or_insert(now.saturating_add(patience)).saturating_sub(now);
         let share = match self.misses {
             _ if limits(session) == LIST_PATIENCE || session.leader.is_unavailable(now) => LEADER_WAIT,
             0 => LEADER_WAIT.min(patience / 2),
             _ => LEADER_WAIT / 2,
         };
-        Some(left.min(share.max(session.nodes.latency() * 4)))
+        Some(left.min(share.max(needed)))
     }
 
     /// Keeps time for the fallback, even if a login or a queue has used most of the timeout.
-    fn patience_at(&self, now: Duration, deadline: Duration) -> Option<Duration> {
-        Some(self.patience?.min(deadline.saturating_sub(now) / 2))
+    fn patience_at(&self, session: &Session, now: Duration, deadline: Duration) -> Option<Duration> {
+        let left = deadline.saturating_sub(now);
+        // If there is only time for one read, two attempts would both fail.
+        let available = if left / 2 < session.timeouts.expected(RequestKind::Read) { left } else { left / 2 };
+        Some(self.patience?.min(available))
     }
 
     /// Returns `true` if the last attempt was meant for the leader, and a fallback may follow it.
@@ -130,7 +149,8 @@ impl Routing {
 
     /// Falls back if the read's time is up. It restarts whenever the leader responds to another request.
     pub fn check_time(&mut self, session: &mut Session, now: Duration, deadline: Duration) {
-        let (Some(patience), Some(until)) = (self.patience_at(now, deadline), &mut self.until) else { return };
+        let Some(patience) = self.patience_at(session, now, deadline) else { return };
+        let Some(until) = &mut self.until else { return };
         *until = (*until).max(session.leader.last_response.saturating_add(patience));
         if now >= *until {
             self.fall_back(session, now);
@@ -140,6 +160,12 @@ impl Routing {
     /// Restarts the read's time at its next attempt, after a delay that isn't the leader's.
     pub fn restart(&mut self) {
         self.until = None;
+    }
+
+    /// Like [`Self::restart`], and also forgets the attempts that found no leader.
+    pub fn start_over(&mut self) {
+        self.restart();
+        self.misses = 0;
     }
 
     /// Records that an attempt at `node` failed with `code`. Returns `true` if it found no leader, which may cause a
@@ -160,9 +186,11 @@ impl Routing {
         is_miss
     }
 
-    /// Gives up on the leader, for this read and the following ones.
+    /// Gives up on the leader for this read, and for the following ones if the leader had its chance.
     fn fall_back(&mut self, session: &mut Session, now: Duration) {
-        session.leader.failed(now);
+        if !self.is_inconclusive {
+            session.leader.failed(now);
+        }
         *self = Self { served_by: ServedBy::Fallback, partition: self.partition, ..Self::new(self.route) };
     }
 

@@ -10,6 +10,7 @@ use crate::error::{Code, Error, Result};
 use crate::session::Session;
 use crate::session::nodes::NodeId;
 use crate::shared_request::{Requester, SharedRequest, Waiter};
+use crate::timeouts::{ATTEMPT_TIMEOUT, RequestKind};
 
 /// How long a node's report that it is the leader is trusted. No successor is ready this soon: it takes at least 0.6 s.
 const LEADER_LEASE: Duration = Duration::from_millis(250);
@@ -33,9 +34,57 @@ pub(crate) enum SearchStep {
     Wait(Waiter, Duration),
 }
 
+/// Why a read searches for the leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SearchReason {
+    /// It is about to send its first request.
+    BeforeRead,
+    /// Its response has shown no other way to the leader.
+    NoOtherWay,
+}
+
 impl HealthSearch {
+    fn is_only_way(session: &Session, reason: SearchReason) -> bool {
+        reason == SearchReason::NoOtherWay || Way::of(session) == Way::Listed
+    }
+
+    /// Returns the time that a healthy `node` may take to respond, or the longest of any node.
+    pub fn allowance(session: &Session, reason: SearchReason, node: Option<NodeId>) -> Duration {
+        // A slow connection is only worth waiting for if reads can't reach the leader without it.
+        if Self::is_only_way(session, reason) && !node.is_some_and(|node| session.nodes.is_connected(node)) {
+            return session.timeouts.allowance_to_connect();
+        }
+        session.timeouts.allowance(RequestKind::Read)
+    }
+
+    /// Returns `false` if the search would cost more than it saves: on a slow link, a standby forwards a read sooner.
+    pub fn is_worthwhile(session: &Session, reason: SearchReason) -> bool {
+        Self::is_only_way(session, reason) || Self::allowance(session, reason, None) <= LEADER_WAIT
+    }
+
+    /// Returns the nodes to query, and how many of them concurrently.
+    pub fn plan(session: &Session, reason: SearchReason) -> (Vec<NodeId>, usize) {
+        let mut nodes = session.nodes.in_order();
+        if Self::allowance(session, reason, None) <= LEADER_WAIT {
+            return (nodes, 1);
+        }
+        // A slow link leaves no time to query one node after the other, unless the first one probably leads.
+        let last_leader = session.leader.search.last.and_then(|(_, leader)| leader);
+        let Some(leader) = last_leader.filter(|leader| session.nodes.is_healthy(*leader)) else {
+            return (nodes, session.nodes.len());
+        };
+        nodes.sort_by_key(|node| *node != leader);
+        (nodes, 1)
+    }
+
     /// Returns the next step of a read that started at `began`, and may search `until` then.
-    pub fn next_step(session: &mut Session, began: Duration, now: Duration, until: Duration) -> SearchStep {
+    pub fn next_step(
+        session: &mut Session,
+        reason: SearchReason,
+        began: Duration,
+        now: Duration,
+        until: Duration,
+    ) -> SearchStep {
         let way = Way::of(session);
         if way == Way::AnyNode || session.tokens.has_limited_uses() {
             return SearchStep::Done(None);
@@ -53,7 +102,7 @@ impl HealthSearch {
             }
         }
         // During an outage, only the circuit breaker's probes may be sent.
-        if now >= until || session.breaker.is_open() {
+        if now >= until || session.breaker.is_open() || !Self::is_worthwhile(session, reason) {
             return SearchStep::Done(None);
         }
         match session.leader.search.request.in_flight(now) {
@@ -79,6 +128,16 @@ impl HealthSearch {
         false
     }
 
+    /// Keeps other reads waiting for this search `until` then.
+    pub fn extend(session: &mut Session, requester: &Requester, until: Duration) {
+        session.leader.search.request.extend(requester, until);
+    }
+
+    /// Ends a search whose failure says nothing about the leader.
+    pub fn abandon(session: &mut Session, requester: &Requester) {
+        session.leader.search.request.finish(requester, None);
+    }
+
     /// Ends the search at `node`, which was queried at `sent`. Returns it if reads must prefer it.
     pub fn finish(
         session: &mut Session,
@@ -92,9 +151,6 @@ impl HealthSearch {
         leader
     }
 }
-
-/// The time limit of a read at the node that passed the probe, and the upper bound on a probe's time limit.
-pub(crate) const PROBED_READ_LIMIT: Duration = Duration::from_secs(5);
 
 /// After this many rounds, nodes that respond but can't write are treated as standbys cut off from the leader.
 const STANDBY_ROUNDS: u32 = 30;
@@ -116,6 +172,8 @@ pub(crate) struct ProbeSearch {
     nodes: usize,
     pub denials: usize,
     silent: usize,
+    /// The longest time limit of a read that has expired at a node that passed the probe.
+    expired_read: Duration,
     /// The pause after this round.
     pub pause: Duration,
 }
@@ -137,11 +195,22 @@ impl ProbeSearch {
         Self { standby_deadline, ..Self::default() }
     }
 
-    /// Begins a round among `nodes` nodes, and returns the time limit of a probe.
-    pub fn begin_round(&mut self, nodes: usize) -> Duration {
+    /// Begins a round among `nodes` nodes, and returns the time limit of a probe, which is at least `allowance`.
+    pub fn begin_round(&mut self, nodes: usize, allowance: Duration) -> Duration {
         *self = Self { rounds: self.rounds + 1, nodes, denials: 0, silent: 0, pause: ROUND_PAUSE, ..*self };
         // Keep probes short, so that a hanging node leaves time for the others.
-        if nodes > 1 { PROBED_READ_LIMIT.min(LEADER_WAIT * self.rounds) } else { PROBED_READ_LIMIT }
+        let limit = if nodes > 1 { ATTEMPT_TIMEOUT.min(LEADER_WAIT * self.rounds) } else { ATTEMPT_TIMEOUT };
+        limit.max(allowance)
+    }
+
+    /// Returns the time limit of a read at the node that passed a probe with this limit.
+    pub fn read_limit(&self, probe_limit: Duration) -> Duration {
+        ATTEMPT_TIMEOUT.max(probe_limit).max(self.expired_read.saturating_mul(2))
+    }
+
+    /// Records that such a read has used up its `limit`.
+    pub fn read_expired(&mut self, limit: Duration) {
+        self.expired_read = limit;
     }
 
     /// Records a failed probe, or the failure of the read after it.

@@ -31,8 +31,6 @@ struct Outage {
     end: SharedRequest,
     /// The number of probes that may still be sent immediately, one per untried node.
     untried: usize,
-    /// The number of probes that hit their shortened timeout.
-    timeouts: usize,
     /// The last failure and its node, reported to operations that never get to send.
     last: (Code, Option<NodeId>),
 }
@@ -83,7 +81,7 @@ impl CircuitBreaker {
             outage => {
                 // A single address may be a load balancer, so it gets one immediate retry.
                 let untried = nodes.saturating_sub(1).max(1);
-                *outage = Some(Outage { end: SharedRequest::default(), untried, timeouts: 0, last });
+                *outage = Some(Outage { end: SharedRequest::default(), untried, last });
                 if is_first {
                     // Schedule the probe only for the first outage. Otherwise, intermittent read failures would keep
                     // postponing the probe for the leader.
@@ -91,17 +89,6 @@ impl CircuitBreaker {
                 }
             }
         }
-    }
-
-    /// Counts a probe that hit its shortened timeout. When the count reaches `nodes`, resets it and returns `true`.
-    pub fn count_timeout(&mut self, needs: Needs, nodes: usize) -> bool {
-        let Some(outage) = self.outage(needs) else { return false };
-        outage.timeouts += 1;
-        let all_timed_out = outage.timeouts >= nodes;
-        if all_timed_out {
-            outage.timeouts = 0;
-        }
-        all_timed_out
     }
 
     /// Delays the next probe, because a redirect costs an extra request.

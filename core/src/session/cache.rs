@@ -18,10 +18,11 @@ use std::time::Duration;
 use super::last_seen::LastSeen;
 use crate::call::Observation;
 use crate::call::kv2::{Version, Versions};
-use crate::config::CacheConfig;
-use crate::error::Error;
+use crate::config::{CacheConfig, DAY};
+use crate::error::{Code, Error};
 use crate::host::Now;
 use crate::shared_request::{LEASE, Requester, Waiter};
+use crate::timeouts::{Extension, RequestKind, Timeouts};
 pub(crate) use cached_secret::CachedSecret;
 pub use metrics::{CacheMetrics, HIT_AGE_BOUNDS};
 pub use partition::Partition;
@@ -43,6 +44,9 @@ pub(crate) struct Query<'a> {
     pub min_version: u64,
     pub strong: bool,
     pub max_age: Duration,
+    /// When the reader's call began, and its timeout.
+    pub began: Duration,
+    pub timeout: Duration,
 }
 
 impl Query<'_> {
@@ -58,11 +62,20 @@ impl Query<'_> {
 pub(crate) enum Lookup {
     /// Use the cached secret.
     Hit(Hit),
-    /// Wait for an in-flight read, at most for the given duration. The flag is `true` if that read has the same
-    /// `min_version`, so that its error applies to this reader too.
-    Wait(Waiter<Arc<CachedSecret>>, Duration, bool),
+    /// Wait for an in-flight read, at most for the given duration.
+    Wait(Waiter<Arc<CachedSecret>>, Duration, Shared),
     /// Fetch the secret on behalf of all readers of this key.
     Read(SharedRead),
+}
+
+/// Which outcomes of an in-flight read apply to a reader that waits for it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Shared {
+    /// The read started too long before the reader, which waits for it to end and then looks up the secret again.
+    Nothing,
+    /// The read has another `min_version`.
+    Secret,
+    SecretOrError,
 }
 
 /// A secret that the cache serves.
@@ -78,8 +91,10 @@ pub(crate) struct Hit {
 pub(crate) struct SharedRead {
     record: u32,
     pub requester: Requester<Arc<CachedSecret>>,
-    /// Whether there is an entry to fall back on.
-    pub has_fallback: bool,
+    /// How long the read may take before it falls back on the entry, if there is one.
+    pub fallback_after: Option<Duration>,
+    /// Whether that time is an [`Extension`].
+    pub is_extended: bool,
 }
 
 /// Items removed from the cache. Drop this after releasing the lock, to zeroize the secrets and wake the waiters.
@@ -97,6 +112,11 @@ pub(crate) struct Cache {
     store: Store,
     removed: Removed,
     metrics: CacheMetrics,
+    extension: Extension,
+    /// Why a refresh last failed.
+    last_failure: Option<Code>,
+    /// Whether the host was told of stale values since the last successful read.
+    is_reported_stale: bool,
 }
 
 impl Cache {
@@ -112,7 +132,7 @@ impl Cache {
     }
 
     /// Looks up a secret. Returns `None` if the cache isn't enabled yet.
-    pub fn look_up(&mut self, query: &Query<'_>, at: Now) -> Option<Lookup> {
+    pub fn look_up(&mut self, query: &Query<'_>, timeouts: &Timeouts, at: Now) -> Option<Lookup> {
         let now = at.monotonic;
         let CacheConfig { ttl, stale_if_error: stale, .. } = self.config?;
         let key = Key { path: query.path, pin: query.pin, partition: query.partition };
@@ -121,32 +141,69 @@ impl Cache {
             None => self.store.add(&key),
         };
         let record = self.store.get_mut(number)?;
-        let (mut is_refresh, mut has_fallback) = (false, false);
+        // A refresh needs time for the leader, and then for a standby.
+        let refresh_limit = || timeouts.optional(RequestKind::Read, 2);
+        // How long a read may take before its waiters take over. One that can fall back must get to do so.
+        let patience = |has_fallback| {
+            let needed = match has_fallback {
+                true => refresh_limit().saturating_add(RETRY_DELAY),
+                false => timeouts.allowance(RequestKind::Read).saturating_mul(2),
+            };
+            LEASE.min(ttl).max(needed)
+        };
+        let mut is_refresh = false;
+        let mut has_fallback = false;
+        let mut timed_out = false;
         if let Some(entry) = record.entry.as_ref().filter(|entry| query.accepts(entry, at)) {
             let age = now.saturating_sub(entry.fetched);
             has_fallback = age < ttl.saturating_add(stale);
             is_refresh = age < ttl;
-            if now < entry.refresh_from && has_fallback || is_refresh && record.read.is_in_flight(now) {
+            timed_out = entry.timed_out;
+            let is_refreshed_by_another = || {
+                record.read.is_in_flight(now)
+                    && (record.is_extended || (is_refresh && now < record.started.saturating_add(patience(true))))
+            };
+            if has_fallback && (now < entry.refresh_from || is_refreshed_by_another()) {
                 record.is_used = true;
                 self.metrics.hit(age, ttl);
                 return Some(Lookup::Hit(Hit { secret: entry.secret.clone(), is_stale: age >= ttl }));
             }
         }
-        // Cap the lease at the TTL: a waiter gets the result of an earlier request, which mustn't be older than that.
-        let lease = LEASE.min(ttl);
-        if let Some((waiter, left)) = record.read.in_flight(now)
+        let left = record.started.saturating_add(patience(has_fallback)).saturating_sub(now);
+        let head_start = query.began.saturating_sub(record.started);
+        if let Some((waiter, _)) = record.read.in_flight(now)
+            && !left.is_zero()
             && !query.strong
             && !record.is_overtaken
-            && lease.saturating_sub(left) <= query.max_age
+            && head_start <= query.max_age
         {
             self.metrics.joined += 1;
-            return Some(Lookup::Wait(waiter, left, query.min_version == record.min_version));
+            let shared = match head_start < ttl {
+                false => Shared::Nothing,
+                true if query.min_version == record.min_version => Shared::SecretOrError,
+                true => Shared::Secret,
+            };
+            return Some(Lookup::Wait(waiter, left, shared));
         }
         *if is_refresh { &mut self.metrics.refreshes } else { &mut self.metrics.misses } += 1;
         // Wake the waiters of the read that this one replaces, so that they repeat their lookup.
         self.removed.reads.extend(record.read.stop());
-        (record.min_version, record.is_overtaken) = (query.min_version, false);
-        Some(Lookup::Read(SharedRead { record: number, requester: record.read.begin(now, lease), has_fallback }))
+        let is_extended = has_fallback && timed_out && self.extension.take(now);
+        record.min_version = query.min_version;
+        record.is_overtaken = false;
+        record.started = now;
+        record.is_extended = is_extended;
+        let limit = if is_extended { Extension::limit(query.timeout) } else { refresh_limit() };
+        // Other readers decide by `patience` when a read that isn't extended has stalled.
+        let requester = record.read.begin(now, if is_extended { limit } else { DAY });
+        let fallback_after = has_fallback.then_some(limit);
+        Some(Lookup::Read(SharedRead { record: number, requester, fallback_after, is_extended }))
+    }
+
+    /// Records that a stale value is served. Returns the cause if it is the first since a read succeeded.
+    pub fn report_stale(&mut self) -> Option<Code> {
+        let was_reported = std::mem::replace(&mut self.is_reported_stale, true);
+        self.last_failure.filter(|_| !was_reported)
     }
 
     /// Completes a read that started at `fetched`, and caches its result unless it is outdated, too large, expired or
@@ -161,6 +218,10 @@ impl Cache {
         jitter: u64,
     ) {
         let (number, now) = (read.record, at.monotonic);
+        self.is_reported_stale = false;
+        if read.is_extended {
+            self.extension.give_back();
+        }
         let (Some(config), Some(record)) = (self.config, self.store.get_mut(number)) else { return };
         if record.is_overtaken && !is_admitted(last_seen, record, secret) {
             return self.give_up(read);
@@ -205,6 +266,7 @@ impl Cache {
         query: &Query<'_>,
         error: &Error,
         until: Duration,
+        timeouts: &Timeouts,
         at: Now,
     ) -> Option<Hit> {
         let now = at.monotonic;
@@ -212,8 +274,13 @@ impl Cache {
         let record = self.store.get_mut(read.record).filter(|record| record.read.is_owned_by(&read.requester))?;
         let mut served = None;
         // Serve stale entries only if the cluster is unavailable.
-        let longest = if error.is_outage() { config.ttl.saturating_add(config.stale_if_error) } else { config.ttl };
-        if let Some(entry) = record.entry.as_mut().filter(|_| error.is_retryable()) {
+        let is_unavailable = error.is_outage() || error.was_not_sent();
+        let keeps_entry = error.is_retryable() || error.was_not_sent();
+        let longest = if is_unavailable { config.ttl.saturating_add(config.stale_if_error) } else { config.ttl };
+        if let Some(entry) = record.entry.as_mut().filter(|_| keeps_entry) {
+            self.last_failure = Some(error.code());
+            // A connection that timed out has the same code as one that was refused.
+            entry.timed_out = error.code() == Code::DeadlineExceeded || timeouts.last_expiry > Some(record.started);
             // Keep serving the entry, and let one reader retry later.
             entry.refresh_from = now.saturating_add(RETRY_DELAY).min(entry.fetched.saturating_add(longest));
             let age = now.saturating_sub(entry.fetched);
@@ -223,7 +290,7 @@ impl Cache {
             }
         }
         record.read.finish(&read.requester, served.is_none().then(|| Err((error.clone(), until))));
-        if error.is_retryable() {
+        if keeps_entry {
             self.store.free_if_empty(read.record);
         } else {
             // Drop the entry after a permanent error, so that a cached value can't override a denial.

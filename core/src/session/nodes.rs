@@ -23,8 +23,8 @@ pub(crate) struct Nodes {
     list: Vec<Node>,
     /// The nodes in order of preference.
     order: Vec<NodeId>,
-    /// The recent peak latency. It decays by an eighth with each faster response.
-    latency: Duration,
+    /// The node whose idle connections the host must close next.
+    pub disconnect: Option<Origin>,
     /// `true` until a node responds or the host is notified that none does.
     pub never_responded: bool,
     /// The node that serves this client's reads with the consistency `session`, once one is drawn.
@@ -39,14 +39,25 @@ struct Node {
     /// responds, and its stale responses can be detected.
     failed: bool,
     has_responded: bool,
+    /// When the node's idle connections were last closed.
+    disconnected: Duration,
+    /// Whether it has responded since, so that a connection is probably open.
+    is_connected: bool,
 }
 
 impl Nodes {
     pub fn new(origins: impl Iterator<Item = Origin>) -> Self {
-        let list: Vec<_> =
-            origins.map(|origin| Node { origin, suspect: false, failed: false, has_responded: false }).collect();
+        let node = |origin| Node {
+            origin,
+            suspect: false,
+            failed: false,
+            has_responded: false,
+            disconnected: Duration::ZERO,
+            is_connected: false,
+        };
+        let list: Vec<_> = origins.map(node).collect();
         let order = (0..list.len()).map(NodeId).collect();
-        Self { list, order, latency: Duration::ZERO, never_responded: true, home: None }
+        Self { list, order, disconnect: None, never_responded: true, home: None }
     }
 
     /// Returns the best node that isn't in `tried`.
@@ -75,14 +86,14 @@ impl Nodes {
         Some(id)
     }
 
-    /// Records the latency of a response.
-    pub fn record_latency(&mut self, time: Duration) {
-        self.latency = time.max(self.latency * 7 / 8);
-    }
-
-    /// Returns the recent peak latency.
-    pub fn latency(&self) -> Duration {
-        self.latency
+    /// Records that a request that was `sent` earlier has met a dead connection, so that the others are closed too.
+    pub fn distrust_connections(&mut self, id: NodeId, sent: Duration, now: Duration) {
+        // An older request says nothing about the connections that were opened since.
+        if let Some(node) = self.list.get_mut(id.0).filter(|node| sent >= node.disconnected) {
+            node.disconnected = now;
+            node.is_connected = false;
+            self.disconnect = Some(node.origin.clone());
+        }
     }
 
     pub fn origin(&self, id: NodeId) -> Option<&Origin> {
@@ -123,7 +134,17 @@ impl Nodes {
         self.never_responded = false;
         if let Some(node) = id.and_then(|id| self.list.get_mut(id.0)) {
             node.has_responded = true;
+            node.is_connected = true;
         }
+    }
+
+    /// Returns `false` if the next request to the node needs a new connection.
+    pub fn is_connected(&self, id: NodeId) -> bool {
+        self.list.get(id.0).is_some_and(|node| node.is_connected)
+    }
+
+    pub fn has_any_responded(&self) -> bool {
+        self.list.iter().any(|node| node.has_responded)
     }
 
     /// Returns `true` if the node has ever responded over TLS.

@@ -13,6 +13,7 @@ use crate::login::backoff::LoginBackoff;
 use crate::login::{Loader, Login, LoginStep, Method, Source};
 use crate::rules::{Rule, Rules};
 use crate::shared_request::{LEASE, Requester, SharedRequest, Waiter};
+use crate::timeouts::Extension;
 
 /// The cap on the expiry margin. A token isn't used in the last tenth of its lease, because it could expire in transit.
 const MAX_EXPIRY_MARGIN: Duration = Duration::from_secs(30);
@@ -107,6 +108,9 @@ pub(crate) struct Tokens {
     pub backoff: LoginBackoff,
     /// How long before expiry a token is renewed.
     threshold: Duration,
+    /// Whether the last renewal or replacement ran out of time.
+    renewal_timed_out: bool,
+    extension: Extension,
     /// Set while the lease of a supplied token is unknown.
     unknown: Option<UnknownLease>,
     /// The last loaded token that a server rejected. The next load fails if it returns the same token; later loads may
@@ -135,6 +139,8 @@ impl Tokens {
             generations: 0,
             request: SharedRequest::default(),
             threshold,
+            renewal_timed_out: false,
+            extension: Extension::default(),
             unknown: is_looked_up.then(UnknownLease::default),
             dead: None,
             lost_unwraps: 0,
@@ -216,6 +222,19 @@ impl Tokens {
                 Refresh::Requested
             }
             _ => Refresh::Impossible,
+        }
+    }
+
+    /// Returns `true` if the renewal or replacement that starts now may take longer than usual.
+    pub fn extends_renewal(&mut self, now: Duration) -> bool {
+        self.renewal_timed_out && self.extension.take(now)
+    }
+
+    /// Records the end of a renewal or replacement, with the code of its error if it failed.
+    pub fn note_renewal(&mut self, failure: Option<Code>) {
+        self.renewal_timed_out = failure == Some(Code::DeadlineExceeded);
+        if failure.is_none() {
+            self.extension.give_back();
         }
     }
 

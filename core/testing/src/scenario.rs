@@ -54,6 +54,8 @@ pub struct Seen {
     pub body: String,
     /// Whether the connection should be closed after the response.
     pub closes: bool,
+    /// The time allowed for opening a connection.
+    pub connect_timeout: Duration,
 }
 
 impl Seen {
@@ -524,6 +526,7 @@ impl Host for World {
             headers,
             body: request.body().map_or_else(String::new, |body| String::from_utf8(body.as_ref().to_vec()).unwrap()),
             closes: request.closes_connection(),
+            connect_timeout: request.connect_timeout(),
         };
         self.0.in_flight.set(self.0.in_flight.get() + 1);
         let _in_flight = InFlight(&self.0.in_flight);

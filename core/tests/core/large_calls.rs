@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use baokit_core::http::FailureKind;
 use baokit_core::{Client, Code, CopyOptions, Error, MAX_BATCH};
 use baokit_devserver::model::Model;
 use serde_json::{Value, json as value};
@@ -132,4 +133,19 @@ fn change_of_many_versions_that_runs_out_of_time_reports_its_progress() {
     let error = world.run(client.timeout(SECOND).destroy(FROM, &versions)).unwrap_err();
     assert_eq!(error.code(), Code::Indeterminate);
     assert_blames_size(&error, "versions were verified");
+}
+
+#[test]
+fn advice_fits_the_call() {
+    let (world, client) = World::new(|_| json(413, "")).and_client(1);
+    let error = world.run(client.kv2_destroy("secret", "app", &[1])).unwrap_err();
+    assert_eq!((error.code(), error.advice()), (Code::ValueTooLarge, "name fewer versions in one call"));
+
+    let world = World::new(|_| permission_denied());
+    let error = rewrap(&world, &transit_client(&world, 1), &ciphertexts(1)).unwrap_err();
+    assert_eq!((error.code(), error.advice()), (Code::PermissionDenied, "grant the capability on this path"));
+
+    let (world, client) = World::new(|_| Reply::Fail(FailureKind::Connect)).and_client(1);
+    let error = world.run(client.copy(FROM, TO, false)).unwrap_err();
+    assert_eq!(error.advice(), Code::ServerUnreachable.advice());
 }

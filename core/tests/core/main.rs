@@ -46,6 +46,7 @@ mod secret_limits;
 mod send;
 mod servers;
 mod session;
+mod slow_links;
 mod slow_nodes;
 mod sys;
 mod timeout;

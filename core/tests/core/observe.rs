@@ -298,7 +298,11 @@ fn concurrent_operations_keep_their_own_attempts() {
     let reads = join_all([client.read("openbao+kv2://secret/c"), client.read("openbao+kv2://other/d")]);
     let _ = world.run(join(client.read_many(&uris), reads));
     assert_eq!(spans.tree(None), "read_many(GET GET) read(GET) read!TENANT_MOUNT_MISMATCH");
-    assert_eq!(client.stats().operations.iter().map(|it| it.microseconds).sum::<u64>(), 2_000_000);
+    assert_eq!(
+        client.stats().operations.iter().map(|it| it.microseconds).sum::<u64>(),
+        3_000_000,
+        "read_many takes 2 s"
+    );
 }
 
 #[test]

@@ -45,11 +45,16 @@ fn read_and_cas_write_fail_over_from_hanging_node_after_one_second() {
 }
 
 #[test]
-fn non_idempotent_request_times_out_after_five_seconds() {
+fn non_idempotent_request_waits_for_the_deadline_unless_a_read_can_check_it() {
     let world = World::new(|_| Reply::Never);
     let error = world.run(world.client(World::settings(3)).kv2_write("secret", "app", &data(), None)).unwrap_err();
+    assert_eq!((error.code(), world.seen().len(), world.elapsed()), (Code::Indeterminate, 1, 30 * SECOND));
+
+    let (world, client) = World::new(|seen| if seen.at.is_zero() { secret(1) } else { Reply::Never }).and_client(3);
+    world.run(client.read("openbao+kv2://secret/app")).unwrap();
+    let error = world.run(client.kv2_write("secret", "app", &data(), None)).unwrap_err();
     assert_eq!((error.code(), world.writes()), (Code::Indeterminate, 1));
-    assert_eq!(world.seen()[1].at, 5 * SECOND, "a read then checks the outcome");
+    assert_eq!(world.seen()[2].at.as_secs(), 15, "a read then checks the outcome");
 }
 
 #[test]

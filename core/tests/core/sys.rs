@@ -70,9 +70,9 @@ fn node_status_is_queried_once_without_token_or_namespace() {
     let world = World::new(|seen| if seen.node.ends_with(":3") { json(200, HEALTH) } else { Reply::Never });
     let client = world.client(World::settings(3).namespace("team"));
     let at = |node| client.sys().at(node).unwrap();
-    let error = world.run(at("http://127.0.0.1:1").health()).unwrap_err();
-    assert_eq!((error.code(), error.tries(), world.elapsed()), (Code::DeadlineExceeded, 1, 5 * SECOND));
     assert!(world.run(at("http://127.0.0.1:3").health()).unwrap().sealed);
+    let error = world.run(at("http://127.0.0.1:1").health()).unwrap_err();
+    assert_eq!((error.code(), error.tries(), world.elapsed().as_secs()), (Code::DeadlineExceeded, 1, 5));
     // If no node is specified, each is tried once.
     world.run(client.sys().health()).unwrap();
     assert_eq!(world.seen().len(), 5);
@@ -224,11 +224,11 @@ fn snapshot_may_use_whole_deadline_and_returns_writer() {
 
 #[test]
 fn interrupted_snapshot_is_not_retried_into_same_writer() {
-    for kind in [FailureKind::Body, FailureKind::Timeout] {
+    for (kind, code) in [(FailureKind::Body, Code::ConnectionLost), (FailureKind::Timeout, Code::DeadlineExceeded)] {
         let (world, client) = World::new(move |_| Reply::Fail(kind)).and_client(3);
         let error = world.run(client.sys().raft().snapshot(Vec::new())).unwrap_err();
         let requests = world.seen().iter().filter(|seen| seen.target.contains("snapshot")).count();
-        assert_eq!((error.code(), requests), (Code::ConnectionLost, 1));
+        assert_eq!((error.code(), requests), (code, 1));
     }
     // Nothing was written yet, so the request can fail over.
     let (world, client) = World::new(|seen| match seen.node.ends_with(":1") {

@@ -89,12 +89,24 @@ def _error(code: str, reason: str, advice: str) -> BaokitError:
     return error
 
 
+# How many distinct failures an error describes, and how many keys it names for each.
+_MAX_LISTED = 20
+
+
+def _listed(keys: list[str]) -> str:
+    listed = ", ".join(keys[:_MAX_LISTED])
+    return f"{listed} and {len(keys) - _MAX_LISTED} more" if len(keys) > _MAX_LISTED else listed
+
+
 def _combine(failures: dict[Slot, BaokitError]) -> BaokitError:
     """Returns an error with the first failure's code, and a line for each distinct message."""
     names: dict[str, list[str]] = {}
     for slot, error in failures.items():
         names.setdefault(str(error), []).append(slot.name)
-    message = "\n".join(f"can't resolve {', '.join(keys)}: {text}" for text, keys in names.items())
+    lines = [f"can't resolve {_listed(keys)}: {text}" for text, keys in list(names.items())[:_MAX_LISTED]]
+    if omitted := sum(map(len, list(names.values())[_MAX_LISTED:])):
+        lines.append(f"{omitted} more references failed")
+    message = "\n".join(lines)
     slot, first = next(iter(failures.items()))
     combined: BaokitError = make(message, first.code, slot.name, first.node, first.tries, None, first.advice, first.approval)
     return combined

@@ -96,6 +96,9 @@ class Settings(TypedDict, total=False):
     consistency: str | None
     """With `leader`, a read sees the completed changes of all clients. With `session`, standbys serve reads, which see at least
     what this client has changed or seen. Default: leader."""
+    headers: Mapping[str, str] | None
+    """Headers for a gateway in front of the nodes, such as Cloudflare Access. They are treated as credentials, and sent only to
+    the configured addresses."""
     tls_server_name: str | None
     """The name to expect in the nodes' certificates. Default: the URL's host."""
     proxy: str | None

@@ -29,6 +29,7 @@ fn python_keywords_are_up_to_date() {
             Kind::Text | Kind::Choice(_) => "str",
             Kind::Path => "str | PathLike[str]",
             Kind::List => "Iterable[str]",
+            Kind::Map => "Mapping[str, str]",
             Kind::Bool => "bool",
             Kind::Count => "int",
             Kind::Seconds => "float | timedelta",
@@ -46,6 +47,7 @@ fn javascript_types_are_up_to_date() {
     for setting in SETTINGS {
         let check = match setting.kind {
             Kind::List => "strings",
+            Kind::Map => "map",
             _ if is_pem(setting) => "pem",
             kind => base_type(kind),
         };
@@ -100,6 +102,7 @@ fn base_type(kind: Kind) -> &'static str {
     match kind {
         Kind::Text | Kind::Choice(_) | Kind::Path => "string",
         Kind::List => "string[]",
+        Kind::Map => "Readonly<Record<string, string>>",
         Kind::Bool => "boolean",
         Kind::Count | Kind::Seconds => "number",
     }

@@ -51,7 +51,7 @@ fn name(setting: &Setting) -> String {
 fn java_type(kind: Kind) -> &'static str {
     match kind {
         // Core parses durations, and its syntax differs from that of Spring's `Duration`.
-        Kind::Text | Kind::Choice(_) | Kind::Path | Kind::Seconds => STRING,
+        Kind::Text | Kind::Choice(_) | Kind::Path | Kind::Seconds | Kind::Map => STRING,
         Kind::List => "java.util.List<java.lang.String>",
         Kind::Bool => BOOLEAN,
         Kind::Count => "java.lang.Integer",
@@ -59,7 +59,11 @@ fn java_type(kind: Kind) -> &'static str {
 }
 
 fn description(setting: &Setting) -> String {
-    let unit = if setting.kind == Kind::Seconds { " In seconds, or with units such as 500ms." } else { "" };
+    let unit = match setting.kind {
+        Kind::Seconds => " In seconds, or with units such as 500ms.",
+        Kind::Map => " A JSON object.",
+        _ => "",
+    };
     let default = match setting.default {
         _ if setting.name == "allowed_mounts" => " Default: the mounts of the imports and the credential.".to_owned(),
         DefaultValue::Words("none" | "required") => String::new(),

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use baokit_core::config::Origin;
 use baokit_core::http::{Failure, FailureKind, MAX_ANSWER_BYTES, Request, Response, Transfer};
 use baokit_core::identity::{AwsCredentials, IdentityRequest};
 use baokit_core::{Host, Notice, Now, Settings};
@@ -41,7 +42,11 @@ extern "C" {
         body: Option<&[u8]>,
         limit: usize,
         is_change: bool,
+        connect_timeout: f64,
     ) -> Effect;
+    /// Closes a transport's idle connections to the node at `url`, if it can.
+    #[wasm_bindgen(js_name = closeIdleConnections)]
+    fn close_idle_connections(transport: &JsValue, url: &str);
     /// Closes the connections of a transport that belongs to one client.
     fn disconnect(transport: &JsValue);
     /// Copies a response's body into `buffer`, which has its length.
@@ -130,7 +135,9 @@ impl FetchHost {
         let (method, url) = (request.method(), request.url());
         let target = [request.node().prefix(), request.target()].concat();
         let headers = request.headers().iter().map(|header| Header::new(header.name(), header.expose())).collect();
-        let effect = send(&self.transport, method.as_str(), &url, &target, headers, body, limit, request.is_change());
+        let (is_change, connect_timeout) = (request.is_change(), request.connect_timeout().as_secs_f64() * 1000.0);
+        let effect =
+            send(&self.transport, method.as_str(), &url, &target, headers, body, limit, is_change, connect_timeout);
         let outcome = outcome_of(effect).await;
         response(&outcome).map_err(|failure| match failure.kind() {
             FailureKind::Tls if !accepts_tls_settings(&self.transport) => failure.with_advice(TLS_ADVICE),
@@ -228,6 +235,10 @@ impl Host for FetchHost {
         outcome_of(sleep(duration.as_secs_f64() * 1000.0)).await;
     }
 
+    fn close_idle_connections(&self, node: &Origin) {
+        close_idle_connections(&self.transport, node.as_str());
+    }
+
     fn wakes_across_tasks(&self) -> bool {
         wakes_across_tasks()
     }
@@ -259,7 +270,8 @@ fn response(outcome: &Outcome) -> Result<Response, Failure> {
             "too-large" => FailureKind::TooLarge,
             "not-http" => FailureKind::NotHttp,
             // Use `NotSigned`, the only kind that stands for a local failure before anything was sent.
-            "no-fetch" => FailureKind::NotSigned,
+            "no-fetch" | "refused" => FailureKind::NotSigned,
+            "proxy-denied" => FailureKind::ProxyDenied,
             "cors" => FailureKind::Cors,
             "thrown" => FailureKind::Caller,
             _ => FailureKind::AfterSend,

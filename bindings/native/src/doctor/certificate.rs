@@ -13,7 +13,7 @@ use x509_parser::parse_x509_certificate;
 use crate::Client;
 use crate::config::{Origin, Pem, Scheme, Settings};
 
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A certificate's validity period, in Unix time.
 #[derive(Clone, Debug)]

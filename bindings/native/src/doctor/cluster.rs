@@ -67,7 +67,8 @@ fn node(node: &Node) -> Vec<Finding> {
             found.push(TLS_REFUSED.found(format!("{url}: {error}"), fix));
         }
         None => {
-            let fix = "start it, or check its log (journalctl -u openbao) and the firewall";
+            let fix = "start it, or check its log (journalctl -u openbao) and the firewall\n\
+                       if it runs, check DNS and any proxy between this machine and the node";
             found.push(NODE_UNREACHABLE.found(format!("{url}: {error}"), fix));
         }
         Some(health) if !health.initialized => {

@@ -16,10 +16,8 @@ use super::facts::{Facts, Node, Role, token_role};
 use crate::config::Origin;
 use crate::{Client, Code, Error, Family, Result, escape};
 
-/// Timeout for a single request.
+/// Timeout for a single request, unless the health checks show a slow link.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// Timeout for a node's health check.
-const HEALTH_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for a new leader's autopilot to hear from the other members.
 const AUTOPILOT_SETTLE_TIME: Duration = Duration::from_secs(10);
 /// How long to keep starting requests for the items of one collection, such as all tokens.
@@ -37,8 +35,13 @@ impl Facts {
     /// no overall deadline.
     pub async fn ask(&mut self, client: &Client) {
         let nodes = client.settings().nodes();
-        self.nodes = join_all(nodes.iter().map(|node| probe(client, node))).await;
-        let presented = join_all(nodes.iter().map(|node| certificate::of_node(client, node))).await;
+        let probes = join_all(nodes.iter().map(|node| timed_probe(client, node))).await;
+        // A request may need a login and a new connection first.
+        let slowest = probes.iter().filter_map(|(_, time)| *time).max().unwrap_or_default();
+        let request_timeout = REQUEST_TIMEOUT.max(slowest * 3);
+        self.nodes = probes.into_iter().map(|(node, _)| node).collect();
+        let responding = nodes.iter().zip(&self.nodes).filter(|(_, probed)| probed.health.is_some());
+        let presented = join_all(responding.map(|(node, _)| certificate::of_node(client, node))).await;
         self.certificates = presented.into_iter().flatten().collect();
         self.certificates.extend(certificate::latest_ca(client.settings()));
         // Probe the leader again so that the client prefers it: only the leader serves every endpoint.
@@ -46,11 +49,11 @@ impl Facts {
         if let Some(leader) = self.nodes.iter().find(leads).and_then(|node| Origin::parse(&node.url).ok()) {
             probe(client, &leader).await;
         }
-        self.is_vault = is_vault(client, &self.nodes).await;
+        self.is_vault = is_vault(&client.timeout(request_timeout), &self.nodes).await;
         if self.is_vault {
             self.left_out.push("whether Vault is up to date. The fixes are written for OpenBao".to_owned());
         }
-        let mut collector = Collector { client: client.timeout(REQUEST_TIMEOUT), facts: self, is_down: false };
+        let mut collector = Collector { client: client.timeout(request_timeout), facts: self, is_down: false };
         if collector.facts.nodes.iter().any(|node| node.health.as_ref().is_some_and(|health| !health.sealed)) {
             collector.collect_cluster().await;
             collector.probe_headers().await;
@@ -67,14 +70,22 @@ async fn is_vault(client: &Client, nodes: &[Node]) -> bool {
     if health.version.starts_with("1.") {
         return true;
     }
-    let request = client.timeout(HEALTH_TIMEOUT).send("GET", "sys/health").without_token().namespace("");
+    let request = client.send("GET", "sys/health").without_token().namespace("");
     let states = ["standbycode", "performancestandbycode", "sealedcode", "uninitcode"];
     let response = states.into_iter().fold(request, |request, state| request.query(state, "200")).await;
     response.and_then(|it| it.value()).is_ok_and(|health| health.expose().get("enterprise").is_some())
 }
 
+/// Also returns how long the node took, if it responded.
+async fn timed_probe(client: &Client, node: &Origin) -> (Node, Option<Duration>) {
+    let start = Instant::now();
+    let node = probe(client, node).await;
+    let time = node.health.is_some().then(|| start.elapsed());
+    (node, time)
+}
+
+/// Checks a node's health. The client waits for a silent node only until another shows that the link is fast.
 async fn probe(client: &Client, node: &Origin) -> Node {
-    let client = client.timeout(HEALTH_TIMEOUT);
     let now = || SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let (url, start) = (node.as_str().to_owned(), now());
     let sys = client.sys().at(node.as_str());

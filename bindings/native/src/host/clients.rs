@@ -1,21 +1,37 @@
-//! The host's HTTP clients. A node needs its own client if it uses a Unix socket, or if the TLS server name differs
-//! from the host in its URL.
+//! The host's HTTP clients. Each node has its own, because replacing a client is the only way to close its idle
+//! connections or to raise its connect timeout.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use baokit_core::config::{ClientCertificate, Origin, Proxy, Scheme, Tls};
 use baokit_core::http::CONNECT_TIMEOUT;
 use baokit_core::{Code, Error, Result, Settings};
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
+use reqwest::header::{ACCEPT_ENCODING, HeaderValue};
 use reqwest::{Client, ClientBuilder};
 use secrecy::ExposeSecret;
 
+use super::connect::WithTimeout;
 use crate::tls::{self, Reloading};
 
-/// A shared client, plus one for each node that needs its own configuration.
+/// A client for each node, and one for all other addresses.
 pub(super) struct HttpClients {
-    common: Client,
-    per_node: Vec<(Origin, Client)>,
+    tls: rustls::ClientConfig,
+    proxy: Option<reqwest::Proxy>,
+    pool_size: usize,
     /// The name to send via SNI, if the nodes' certificates aren't issued for the host in the URL.
     server_name: Option<String>,
+    nodes: Vec<(Origin, Mutex<Option<Pool>>)>,
+    others: Mutex<Option<Pool>>,
+}
+
+/// A client and its connections.
+struct Pool {
+    client: Client,
+    /// The longest connect timeout that it can apply. hyper divides this time among the addresses of a host, so a
+    /// generous one would delay the step from a dead address to the next.
+    connect_timeout: Duration,
 }
 
 impl HttpClients {
@@ -33,46 +49,87 @@ impl HttpClients {
         let mut addresses = nodes.iter().chain(proxy.map(Proxy::address));
         let tls = tls::config(tls, addresses.any(|address| address.scheme() == Scheme::Https))?;
         let proxy = proxy.map(to_reqwest).transpose()?;
-        let builder = || {
-            let builder = Client::builder()
-                .tls_backend_preconfigured(tls.clone())
-                // The core handles redirects and retries.
-                .redirect(reqwest::redirect::Policy::none())
-                .retry(reqwest::retry::never())
-                .referer(false)
-                // Ignore `HTTPS_PROXY` and similar variables: a system-wide proxy could see every token.
-                .no_proxy()
-                .connect_timeout(CONNECT_TIMEOUT)
-                .pool_max_idle_per_host(pool_size)
-                .user_agent(concat!("baokit/", env!("CARGO_PKG_VERSION")));
-            match &proxy {
-                Some(proxy) => builder.proxy(proxy.clone()),
-                None => builder,
-            }
-        };
         // Don't put the TLS server name in the URL if a proxy needs the real host there, or if the name is an IP
         // address, which SNI doesn't allow.
         let works_as_sni = |name: &&str| proxy.is_none() && name.parse::<std::net::IpAddr>().is_err();
-        let server_name = server_name.filter(works_as_sni);
-        let mut per_node = Vec::new();
+        let server_name = server_name.filter(works_as_sni).map(str::to_owned);
+        let pools = nodes.iter().map(|node| (node.clone(), Mutex::default())).collect();
+        let clients = Self { tls, proxy, pool_size, server_name, nodes: pools, others: Mutex::default() };
+        // Report unusable settings now, instead of with each request.
         for node in nodes {
-            if let Some(path) = node.socket() {
-                per_node.push((node.clone(), build(with_unix_socket(builder(), path)?)?));
-            } else if server_name.is_some() && node.scheme() == Scheme::Https {
-                per_node.push((node.clone(), build(builder().dns_resolver(NodeResolver::of(node)))?));
-            }
+            clients.for_node(node, CONNECT_TIMEOUT)?;
         }
-        Ok(Self { common: build(builder())?, per_node, server_name: server_name.map(str::to_owned) })
+        Ok(clients)
     }
 
-    /// Returns the client for `node`, and the host name to substitute in the URL, if any.
-    pub fn for_node(&self, node: &Origin) -> (&Client, Option<&str>) {
-        match self.per_node.iter().find(|(own, _)| own == node) {
-            Some((_, client)) if node.socket().is_some() => (client, None),
-            Some((_, client)) => (client, self.server_name.as_deref()),
-            None => (&self.common, None),
+    /// Returns a client for `node` that allows `connect_timeout`, and the host name to substitute in the URL, if any.
+    pub fn for_node(&self, node: &Origin, connect_timeout: Duration) -> Result<(Client, Option<&str>)> {
+        let own_pool = self.pool_of(node);
+        let has_named_certificate = own_pool.is_some() && node.scheme() == Scheme::Https && node.socket().is_none();
+        let server_name = self.server_name.as_deref().filter(|_| has_named_certificate);
+        let pool = own_pool.unwrap_or(&self.others);
+        if let Some(pool) = lock(pool).as_ref().filter(|pool| pool.connect_timeout >= connect_timeout) {
+            return Ok((pool.client.clone(), server_name));
+        }
+        let connect_timeout = connect_timeout.max(CONNECT_TIMEOUT);
+        let builder = self.builder(connect_timeout);
+        let client = build(match node.socket().filter(|_| own_pool.is_some()) {
+            Some(path) => with_unix_socket(builder, path)?,
+            None if server_name.is_some() => builder.dns_resolver(NodeResolver::of(node)),
+            None => builder,
+        })?;
+        let replaced = lock(pool).replace(Pool { client: client.clone(), connect_timeout });
+        // Dropped after the lock is released: the HTTP libraries may log, and the application's logger may block.
+        drop(replaced);
+        Ok((client, server_name))
+    }
+
+    /// Closes the node's idle connections as soon as no request uses its present client. Later requests get another.
+    pub fn close_idle_connections(&self, node: &Origin) {
+        let replaced = self.pool_of(node).and_then(|pool| lock(pool).take());
+        drop(replaced);
+    }
+
+    /// Discards a client that has failed to connect within `timeout`, if an earlier outage has left it a longer one.
+    /// It would spend all of `timeout` on a dead first address.
+    pub fn connect_failed(&self, node: &Origin, timeout: Duration) {
+        let is_too_generous = |pool: &mut Pool| pool.connect_timeout > timeout.max(CONNECT_TIMEOUT);
+        let replaced = self.pool_of(node).and_then(|pool| lock(pool).take_if(is_too_generous));
+        drop(replaced);
+    }
+
+    fn pool_of(&self, node: &Origin) -> Option<&Mutex<Option<Pool>>> {
+        self.nodes.iter().find(|(own, _)| own == node).map(|(_, pool)| pool)
+    }
+
+    fn builder(&self, connect_timeout: Duration) -> ClientBuilder {
+        let builder = Client::builder()
+            .tls_backend_preconfigured(self.tls.clone())
+            // The core handles redirects and retries.
+            .redirect(reqwest::redirect::Policy::none())
+            .retry(reqwest::retry::never())
+            .referer(false)
+            // Ignore `HTTPS_PROXY` and similar variables: a system-wide proxy could see every token.
+            .no_proxy()
+            .connect_timeout(connect_timeout)
+            .connector_layer(tower_layer::layer_fn(WithTimeout))
+            .pool_max_idle_per_host(self.pool_size)
+            // Without this header, a gateway may compress the response.
+            .default_headers([(ACCEPT_ENCODING, HeaderValue::from_static("identity"))].into_iter().collect())
+            .user_agent(concat!("baokit/", env!("CARGO_PKG_VERSION")));
+        match &self.proxy {
+            Some(proxy) => builder.proxy(proxy.clone()),
+            None => builder,
         }
     }
+
+    pub fn has_proxy(&self) -> bool {
+        self.proxy.is_some()
+    }
+}
+
+fn lock(pool: &Mutex<Option<Pool>>) -> MutexGuard<'_, Option<Pool>> {
+    pool.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn build(builder: ClientBuilder) -> Result<Client> {

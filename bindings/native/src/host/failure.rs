@@ -12,11 +12,17 @@ pub(super) fn failure(error: &reqwest::Error) -> Failure {
     if let Some(ReaderFailed(failure)) = causes(error).find_map(|cause| cause.downcast_ref()) {
         return failure.clone();
     }
+    if error.is_connect() && error.is_timeout() {
+        return Failure::new(FailureKind::Connect, "DNS, the connection or the TLS handshake timed out");
+    }
     let reason = innermost(error);
     let kind = if error.is_builder() {
         FailureKind::BeforeSend
     } else if let Some(kind) = causes(error).filter_map(rustls_error).find_map(|cause| tls_failure(error, cause)) {
         kind
+    } else if reason.ends_with("proxy authorization required") {
+        // hyper-util's message for a 407 response to `CONNECT`. Its error type is private.
+        FailureKind::ProxyDenied
     } else if error.is_connect() {
         FailureKind::Connect
     } else if reason == "invalid HTTP version parsed" {

@@ -12,7 +12,7 @@ pub fn remove(environment: &mut Environment) {
         let has_password = || value.as_encoded_bytes().contains(&b'@');
         let name = name.to_ascii_uppercase();
         let is_credential = match setting(&name) {
-            Some(("client_certificate_pem" | "client_key_pem", _)) => true,
+            Some(("client_certificate_pem" | "client_key_pem" | "headers", _)) => true,
             Some(("proxy", _)) => has_password(),
             Some((_, is_credential)) => is_credential,
             None => name == ACCESS_TOKEN,

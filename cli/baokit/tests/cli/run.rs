@@ -179,11 +179,12 @@ fn own_credentials_are_removed_unless_requested() {
         "BAOKIT_ACCESS_TOKEN",
     ];
     let environment = |arguments: &[&str]| {
-        fixture.command(arguments).envs(credentials.map(|name| (name, "user:s3cr3t@"))).finish().success()
+        let variables = credentials.map(|name| (name, "user:s3cr3t@"));
+        fixture.command(arguments).envs(variables).env("OPENBAO_HEADERS", r#"{"a":"s3cr3t"}"#).finish().success()
     };
     let removed = environment(&["run", "env"]);
     assert!(!removed.contains("s3cr3t") && !removed.contains("BAO_TOKEN") && removed.contains("BAO_ADDR"), "{removed}");
-    assert_eq!(environment(&["run", "--keep-credentials", "env"]).matches("s3cr3t").count(), credentials.len());
+    assert_eq!(environment(&["run", "--keep-credentials", "env"]).matches("s3cr3t").count(), credentials.len() + 1);
 }
 
 #[test]

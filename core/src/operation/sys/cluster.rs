@@ -28,7 +28,8 @@ impl<H: Host> Sys<'_, H> {
     /// ```
     ///
     /// # Errors
-    /// Network errors such as [`ServerUnreachable`](crate::Code::ServerUnreachable), after one attempt of at most 5 s.
+    /// Network errors such as [`ServerUnreachable`](crate::Code::ServerUnreachable), after one attempt. A silent node gets
+    /// 5 s if another node has responded quickly, and otherwise until the deadline.
     pub async fn health(self) -> Result<Health> {
         self.call("sys.health", health(ServerResponse::document)).await
     }

@@ -33,6 +33,9 @@ pub(super) struct Record {
     /// The shared read for this key, and the minimum version that its requester accepts.
     pub read: SharedRequest<Arc<CachedSecret>>,
     pub min_version: u64,
+    /// When that read started, and whether it has an extended time limit.
+    pub started: Duration,
+    pub is_extended: bool,
     /// Whether newer state was seen after the read started. If so, no more readers can join it, and its result is
     /// discarded unless it is at least as new.
     pub is_overtaken: bool,
@@ -46,6 +49,8 @@ pub(super) struct Entry {
     pub fetched: Duration,
     /// When the entry is due for a refresh.
     pub refresh_from: Duration,
+    /// Whether its last refresh ran out of time.
+    pub timed_out: bool,
     weight: usize,
 }
 
@@ -151,6 +156,8 @@ impl Store {
             partition,
             entry: None,
             read: SharedRequest::default(),
+            started: Duration::ZERO,
+            is_extended: false,
             min_version: 0,
             is_overtaken: false,
             is_used: false,
@@ -177,7 +184,7 @@ impl Store {
         let record = self.records.get_mut(number as usize)?.as_mut()?;
         // Include the record, its share of the tables, and allocator overhead.
         let weight = secret.weight() + 2 * size_of::<Record>() + record.path.len();
-        record.entry = Some(Entry { secret, fetched, refresh_from, weight });
+        record.entry = Some(Entry { secret, fetched, refresh_from, timed_out: false, weight });
         record.is_used = false;
         self.entries += 1;
         self.bytes += weight;

@@ -1,10 +1,10 @@
 //! Reads the KV secrets and folders of references.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::pin::pin;
 
 use baokit::{Client, Code, MAX_READS, Secret, SecretValue};
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::TryStreamExt;
 use indicatif::ProgressBar;
 use serde_json::{Map, Value};
 
@@ -16,9 +16,11 @@ use crate::{kv1, warnings};
 
 const MAX_ERRORS: usize = 20;
 
-/// Each concurrent read needs a new connection, whose TLS handshake costs as much as several reads.
-const MIN_CONCURRENCY: usize = 5;
-const READS_PER_CONNECTION: usize = 6;
+/// How many secrets one call reads. They share its deadline.
+const SECRETS_PER_CALL: usize = 300;
+
+/// A reference, and the name that errors give it.
+type Named<'a> = (&'a Reference, &'a String);
 
 /// Reads every KV reference. The error names those that failed.
 pub async fn all(client: &Client, wanted: &References) -> Result<Values> {
@@ -37,42 +39,77 @@ pub async fn available(client: &Client, wanted: &References) -> (Values, Vec<Err
     for (reference, name) in wanted.iter().filter(|(it, _)| it.issuer().is_none() && !it.is_folder) {
         groups.entry(reference.source()).or_default().push((reference, name));
     }
-    let mut reads = groups.values().flat_map(|group| group.chunks(MAX_READS)).map(|group| keys(client, group));
-    // The first response shows the way to the leader. Any read that was sent beside it would have to be repeated.
-    let first = stream::iter(reads.next()).buffered(1);
-    let concurrency = MIN_CONCURRENCY.max(groups.len() / READS_PER_CONNECTION).min(client.settings().max_concurrent());
-    let folders = stream::iter(wanted.iter().filter(|(it, _)| it.is_folder)).then(|(reference, name)| async move {
-        let value = folder(client, reference).await.map_err(|error| vec![error.context(name)])?;
-        Ok(Values::from([(reference.clone(), value)]))
-    });
-    let mut reads = pin!(first.chain(stream::iter(reads).buffered(concurrency)).chain(folders));
+    let mut unread: VecDeque<_> = groups.values().flat_map(|group| group.chunks(MAX_READS)).collect();
     let (mut values, mut errors) = (Values::new(), Vec::new());
-    while !errors.last().is_some_and(Error::is_outage)
-        && let Some(read) = reads.next().await
-    {
-        match read {
-            Ok(read) => values.extend(read),
-            Err(failures) => errors.extend(failures),
+    while !unread.is_empty() && !errors.iter().any(Error::is_outage) {
+        let batch: Vec<_> = unread.drain(..batch_length(&unread)).collect();
+        match keys(client, &batch, &mut values, &mut errors).await {
+            Ok(postponed) => unread.extend(postponed),
+            Err(error) => errors.push(error),
+        }
+    }
+    for (reference, name) in wanted.iter().filter(|(it, _)| it.is_folder) {
+        if errors.last().is_some_and(Error::is_outage) {
+            break;
+        }
+        match folder(client, reference).await {
+            Ok(value) => drop(values.insert(reference.clone(), value)),
+            Err(error) => errors.push(error.context(name)),
         }
     }
     (values, errors)
 }
 
-/// Reads the references to one secret.
-async fn keys(client: &Client, group: &[(&Reference, &String)]) -> Result<Values, Vec<Error>> {
+/// Returns how many of the first `groups` fit into one call.
+fn batch_length(groups: &VecDeque<&[Named<'_>]>) -> usize {
+    let mut references = 0;
+    let fits = |group: &&&[Named<'_>]| {
+        references += group.len();
+        references <= MAX_READS
+    };
+    groups.iter().take(SECRETS_PER_CALL).take_while(fits).count()
+}
+
+/// Reads groups of references to one secret each, into `values` and `errors`. Fails with the first outage, if any.
+///
+/// If some were read, it returns those that ran out of time. They get a new deadline, as under a rate limit quota.
+async fn keys<'a>(
+    client: &Client,
+    groups: &[&'a [Named<'a>]],
+    values: &mut Values,
+    errors: &mut Vec<Error>,
+) -> Result<Vec<&'a [Named<'a>]>> {
     let text =
         |it: &Reference| [if it.is_optional { "optional:" } else { "" }, &kv1::resolve(client, it.as_given())].concat();
-    let texts: Vec<_> = group.iter().map(|(reference, _)| text(reference)).collect();
-    let results = client.read_references(&texts).await.map_err(|error| vec![Error::from(error)])?;
-    let (mut values, mut errors) = (Values::new(), Vec::new());
-    for (&(reference, name), result) in group.iter().zip(results) {
-        match result.map_err(|error| Error::from(error).context(name)) {
-            Ok(secret) => drop(values.insert(reference.clone(), secret.map(Secret::into_value))),
-            Err(error) if error.is_outage() => return Err(vec![error]),
-            Err(error) => errors.push(error),
+    let texts: Vec<_> = groups.iter().copied().flatten().map(|(reference, _)| text(reference)).collect();
+    let results = client.read_references(&texts).await?;
+    let has_progress = results.iter().any(|result| !is_out_of_time(result));
+    let mut results = results.into_iter();
+    let mut postponed = Vec::new();
+    let mut outage = None;
+    for group in groups {
+        let results: Vec<_> = results.by_ref().take(group.len()).collect();
+        if has_progress && results.iter().all(is_out_of_time) {
+            postponed.push(*group);
+            continue;
+        }
+        let mut read = Values::new();
+        for (&(reference, name), result) in group.iter().zip(results) {
+            match result.map_err(|error| Error::from(error).context(name)) {
+                Ok(secret) => drop(read.insert(reference.clone(), secret.map(Secret::into_value))),
+                Err(error) if error.is_outage() => outage = outage.or(Some(error)),
+                Err(error) => errors.push(error),
+            }
+        }
+        if read.len() == group.len() {
+            values.extend(read);
         }
     }
-    if errors.is_empty() { Ok(values) } else { Err(errors) }
+    outage.map_or(Ok(postponed), Err)
+}
+
+fn is_out_of_time(result: &baokit::Result<Option<Secret>>) -> bool {
+    result.as_ref().is_err_and(|error| matches!(error.code(), Code::DeadlineExceeded | Code::RateLimited))
 }
 
 /// Returns the secrets below a folder by their paths, or `None` if it is optional and has none.

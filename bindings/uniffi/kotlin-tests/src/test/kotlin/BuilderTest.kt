@@ -43,6 +43,12 @@ class BuilderTest {
     }
 
     @Test
+    fun `headers take a map`(): Unit = runBlocking {
+        builder("token" to "t", "headers" to mapOf("X-Gateway" to "key")).build().use { it.request("GET", "a/b").close() }
+        assertEquals("key", server.requests.single().headers.getFirst("x-gateway"))
+    }
+
+    @Test
     fun `typed values and strings give the constructor's settings`() {
         val urls = listOf(server.url, "${server.url}/other")
         val expected = Client(

@@ -75,7 +75,7 @@ class OkHttpConnectionTest {
     fun `stalled handshake fails as CONNECT at the application's timeout, up to a limit`() {
         // The kernel accepts the connections, and nothing reads from them.
         ServerSocket(0, 8, LOOPBACK).use { silent ->
-            val request = request("https://127.0.0.1:${silent.localPort}", 200.milliseconds)
+            val request = request("https://127.0.0.1:${silent.localPort}", 400.milliseconds)
             for ((configured, effective) in listOf(100L to 100, 300L to 300, 60_000L to 400, 0L to 400)) {
                 val failure = failure(OkHttpTransport(app.connectTimeout(configured, MILLISECONDS).build()), request)
                 assertEquals(FailureKind.CONNECT to "no connection within ${effective}ms", failure.kind to failure.message)
@@ -101,7 +101,7 @@ class OkHttpConnectionTest {
         }
         val transport = OkHttpTransport(app.dns(dns { addresses }).eventListener(listener).build())
         ServerSocket(0, 8, LOOPBACK).use { silent ->
-            repeat(2) { failure(transport, request("https://localhost:${silent.localPort}", 500.milliseconds)) }
+            repeat(2) { failure(transport, request("https://localhost:${silent.localPort}", 1.seconds)) }
         }
         assertEquals(listOf("a", "b"), tried.toList())
     }
@@ -111,7 +111,7 @@ class OkHttpConnectionTest {
         val client = app.build()
         repeat(2) { server.enqueue(MockResponse().setHeadersDelay(it * 1500L, MILLISECONDS)) }
         OkHttpTransport(client).send(request())
-        assertEquals(200, OkHttpTransport(client).send(request(connectTimeout = 500.milliseconds)).status.toInt())
+        assertEquals(200, OkHttpTransport(client).send(request(connectTimeout = 1.seconds)).status.toInt())
     }
 
     private fun failure(transport: OkHttpTransport, request: HttpRequest) =

@@ -36,8 +36,8 @@ public class ClientBuilder internal constructor() {
     /**
      * Sets one of the [settingNames], such as `auth_role`. [build] validates the name and the value.
      *
-     * @param value a boolean, a number, a Kotlin or Java `Duration`, or a collection of strings, depending on the setting. Every
-     *   setting also takes a string in the syntax of its variable, such as `true`, `30s` or `a,b`. Null removes the value
+     * @param value a boolean, a number, a Kotlin or Java `Duration`, or a collection or map of strings, depending on the setting.
+     *   Every setting also takes a string in the syntax of its variable, such as `true`, `30s` or `a,b`. Null removes the value
      */
     public fun set(name: String, value: Any?): ClientBuilder = apply {
         if (value == null) options.remove(name) else options[settingText(name)] = settingValue(name, value)
@@ -107,7 +107,7 @@ private fun <T> suspending(function: Callable<T>): suspend () -> T = { runInterr
 private fun settingValue(name: String, value: Any): Value = when (value) {
     is CharSequence -> Value.Text(settingText(value.toString()))
 
-    is Boolean, is Number, is UInt, is ULong, is Collection<*>, is Array<*> -> toValue(value)
+    is Boolean, is Number, is UInt, is ULong, is Collection<*>, is Array<*>, is Map<*, *> -> toValue(value)
 
     is Duration -> value.toComponents { seconds, nanos -> Value.Text("$seconds.${nanos.toString().padStart(9, '0')}s") }
 

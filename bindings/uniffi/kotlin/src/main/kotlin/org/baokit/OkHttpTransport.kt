@@ -36,9 +36,9 @@ import kotlin.time.Duration.Companion.milliseconds
  * Sends requests with OkHttp 4.12 or 5. It uses the TLS settings, certificate pins, proxy, DNS, connection pool and
  * interceptors of [client]. Interceptors see tokens and secrets, so don't let them log headers or bodies.
  *
- * The connect timeout of [client] applies up to 4 seconds, and includes DNS and the TLS handshake. Its other timeouts, cache,
- * cookies, authenticator and dispatcher aren't used. The transport never follows a redirect or sends a request twice, even if
- * an interceptor tries to.
+ * The connect timeout of [client] applies if it is shorter than the request's, and includes DNS and the TLS handshake. Its other
+ * timeouts, cache, cookies, authenticator and dispatcher aren't used. The transport never follows a redirect or sends a request
+ * twice, even if an interceptor tries to.
  */
 public class OkHttpTransport(private val client: OkHttpClient = OkHttpClient()) : Transport {
     /** The resolver of each origin that has had an abandoned request. */
@@ -65,9 +65,9 @@ public class OkHttpTransport(private val client: OkHttpClient = OkHttpClient()) 
     @JvmSynthetic
     internal fun closeIdleConnections() = threads.asExecutor().execute(client.connectionPool::evictAll)
 
-    /** Returns the application's timeout, limited to 4 s: core abandons an attempt after 5 s, and assumes that it was sent. */
+    /** Returns the shorter of both connect timeouts. Core abandons the attempt soon after its own, and assumes that it was sent. */
     private fun connectTimeout(request: HttpRequest): Duration {
-        val limit = request.connectTimeout * 2
+        val limit = request.connectTimeout
         return if (client.connectTimeoutMillis == 0) limit else minOf(client.connectTimeoutMillis.milliseconds, limit)
     }
 }

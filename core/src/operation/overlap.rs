@@ -1,0 +1,119 @@
+//! Decides how many of a call's reads are in flight.
+//!
+//! Each concurrent read needs its own connection, whose TLS handshake costs the server as much as several reads. So
+//! only a few overlap, unless that is too slow for the deadline.
+
+use std::time::Duration;
+
+use futures_util::stream::{FuturesUnordered, StreamExt};
+
+use super::Operation;
+use super::progress::Progress;
+use crate::error::{Error, Result};
+use crate::host::{Host, within};
+use crate::secret::Secret;
+
+/// The usual number of reads in flight, or more if each connection then still serves [`READS_PER_CONNECTION`].
+const MIN_CONCURRENCY: usize = 5;
+const READS_PER_CONNECTION: usize = 6;
+
+/// A new client opens no more connections for reads that one connection finishes within this time.
+const SERIAL_TIME: Duration = Duration::from_millis(100);
+
+/// How often the pace is compared with the deadline.
+const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The number of reads that may be in flight.
+struct Window {
+    size: usize,
+    usual: usize,
+    max: usize,
+    unfinished: usize,
+    /// The value of `unfinished` at the last review.
+    reviewed: usize,
+    /// The shortest time between two results.
+    fastest: Option<Duration>,
+}
+
+impl Window {
+    fn new(reads: usize, max: usize, is_connected: bool) -> Self {
+        let usual = MIN_CONCURRENCY.max(reads / READS_PER_CONNECTION).min(max);
+        // The first response shows the way to the leader. Any read that was sent beside it would have to be repeated.
+        let size = if is_connected { usual } else { 1 };
+        Self { size, usual, max, unfinished: reads, reviewed: reads, fastest: None }
+    }
+
+    /// Records a result that came `step` after the previous one.
+    fn finished(&mut self, step: Duration) {
+        self.unfinished -= 1;
+        let is_worth_connecting = match self.fastest {
+            // The first read includes the handshake and the login, so only a much longer one shows a slow link.
+            None => step > 3 * SERIAL_TIME,
+            Some(fastest) => {
+                let unfinished = u32::try_from(self.unfinished).unwrap_or(u32::MAX);
+                fastest.min(step).saturating_mul(unfinished) > SERIAL_TIME
+            }
+        };
+        self.fastest = Some(self.fastest.map_or(step, |fastest| fastest.min(step)));
+        if is_worth_connecting {
+            self.size = self.size.max(self.usual);
+        }
+    }
+
+    /// Doubles the window if the pace of the last `interval` would use more than half of the time `left`.
+    fn review(&mut self, interval: Duration, left: Duration) {
+        let finished = self.reviewed - self.unfinished;
+        self.reviewed = self.unfinished;
+        let intervals = self.unfinished.checked_div(finished).and_then(|count| u32::try_from(count).ok());
+        if intervals.is_none_or(|count| interval.saturating_mul(count) > left / 2) {
+            self.size = self.size.saturating_mul(2).max(self.usual).min(self.max);
+        }
+    }
+}
+
+impl<H: Host> Operation<'_, H> {
+    /// Runs reads that end by this operation's deadline, and returns their results in order.
+    pub(super) async fn overlap(&self, reads: Vec<impl Future<Output = Result<Secret>>>) -> Vec<Result<Secret>> {
+        let total = reads.len();
+        let is_connected = self.session(|session| session.nodes.has_any_responded());
+        let mut window = Window::new(total, self.client.settings.max_concurrent(), is_connected);
+        let mut progress = Progress::new(self);
+        let mut waiting = reads.into_iter().enumerate();
+        let mut running = FuturesUnordered::new();
+        let mut results = Vec::with_capacity(total);
+        let mut served = 0;
+        let interval = REVIEW_INTERVAL.min(self.client.timeout / 4);
+        let mut next_review = self.now().saturating_add(interval);
+        while results.len() < total {
+            let now = self.now();
+            let left = self.deadline.saturating_sub(now);
+            if now >= next_review {
+                window.review(interval, left);
+                next_review = now.saturating_add(interval);
+            }
+            // Reads that can't be sent need no connection, and the cache may have a stale value for them.
+            let is_blocked = left.is_zero() || self.session(|session| session.breaker.is_open());
+            while (is_blocked || running.len() < window.size)
+                && let Some((index, read)) = waiting.next()
+            {
+                running.push(numbered(index, read));
+            }
+            let finished = match waiting.len() {
+                0 => running.next().await,
+                _ => within(&self.client.host, left.min(next_review - now), running.next()).await.flatten(),
+            };
+            let Some((index, result)) = finished else { continue };
+            let is_served = !result.as_ref().is_err_and(Error::is_retryable);
+            window.finished(if is_served { progress.advance() } else { Duration::MAX });
+            served += usize::from(is_served);
+            let explain = |error| progress.explain(error, &format!("{served} of {total} secrets were read"));
+            results.push((index, result.map_err(explain)));
+        }
+        results.sort_unstable_by_key(|(index, _)| *index);
+        results.into_iter().map(|(_, result)| result).collect()
+    }
+}
+
+async fn numbered<T>(index: usize, work: impl Future<Output = T>) -> (usize, T) {
+    (index, work.await)
+}

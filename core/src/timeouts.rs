@@ -1,0 +1,341 @@
+//! The time limits of attempts and connections.
+//!
+//! Only a timeout reveals a node that hangs, so a first attempt gets little time. But a slow link looks the same, and a
+//! retry starts from nothing. So the limits follow TCP's rule: a limit that expires grows, and later requests get more
+//! time if recent ones needed it.
+//!
+//! | limit | first | after it expires |
+//! |---|---|---|
+//! | an attempt that another node can take over | 1 s at each of up to three nodes | 5 s, 10 s, 20 s… |
+//! | any other attempt that can be repeated | 5 s | 10 s, 20 s… |
+//! | an attempt that can't be repeated, or is known to be slow | the deadline | |
+//! | connecting | 2 s, and less than its attempt | 6 s, 12 s… |
+//! | work that a call can do without | 2 s | an [`Extension`] |
+
+use std::time::Duration;
+
+use crate::call::{Needs, Replay, RequestSpec};
+use crate::http::CONNECT_TIMEOUT;
+
+/// The first limit of an attempt.
+pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The first limit of an attempt that another node can take over. OpenBao usually responds within milliseconds.
+pub(crate) const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The limit after an ordinary one has expired. It is also the most that a call inherits from others.
+const LONG_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The time that a grown limit leaves before the deadline.
+const LAST_ATTEMPT: Duration = Duration::from_secs(1);
+
+/// How many short limits expire before they grow. If more nodes than this hang, a cluster of five has no quorum.
+const SHORT_ATTEMPTS: usize = 3;
+
+/// The connect limit after the first has expired. It outlasts the 5 s that glibc waits for a silent DNS server.
+const SLOW_CONNECT_TIMEOUT: Duration = Duration::from_secs(6);
+
+/// The first limit of work that a call can do without: renewing a valid token, or refreshing a cached secret.
+const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The pause between two [`Extension`]s that didn't help.
+const EXTENSION_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The time in which a remembered latency halves, once responses are faster again.
+const HALF_LIFE: Duration = Duration::from_secs(60);
+
+/// The time limits of one attempt.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Limits {
+    /// For the whole attempt, unless the deadline comes first.
+    pub attempt: Duration,
+    /// For DNS, the proxy and the TLS handshake. It is shorter, so that a slow connection can be told from a slow node.
+    pub connect: Duration,
+}
+
+/// The limit that ended an attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Expired {
+    Attempt,
+    Connect,
+}
+
+/// The limit of an attempt before any growth.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum FirstLimit {
+    /// Another node can take over.
+    Short,
+    Ordinary,
+    /// A read waits this long for the leader, and then falls back to a standby.
+    UntilFallback(Duration),
+    /// The operation keeps the remaining time to check or redo the request.
+    Given(Duration),
+}
+
+/// How far a series of timeouts has raised the limits. Both are zero until they first grow.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Growth {
+    attempt: Duration,
+    connect: Duration,
+    short_attempts: u8,
+    /// The number of consecutive attempts that didn't connect within a first limit.
+    short_connects: u8,
+}
+
+impl Growth {
+    /// Records that one of `limits` has expired, for a client with `nodes` addresses. Returns `true` if it grows.
+    pub fn record(&mut self, expired: Expired, limits: Limits, nodes: usize) -> bool {
+        match expired {
+            Expired::Attempt => self.grow_attempt(limits.attempt, nodes),
+            Expired::Connect => self.grow_connect(limits.connect, nodes),
+        }
+    }
+
+    fn grow_attempt(&mut self, limit: Duration, nodes: usize) -> bool {
+        self.short_connects = 0;
+        if limit < ATTEMPT_TIMEOUT {
+            self.short_attempts = self.short_attempts.saturating_add(1);
+            if usize::from(self.short_attempts) < nodes.min(SHORT_ATTEMPTS) {
+                return false;
+            }
+        }
+        self.attempt = self.attempt.max(limit.saturating_mul(2)).max(ATTEMPT_TIMEOUT);
+        true
+    }
+
+    fn grow_connect(&mut self, limit: Duration, nodes: usize) -> bool {
+        // A load balancer may pass a TLS handshake to a node that hangs, and the next one to another node.
+        let is_balanced = nodes == 1 && limit < CONNECT_TIMEOUT;
+        let attempts = if is_balanced { SHORT_ATTEMPTS } else { nodes.min(SHORT_ATTEMPTS) };
+        if limit <= CONNECT_TIMEOUT {
+            self.short_connects = self.short_connects.saturating_add(1);
+            if usize::from(self.short_connects) < attempts {
+                return false;
+            }
+        }
+        self.connect = self.connect.max(limit.saturating_mul(2)).max(SLOW_CONNECT_TIMEOUT);
+        true
+    }
+}
+
+/// Requests whose times are remembered together. A slow kind raises the limits of those below it, but not above: a slow
+/// login or database must not delay the failover of reads and writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RequestKind {
+    Read,
+    /// A write with check-and-set, or a read that the leader has to wrap.
+    Write,
+    Other,
+}
+
+impl RequestKind {
+    fn of(spec: &RequestSpec) -> Self {
+        match spec.needs() {
+            Needs::AnyNode => Self::Read,
+            Needs::Leader if spec.may_time_out_early() => Self::Write,
+            Needs::Leader => Self::Other,
+        }
+    }
+}
+
+/// How long one kind of request has recently taken.
+#[derive(Clone, Copy, Debug, Default)]
+struct Latency {
+    /// Falls by an eighth with each faster response, and by half for each [`HALF_LIFE`] before it.
+    peak: Duration,
+    last: Duration,
+    /// When the last response arrived.
+    updated: Option<Duration>,
+}
+
+impl Latency {
+    fn record(&mut self, time: Duration, now: Duration) {
+        if time < self.peak {
+            let idle = now.saturating_sub(self.updated.unwrap_or(now));
+            let halvings = (idle.as_secs() / HALF_LIFE.as_secs()).min(16);
+            self.peak = self.peak.saturating_mul(7) / (8 << halvings);
+        }
+        self.peak = self.peak.max(time);
+        self.last = time;
+        self.updated = Some(now);
+    }
+}
+
+/// Returns the limit for a request like one that took `time`.
+fn with_headroom(time: Duration) -> Duration {
+    // On a new connection, a request takes up to four round trips: DNS, TCP, TLS and the request itself.
+    time.saturating_mul(4).min(ATTEMPT_TIMEOUT).max(time.saturating_mul(2))
+}
+
+/// What a client has learned about the speed of its link and its servers.
+#[derive(Debug, Default)]
+pub(crate) struct Timeouts {
+    reads: Latency,
+    writes: Latency,
+    others: Latency,
+    /// How long the last request that is known to have opened a connection took.
+    new_connection: Duration,
+    /// The grown connect limit with which a request last succeeded.
+    slow_connect: Duration,
+    /// The growth since the last response. In an outage each probe may come from another call, whose own limits would
+    /// never grow.
+    shared: Growth,
+    /// When a limit last expired.
+    pub last_expiry: Option<Duration>,
+}
+
+impl Timeouts {
+    /// Returns the limits of the next attempt of `spec`, which has the time `left`. Its earlier ones have led to `growth`.
+    pub fn limits(&self, spec: &RequestSpec, first: FirstLimit, growth: &Growth, left: Duration) -> Limits {
+        let kind = RequestKind::of(spec);
+        // One slow request in the past must not use up the time for a failover, unless requests are still that slow.
+        let expected = self.expected(kind);
+        let most = ATTEMPT_TIMEOUT.max(left / 2).max(expected.saturating_add(expected / 4));
+        let allowance = self.allowance(kind).min(most);
+        // Keep the last second for one more attempt, in case this request is lost in an outage that ends meanwhile.
+        let before_last_attempt = left.saturating_sub(LAST_ATTEMPT);
+        let inherited = self.shared.attempt.min(LONG_TIMEOUT);
+        let grown = growth.attempt.max(inherited).max(self.time_to_connect(growth));
+        let needed = grown.min(before_last_attempt.max(ATTEMPT_TIMEOUT)).max(allowance);
+        let attempt = match first {
+            FirstLimit::Short => needed.max(SHORT_TIMEOUT),
+            FirstLimit::Ordinary => needed.max(ATTEMPT_TIMEOUT),
+            FirstLimit::UntilFallback(limit) => limit,
+            FirstLimit::Given(limit) => needed.max(limit),
+        };
+        // Cancelling these would gain nothing: they can't be repeated, or the server would continue to work on them.
+        let is_given = matches!(first, FirstLimit::Given(_));
+        let is_unlimited = spec.is_expensive || (spec.replay == Replay::Unsafe && !is_given);
+        let attempt = if is_unlimited { Duration::MAX } else { attempt };
+
+        let remembered = self.slow_connect.min(if is_given { attempt } else { allowance });
+        let connect = self.grown_connect(growth).min(before_last_attempt).max(remembered).max(CONNECT_TIMEOUT);
+        // If another timer came first, a change that was never sent would count as indeterminate.
+        let end = if spec.replay == Replay::Harmless { attempt } else { attempt.min(left) };
+        Limits { attempt, connect: connect.min(end.saturating_sub(end / 10)) }
+    }
+
+    fn grown_connect(&self, growth: &Growth) -> Duration {
+        growth.connect.max(self.shared.connect.min(2 * SLOW_CONNECT_TIMEOUT))
+    }
+
+    /// Returns the time for a slow connection and the request that follows it, or zero if connecting isn't slow.
+    pub fn time_to_connect(&self, growth: &Growth) -> Duration {
+        let connect = self.grown_connect(growth);
+        connect.saturating_add(connect / 2)
+    }
+
+    /// Returns the highest `figure` among the requests that say something about one of this `kind`.
+    fn highest(&self, kind: RequestKind, figure: impl Fn(&Latency) -> Duration) -> Duration {
+        // Before the first read, only a login may have shown how slow the link is.
+        let has_read = self.reads.updated.is_some();
+        match kind {
+            RequestKind::Read if has_read => figure(&self.reads),
+            RequestKind::Write if has_read => figure(&self.reads).max(figure(&self.writes)),
+            _ => figure(&self.reads).max(figure(&self.writes)).max(figure(&self.others)),
+        }
+    }
+
+    /// Returns the time that a request may take on a healthy cluster, judging by recent ones.
+    pub fn allowance(&self, kind: RequestKind) -> Duration {
+        let peak = self.highest(kind, |latency| latency.peak);
+        // The request may need a new connection, although recent ones didn't.
+        let connecting = self.new_connection.saturating_add(self.new_connection / 2);
+        with_headroom(peak).max(connecting.min(peak.saturating_mul(4)))
+    }
+
+    /// Like [`Self::allowance`], for a read that has to open a connection.
+    pub fn allowance_to_connect(&self) -> Duration {
+        with_headroom(self.new_connection).max(self.allowance(RequestKind::Read))
+    }
+
+    /// Returns how long the next request probably takes.
+    pub fn expected(&self, kind: RequestKind) -> Duration {
+        self.highest(kind, |latency| latency.last)
+    }
+
+    /// Returns the limit of work that a call can do without, and that takes this many `requests`.
+    pub fn optional(&self, kind: RequestKind, requests: u32) -> Duration {
+        OPTIONAL_TIMEOUT.max(self.allowance(kind).saturating_mul(requests))
+    }
+
+    /// Returns the limit of a change that can't be repeated, but whose outcome a read can check in the rest of `left`.
+    pub fn before_check(left: Duration) -> Duration {
+        ATTEMPT_TIMEOUT.max(left / 2)
+    }
+
+    /// Records any response, even an error, which came after `time`. Resets the connect limit of the request's `growth`.
+    pub fn responded(&mut self, growth: &mut Growth, time: Duration) {
+        if time < SHORT_TIMEOUT {
+            // The link is fast, so the silent node probably hangs. Its successor may be ready at any moment.
+            growth.attempt = growth.attempt.min(ATTEMPT_TIMEOUT);
+        }
+        let connect = self.grown_connect(growth);
+        if !connect.is_zero() {
+            self.slow_connect = connect;
+        }
+        self.shared = Growth::default();
+        growth.connect = Duration::ZERO;
+        growth.short_connects = 0;
+    }
+
+    /// Records that a request took `time` on a new connection.
+    pub fn connected(&mut self, time: Duration) {
+        self.new_connection = time;
+    }
+
+    /// Records that a node took `time` to serve `spec`.
+    pub fn served(&mut self, spec: &RequestSpec, time: Duration, now: Duration) {
+        if !spec.is_ordinary() {
+            return;
+        }
+        match RequestKind::of(spec) {
+            // It shows the delay of the link, but not that of the storage, so it can't lower the limits.
+            _ if spec.is_node_status => {
+                self.reads.peak = self.reads.peak.max(time);
+                self.reads.last = self.reads.last.max(time);
+            }
+            RequestKind::Read => self.reads.record(time, now),
+            RequestKind::Write => self.writes.record(time, now),
+            RequestKind::Other => self.others.record(time, now),
+        }
+    }
+
+    /// Records that the limit of a circuit breaker's probe has expired.
+    pub fn probe_expired(&mut self, expired: Expired, limits: Limits, nodes: usize) {
+        self.shared.record(expired, limits, nodes);
+    }
+
+    /// Records that every node has just missed a short limit, so that the next request doesn't repeat that round.
+    pub fn all_nodes_expired(&mut self) {
+        self.shared.attempt = self.shared.attempt.max(ATTEMPT_TIMEOUT);
+    }
+}
+
+/// Grants more time to optional work that has timed out, which would otherwise never finish on a slow link. A server
+/// that hangs looks the same, so only one call in a minute pays for finding out.
+#[derive(Debug, Default)]
+pub(crate) struct Extension {
+    not_before: Duration,
+}
+
+impl Extension {
+    /// Returns the extended limit of a call with this `timeout`.
+    pub fn limit(timeout: Duration) -> Duration {
+        (timeout / 3).max(LONG_TIMEOUT)
+    }
+
+    /// Returns `true` if work that starts now gets the extension.
+    pub fn take(&mut self, now: Duration) -> bool {
+        let is_available = now >= self.not_before;
+        if is_available {
+            self.not_before = now.saturating_add(EXTENSION_INTERVAL);
+        }
+        is_available
+    }
+
+    /// Makes the extension available again, because the work that got it has finished.
+    pub fn give_back(&mut self) {
+        self.not_before = Duration::ZERO;
+    }
+}
