@@ -129,20 +129,23 @@ def wasm_core(part: Part) -> None:
     part.verdict("core is linked", b"TENANT_ALLOWED_MOUNTS" not in module.read_bytes() and "its strings are not in the module")
 
 
+WORKLOADS = {"simulation": [], "kept credentials": ["--leases"], "slow links": ["--slow"]}
+
+
 def simulation_short(part: Part) -> None:
     """a few runs of clients on a simulated cluster that fails, in the debug build"""
     command = [built.program("simulation"), "--seeds", "20"]
-    for title, options in {"simulation": [], "kept credentials": ["--leases"]}.items():
+    for title, options in WORKLOADS.items():
         part.check(title, [*command, *options], expect=says("20 seeds, 0 violations"))
 
 
 def simulation_long(part: Part) -> None:
-    """50,000 runs on a simulated cluster, and as many with kept credentials, with seeds that change each day"""
+    """50,000 runs on a simulated cluster, and as many with kept credentials and on slow links, with seeds that change each day"""
     count = 50_000
     first = int(time.strftime("%Y%m%d", time.gmtime())) * 100_000
     command = ["cargo", "run", "--release", "--locked", "-p", "simulation", "--", "--survey"]
     command += [f"--first-seed={first}", f"--seeds={count}"]
-    for title, options in {"simulation": [], "kept credentials": ["--leases"]}.items():
+    for title, options in WORKLOADS.items():
         part.check(title, [*command, *options], expect=says(f"{count} seeds, 0 violations"), timeout=2 * built.LIMIT)
 
 
@@ -153,6 +156,7 @@ def simulation(part: Part) -> None:
     env = {"CARGO_PROFILE_RELEASE_LTO": "off", "CARGO_PROFILE_RELEASE_CODEGEN_UNITS": "16"}
     part.check("simulation", [*command, "1000"], expect=says("1000 seeds, 0 violations"), env=env, timeout=2 * built.LIMIT)
     part.check("kept credentials", [*command, "3000", "--leases"], expect=says("3000 seeds, 0 violations"), env=env)
+    part.check("slow links", [*command, "1000", "--slow"], expect=says("1000 seeds, 0 violations"), env=env)
     part.check("every rule that is left out is noticed", [*command, "3000", "--variants", "--first-seed", "1"], env=env)
 
 

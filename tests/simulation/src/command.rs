@@ -29,6 +29,9 @@ struct Arguments {
     /// Keep database credentials valid, instead of reading and writing secrets
     #[arg(long, conflicts_with = "variants")]
     leases: bool,
+    /// Use a healthy cluster behind a slow link, instead of injecting faults
+    #[arg(long, conflicts_with_all = ["variants", "leases"])]
+    slow: bool,
     /// Number of threads (default: one per CPU)
     #[arg(long, value_name = "N")]
     threads: Option<NonZeroUsize>,
@@ -64,7 +67,7 @@ pub(crate) fn main() -> ExitCode {
         }
         return ExitCode::SUCCESS;
     }
-    let plan = Plan { leases: all.leases, without: all.without, all: all.all, traced: false };
+    let plan = Plan { leases: all.leases, slow: all.slow, without: all.without, all: all.all, traced: false };
     if let Some(seed) = all.seed {
         return replay(seed, plan);
     }
@@ -115,7 +118,10 @@ fn replay(seed: u64, mut plan: Plan) -> ExitCode {
     let features = if cfg!(feature = "broken-rules") { " --features broken-rules" } else { "" };
     let every = if plan.all { " --all" } else { "" };
     let leases = if plan.leases { " --leases" } else { "" };
-    println!("replay it with: cargo run --release -p simulation{features} -- --seed {seed}{leases}{every}{without}");
+    let slow = if plan.slow { " --slow" } else { "" };
+    println!(
+        "replay it with: cargo run --release -p simulation{features} -- --seed {seed}{leases}{slow}{every}{without}"
+    );
     ExitCode::FAILURE
 }
 

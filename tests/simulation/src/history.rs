@@ -302,6 +302,8 @@ pub(crate) enum Invariant {
     DeadConnection,
     NeedlessWait,
     NeedlessReplacement,
+    SlowFailure,
+    SlowToAdapt,
 }
 
 /// A violation of an invariant.

@@ -11,6 +11,7 @@
 //! | `faults`, `foreign` | cluster faults, and changes by a third-party client |
 //! | `workload`, `operations`, `rotations`, `watches` | client behaviour |
 //! | `leases` | a separate workload that keeps database credentials valid, and its checks |
+//! | `slow` | a separate workload on a healthy cluster behind a slow link, and its checks |
 //! | `history`, `tally` | recorded operations and event counts |
 //! | `checker` | the invariants and their checks |
 //! | `run` | running and checking one seed |
@@ -31,6 +32,7 @@ mod profile;
 mod random;
 mod rotations;
 mod run;
+mod slow;
 mod tally;
 mod watches;
 mod workload;

@@ -216,12 +216,13 @@ async fn send(world: &Rc<World>, client: ClientId, request: Request) -> Result<R
         };
         format!("  send {} of op {op} to {to}: {} {target}{cas}{way}", send.0, request.method().as_str())
     });
+    let connect_timeout = request.connect_timeout();
     let outcome = match node_id {
         Some(node_id) if is_balanced => {
-            let relayed = balancer::relay(world, travel(world, node_id, Rc::new(inbound))).await;
+            let relayed = balancer::relay(world, travel(world, node_id, Rc::new(inbound), connect_timeout)).await;
             relayed.unwrap_or_else(|| failed(FailureKind::AfterSend))
         }
-        Some(node_id) => travel(world, node_id, Rc::new(inbound)).await,
+        Some(node_id) => travel(world, node_id, Rc::new(inbound), connect_timeout).await,
         None => {
             world.pause(0, 1).await;
             refusal.map_or_else(|| Ok(responses::unavailable(None)), failed)
@@ -302,7 +303,12 @@ fn lease(sent: Duration, response: &model::Response) -> Option<(String, Duration
     Some((auth.get("client_token")?.as_str()?.to_owned(), sent.saturating_add(good)))
 }
 
-async fn travel(world: &Rc<World>, node_id: usize, inbound: Rc<Inbound>) -> Result<model::Response, Failure> {
+async fn travel(
+    world: &Rc<World>,
+    node_id: usize,
+    inbound: Rc<Inbound>,
+    connect_timeout: Duration,
+) -> Result<model::Response, Failure> {
     let node = world.cluster.borrow().node(node_id).map(|node| (node.process, node.unreachable));
     match node {
         None | Some((ProcessState::Down, _)) => {
@@ -311,7 +317,7 @@ async fn travel(world: &Rc<World>, node_id: usize, inbound: Rc<Inbound>) -> Resu
         }
         // Either connecting fails, or an open connection swallows the request and may deliver it later.
         Some((_, true)) if world.draw(|random| random.chance(0.5)) => {
-            world.clock.sleep(Duration::from_secs(2)).await;
+            world.clock.sleep(connect_timeout).await;
             return failed(FailureKind::Connect);
         }
         Some((_, true)) => {

@@ -15,6 +15,7 @@ use crate::history::{Kind, Outcome, Violation};
 use crate::leases;
 use crate::profile::Profile;
 use crate::random::Random;
+use crate::slow;
 use crate::tally::Tally;
 use crate::workload::{Script, User, name_of};
 use crate::world::World;
@@ -48,6 +49,8 @@ impl Rule {
 pub(crate) struct Plan {
     /// Whether to run the lease workload instead of the KV workload.
     pub(crate) leases: bool,
+    /// Whether to run the slow workload instead.
+    pub(crate) slow: bool,
     /// The rule that clients disable.
     pub(crate) without: Option<Rule>,
     /// Whether to also check invariants that core isn't expected to uphold yet.
@@ -83,8 +86,13 @@ pub(crate) struct Report {
 pub(crate) fn run(seed: u64, plan: &Plan) -> Report {
     let mut random = Random::new(seed);
     let profile = Profile::draw(&mut random);
-    let (world, violations) =
-        if plan.leases { leases::play(profile.without_kv_faults(), random, plan) } else { play(profile, random, plan) };
+    let (world, violations) = if plan.leases {
+        leases::play(profile.without_kv_faults(), random, plan)
+    } else if plan.slow {
+        slow::play(profile, random, plan)
+    } else {
+        play(profile, random, plan)
+    };
     Report {
         seed,
         tally: world.tally.borrow().clone(),
