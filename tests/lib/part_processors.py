@@ -20,9 +20,8 @@ import repository
 import servers
 import swift
 import tools
-from children import ROOT, run, server
+from children import ROOT, run
 from emulation import ARM64, ARMV7, Processor
-from ports import free_port
 from report import Part, says
 
 LIBRARY = "libbaokit_uniffi.so"
@@ -134,14 +133,11 @@ def _java_on_musl(part: Part, folder: Path) -> Command:
 @contextmanager
 def _tls_server(folder: Path) -> Iterator[dict[str, str]]:
     """Runs a real OpenBao with its certificates in `folder`, and yields a client's variables."""
-    address, ca = f"127.0.0.1:{free_port()}", folder / "vault-ca.pem"
-    command = [servers.BAO, "server", "-dev-tls", "-dev-root-token-id=root", "-dev-no-store-token"]
-    with server([*command, f"-dev-listen-address={address}", f"-dev-tls-cert-dir={folder}"]):
-        servers.request(f"https://{address}/v1/secret/config", ca=ca)
+    with servers.real_tls_server(folder) as url:
         yield {
-            "OPENBAO_URL": f"https://{address}",
+            "OPENBAO_URL": url,
             "OPENBAO_TOKEN": "root",
-            "OPENBAO_CACERT": str(ca),
+            "OPENBAO_CACERT": str(folder / "vault-ca.pem"),
             "TENANT_ALLOWED_MOUNTS": "secret",
         }
 

@@ -13,6 +13,7 @@ from urllib.request import HTTPSHandler, ProxyHandler, Request, build_opener
 
 import built
 from children import ROOT, CannotRun, environment, server
+from ports import free_port
 from report import Part
 
 BAO = ROOT / "tests" / "openbao" / ".servers" / "2.7.2" / "bao"
@@ -34,6 +35,16 @@ def real_server() -> Iterator[str]:
         if not line:
             raise CannotRun("OpenBao did not start")
         yield line.split()[-1]
+
+
+@contextmanager
+def real_tls_server(folder: Path) -> Iterator[str]:
+    """Like `real_server`, with TLS. The CA is `vault-ca.pem` in `folder`."""
+    address = f"127.0.0.1:{free_port()}"
+    command: list[str | Path] = [BAO, "server", "-dev-tls", "-dev-root-token-id=root", "-dev-no-store-token"]
+    with server([*command, f"-dev-listen-address={address}", f"-dev-tls-cert-dir={folder}"]):
+        request(f"https://{address}/v1/secret/config", ca=folder / "vault-ca.pem")
+        yield f"https://{address}"
 
 
 @contextmanager

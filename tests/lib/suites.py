@@ -31,6 +31,7 @@ import part_rust
 import part_service
 import part_site
 import part_sizes
+import part_slow
 import part_spring
 import part_swift
 import part_uniffi
@@ -129,6 +130,7 @@ MORE = {
     "vectors": Suite(part_vectors.vectors, "", "", CORE + "tests/vectors", LAST),
     "released": Suite(part_released.released, "all-languages", "OpenBao Maven Node", EVERY_LANGUAGE + "tests/released", LAST),
     "parity": Suite(part_parity.parity, "javascript", "OpenBao Node", PYTHON + JS + "tests/parity", LAST),
+    "slow-links": Suite(part_slow.slow_links, "javascript", "OpenBao Node", PYTHON + JS + "tests/parity", LAST),
     "arm64": Suite(part_processors.arm64, "jvm", "Linux x86-64 Maven", FFI, LAST),
     "broken-rules": Suite(part_rust.broken_rules, "rust", "", CORE, FILLER),
     "wasm-core": Suite(part_rust.wasm_core, "rust", "Node", CORE, FILLER),
@@ -162,6 +164,7 @@ NIGHTLY = {
     "spring-more": Suite(part_spring.spring_more, "jvm", "OpenBao PostgreSQL Maven", SPRING),
     "kotlin-1.9": Suite(part_uniffi.oldest_kotlin, "jvm", "OpenBao Maven", FFI),
     "parity-mobile": Suite(part_parity.parity_mobile, "apps", "Linux OpenBao Maven Node", FFI + API + "tests/parity"),
+    "slow-links-mobile": Suite(part_slow.slow_links_mobile, "apps", "Linux OpenBao Maven", FFI + "tests/parity"),
     "apps": Suite(
         part_apps.apps, "apps", "Linux Maven Node",
         FFI + API + "examples/app-backend examples/desktop examples/swift-cli tests/apps",

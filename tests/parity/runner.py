@@ -18,8 +18,9 @@ IS_ASYNC, ROUTE, STEPS = sys.argv[1] == "asyncio", sys.argv[2], Path(sys.argv[3]
 
 
 class Signer:
-    public_key = Path(environ["PUBLIC_KEY"]).read_bytes()
-    key: Any = load_der_private_key(Path(environ["PRIVATE_KEY"]).read_bytes(), None)
+    def __init__(self) -> None:
+        self.public_key = Path(environ["PUBLIC_KEY"]).read_bytes()
+        self.key: Any = load_der_private_key(Path(environ["PRIVATE_KEY"]).read_bytes(), None)
 
     def sign(self, data: bytes) -> Any:  # noqa: ANN401
         return returned(self.key.sign(data, ec.ECDSA(SHA256())))

@@ -1,0 +1,71 @@
+"""A TCP proxy on 127.0.0.1 that makes a link or a server slow."""
+
+import queue
+import socket
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import NamedTuple
+
+CHUNK = 4096
+MAX_CONNECTIONS = 1000
+# A connection that carries nothing for this many seconds is closed.
+IDLE_LIMIT = 300
+
+
+class Shape(NamedTuple):
+    """How a link delays traffic. Times are in seconds."""
+
+    setup: float = 0
+    """Before a connection carries anything. With TLS, a client can't tell this from a slow DNS server or proxy."""
+    upstream: float = 0
+    downstream: float = 0
+    bits_per_second: float = float("inf")
+    """For each connection and direction."""
+
+
+@contextmanager
+def proxy(port: int, shape: Shape) -> Iterator[int]:
+    """Yields a port that leads to `port` through a link of this shape."""
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=_accept, args=(listener, port, shape), daemon=True).start()
+        yield listener.getsockname()[1]
+        # Closing alone wouldn't end a blocked `accept`.
+        with suppress(OSError):
+            listener.shutdown(socket.SHUT_RDWR)
+
+
+def _accept(listener: socket.socket, port: int, shape: Shape) -> None:
+    with suppress(OSError):
+        for _ in range(MAX_CONNECTIONS):
+            threading.Thread(target=_connect, args=(listener.accept()[0], port, shape), daemon=True).start()
+
+
+def _connect(client: socket.socket, port: int, shape: Shape) -> None:
+    time.sleep(shape.setup)
+    with suppress(OSError), client, socket.create_connection(("127.0.0.1", port), IDLE_LIMIT) as server:
+        client.settimeout(IDLE_LIMIT)
+        responses = threading.Thread(target=_carry, args=(server, client, shape.downstream, shape.bits_per_second), daemon=True)
+        responses.start()
+        _carry(client, server, shape.upstream, shape.bits_per_second)
+
+
+def _carry(source: socket.socket, target: socket.socket, delay: float, bits_per_second: float) -> None:
+    """Copies one direction until it ends. What hasn't arrived by then is lost, like the rest of an abandoned upload."""
+    chunks: queue.SimpleQueue[tuple[float, bytes]] = queue.SimpleQueue()
+    threading.Thread(target=_deliver, args=(chunks, target), daemon=True).start()
+    free_at = 0.0
+    with suppress(OSError):
+        while data := source.recv(CHUNK):
+            free_at = max(free_at, time.monotonic()) + 8 * len(data) / bits_per_second
+            chunks.put((free_at + delay, data))
+    chunks.put((0, b""))
+
+
+def _deliver(chunks: queue.SimpleQueue[tuple[float, bytes]], target: socket.socket) -> None:
+    with suppress(OSError):
+        for due, data in iter(chunks.get, (0, b"")):
+            time.sleep(max(0, due - time.monotonic()))
+            target.sendall(data)
+        target.shutdown(socket.SHUT_RDWR)
