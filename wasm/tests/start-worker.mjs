@@ -16,6 +16,7 @@ export default {
     const [{ Client }, instantiation] = await timed(() => import("baokit"));
     const settings = { url: "http://127.0.0.1:8200", token: "unused", allowedMounts: ["secret"] };
     const [client, firstClient] = await timed(() => new Client(settings));
-    return Response.json({ instantiation, firstClient, canRead: typeof client.read === "function" });
+    const { warmUp } = await import("./node_modules/baokit/warm-up.js");
+    return Response.json({ instantiation, firstClient, isWarm: await warmUp(), canRead: typeof client.read === "function" });
   },
 };

@@ -12,8 +12,8 @@ test("a Worker can load baokit in a request", async (t) => {
     const workerd = await serveWorker("start-worker.mjs");
     t.after(workerd.stop);
     const response = await fetch(`${workerd.url}/start`, { signal: AbortSignal.timeout(20_000) });
-    const { instantiation, firstClient, canRead } = await response.json();
-    assert.ok(canRead);
+    const { instantiation, firstClient, isWarm, canRead } = await response.json();
+    assert.deepEqual({ isWarm, canRead }, { isWarm: true, canRead: true });
     t.diagnostic(`workerd: instantiation ${instantiation} ms, the first client ${firstClient} ms`);
   }
 });

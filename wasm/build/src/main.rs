@@ -149,6 +149,8 @@ fn entries(folder: &Path) -> Result<()> {
         let template = fs::read_to_string(&path)?;
         for (_, module) in MODULES.iter().skip(1) {
             let text = template.replace("/wasm/baokit", &format!("/wasm/{module}"));
+            // Only the client's module has a warm-up.
+            let text: String = text.split_inclusive('\n').filter(|line| !line.contains("warmUp")).collect();
             let text = text.replace("/client.js", &format!("/{module}.js"));
             fs::write(folder.join(format!("{module}.{platform}")), text)?;
         }
