@@ -45,4 +45,5 @@ def runtimes(part: Part, tarball: Path, environment: dict[str, str], *, every: b
             environment = environment | {"BAOKIT_RUNTIMES": str(packages)}
             if every:
                 environment["BAOKIT_OPENNEXT"] = str(tools.npm_packages("opennext", TESTS / "opennext"))
+                environment["BAOKIT_NITRO"] = str(tools.npm_packages("nitro", TESTS / "nitro"))
             part.tap("runtimes and bundlers", test, cwd=project, env=environment, timeout=LIMIT)

@@ -1,0 +1,5 @@
+export default {
+  preset: "cloudflare_module",
+  compatibilityDate: "2026-01-01",
+  experimental: { wasm: true },
+};
