@@ -44,8 +44,8 @@ class Case(NamedTuple):
 CASES = {
     "a handshake of 2.5 s": Case(Shape(setup=2.5), needs_tls=True),
     "5 s until a connection carries anything": Case(Shape(setup=5.1)),
-    "a round trip of 700 ms": Case(Shape(setup=1.4, upstream=0.35, downstream=0.35), writes=True),
-    "a login and a read of 6 s each": Case(Shape(downstream=6), logs_in=True),
+    "a round trip of 700 ms": Case(Shape(setup=1.4, latency=0.35), writes=True),
+    "a login and a read of 6 s each": Case(Shape(server=6), logs_in=True),
     "a read of 100 KB at 128 kbit/s": Case(Shape(bits_per_second=128_000), size=100_000),
     "a write of 200 KB at 256 kbit/s": Case(Shape(bits_per_second=256_000), size=200_000, writes=True),
 }

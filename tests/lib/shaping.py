@@ -12,6 +12,9 @@ CHUNK = 4096
 MAX_CONNECTIONS = 1000
 # A connection that carries nothing for this many seconds is closed.
 IDLE_LIMIT = 300
+# How a client's hello begins, and the record that may precede its second one.
+TLS_HANDSHAKE = b"\x16\x03"
+TLS_CHANGE_CIPHER_SPEC = b"\x14\x03\x03\x00\x01\x01"
 
 
 class Shape(NamedTuple):
@@ -19,8 +22,10 @@ class Shape(NamedTuple):
 
     setup: float = 0
     """Before a connection carries anything. With TLS, a client can't tell this from a slow DNS server or proxy."""
-    upstream: float = 0
-    downstream: float = 0
+    latency: float = 0
+    """In each direction."""
+    server: float = 0
+    """Added to each request, but not to a TLS handshake."""
     bits_per_second: float = float("inf")
     """For each connection and direction."""
 
@@ -46,20 +51,20 @@ def _connect(client: socket.socket, port: int, shape: Shape) -> None:
     time.sleep(shape.setup)
     with suppress(OSError), client, socket.create_connection(("127.0.0.1", port), IDLE_LIMIT) as server:
         client.settimeout(IDLE_LIMIT)
-        responses = threading.Thread(target=_carry, args=(server, client, shape.downstream, shape.bits_per_second), daemon=True)
-        responses.start()
-        _carry(client, server, shape.upstream, shape.bits_per_second)
+        threading.Thread(target=_carry, args=(server, client, shape._replace(server=0)), daemon=True).start()
+        _carry(client, server, shape)
 
 
-def _carry(source: socket.socket, target: socket.socket, delay: float, bits_per_second: float) -> None:
+def _carry(source: socket.socket, target: socket.socket, shape: Shape) -> None:
     """Copies one direction until it ends. What hasn't arrived by then is lost, like the rest of an abandoned upload."""
     chunks: queue.SimpleQueue[tuple[float, bytes]] = queue.SimpleQueue()
     threading.Thread(target=_deliver, args=(chunks, target), daemon=True).start()
     free_at = 0.0
     with suppress(OSError):
         while data := source.recv(CHUNK):
-            free_at = max(free_at, time.monotonic()) + 8 * len(data) / bits_per_second
-            chunks.put((free_at + delay, data))
+            free_at = max(free_at, time.monotonic()) + 8 * len(data) / shape.bits_per_second
+            is_hello = data.removeprefix(TLS_CHANGE_CIPHER_SPEC).startswith(TLS_HANDSHAKE)
+            chunks.put((free_at + shape.latency + (0 if is_hello else shape.server), data))
     chunks.put((0, b""))
 
 
