@@ -70,6 +70,8 @@ pub(crate) enum FirstLimit {
     UntilFallback(Duration),
     /// The operation keeps the remaining time to check or redo the request.
     Given(Duration),
+    /// This is the call's only attempt; see [`Timeouts::takes_one_attempt`].
+    Whole,
 }
 
 /// How far a series of timeouts has raised the limits. Both are zero until they first grow.
@@ -180,6 +182,8 @@ pub(crate) struct Timeouts {
     /// The growth since the last response. In an outage each probe may come from another call, whose own limits would
     /// never grow.
     shared: Growth,
+    /// Whether an attempt that any node could have served has timed out since the last response.
+    is_silent: bool,
     /// When a limit last expired.
     pub last_expiry: Option<Duration>,
 }
@@ -202,6 +206,7 @@ impl Timeouts {
             FirstLimit::Ordinary => needed.max(ATTEMPT_TIMEOUT),
             FirstLimit::UntilFallback(limit) => limit,
             FirstLimit::Given(limit) => needed.max(limit),
+            FirstLimit::Whole => return Limits { attempt: left, connect: left.saturating_sub(left / 10) },
         };
         // Cancelling these would gain nothing: they can't be repeated, or the server would continue to work on them.
         let is_given = matches!(first, FirstLimit::Given(_));
@@ -275,6 +280,7 @@ impl Timeouts {
             self.slow_connect = connect;
         }
         self.shared = Growth::default();
+        self.is_silent = false;
         growth.connect = Duration::ZERO;
         growth.short_connects = 0;
     }
@@ -301,9 +307,20 @@ impl Timeouts {
         }
     }
 
-    /// Records that the limit of a circuit breaker's probe has expired.
-    pub fn probe_expired(&mut self, expired: Expired, limits: Limits, nodes: usize) {
+    /// Lets other calls inherit the growth of an expired limit.
+    pub fn share_expiry(&mut self, expired: Expired, limits: Limits, nodes: usize) {
         self.shared.record(expired, limits, nodes);
+    }
+
+    /// Records a timeout that a silent leader doesn't explain.
+    pub fn note_silence(&mut self) {
+        self.is_silent = true;
+    }
+
+    /// Returns `true` if a read should spend its whole `timeout` on one attempt, because an earlier call has divided
+    /// its time in vain. A short timeout leaves the limits no time to grow. If that fails too, the next read divides it.
+    pub fn takes_one_attempt(&mut self, timeout: Duration) -> bool {
+        timeout < 2 * LONG_TIMEOUT && std::mem::take(&mut self.is_silent)
     }
 
     /// Records that every node has just missed a short limit, so that the next request doesn't repeat that round.

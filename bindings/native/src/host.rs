@@ -129,14 +129,7 @@ impl NativeHost {
             *outgoing.body_mut() = Some(reqwest::Body::wrap(Upload::new(source).await?));
         }
         let response = connect::TIMEOUT.scope(request.connect_timeout(), client.execute(outgoing)).await;
-        let response = response.map_err(|error| {
-            let failure = failure(&error);
-            if failure.kind() == FailureKind::Connect {
-                clients.connect_failed(request.node(), request.connect_timeout());
-            }
-            let could_use_proxy = !clients.has_proxy() && request.node().socket().is_none();
-            if could_use_proxy && may_need_proxy(&failure) { failure.with_advice(PROXY_ADVICE) } else { failure }
-        })?;
+        let response = response.map_err(|error| on_failure(&clients, request, failure(&error)))?;
         let mut reply = Response::new(response.status().as_u16(), Zeroizing::new(Vec::new()));
         for (name, value) in response.headers() {
             reply = reply.header(name.as_str(), value.as_bytes());
@@ -234,6 +227,21 @@ impl Host for NativeHost {
         if require_runtime().is_ok() {
             tokio::time::sleep(duration).await;
         }
+    }
+}
+
+/// Updates the node's client after a failure to connect, and adds advice about a proxy that may be the cause.
+fn on_failure(clients: &HttpClients, request: &Request, failure: Failure) -> Failure {
+    if failure.kind() != FailureKind::Connect || request.node().socket().is_some() {
+        return failure;
+    }
+    clients.connect_failed(request.node(), request.connect_timeout());
+    if clients.has_proxy() {
+        failure.with_advice("check the proxy (proxy, OPENBAO_PROXY_ADDR), and that it allows and reaches this node")
+    } else if may_need_proxy(&failure) {
+        failure.with_advice(PROXY_ADVICE)
+    } else {
+        failure
     }
 }
 

@@ -37,6 +37,13 @@ async fn wrong_proxy_password_is_sent_once() {
 }
 
 #[tokio::test]
+async fn unreachable_proxy_is_named() {
+    let builder = builder("https://openbao.test:8200").proxy("http://127.0.0.1:1").deadline(Duration::from_secs(1));
+    let error = builder.build().unwrap().read(URI).await.unwrap_err();
+    assert!(error.advice().starts_with("check the proxy"), "{error}");
+}
+
+#[tokio::test]
 #[ignore = "run by `unreachable_server_error_names_an_ignored_proxy`"]
 async fn print_error_of_unreachable_server() {
     let client = builder("http://127.0.0.1:1").deadline(Duration::from_secs(1)).build().unwrap();

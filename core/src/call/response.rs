@@ -163,6 +163,10 @@ impl ErrorResponse {
                 return error(Code::ServerError).with_reason(Reason::Outage(message.into()));
             }
             (_, 413) => (Code::ValueTooLarge, "the server returned 413".to_owned()),
+            (Self::Foreign, 401 | 403) => {
+                let error = error(Code::MalformedAnswer).because(format!("the response ({status}) isn't OpenBao's"));
+                return error.with_hint("a gateway may require a credential in the setting headers");
+            }
             (Self::Document | Self::Foreign, _) => {
                 (Code::MalformedAnswer, format!("the response ({status}) isn't OpenBao's"))
             }
@@ -176,9 +180,10 @@ impl ErrorResponse {
     }
 }
 
-/// Returns `true` for the status of a sealed node, or of a proxy without a backend. Cloudflare has its own, from 520.
+/// Returns `true` for the status of a sealed node, or of a proxy that has timed out or has no backend. Cloudflare has
+/// its own, from 520.
 pub(crate) fn is_outage(status: u16) -> bool {
-    matches!(status, 502..=504 | 520..=530)
+    matches!(status, 408 | 502..=504 | 520..=530)
 }
 
 impl Error {

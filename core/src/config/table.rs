@@ -183,8 +183,8 @@ pub const SETTINGS: &[Setting] = &[
         .doc("Headers for a gateway in front of the nodes, such as Cloudflare Access. They are treated as credentials, \
               and sent only to the configured addresses")
         .variables(&["*_HEADERS"])
-        .note("As text, it is a JSON object of up to 32 strings. Headers that baokit sets, such as `X-Vault-…`, are \
-               rejected")
+        .note("As text, it is a JSON object of up to 32 strings. Headers that baokit sets, such as `X-Vault-…`, `Host` \
+               and `User-Agent`, are rejected")
         .own_prefix_only()
         .set(|draft, raw| draft.put_headers(&raw)),
     Setting::new("tls_server_name", Tls, Text)

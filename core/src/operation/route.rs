@@ -58,6 +58,10 @@ impl<H: Host> Operation<'_, H> {
             let now = self.now();
             match self.session(|session| routing.review(session, now, spec, &response)) {
                 Review::Accept => break,
+                Review::Search | Review::Repeat if route == Route::Read && !self.has_time_to_read(now) => {
+                    routing.served_by = ServedBy::Fallback;
+                    break;
+                }
                 Review::Survey => match Box::pin(self.survey()).await {
                     // A rate limit is no reason to accept a standby's response. A change confirms it anyway.
                     Err(error) if route == Route::Read => return Err(error),
@@ -83,6 +87,12 @@ impl<H: Host> Operation<'_, H> {
         run.served_by = routing.served_by;
         self.report(run.served_by);
         Ok((response, run))
+    }
+
+    /// Returns `false` if the link is so slow that another request wouldn't finish before the deadline.
+    fn has_time_to_read(&self, now: Duration) -> bool {
+        let expected = self.session(|session| session.timeouts.expected(RequestKind::Read));
+        expected < LEADER_WAIT || now.saturating_add(expected) < self.deadline
     }
 
     /// Counts a fallback, and tells the host when reads stop or resume reaching the leader.

@@ -71,6 +71,8 @@ pub(crate) struct RetriedRequest {
     /// The time limits of the last attempt, and how far timeouts have raised them.
     pub(super) limits: Limits,
     pub(super) growth: Growth,
+    /// Whether the last attempt failed as it would on a slow link.
+    pub(super) may_be_slow: bool,
     /// The time limit of an attempt, if the operation chooses it.
     pub attempt_limit: Option<Duration>,
     /// The cluster index that the last attempt required.
@@ -117,6 +119,7 @@ impl RetriedRequest {
             sent: Duration::ZERO,
             limits: Limits::default(),
             growth: Growth::default(),
+            may_be_slow: false,
             attempt_limit: None,
             required_index: None,
             is_current: false,
@@ -304,6 +307,10 @@ impl RetriedRequest {
             headers.retain(|known: &Header| known.name() != header.name());
             headers.push(header.clone());
         }
+        // A single address may be a load balancer, so use a new connection for the next attempt. On a slow link,
+        // keep it for the next request instead.
+        let seeks_other_node =
+            session.nodes.len() == 1 && (self.cause.is_some() || self.met_outage) && !self.may_be_slow;
         let mut request = Request {
             method: self.spec.method,
             node: origin.clone(),
@@ -311,8 +318,7 @@ impl RetriedRequest {
             headers,
             body: self.spec.body.clone(),
             transfer: self.spec.transfer.clone(),
-            // A single address may be a load balancer, so use a new connection for the next attempt.
-            closes: self.spec.closes || (session.nodes.len() == 1 && (self.cause.is_some() || self.met_outage)),
+            closes: self.spec.closes || seeks_other_node,
             is_change: self.spec.replay != Replay::Harmless,
             connect_timeout: Duration::ZERO,
         };

@@ -20,6 +20,7 @@ impl RetriedRequest {
         let has_other_nodes = session.nodes.len() > 1 && self.reflects_health();
         let first = match (self.attempt_limit, until_fallback) {
             (Some(limit), _) => FirstLimit::Given(limit),
+            _ if self.routing.takes_one_attempt && self.attempts == 1 && self.spec.is_ordinary() => FirstLimit::Whole,
             (None, Some(limit)) => FirstLimit::UntilFallback(limit),
             (None, None) if has_other_nodes && self.spec.may_time_out_early() => FirstLimit::Short,
             (None, None) => FirstLimit::Ordinary,
@@ -34,6 +35,7 @@ impl RetriedRequest {
 
     /// Records that the last attempt got a response, even an error.
     pub(super) fn note_response(&mut self, session: &mut Session, now: Duration) {
+        self.may_be_slow = false;
         let elapsed = self.elapsed(now);
         if self.node.is_some_and(|node| !session.nodes.is_connected(node)) && self.spec.is_ordinary() {
             session.timeouts.connected(elapsed);
@@ -50,6 +52,12 @@ impl RetriedRequest {
         {
             session.nodes.distrust_connections(node, self.sent, now);
         }
+        self.may_be_slow = false;
+        let has_timed_out = failure.kind() == FailureKind::Timeout && !self.routing.may_fall_back();
+        let is_only_attempt = self.routing.takes_one_attempt && self.attempts == 1;
+        if (has_timed_out || expired == Some(Expired::Connect)) && self.reflects_health() && !is_only_attempt {
+            session.timeouts.note_silence();
+        }
         if expired == Some(Expired::Connect) {
             failure.advice.get_or_insert(SLOW_CONNECTION_ADVICE);
         }
@@ -59,9 +67,11 @@ impl RetriedRequest {
             session.timeouts.last_expiry = Some(now);
             let nodes = if self.only.is_some() { 1 } else { session.nodes.len() };
             let has_grown = self.growth.record(expired, self.limits, nodes);
-            if self.is_probe {
-                session.timeouts.probe_expired(expired, self.limits, nodes);
+            // Many first attempts expire together at one node that hangs, which says nothing about the others.
+            if self.is_probe || (has_grown && self.reflects_health() && !self.routing.may_fall_back()) {
+                session.timeouts.share_expiry(expired, self.limits, nodes);
             }
+            self.may_be_slow = has_grown && (expired == Expired::Connect || self.limits.attempt >= ATTEMPT_TIMEOUT);
             if has_grown && expired == Expired::Connect {
                 // No node connects quickly, so the time until now doesn't count against the leader.
                 self.routing.start_over();

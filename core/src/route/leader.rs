@@ -112,7 +112,7 @@ impl Leader {
     /// Returns what the host must be told after a read, if anything.
     pub fn notice(&mut self, served_by: ServedBy) -> Option<Notice<'static>> {
         let is_unavailable =
-            self.gave_up.is_some() && (served_by == ServedBy::Fallback || self.is_reported_unavailable);
+            served_by == ServedBy::Fallback || (self.gave_up.is_some() && self.is_reported_unavailable);
         match (replace(&mut self.is_reported_unavailable, is_unavailable), is_unavailable) {
             (false, true) => Some(Notice::LeaderUnavailable),
             (true, false) => Some(Notice::LeaderAvailable),

@@ -40,6 +40,8 @@ pub(crate) struct Routing {
     until: Option<Duration>,
     /// Whether the deadline left too little time before `until` to tell whether the leader responds.
     is_inconclusive: bool,
+    /// Whether the first attempt gets all of the read's time.
+    pub takes_one_attempt: bool,
     /// The number of attempts that found no leader.
     misses: u8,
     /// Whether the last attempt required the unreachable index.
@@ -75,7 +77,9 @@ impl Routing {
 
     /// Like [`Self::new`], but also applies the setting `consistency` to a read with this `timeout`.
     pub fn of_read(route: Route, session: &mut Session, now: Duration, timeout: Duration) -> Self {
-        let (routing, leader) = (Self::new(route), session.leader.consistency == Consistency::Leader);
+        let takes_one_attempt = route == Route::Read && session.timeouts.takes_one_attempt(timeout);
+        let routing = Self { takes_one_attempt, ..Self::new(route) };
+        let leader = session.leader.consistency == Consistency::Leader;
         if route != Route::Read || !leader || !session.rules.is_active(Rule::ReadsGoToLeader) {
             routing
         } else if session.leader.admits_read(now) {

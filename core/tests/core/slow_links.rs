@@ -256,8 +256,8 @@ fn unfinished_snapshot_names_the_timeout() {
 }
 
 #[test]
-fn cloudflare_statuses_for_a_dead_origin_are_an_outage() {
-    for status in 520..=530 {
+fn gateway_timeouts_and_dead_origins_are_an_outage() {
+    for status in (520..=530).chain([408]) {
         let dead = move || raw(status, "text/html", b"<html>".to_vec());
         let (world, client) = World::new(move |seen| if seen.at < SECOND { dead() } else { secret(1) }).and_client(1);
         world.run(client.read(URI)).unwrap();
@@ -351,4 +351,35 @@ fn request_that_the_platform_refuses_keeps_the_cached_value() {
         world.pass(2);
         assert_eq!((timed_read(&world, &client).0, notices(&world, "STALE_VALUES")), (1, 1));
     }
+}
+
+#[test]
+fn second_read_succeeds_if_the_timeout_allows_only_one_attempt() {
+    for (nodes, timeout, milliseconds) in [(1, 10, 6000), (3, 10, 6000), (1, 5, 2500), (3, 5, 2500), (3, 2, 1500)] {
+        let world = World::slow(move |seen| {
+            (MILLISECOND * if seen.at < SECOND { 1 } else { milliseconds }, at_index(secret(1), "c", 7))
+        });
+        let client = world.client(World::settings(nodes).deadline(timeout * SECOND));
+        world.run(client.read(URI)).unwrap();
+        let succeeds = |_| {
+            world.pass(5);
+            world.run(client.read(URI)).is_ok()
+        };
+        assert_eq!(Vec::from_iter((0..5).map(succeeds))[1..], [true; 4], "{nodes} {timeout} {milliseconds}");
+    }
+}
+
+#[test]
+fn connection_of_a_slow_retry_stays_open() {
+    let (world, client) = World::slow(|_| (6 * SECOND, secret(1))).and_client(1);
+    world.run(client.read(URI)).unwrap();
+    assert_eq!(Vec::from_iter(world.seen().iter().map(|seen| seen.closes)), [false, false]);
+}
+
+#[test]
+fn first_read_without_time_for_the_leader_returns_early_and_warns() {
+    let world = World::slow(|_| (4 * SECOND, at_index(secret(1), "c", 7)));
+    let client = world.client(World::settings(1).deadline(7 * SECOND));
+    assert_eq!((timed_read(&world, &client).1, notices(&world, "LEADER_UNAVAILABLE")), (4 * SECOND, 1));
+    assert_eq!((timed_read(&world, &client).1, notices(&world, "LEADER_AVAILABLE")), (4 * SECOND, 1));
 }

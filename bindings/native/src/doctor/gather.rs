@@ -174,7 +174,11 @@ impl Collector<'_> {
             self.facts.left_out.push(format!("{} of {all} {what}", all - responses.len()));
         }
         // Ignore missing items: tokens and secret IDs may expire between the list and the lookup.
-        let is_gone = |error: &Error| matches!(error.code(), Code::NotFound | Code::RequestRejected);
+        let is_gone = |error: &Error| {
+            // OpenBao reports an unknown token accessor with 403.
+            matches!(error.code(), Code::NotFound | Code::RequestRejected)
+                || error.server_messages().expose().to_string().contains("invalid accessor")
+        };
         if let Some(Err(error)) = responses.iter().find(|it| it.as_ref().is_err_and(|error| !is_gone(error))) {
             self.failed(what, permission, error);
         }
