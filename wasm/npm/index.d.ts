@@ -64,7 +64,7 @@ export interface Options extends SharedOptions, LoginFunctions {
 }
 
 /** The options of `Client.viaSecretsApi`. */
-export interface SecretsApiOptions extends Pick<Options, "timeout" | "maxConcurrent" | "allowedMounts" | "acceptLegacy" | "fetch" | "transport"> {
+export interface SecretsApiOptions extends Pick<Options, "headers" | "timeout" | "maxConcurrent" | "allowedMounts" | "acceptLegacy" | "fetch" | "transport"> {
   /**
    * The key that the access tokens are bound to (DPoP, RFC 9449), for P-256. The client signs a proof for each request with it.
    * Make the pair with `extractable: false`, so that no script can copy the private key.

@@ -143,6 +143,7 @@ class SecretsApiSettings(TypedDict, total=False):
     """The settings that apply to `via_secrets_api`."""
 
     provider: str | None
+    headers: Mapping[str, str] | None
     tls_server_name: str | None
     proxy: str | None
     ca_pem: str | None
