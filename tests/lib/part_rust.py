@@ -157,7 +157,9 @@ def simulation(part: Part) -> None:
     part.check("simulation", [*command, "1000"], expect=says("1000 seeds, 0 violations"), env=env, timeout=2 * built.LIMIT)
     part.check("kept credentials", [*command, "3000", "--leases"], expect=says("3000 seeds, 0 violations"), env=env)
     part.check("slow links", [*command, "1000", "--slow"], expect=says("1000 seeds, 0 violations"), env=env)
-    part.check("every rule that is left out is noticed", [*command, "3000", "--variants", "--first-seed", "1"], env=env)
+    # Each rule stops at the first seed that notices it. Only about one in 8,000 notices `carried-keys-are-confirmed`.
+    variants = [*command, "30000", "--variants", "--first-seed", "1"]
+    part.check("every rule that is left out is noticed", variants, env=env, timeout=built.LIMIT)
 
 
 def broken_rules(part: Part) -> None:
