@@ -427,6 +427,9 @@ impl CallRun {
                 step
             }
             Progress::Done(result) => {
+                if self.request.has_expired && self.request.met_silence {
+                    session.timeouts.note_silence();
+                }
                 let is_authenticated = self.generation.is_some() && !self.request.spec.is_node_status;
                 session.tokens.failure.take_if(|_| is_authenticated && result.is_ok());
                 session.tokens.was_accepted |=

@@ -85,6 +85,11 @@ pub(crate) struct Growth {
 }
 
 impl Growth {
+    /// Returns `true` if the connect limit has grown since the last response.
+    pub fn is_connecting_slowly(&self) -> bool {
+        !self.connect.is_zero()
+    }
+
     /// Records that one of `limits` has expired, for a client with `nodes` addresses. Returns `true` if it grows.
     pub fn record(&mut self, expired: Expired, limits: Limits, nodes: usize) -> bool {
         match expired {
@@ -177,12 +182,15 @@ pub(crate) struct Timeouts {
     others: Latency,
     /// How long the last request that is known to have opened a connection took.
     new_connection: Duration,
+    /// Whether such a request has ever outlasted the first connect limit. A faster one doesn't disprove that, because
+    /// some hosts can't close their idle connections.
+    pub has_connected_slowly: bool,
     /// The grown connect limit with which a request last succeeded.
     slow_connect: Duration,
     /// The growth since the last response. In an outage each probe may come from another call, whose own limits would
     /// never grow.
     shared: Growth,
-    /// Whether an attempt that any node could have served has timed out since the last response.
+    /// Whether a read has reached its deadline in silence since the last response.
     is_silent: bool,
     /// When a limit last expired.
     pub last_expiry: Option<Duration>,
@@ -288,6 +296,7 @@ impl Timeouts {
     /// Records that a request took `time` on a new connection.
     pub fn connected(&mut self, time: Duration) {
         self.new_connection = time;
+        self.has_connected_slowly |= time >= CONNECT_TIMEOUT;
     }
 
     /// Records that a node took `time` to serve `spec`.
@@ -312,7 +321,7 @@ impl Timeouts {
         self.shared.record(expired, limits, nodes);
     }
 
-    /// Records a timeout that a silent leader doesn't explain.
+    /// Records that a read has reached its deadline without a response from any node.
     pub fn note_silence(&mut self) {
         self.is_silent = true;
     }

@@ -142,7 +142,7 @@ notices! {
         hint: &'a str,
     },
     /// The cache has begun to serve expired values, as `stale_if_error` allows. It is reported again only after a
-    /// secret was read from the server.
+    /// secret was read from the server, and at most once a minute.
     ///
     /// Fix the cause that the message names before `stale_if_error` runs out.
     StaleValues = "STALE_VALUES" {

@@ -155,9 +155,11 @@ impl<H: Host> Client<H> {
     /// Counts a hit, and warns if it begins a series of stale values.
     fn record_hit(&self, hit: &Hit) {
         count_cache_hit(hit.is_stale);
-        if hit.is_stale
-            && let Some(code) = self.shared.with(|session| session.cache.report_stale())
-        {
+        if !hit.is_stale {
+            return;
+        }
+        let now = self.host.now().monotonic;
+        if let Some(code) = self.shared.with(|session| session.cache.report_stale(now)) {
             self.host.notice(&Notice::StaleValues { code });
         }
     }

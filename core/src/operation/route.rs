@@ -43,25 +43,21 @@ impl<H: Host> Operation<'_, H> {
         partition: Option<Partition>,
     ) -> Result<CallResponse> {
         self.enter().await?;
-        let now = self.now();
-        let mut routing = self.session(|session| Routing::of_read(route, session, now, self.client.timeout));
+        let began = self.now();
+        let mut routing = self.session(|session| Routing::of_read(route, session, began, self.client.timeout));
         routing.partition = partition;
         // The boxes keep the rare paths from enlarging the future of every read.
         if routing.wants_leader && self.client.settings.nodes().len() > 1 {
-            routing.leader = Box::pin(self.find_listed_leader(SearchReason::BeforeRead, now)).await;
-            routing.patience = routing.patience.map(|it| it.saturating_sub(self.now().saturating_sub(now)));
+            routing.leader = Box::pin(self.find_listed_leader(SearchReason::BeforeRead, began)).await;
+            routing.patience = routing.patience.map(|it| it.saturating_sub(self.now().saturating_sub(began)));
         }
         let (mut response, mut run) =
-            self.send_request(spec.clone(), routing).await.inspect_err(|_| self.report(ServedBy::Unknown))?;
+            self.send_request(spec.clone(), routing).await.inspect_err(|_| self.report(ServedBy::Unknown, began))?;
         routing.served_by = run.served_by;
         loop {
             let now = self.now();
             match self.session(|session| routing.review(session, now, spec, &response)) {
                 Review::Accept => break,
-                Review::Search | Review::Repeat if route == Route::Read && !self.has_time_to_read(now) => {
-                    routing.served_by = ServedBy::Fallback;
-                    break;
-                }
                 Review::Survey => match Box::pin(self.survey()).await {
                     // A rate limit is no reason to accept a standby's response. A change confirms it anyway.
                     Err(error) if route == Route::Read => return Err(error),
@@ -85,22 +81,18 @@ impl<H: Host> Operation<'_, H> {
             }
         }
         run.served_by = routing.served_by;
-        self.report(run.served_by);
+        self.report(run.served_by, began);
         Ok((response, run))
     }
 
-    /// Returns `false` if the link is so slow that another request wouldn't finish before the deadline.
-    fn has_time_to_read(&self, now: Duration) -> bool {
-        let expected = self.session(|session| session.timeouts.expected(RequestKind::Read));
-        expected < LEADER_WAIT || now.saturating_add(expected) < self.deadline
-    }
-
     /// Counts a fallback, and tells the host when reads stop or resume reaching the leader.
-    fn report(&self, served_by: ServedBy) {
+    fn report(&self, served_by: ServedBy, began: Duration) {
         if served_by == ServedBy::Fallback {
             count_fallback_read();
         }
-        if let Some(notice) = self.session(|session| session.leader.notice(served_by)) {
+        // Only a fallback needs the time, and reading the clock is slow in some hosts.
+        let now = if served_by == ServedBy::Fallback { self.now() } else { began };
+        if let Some(notice) = self.session(|session| session.leader.notice(served_by, began, now)) {
             self.client.host.notice(&notice);
         }
     }

@@ -73,6 +73,8 @@ pub(crate) struct RetriedRequest {
     pub(super) growth: Growth,
     /// Whether the last attempt failed as it would on a slow link.
     pub(super) may_be_slow: bool,
+    /// Whether an attempt that any node could have served has timed out, and none got a response since.
+    pub(super) met_silence: bool,
     /// The time limit of an attempt, if the operation chooses it.
     pub attempt_limit: Option<Duration>,
     /// The cluster index that the last attempt required.
@@ -120,6 +122,7 @@ impl RetriedRequest {
             limits: Limits::default(),
             growth: Growth::default(),
             may_be_slow: false,
+            met_silence: false,
             attempt_limit: None,
             required_index: None,
             is_current: false,
@@ -457,7 +460,7 @@ impl RetriedRequest {
         Progress::Done(Ok(ServerResponse { response, error_response, in_doubt: self.in_doubt }))
     }
 
-    fn needs(&self, session: &Session) -> Needs {
+    pub(super) fn needs(&self, session: &Session) -> Needs {
         self.routing.needs(session, &self.spec)
     }
 

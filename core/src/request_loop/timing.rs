@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::retry::{Progress, RetriedRequest};
 use super::verdict;
+use crate::call::Needs;
 use crate::http::{Failure, FailureKind};
 use crate::session::Session;
 use crate::timeouts::{ATTEMPT_TIMEOUT, Expired, FirstLimit, Limits, RequestKind};
@@ -36,8 +37,10 @@ impl RetriedRequest {
     /// Records that the last attempt got a response, even an error.
     pub(super) fn note_response(&mut self, session: &mut Session, now: Duration) {
         self.may_be_slow = false;
+        self.met_silence = false;
         let elapsed = self.elapsed(now);
-        if self.node.is_some_and(|node| !session.nodes.is_connected(node)) && self.spec.is_ordinary() {
+        let was_connected = self.node.is_none_or(|node| session.nodes.is_connected(node));
+        if (!was_connected || self.growth.is_connecting_slowly()) && self.spec.is_ordinary() {
             session.timeouts.connected(elapsed);
         }
         session.nodes.responded(self.node);
@@ -53,11 +56,12 @@ impl RetriedRequest {
             session.nodes.distrust_connections(node, self.sent, now);
         }
         self.may_be_slow = false;
-        let has_timed_out = failure.kind() == FailureKind::Timeout && !self.routing.may_fall_back();
-        let is_only_attempt = self.routing.takes_one_attempt && self.attempts == 1;
-        if (has_timed_out || expired == Some(Expired::Connect)) && self.reflects_health() && !is_only_attempt {
-            session.timeouts.note_silence();
-        }
+        // A silent leader explains the timeout of any request that needs it.
+        let any_node_could_serve = self.reflects_health() && self.needs(session) == Needs::AnyNode;
+        let is_unexplained = failure.kind() == FailureKind::Timeout && !self.routing.may_fall_back();
+        let was_only_attempt = self.routing.takes_one_attempt && self.attempts == 1;
+        self.met_silence |=
+            any_node_could_serve && !was_only_attempt && (is_unexplained || expired == Some(Expired::Connect));
         if expired == Some(Expired::Connect) {
             failure.advice.get_or_insert(SLOW_CONNECTION_ADVICE);
         }
@@ -68,7 +72,7 @@ impl RetriedRequest {
             let nodes = if self.only.is_some() { 1 } else { session.nodes.len() };
             let has_grown = self.growth.record(expired, self.limits, nodes);
             // Many first attempts expire together at one node that hangs, which says nothing about the others.
-            if self.is_probe || (has_grown && self.reflects_health() && !self.routing.may_fall_back()) {
+            if self.is_probe || (has_grown && any_node_could_serve && !self.routing.may_fall_back()) {
                 session.timeouts.share_expiry(expired, self.limits, nodes);
             }
             self.may_be_slow = has_grown && (expired == Expired::Connect || self.limits.attempt >= ATTEMPT_TIMEOUT);
@@ -87,7 +91,8 @@ impl RetriedRequest {
             .in_order()
             .into_iter()
             .any(|node| Some(node) != self.node && session.nodes.is_connected(node));
-        !is_other_connected || session.timeouts.allowance_to_connect() >= ATTEMPT_TIMEOUT
+        let timeouts = &session.timeouts;
+        !is_other_connected || timeouts.has_connected_slowly || timeouts.allowance_to_connect() >= ATTEMPT_TIMEOUT
     }
 
     /// Returns the limit that caused a failure. The deadline isn't one of them.

@@ -50,7 +50,8 @@ pub(crate) struct Leader {
     gave_up: Option<Duration>,
     /// Whether a read has tried the leader since `gave_up`.
     was_retried: bool,
-    is_reported_unavailable: bool,
+    /// When the host was told that the leader is unavailable, unless it was told of its return since.
+    reported_unavailable: Option<Duration>,
     /// Whether a read missed the leader although it is available, and whether the host was told.
     pub(super) was_missed: bool,
     is_reported_missed: bool,
@@ -71,7 +72,7 @@ impl Leader {
             last_response: Duration::ZERO,
             gave_up: None,
             was_retried: false,
-            is_reported_unavailable: false,
+            reported_unavailable: None,
             was_missed: false,
             is_reported_missed: false,
             unwraps_in_body: false,
@@ -109,13 +110,19 @@ impl Leader {
         (self.gave_up, self.last_response) = (None, now);
     }
 
-    /// Returns what the host must be told after a read, if anything.
-    pub fn notice(&mut self, served_by: ServedBy) -> Option<Notice<'static>> {
-        let is_unavailable =
-            served_by == ServedBy::Fallback || (self.gave_up.is_some() && self.is_reported_unavailable);
-        match (replace(&mut self.is_reported_unavailable, is_unavailable), is_unavailable) {
-            (false, true) => Some(Notice::LeaderUnavailable),
-            (true, false) => Some(Notice::LeaderAvailable),
+    /// Returns what the host must be told after a read that ran from `began` until `now`, if anything.
+    pub fn notice(&mut self, served_by: ServedBy, began: Duration, now: Duration) -> Option<Notice<'static>> {
+        let has_responded_since = |time| self.gave_up.is_none() && self.last_response > time;
+        match self.reported_unavailable {
+            // A read that was diverted before the leader returned must not report it as unavailable again.
+            None if served_by == ServedBy::Fallback && !has_responded_since(began) => {
+                self.reported_unavailable = Some(now);
+                Some(Notice::LeaderUnavailable)
+            }
+            Some(time) if has_responded_since(time) => {
+                self.reported_unavailable = None;
+                Some(Notice::LeaderAvailable)
+            }
             _ => (self.was_missed && !replace(&mut self.is_reported_missed, true)).then_some(Notice::LeaderBypassed),
         }
     }

@@ -31,6 +31,9 @@ use store::{Entry, Key, Record, Store};
 /// How long to wait before refreshing an entry again after a failed read.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
+/// The least time between two warnings of stale values. One secret may keep failing while others are refreshed.
+const STALE_REPORT_INTERVAL: Duration = Duration::from_secs(60);
+
 /// Identifies the shared read that an operation performs, if any.
 pub(crate) type ReadId = Option<Waiter<Arc<CachedSecret>>>;
 
@@ -117,6 +120,7 @@ pub(crate) struct Cache {
     last_failure: Option<Code>,
     /// Whether the host was told of stale values since the last successful read.
     is_reported_stale: bool,
+    next_stale_report: Duration,
 }
 
 impl Cache {
@@ -201,9 +205,13 @@ impl Cache {
     }
 
     /// Records that a stale value is served. Returns the cause if it is the first since a read succeeded.
-    pub fn report_stale(&mut self) -> Option<Code> {
-        let was_reported = std::mem::replace(&mut self.is_reported_stale, true);
-        self.last_failure.filter(|_| !was_reported)
+    pub fn report_stale(&mut self, now: Duration) -> Option<Code> {
+        if self.is_reported_stale || now < self.next_stale_report {
+            return None;
+        }
+        self.is_reported_stale = true;
+        self.next_stale_report = now.saturating_add(STALE_REPORT_INTERVAL);
+        self.last_failure
     }
 
     /// Completes a read that started at `fetched`, and caches its result unless it is outdated, too large, expired or

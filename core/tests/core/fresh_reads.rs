@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
-mod cluster;
+pub mod cluster;
 mod counters;
 mod failover;
 mod warnings;

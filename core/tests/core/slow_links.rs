@@ -12,6 +12,7 @@ use baokit_core::{Client, Code, Host, ReadOptions, SecretValue};
 use baokit_devserver::model::Model;
 use serde_json::json as value;
 
+use crate::fresh_reads::cluster::is_forwarded;
 use crate::scenario::{
     CANARY_TOKEN, Reply, SECOND, World, at_index, errors, json, logged_in, modelled, raw, secret, written,
 };
@@ -377,9 +378,23 @@ fn connection_of_a_slow_retry_stays_open() {
 }
 
 #[test]
-fn first_read_without_time_for_the_leader_returns_early_and_warns() {
+fn first_read_without_time_for_the_leader_falls_back_and_warns() {
     let world = World::slow(|_| (4 * SECOND, at_index(secret(1), "c", 7)));
     let client = world.client(World::settings(1).deadline(7 * SECOND));
-    assert_eq!((timed_read(&world, &client).1, notices(&world, "LEADER_UNAVAILABLE")), (4 * SECOND, 1));
+    assert_eq!((timed_read(&world, &client).1, notices(&world, "LEADER_UNAVAILABLE")), (7 * SECOND, 1));
     assert_eq!((timed_read(&world, &client).1, notices(&world, "LEADER_AVAILABLE")), (4 * SECOND, 1));
+}
+
+#[test]
+fn write_that_times_out_does_not_cost_the_next_read_its_fallback() {
+    let world = World::new(|seen| {
+        let needs_leader = seen.method != Method::Get || is_forwarded(seen);
+        if seen.at > SECOND && needs_leader { Reply::Never } else { at_index(secret(1), "c", 7) }
+    });
+    let client = world.client(World::settings(1).deadline(10 * SECOND));
+    world.run(client.read(URI)).unwrap();
+    world.pass(2);
+    world.run(client.kv2_write("secret", "app", &SecretValue::from(value!({"a": "1"})), Some(1))).unwrap_err();
+    assert!(timed_read(&world, &client).1 < 5 * SECOND);
+    assert_eq!((notices(&world, "LEADER_UNAVAILABLE"), notices(&world, "LEADER_AVAILABLE")), (1, 0));
 }

@@ -145,7 +145,9 @@ impl Application {
             world.violate(Invariant::SlowToAdapt, format!("the server executed {logins} logins"));
         }
         let uris: Vec<_> = (0..SECRETS).map(uri).collect();
-        let results = client.read_many(&uris).await;
+        // Without an index, reads also wait for queries of the leader's role, and those may need new connections too.
+        let queries_role = reads_at_leader && world.profile.era != Era::Indexed;
+        let results = client.timeout(Duration::from_secs(if queries_role { 60 } else { 30 })).read_many(&uris).await;
         self.require("read_many", results.and_then(|results| results.into_iter().collect::<Result<Vec<_>>>()));
     }
 
