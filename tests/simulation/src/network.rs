@@ -402,7 +402,12 @@ async fn deliver(
                 let length = world.draw(|random| random.index(response.body.len().saturating_sub(2)));
                 response.body.truncate(length);
                 world.trace(|| format!("FAULT a response is truncated to {length} bytes"));
-                world.record(send, |sent| sent.ending = Ending::Failed);
+                world.record(send, |sent| {
+                    // A client that has stopped waiting saw only silence.
+                    if sent.ended.is_none() {
+                        sent.ending = Ending::Failed;
+                    }
+                });
                 Ok(response)
             }
         }

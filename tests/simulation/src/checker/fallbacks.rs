@@ -4,9 +4,9 @@
 //! |---|---|
 //! | one address | 8 attempts that were silent or found no leader |
 //! | list of nodes | 2 failed attempts, or a timeout at the node that reported being the leader |
-//! | list of nodes, no index | a search that found no leader |
 //! | any | failing for 4 s (1 s with a list), or for half of its remaining time |
-//! | any, before its first index | any failed request; this starts no fallback period |
+//! | list of nodes, no index | a search that found no leader |
+//! | any, before its first index | any failed request, or such a search; this starts no fallback period |
 //! | any, during a fallback period | one failed attempt |
 //!
 //! Giving up starts a fallback period, in which other reads may go straight to standbys. It lasts 3 s, or until the
@@ -106,10 +106,18 @@ impl<'a> Reader<'a> {
     pub(super) fn may_use_standby(&self, op: &Operation) -> bool {
         let end = op.end.unwrap_or(Duration::MAX);
         let own = || self.before(end).filter(|(_, of)| std::ptr::eq(*of, op)).map(|(sent, _)| *sent);
+        let has_failed = own().any(|sent| sent.ending == Ending::Unreachable || self.is_failure(sent, end));
         let lacks_way = !self.before(op.start).any(|(sent, _)| sent.is_forwarded)
             && own().filter(|sent| sent.reads_secret()).last().is_some_and(|first| !first.is_forwarded)
-            && own().any(|sent| sent.ending == Ending::Unreachable || self.is_failure(sent, end));
+            && (has_failed || self.found_only_followers(op.start.saturating_sub(SEARCH_VALIDITY), end));
         lacks_way || self.is_in_period(op.start, end)
+    }
+
+    /// Returns `true` if every listed node reported between `since` and `at` that it isn't the leader.
+    fn found_only_followers(&self, since: Duration, at: Duration) -> bool {
+        let reports = self.before(at).filter(|(sent, _)| sent.at < at && sent.ended.is_none_or(|ended| ended >= since));
+        let followers = reports.filter(|(sent, _)| sent.ending == Ending::Follows).map(|(sent, _)| sent.node);
+        self.has_list && followers.collect::<BTreeSet<_>>().len() == self.nodes
     }
 
     fn patience(&self) -> Duration {
@@ -174,13 +182,11 @@ impl<'a> Reader<'a> {
         let attempts =
             self.before(at).filter(|(sent, _)| sent.at < at && sent.ended.is_none_or(|ended| ended >= since));
         let misses: Vec<_> = attempts
-            .clone()
             .filter(|(sent, of)| self.is_failure(sent, at) && (sent.is_status() || self.seeks_leader(sent, of)))
             .map(|(sent, _)| *sent)
             .collect();
         if is_search_needed {
-            let followers = attempts.filter(|(sent, _)| sent.ending == Ending::Follows).map(|(sent, _)| sent.node);
-            return !misses.is_empty() || followers.collect::<BTreeSet<_>>().len() == self.nodes;
+            return !misses.is_empty() || self.found_only_followers(since, at);
         }
         let is_enough = if self.has_list {
             let is_silent_leader = |sent: &&Sent| {
