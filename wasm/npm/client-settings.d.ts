@@ -145,7 +145,7 @@ export interface Variables {
   OPENBAO_NAMESPACE?: Variable | undefined;
   /** With `leader`, a read sees the completed changes of all clients. With `session`, standbys serve reads, which see at least what this client has changed or seen. See reads (docs/reads.md). A web page of another origin uses `session`. */
   OPENBAO_CONSISTENCY?: Variable | undefined;
-  /** Headers for a gateway in front of the nodes, such as Cloudflare Access. They are treated as credentials, and sent only to the configured addresses. As text, it is a JSON object of up to 32 strings. Headers that baokit sets, such as `X-Vault-…`, are rejected. */
+  /** Headers for a gateway in front of the nodes, such as Cloudflare Access. They are treated as credentials, and sent only to the configured addresses. As text, it is a JSON object of up to 32 strings. Headers that baokit sets, such as `X-Vault-…`, `Host` and `User-Agent`, are rejected. */
   OPENBAO_HEADERS?: Variable | undefined;
   /** The name to expect in the nodes' certificates. */
   OPENBAO_TLS_SERVER_NAME?: Variable | undefined;
