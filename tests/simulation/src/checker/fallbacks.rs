@@ -199,8 +199,11 @@ impl<'a> Reader<'a> {
             counted.count() >= MISSES_AT_ONE_ADDRESS
         };
         let deadline = began.saturating_add(self.timeout);
+        // The search for a listed leader uses up the same time.
+        let own = self.before(at).take_while(|(sent, _)| sent.at >= began).filter(|(_, of)| std::ptr::eq(*of, op));
+        let search = own.filter(|(sent, _)| self.has_list && sent.is_status()).last().map(|(sent, _)| sent.at);
         let has_waited = |miss: &&Sent| {
-            let first = miss.at.max(began);
+            let first = miss.at.max(began).min(search.unwrap_or(Duration::MAX));
             let patience = self.patience().min(deadline.saturating_sub(first) / 2);
             at.saturating_sub(first).saturating_add(SLACK) >= patience.saturating_add(self.exempt_time(op, first, at))
         };
