@@ -55,6 +55,22 @@ fn failed_resume_does_not_rule_out_the_write_of_the_interrupted_call() {
 }
 
 #[test]
+fn resume_that_runs_out_of_time_keeps_the_external_change() {
+    let (bao, database, client) = Bao::with_database();
+    let rotation = client.rotation();
+    database.fails(&["test", "undo"]);
+    bao.run(client.rotate_applied(PASSWORD, &rotation, &database)).unwrap_err();
+    database.fails(&[]);
+    database.takes(31 * SECOND);
+    let resumed = client.resume_rotation(rotation.operation_id());
+    assert_eq!(code(bao.run(client.rotate_applied(PASSWORD, &resumed, &database))), Code::DeadlineExceeded);
+    assert_eq!((database.log().last(), bao.has_stage(), bao.phase().as_deref()), (Some(&"test"), true, Some("begun")));
+    database.takes(SECOND);
+    bao.run(client.rotate_applied(PASSWORD, &resumed, &database)).unwrap();
+    assert_eq!((bao.version(), database.password()), (2, bao.password()));
+}
+
+#[test]
 fn denied_write_undoes_external_change_and_abandons_rotation() {
     let (bao, database, _) = Bao::with_database();
     let policy = r#"path "secret/data/app" { capabilities = ["read"] }

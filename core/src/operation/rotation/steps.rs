@@ -92,6 +92,8 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
                 Writer::Another(error) | Writer::Unknown(error) => self.undo(&record, old, &data, error).await,
                 Writer::Unclear(error) => Outcome::Unfinished(error),
             },
+            // The interrupted call's write may still arrive, and this outage may keep an undo from being recorded.
+            Err(error) if !is_new && !is_final_refusal(&error) => Outcome::Unfinished(error),
             // The value wasn't written, so the external system must not keep it.
             Err(error) if self.outside.is_some() => self.undo(&record, old, &data, error).await,
             Err(error) if is_final_refusal(&error) => Outcome::Abandoned(error),
