@@ -6,7 +6,7 @@
 use crate::rotation::bao;
 use crate::scenario;
 
-use bao::{Bao, LEASE, PASSWORD, code, is_write};
+use bao::{Action, Bao, LEASE, PASSWORD, code, is_end, is_write};
 use baokit_core::Code;
 use scenario::SECOND;
 
@@ -66,6 +66,27 @@ fn resume_that_runs_out_of_time_keeps_the_external_change() {
     assert_eq!(code(bao.run(client.rotate_applied(PASSWORD, &resumed, &database))), Code::DeadlineExceeded);
     assert_eq!((database.log().last(), bao.has_stage(), bao.phase().as_deref()), (Some(&"test"), true, Some("begun")));
     database.takes(SECOND);
+    bao.run(client.rotate_applied(PASSWORD, &resumed, &database)).unwrap();
+    assert_eq!((bao.version(), database.password()), (2, bao.password()));
+}
+
+#[test]
+fn resume_applies_again_if_a_delayed_write_followed_an_unrecorded_undo() {
+    let (bao, database, client) = Bao::with_database();
+    let rotation = client.rotation();
+    let resumed = client.resume_rotation(rotation.operation_id());
+    bao.kill_at(is_write, client.rotate_applied(PASSWORD, &rotation, &database));
+
+    database.fails(&["test"]);
+    bao.intercept(|seen| if is_end(seen) { Action::RejectAsMismatch } else { Action::Respond });
+    assert_eq!(code(bao.run(client.rotate_applied(PASSWORD, &resumed, &database))), Code::RotationFailed);
+    bao.intercept(|_| Action::Respond);
+    bao.execute_hung();
+    assert_eq!((bao.version(), bao.phase().as_deref(), database.password().as_str()), (2, Some("begun"), "old"));
+
+    database.fails(&["apply"]);
+    assert_eq!(code(bao.run(client.rotate_applied(PASSWORD, &resumed, &database))), Code::RotationFailed);
+    database.fails(&[]);
     bao.run(client.rotate_applied(PASSWORD, &resumed, &database)).unwrap();
     assert_eq!((bao.version(), database.password()), (2, bao.password()));
 }

@@ -3,6 +3,8 @@
 //! If the version after the base already exists, it belongs to this rotation if its value matches the caller's value,
 //! the staged value, or a mark in the record.
 
+use serde_json::Value;
+
 use super::apply::{Apply, ApplyError};
 use super::protocol::{Intent, Protocol};
 use super::record::{Phase, Record};
@@ -25,7 +27,10 @@ pub(super) enum Outcome {
 
 /// The writer of the version after the base.
 enum Writer {
-    ThisRotation,
+    /// This rotation, and another process has recorded that it is finished.
+    Finished,
+    /// This rotation. The secret is that version.
+    ThisRotation(Secret),
     Another(Error),
     /// The writer can't be identified, and retrying is unlikely to help.
     Unknown(Error),
@@ -87,7 +92,7 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
             Ok(_) => Outcome::Written,
             Err(error) if error.code() == Code::Indeterminate => Outcome::Unfinished(error),
             Err(error) if error.code() == Code::CasConflict => match self.writer_of_next(&record, Some(&value)).await {
-                Writer::ThisRotation => Outcome::Written,
+                Writer::Finished | Writer::ThisRotation(_) => Outcome::Written,
                 // This call's write was definitely rejected, regardless of who wrote the other version.
                 Writer::Another(error) | Writer::Unknown(error) => self.undo(&record, old, &data, error).await,
                 Writer::Unclear(error) => Outcome::Unfinished(error),
@@ -112,19 +117,22 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
             };
         }
         let (error, is_lost) = match self.writer_of_next(record, staged.as_ref()).await {
-            Writer::ThisRotation => return Outcome::Written,
+            Writer::Finished => return Outcome::Written,
+            Writer::ThisRotation(written) => {
+                return self
+                    .verify_applied(record, &written)
+                    .await
+                    .map_or_else(Outcome::Unfinished, |()| Outcome::Written);
+            }
             Writer::Unclear(error) => return Outcome::Unfinished(error),
             Writer::Another(error) => (error, false),
             Writer::Unknown(error) => (error, true),
         };
         // Without a staged value, nothing was applied. With one, the external change may have to be undone.
         let Some(staged) = staged else { return Outcome::Abandoned(error) };
-        let base = match record.base {
-            0 => VersionState::Nothing,
-            base => match self.operation.version_at_leader(self.at, Some(base)).await {
-                Ok(held) => held,
-                Err(error) => return Outcome::Unfinished(error),
-            },
+        let base = match self.base(record).await {
+            Ok(base) => base,
+            Err(error) => return Outcome::Unfinished(error),
         };
         let old = readable(&base).cloned();
         if is_lost && record.base > 0 && old.is_none() {
@@ -137,6 +145,43 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
         }
     }
 
+    /// Checks that the external system has the value that an earlier call has `written`, and applies it again if not.
+    ///
+    /// That call's write may have been delayed, and have arrived after another call had undone the external change.
+    async fn verify_applied(&self, record: &Record, written: &Secret) -> Result<(), Error> {
+        let Some((_, apply)) = &self.outside else { return Ok(()) };
+        if apply.test(&written.value).await.is_ok() {
+            return Ok(());
+        }
+        let base = self.base(record).await?;
+        let newest = self.operation.version_at_leader(self.at, None).await?;
+        if readable(&newest).is_none_or(|newest| self.value_in(newest) != self.value_in(written)) {
+            // Another writer has replaced the value since, and may have changed the external system too.
+            return Ok(());
+        }
+        if !self.holds_lease(record).await {
+            return Err(self.lease_lost());
+        }
+        apply.apply(readable(&base), &written.value).await.map_err(|error| self.failed("apply", &error))?;
+        apply.test(&written.value).await.map_err(|error| self.failed("test", &error))
+    }
+
+    /// Reads the version that the rotation replaces.
+    async fn base(&self, record: &Record) -> Result<VersionState, Error> {
+        match record.base {
+            0 => Ok(VersionState::Nothing),
+            base => self.operation.version_at_leader(self.at, Some(base)).await,
+        }
+    }
+
+    /// Returns the part of `secret` that the rotation changes.
+    fn value_in<'s>(&self, secret: &'s Secret) -> Option<&'s Value> {
+        match self.uri.fragment() {
+            Some(fragment) => secret.value.expose().get(&*fragment),
+            None => Some(secret.value.expose()),
+        }
+    }
+
     /// Determines who wrote the version after the base. `value` is this rotation's value, if known.
     async fn writer_of_next(&self, record: &Record, value: Option<&SecretValue>) -> Writer {
         let found = match self.metadata().await {
@@ -146,7 +191,7 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
         // Check the record first: another process may have taken over the lease and written its own value.
         match self.record_in(&found) {
             Ok(Some(theirs)) if theirs.op == record.op && theirs.phase == Phase::Finished => {
-                return Writer::ThisRotation;
+                return Writer::Finished;
             }
             // The lease was lost, either to a process that resumed this rotation or to a later rotation.
             Ok(Some(theirs)) if self.is_lost(record, &theirs) => return Writer::Unclear(self.lease_lost()),
@@ -160,7 +205,7 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
         }
         match self.operation.version_at_leader(self.at, Some(follower)).await {
             Ok(VersionState::Data(secret)) => match self.is_ours(record, value, &secret).await {
-                Ok(true) => Writer::ThisRotation,
+                Ok(true) => Writer::ThisRotation(secret),
                 Ok(false) => {
                     Writer::Another(self.error(Code::CasConflict, format!("another writer wrote version {follower}")))
                 }
@@ -181,12 +226,7 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
     }
 
     async fn is_ours(&self, record: &Record, value: Option<&SecretValue>, secret: &Secret) -> Result<bool, Error> {
-        let fragment = self.uri.fragment();
-        let stored = match &fragment {
-            Some(fragment) => secret.value.expose().get(&**fragment),
-            None => Some(secret.value.expose()),
-        };
-        let Some(stored) = stored else { return Ok(false) };
+        let Some(stored) = self.value_in(secret) else { return Ok(false) };
         // The staged value takes precedence over one that was passed to this call.
         let value = value.or_else(|| self.rotation.given.as_ref().filter(|_| record.op == self.rotation.op));
         if value.is_some_and(|value| is_stored_as(value.expose(), stored)) || record.has_mark_of(stored) {
@@ -203,7 +243,7 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
             ));
         }
         // The value was supplied to a process that is gone. All that can be checked is that no other key changed.
-        let Some(fragment) = fragment else { return Ok(true) };
+        let Some(fragment) = self.uri.fragment() else { return Ok(true) };
         let base = self.operation.version_at_leader(self.at, Some(record.base)).await?;
         let Some(base) = readable(&base) else { return Ok(true) };
         let others = |secret: &Secret| {
@@ -217,12 +257,8 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
     /// Restores the old value in the external system after `error`. If that fails, the new value stays staged.
     async fn undo(&self, record: &Record, old: Option<&Secret>, data: &SecretValue, error: Error) -> Outcome {
         let Some((_, apply)) = &self.outside else { return Outcome::Abandoned(error) };
-        // Don't undo if another process has taken over, since it needs the new value. If the record can't be read, rely
-        // on the lease's expiry.
-        let holder = self.metadata().await.and_then(|found| self.record_in(&found));
-        if self.is_lease_expired(record)
-            || holder.is_ok_and(|holder| holder.is_some_and(|it| self.is_lost(record, &it)))
-        {
+        // Don't undo if another process has taken over, since it needs the new value.
+        if !self.holds_lease(record).await {
             return Outcome::Unfinished(self.lease_lost());
         }
         match apply.undo(old, data).await {
@@ -232,6 +268,13 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
                 Outcome::Unfinished(self.error(Code::RotationFailed, reason))
             }
         }
+    }
+
+    /// Returns `false` if another process may have taken over. If the record can't be read, only the expiry counts.
+    async fn holds_lease(&self, record: &Record) -> bool {
+        let holder = self.metadata().await.and_then(|found| self.record_in(&found));
+        let is_taken_over = holder.is_ok_and(|holder| holder.is_some_and(|it| self.is_lost(record, &it)));
+        !is_taken_over && !self.is_lease_expired(record)
     }
 
     fn failed(&self, step: &str, error: &ApplyError) -> Error {
