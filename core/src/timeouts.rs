@@ -106,7 +106,7 @@ impl Growth {
                 return false;
             }
         }
-        self.attempt = self.attempt.max(limit.saturating_mul(2)).max(ATTEMPT_TIMEOUT);
+        self.attempt = self.attempt.max(grown(limit));
         true
     }
 
@@ -123,6 +123,11 @@ impl Growth {
         self.connect = self.connect.max(limit.saturating_mul(2)).max(SLOW_CONNECT_TIMEOUT);
         true
     }
+}
+
+/// Returns the limit of an attempt that follows one that took `time`, or expired then.
+pub(crate) fn grown(time: Duration) -> Duration {
+    ATTEMPT_TIMEOUT.max(time.saturating_mul(2))
 }
 
 /// Requests whose times are remembered together. A slow kind raises the limits of those below it, but not above: a slow
@@ -207,8 +212,8 @@ impl Timeouts {
         // Keep the last second for one more attempt, in case this request is lost in an outage that ends meanwhile.
         let before_last_attempt = left.saturating_sub(LAST_ATTEMPT);
         let inherited = self.shared.attempt.min(LONG_TIMEOUT);
-        let grown = growth.attempt.max(inherited).max(self.time_to_connect(growth));
-        let needed = grown.min(before_last_attempt.max(ATTEMPT_TIMEOUT)).max(allowance);
+        let raised = growth.attempt.max(inherited).max(self.time_to_connect(growth));
+        let needed = raised.min(before_last_attempt.max(ATTEMPT_TIMEOUT)).max(allowance);
         let attempt = match first {
             FirstLimit::Short => needed.max(SHORT_TIMEOUT),
             FirstLimit::Ordinary => needed.max(ATTEMPT_TIMEOUT),

@@ -15,7 +15,7 @@ use crate::host::Host;
 use crate::route::search::{NextRound, ProbeSearch};
 use crate::route::{Route, Routing};
 use crate::rules::Rule;
-use crate::timeouts::{ATTEMPT_TIMEOUT, RequestKind};
+use crate::timeouts::{ATTEMPT_TIMEOUT, RequestKind, grown};
 
 /// How long OpenBao keeps a wrapped response, in seconds. It is unwrapped immediately. The value is
 /// unusual, because only another TTL reveals that a control group has deferred the read.
@@ -154,7 +154,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
         let result = self.operation.with_attempt_limit(self.unwrap_limit).send_request(spec, Routing::default()).await;
         let elapsed = self.operation.now().saturating_sub(sent);
         if result.is_err() {
-            self.unwrap_limit = self.unwrap_limit.max(elapsed.saturating_mul(2));
+            self.unwrap_limit = self.unwrap_limit.max(grown(elapsed));
         }
         result
     }

@@ -10,7 +10,7 @@ use crate::error::{Code, Error, Result};
 use crate::session::Session;
 use crate::session::nodes::NodeId;
 use crate::shared_request::{Requester, SharedRequest, Waiter};
-use crate::timeouts::{ATTEMPT_TIMEOUT, RequestKind};
+use crate::timeouts::{ATTEMPT_TIMEOUT, RequestKind, grown};
 
 /// How long a node's report that it is the leader is trusted. No successor is ready this soon: it takes at least 0.6 s.
 const LEADER_LEASE: Duration = Duration::from_millis(250);
@@ -205,7 +205,7 @@ impl ProbeSearch {
 
     /// Returns the time limit of a read at the node that passed a probe with this limit.
     pub fn read_limit(&self, probe_limit: Duration) -> Duration {
-        ATTEMPT_TIMEOUT.max(probe_limit).max(self.expired_read.saturating_mul(2))
+        probe_limit.max(grown(self.expired_read))
     }
 
     /// Records that such a read has used up its `limit`.
