@@ -1,7 +1,15 @@
 //! The client and its operations.
 //!
 //! Every operation takes the same steps: parse the [`crate::SecretUri`], check it with the tenant guard, acquire a
-//! concurrency slot, and run its calls under one deadline. [`backend`] routes the calls to OpenBao or to a Secrets API.
+//! concurrency slot, and run its calls under one deadline.
+//!
+//! | module | subject |
+//! |---|---|
+//! | [`kv`] | secrets: reads, writes, rotations, lists and watches |
+//! | [`engines`] | database credentials, transit and PKI |
+//! | [`sys`] | administration |
+//! | [`token`] | the client's own token |
+//! | [`send`] | sending the calls of all these |
 //!
 //! | type | role |
 //! |---|---|
@@ -11,51 +19,22 @@
 //! | `RetriedRequest` | the attempts to send its request, with failover between nodes |
 //! | [`Request`](crate::http::Request) | one attempt, as the host sends it |
 
-mod backend;
-mod base;
-mod cached;
-mod change;
-mod confirm;
 mod engines;
-mod keep;
-mod kv1;
-mod kv2;
-mod list;
-mod login_check;
-mod manage;
-mod metadata;
-mod mount;
+mod kv;
 mod observed;
-mod overlap;
-mod patch;
 mod progress;
-mod read;
-mod read_many;
-mod references;
-mod rotation;
-mod rounds;
-mod route;
-mod search;
-mod secrets;
-mod secrets_api;
 mod send;
-mod strong;
 pub(crate) mod sys;
-mod transfer;
-mod watch;
+mod token;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::call::auth::{Renewal, TokenInfo};
 use crate::call::kv2::Address;
-use crate::call::{self, Call, RequestSpec, ServerResponse};
 use crate::config::{DAY, Settings};
-use crate::drive::{SharedSession, drive};
+use crate::drive::SharedSession;
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
-use crate::request_loop::{CallRun, CallSummary};
-use crate::route::{Route, Routing};
 use crate::session::Session;
 use crate::session::cache::ReadId;
 use crate::session::nodes::NodeId;
@@ -63,16 +42,11 @@ use crate::session::semaphore::{Semaphore, Slot};
 use crate::timeouts::Timeouts;
 use crate::uri::tenant::TenantGuard;
 
-pub use change::{Change, Created};
-pub use engines::{Certificate, CertificateRequest, DataKey, Leased, MAX_BATCH, Plaintext, Transit};
-pub use keep::Kept;
-pub use list::{Pages, Scan};
-pub use read::ReadOptions;
-pub use read_many::MAX_READS;
-pub use rotation::{Apply, ApplyError, Generator, Rotated, Rotation};
-pub use search::Search;
-pub use transfer::{Copied, CopyOptions};
-pub use watch::{Watch, Watched};
+pub use engines::{Certificate, CertificateRequest, DataKey, Kept, Leased, MAX_BATCH, Plaintext, Transit};
+pub use kv::{
+    Apply, ApplyError, Change, Copied, CopyOptions, Created, Generator, MAX_READS, Pages, ReadOptions, Rotated,
+    Rotation, Scan, Search, Watch, Watched,
+};
 
 /// How long an operation waits before it repeats a request.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -187,134 +161,6 @@ impl<H: Host> Client<H> {
         self.searches.open();
     }
 
-    /// Looks up the client's own token. If the token has limited uses, this consumes one.
-    ///
-    /// Endpoint: `GET auth/token/lookup-self`.
-    ///
-    /// ```
-    /// # use baokit_core_testing::{run, server};
-    /// # run(async {
-    /// # let client = server();
-    /// let token = client.lookup_self().await?;
-    /// println!("{:?}, for {} s", token.policies(), token.ttl()); // 0 s: never expires
-    /// assert_eq!(token.policies(), ["root"]);
-    /// # Ok(())
-    /// # });
-    /// ```
-    ///
-    /// # Errors
-    /// [`PermissionDenied`](crate::Code::PermissionDenied) if the token lacks the default policy.
-    pub async fn lookup_self(&self) -> Result<TokenInfo> {
-        let work = async {
-            let call = self.about_token(call::auth::lookup_self());
-            self.begin().run(call).await
-        };
-        self.span("lookup_self", "").run(work).await
-    }
-
-    /// Renews the client's token for `increment` seconds, or for its own period if `None`. The client also renews the
-    /// token automatically before it expires.
-    ///
-    /// Endpoint: `POST auth/token/renew-self`. The increment becomes the remaining TTL, so a small one shortens the
-    /// lease.
-    ///
-    /// ```
-    /// # use baokit_core_testing::{client_returning, run};
-    /// # run(async {
-    /// # let client = client_returning(r#"{"auth":{"client_token":"hvs.x","lease_duration":1800,"renewable":true}}"#);
-    /// assert_eq!(client.renew_self(Some(1800)).await?.lease_duration(), 1800); // seconds
-    /// # Ok(())
-    /// # });
-    /// ```
-    ///
-    /// # Errors
-    /// [`RequestRejected`](crate::Code::RequestRejected) if the token can't be renewed.
-    pub async fn renew_self(&self, increment: Option<u64>) -> Result<Renewal> {
-        let work = async {
-            let sent = self.host.now().monotonic;
-            let call = self.about_token(call::auth::renew_self(increment)?);
-            let operation = self.begin();
-            let (response, run) = operation.fetch(&call.spec).await?;
-            let (renewal, run) = operation.name_node_on_error(call.parse(response), run)?;
-            if let Some(generation) = run.generation {
-                self.shared.with(|session| session.tokens.renewed_by_caller(generation, renewal.clone(), sent));
-            }
-            Ok(renewal)
-        };
-        self.span("renew_self", "").run(work).await
-    }
-
-    /// Revokes the client's token, if it has one, and closes the client like [`Client::close`].
-    ///
-    /// Endpoint: `POST auth/token/revoke-self`.
-    ///
-    /// ```
-    /// # use baokit_core_testing::{run, server};
-    /// # run(async {
-    /// # let client = server();
-    /// client.revoke_self().await?;
-    /// assert!(client.lookup_self().await.is_err());
-    /// # Ok(())
-    /// # });
-    /// ```
-    ///
-    /// # Errors
-    /// Network errors, and [`RequestRejected`](crate::Code::RequestRejected) for a batch token. The client is closed
-    /// anyway, and the token stays valid until it expires.
-    pub async fn revoke_self(&self) -> Result<()> {
-        self.revoke_and_close("revoke_self", call::auth::revoke_self()).await
-    }
-
-    async fn revoke_and_close(&self, name: &'static str, call: Call<()>) -> Result<()> {
-        let revocation = async {
-            // Prevent further logins: their tokens would never be revoked.
-            let Some(token) = self.shared.with(|session| session.tokens.retire()) else { return Ok(()) };
-            let call = self.about_token(call).with_token(token);
-            match self.begin().run(call).await {
-                // Already revoked, perhaps by an earlier attempt whose response was lost.
-                Err(error) if error.code() == Code::AuthenticationFailed => Ok(()),
-                result => result,
-            }
-        };
-        let result = self.span(name, "").run(revocation).await;
-        if result.is_ok() {
-            // Revoking the token has revoked its leases, so there is nothing to warn about.
-            self.close_kept();
-        }
-        self.close();
-        result
-    }
-
-    /// Closes the client like [`Client::close`], and first revokes the token if it came from a login. A token supplied
-    /// by the application stays valid, because it may be shared. So does a batch token, which can't be revoked.
-    ///
-    /// Endpoint: `POST auth/token/revoke-self`.
-    ///
-    /// ```
-    /// # use baokit_core_testing::{run, server};
-    /// # run(async {
-    /// # let client = server();
-    /// client.log_out().await?;
-    /// assert!(client.lookup_self().await.is_err()); // the client is closed
-    /// # Ok(())
-    /// # });
-    /// ```
-    ///
-    /// # Errors
-    /// Network errors. The client is closed anyway.
-    pub async fn log_out(&self) -> Result<()> {
-        if self.shared.with(|session| session.tokens.logs_in()) {
-            return self.revoke_and_close("log_out", call::auth::log_out()).await;
-        }
-        self.close();
-        Ok(())
-    }
-
-    /// Directs a call about the client's own token to the namespace that issued the token.
-    fn about_token<T>(&self, call: Call<T>) -> Call<T> {
-        self.shared.with(|session| session.tokens.in_login_namespace(call))
-    }
-
     /// Disables one safety rule; see [`Rule`](crate::Rule).
     #[cfg(feature = "broken-rules")]
     #[must_use]
@@ -417,9 +263,6 @@ impl<H: Host + Clone> Client<H> {
     }
 }
 
-/// A response, and the details of the call that got it.
-type CallResponse = (ServerResponse, CallSummary);
-
 /// Held during a change. Invalidates the cache on drop, whether the change succeeded, failed or was cancelled.
 struct CacheInvalidation<'a> {
     shared: &'a SharedSession,
@@ -456,60 +299,6 @@ impl<H: Host> Operation<'_, H> {
         self.client.take(self.slot.as_ref(), self.deadline).await
     }
 
-    async fn run<T>(&self, call: Call<T>) -> Result<T> {
-        let (response, run) = self.fetch(&call.spec).await?;
-        call.parse(response).map_err(|error| self.with_node(&run, error))
-    }
-
-    /// Sends a request without checking last seen versions. A write clears the cache, unless it is a token operation. A
-    /// stale read is repeated at the leader.
-    async fn fetch(&self, spec: &Arc<RequestSpec>) -> Result<CallResponse> {
-        // Arbitrary writes, such as disabling a mount, can affect any secret. Token operations can't.
-        let _changes = (!spec.method.is_read() && !spec.path().starts_with("auth/token/"))
-            .then(|| CacheInvalidation { shared: &self.client.shared, key: None });
-        let may_divert = self.node.is_none() && !spec.is_about_node() && !spec.is_for_secrets_api();
-        let result = if may_divert && spec.is_read() {
-            self.send_read(spec, Route::Read, None).await
-        } else {
-            // See `send`. Other requests may be for an engine that standbys serve, such as transit.
-            let is_secret_change = may_divert && !spec.method.is_read() && call::secret_of(&spec.target).is_some();
-            let route = if is_secret_change { Route::Leader } else { Route::Any };
-            self.send_request(spec.clone(), Routing::new(route)).await
-        };
-        let result = match result {
-            // All the nodes tried are behind, so read from the leader.
-            Err(error) if error.code() == Code::StaleRead && self.node.is_none() && spec.is_read() => {
-                // Boxed so that this rare path doesn't enlarge the future of every call.
-                Box::pin(self.read_strong(spec)).await
-            }
-            result => result,
-        };
-        if !spec.method.is_read() && spec.path().starts_with("sys/") {
-            // Mounts may have changed, so look them up again.
-            self.session(|session| session.mounts.clear());
-        }
-        result
-    }
-
-    /// Sends a call along `route`, and parses its response. A change of a secret needs [`Route::Leader`]: a standby
-    /// would check it against its own data first, and could reject or ignore it.
-    async fn send<T>(&self, call: &Call<T>, route: Route) -> Result<(T, CallSummary)> {
-        let (response, run) = self.send_request(call.spec.clone(), Routing::new(route)).await?;
-        self.name_node_on_error(call.parse(response), run)
-    }
-
-    /// Runs the request loop for one request, and returns the unparsed response.
-    async fn send_request(&self, spec: Arc<RequestSpec>, routing: Routing) -> Result<CallResponse> {
-        self.enter().await?;
-        let Client { host, shared, .. } = self.client;
-        self.client.check_backend(&spec)?;
-        let mut run = CallRun::new(spec, self.node, self.deadline, shared.next_seed(host));
-        run.request.routing = routing;
-        run.request.attempt_limit = self.attempt_limit;
-        let response = drive(host, shared, &mut run).await?;
-        Ok((response, run.summary()))
-    }
-
     /// Returns a part of this operation, which takes at most `limit` and is pinned to `node`, if that is given. It runs
     /// in this operation's slot.
     fn limited(&self, node: Option<NodeId>, limit: Duration) -> Self {
@@ -527,13 +316,6 @@ impl<H: Host> Operation<'_, H> {
     async fn keeping_time_to_check(&self) -> Result<Self> {
         self.enter().await?;
         Ok(self.with_attempt_limit(Timeouts::before_check(self.deadline.saturating_sub(self.now()))))
-    }
-
-    /// Like [`Self::send`] to the leader, for a change that can't be repeated. If `is_checkable`, it keeps time for a
-    /// read that finds out whether the change was applied.
-    async fn send_once<T>(&self, call: &Call<T>, is_checkable: bool) -> Result<(T, CallSummary)> {
-        let checked = if is_checkable { Some(self.keeping_time_to_check().await?) } else { None };
-        checked.as_ref().unwrap_or(self).send(call, Route::Leader).await
     }
 
     fn now(&self) -> Duration {
@@ -568,21 +350,5 @@ impl<H: Host> Operation<'_, H> {
 
     fn session<T>(&self, look: impl FnOnce(&mut Session) -> T) -> T {
         self.client.shared.with(look)
-    }
-
-    /// Adds the node and the number of attempts to an error detected after the call.
-    fn with_node(&self, run: &CallSummary, error: Error) -> Error {
-        self.session(|session| {
-            let error = if run.generation.is_some() { session.tokens.explain(error) } else { error };
-            session.nodes.name_in(error, run.node, run.attempts)
-        })
-    }
-
-    /// Pairs a parsed response with its call summary, or adds the node to the error.
-    fn name_node_on_error<T>(&self, result: Result<T>, run: CallSummary) -> Result<(T, CallSummary)> {
-        match result {
-            Ok(value) => Ok((value, run)),
-            Err(error) => Err(self.with_node(&run, error)),
-        }
     }
 }

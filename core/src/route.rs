@@ -1,4 +1,4 @@
-//! Decides which node serves a request. It performs no I/O: `operation/route.rs` sends the requests.
+//! Decides which node serves a request. It performs no I/O: `operation/send/read.rs` sends the requests.
 //!
 //! An operation chooses a [`Route`]. If that leads to the leader, [`Way::of`] says how to get there:
 //!
@@ -64,7 +64,7 @@ pub(crate) enum Way {
 impl Way {
     /// Returns the way, given what the session knows.
     pub fn of(session: &Session) -> Self {
-        match session.leader.standbys {
+        match session.leader.standbys() {
             _ if session.index.unreachable().is_some() => Self::Forwarded,
             // Counting a token's use is a write, so a standby forwards the request.
             _ if session.tokens.has_limited_uses() => Self::AnyNode,

@@ -161,7 +161,6 @@ fn rust_text(folder: &str) -> String {
 fn operations() -> Vec<Operation> {
     let mut files = rust_files("core/src/operation");
     files.sort_by_key(|file| !file.ends_with("/secrets.rs"));
-    files.push("core/src/operation.rs".to_owned());
     let mut operations = Vec::new();
     for file in files {
         let text = read(&file);
@@ -174,9 +173,9 @@ fn operations() -> Vec<Operation> {
                 () if head.contains(" AppRole<") => "app-role",
                 () if !head.contains(" Client<") => continue,
                 () if file.ends_with("/kv2.rs") => "kv2",
-                () if file.ends_with("/send.rs") => "requests",
-                () if file.ends_with("/operation.rs") => "token",
-                () if file.contains("/engines") || file.ends_with("/keep.rs") => "engines",
+                () if file.ends_with("/send/raw.rs") => "requests",
+                () if file.ends_with("/operation/token.rs") => "token",
+                () if file.contains("/engines") => "engines",
                 () => "secrets",
             };
             for (docs, line) in documented(body, "    ") {

@@ -154,6 +154,14 @@ impl ReadResponse {
         }
     }
 
+    /// Returns the metadata that was read, if the secret exists.
+    pub fn into_metadata(self) -> Option<Box<Metadata>> {
+        match self {
+            Self::Version(_) => None,
+            Self::Metadata(metadata) => metadata,
+        }
+    }
+
     /// Returns the version that was read, or [`VersionState::Nothing`] for a metadata read.
     pub fn version_state(self) -> VersionState {
         match self {

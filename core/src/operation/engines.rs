@@ -1,11 +1,12 @@
 //! The database, transit and PKI engines. The client's typed methods and the Secrets API share [`Client::call_engine`].
 
 mod database;
+mod keep;
 mod parent_token;
 mod pki;
 mod transit;
 
-use super::secrets_api::{ViaSecretsApi, not_offered};
+use super::kv::secrets_api::{ViaSecretsApi, not_offered};
 use super::{Client, Operation};
 use crate::call::engine::EngineAction;
 use crate::call::object::Object;
@@ -17,6 +18,7 @@ use crate::secret::SecretValue;
 use crate::uri::{Engine, EngineUri, Provider};
 
 pub use database::Leased;
+pub use keep::Kept;
 pub use pki::{Certificate, CertificateRequest};
 pub use transit::{DataKey, MAX_BATCH, Plaintext, Transit};
 

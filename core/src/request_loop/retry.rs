@@ -516,11 +516,11 @@ impl RetriedRequest {
         self.cause = Some(failed.error.clone());
         // Stay at the only address, at the only node that can serve as the leader, and after a fallback at a standby
         // that has just responded.
-        if session.nodes.len() == 1 || (!timed_out && self.routing.wants_leader != is_forwarded) {
+        if session.nodes.len() == 1 || (!timed_out && self.routing.wants_leader() != is_forwarded) {
             if self.is_probe {
                 session.breaker.redirected();
             }
-            let send = if self.routing.wants_leader { Self::send_within_budget } else { Self::send_attempt };
+            let send = if self.routing.wants_leader() { Self::send_within_budget } else { Self::send_attempt };
             return Some(send(self, session, now, node));
         }
         // A standby that waits for a silent leader isn't at fault.

@@ -20,6 +20,9 @@ pub(super) const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a failure of the leader diverts reads, unless another attempt fails too.
 const MAX_FALLBACK: Duration = Duration::from_secs(3);
 
+/// How long reads have no known way before one finds it out. Short-lived clients are spared that request.
+const SURVEY_DELAY: Duration = Duration::from_secs(30);
+
 /// How the cluster's standbys handle a plain read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Standbys {
@@ -37,15 +40,15 @@ pub(crate) enum Standbys {
 
 #[derive(Debug)]
 pub(crate) struct Leader {
-    pub(super) consistency: Consistency,
-    pub standbys: Standbys,
+    consistency: Consistency,
+    standbys: Standbys,
     /// The OpenBao version that `sys/health` last reported.
-    pub version: Option<[u32; 3]>,
-    pub search: HealthSearch,
+    version: Option<[u32; 3]>,
+    pub(super) search: HealthSearch,
     /// When a read may query `sys/health` just to warn about stale reads.
-    pub survey_due: Option<Duration>,
+    survey_due: Option<Duration>,
     /// When the leader last responded to a request.
-    pub(super) last_response: Duration,
+    last_response: Duration,
     /// When a read last gave up on the leader, unless it has responded since.
     gave_up: Option<Duration>,
     /// Whether a read has tried the leader since `gave_up`.
@@ -53,12 +56,12 @@ pub(crate) struct Leader {
     /// When the host was told that the leader is unavailable, unless it was told of its return since.
     reported_unavailable: Option<Duration>,
     /// Whether a read missed the leader although it is available, and whether the host was told.
-    pub(super) was_missed: bool,
+    was_missed: bool,
     is_reported_missed: bool,
     /// Whether the last wrapping token had to be sent in the body.
-    pub unwraps_in_body: bool,
+    unwraps_in_body: bool,
     /// Until when changes don't attempt a wrapped read. It is `None` until the host is warned of that.
-    pub wrapping_blocked_until: Option<Duration>,
+    wrapping_blocked_until: Option<Duration>,
 }
 
 impl Leader {
@@ -78,6 +81,59 @@ impl Leader {
             unwraps_in_body: false,
             wrapping_blocked_until: None,
         }
+    }
+
+    pub(super) fn consistency(&self) -> Consistency {
+        self.consistency
+    }
+
+    pub fn standbys(&self) -> Standbys {
+        self.standbys
+    }
+
+    pub fn version(&self) -> Option<[u32; 3]> {
+        self.version
+    }
+
+    pub(super) fn last_response(&self) -> Duration {
+        self.last_response
+    }
+
+    /// Returns `true` if reads have had no known way for so long that one should find it out. Starts that period.
+    pub(super) fn is_survey_due(&mut self, now: Duration) -> bool {
+        now >= *self.survey_due.get_or_insert(now.saturating_add(SURVEY_DELAY))
+    }
+
+    /// Makes the next read that has no known way find it out.
+    pub fn request_survey(&mut self) {
+        self.survey_due = Some(Duration::ZERO);
+    }
+
+    pub(super) fn begin_survey(&mut self) {
+        self.survey_due = None;
+    }
+
+    /// Records that a standby has served a read although the leader is available.
+    pub(super) fn note_bypass(&mut self) {
+        self.was_missed = true;
+    }
+
+    pub fn unwraps_in_body(&self) -> bool {
+        self.unwraps_in_body
+    }
+
+    /// Records where the wrapping token of a successful unwrap was.
+    pub fn note_unwrap(&mut self, in_body: bool) {
+        self.unwraps_in_body = in_body;
+    }
+
+    pub fn is_wrapping_blocked(&self, now: Duration) -> bool {
+        self.wrapping_blocked_until.is_some_and(|until| now < until)
+    }
+
+    /// Makes changes skip wrapped reads `until` then. Returns `true` the first time, when the host must be warned.
+    pub fn block_wrapping(&mut self, until: Duration) -> bool {
+        self.wrapping_blocked_until.replace(until).is_none()
     }
 
     /// Records a response of `sys/health`, which is `None` if it was unusable.
@@ -108,6 +164,11 @@ impl Leader {
 
     pub(super) fn responded(&mut self, now: Duration) {
         (self.gave_up, self.last_response) = (None, now);
+    }
+
+    #[cfg(test)]
+    pub(super) fn assume(&mut self, standbys: Standbys) {
+        self.standbys = standbys;
     }
 
     /// Returns what the host must be told after a read that ran from `began` until `now`, if anything.

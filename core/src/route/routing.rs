@@ -1,6 +1,5 @@
 //! One request's progress on its route: where each attempt goes, when a read gives up on the leader, and who responded.
 
-use std::mem::replace;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,44 +22,54 @@ const LIST_PATIENCE: (Duration, u8) = (LEADER_WAIT, 2);
 /// The same behind one address, where any attempt may reach the one standby that is cut off from the leader.
 const BALANCER_PATIENCE: (Duration, u8) = (Duration::from_secs(4), 8);
 
-/// How long reads have no known way before one finds it out. Short-lived clients are spared that request.
-const SURVEY_DELAY: Duration = Duration::from_secs(30);
-
 /// A request's route, and its progress on it.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Routing {
     route: Route,
-    /// Whether the next attempt is meant for the leader.
-    pub wants_leader: bool,
+    phase: Phase,
     /// The listed node that reported being the leader.
     pub leader: Option<NodeId>,
-    /// How long a read may wait for the leader. Other requests have no fallback.
-    pub patience: Option<Duration>,
-    /// When a read falls back. An attempt sets it, so that a login or a backoff doesn't use up the time.
-    until: Option<Duration>,
-    /// Whether the deadline left too little time before `until` to tell whether the leader responds.
-    is_inconclusive: bool,
     /// Whether the first attempt gets all of the read's time.
     pub takes_one_attempt: bool,
     /// The number of attempts that found no leader.
     misses: u8,
     /// Whether the last attempt required the unreachable index.
     pub is_forwarded: bool,
-    has_surveyed: bool,
-    has_searched: bool,
-    has_repeated: bool,
+    /// The furthest step that a response has led to.
+    last_review: Review,
     pub served_by: ServedBy,
     /// The partition in which concurrent reads may share the request, if they may.
     pub partition: Option<Partition>,
 }
 
-/// What to do with the response to a read.
+/// Which node the next attempt is meant for. A read moves from `Prefers` through `Waits` to `AnyNode`.
+#[derive(Clone, Copy, Debug, Default)]
+enum Phase {
+    #[default]
+    AnyNode,
+    /// The leader, without a fallback.
+    Requires,
+    /// The leader, for which a read may wait this long. Only an attempt starts that time, so that a login or a backoff
+    /// doesn't use it up.
+    Prefers { patience: Duration },
+    /// The leader, `until` the read falls back.
+    Waits {
+        patience: Duration,
+        until: Duration,
+        /// Whether the deadline left too little time to tell whether the leader responds.
+        is_inconclusive: bool,
+    },
+}
+
+/// What to do with the response to a read. Each step is taken at most once, in this order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Review {
+    #[default]
     Accept,
-    /// Find out the way, and review the response again.
-    Survey,
     /// Search for the leader, which an outage may have prevented, and review the response again.
     Search,
+    /// Find out the way, and review the response again.
+    Survey,
     /// Send the read again, now that there is a way.
     Repeat,
 }
@@ -70,42 +79,66 @@ fn limits(session: &Session) -> (Duration, u8) {
     if is_balanced { BALANCER_PATIENCE } else { LIST_PATIENCE }
 }
 
+/// Returns the time that a read can spend on the leader. It keeps time for the fallback, even if a login or a queue has
+/// used most of the timeout.
+fn available(session: &Session, now: Duration, deadline: Duration) -> Duration {
+    let left = deadline.saturating_sub(now);
+    // If there is only time for one read, two attempts would both fail.
+    if left / 2 < session.timeouts.expected(RequestKind::Read) { left } else { left / 2 }
+}
+
 impl Routing {
     pub fn new(route: Route) -> Self {
-        Self { route, wants_leader: matches!(route, Route::Leader | Route::LeaderIfFound), ..Self::default() }
+        let phase = match route {
+            Route::Leader | Route::LeaderIfFound => Phase::Requires,
+            Route::Any | Route::Read => Phase::AnyNode,
+        };
+        Self { route, phase, ..Self::default() }
     }
 
     /// Like [`Self::new`], but also applies the setting `consistency` to a read with this `timeout`.
     pub fn of_read(route: Route, session: &mut Session, now: Duration, timeout: Duration) -> Self {
         let takes_one_attempt = route == Route::Read && session.timeouts.takes_one_attempt(timeout);
         let routing = Self { takes_one_attempt, ..Self::new(route) };
-        let leader = session.leader.consistency == Consistency::Leader;
+        let leader = session.leader.consistency() == Consistency::Leader;
         if route != Route::Read || !leader || !session.rules.is_active(Rule::ReadsGoToLeader) {
             routing
         } else if session.leader.admits_read(now) {
-            Self { wants_leader: true, patience: Some(limits(session).0.min(timeout / 2)), ..routing }
+            Self { phase: Phase::Prefers { patience: limits(session).0.min(timeout / 2) }, ..routing }
         } else {
             Self { served_by: ServedBy::Fallback, ..routing }
         }
     }
 
+    /// Returns `true` if the next attempt is meant for the leader.
+    pub fn wants_leader(&self) -> bool {
+        !matches!(self.phase, Phase::AnyNode)
+    }
+
+    /// Deducts the `time` of a search for the leader from the time that a read waits for it.
+    pub fn spend(&mut self, time: Duration) {
+        if let Phase::Prefers { patience } = &mut self.phase {
+            *patience = patience.saturating_sub(time);
+        }
+    }
+
     /// Returns the kind of node that the request needs. A read with a fallback needs no leader.
     pub fn needs(&self, session: &Session, spec: &RequestSpec) -> Needs {
-        let is_forced = self.wants_leader && self.patience.is_none() && Way::of(session) == Way::Forwarded;
+        let is_forced = matches!(self.phase, Phase::Requires) && Way::of(session) == Way::Forwarded;
         if is_forced { Needs::Leader } else { spec.needs() }
     }
 
     /// Returns the node for the next attempt, unless all are in `tried`. `seed` differs between clients.
     pub fn choose(&self, session: &mut Session, tried: &[NodeId], seed: u64) -> Option<NodeId> {
-        let is_spread = self.route == Route::Read && session.leader.consistency == Consistency::Session;
+        let is_spread = self.route == Route::Read && session.leader.consistency() == Consistency::Session;
         let preferred = if is_spread { session.nodes.home(seed) } else { self.leader };
         preferred.filter(|node| !tried.contains(node)).or_else(|| session.nodes.choose(tried))
     }
 
     /// Begins an attempt. Returns the index that its response must have reached, and the index to send.
     pub fn begin_attempt(&mut self, session: &Session, spec: &RequestSpec) -> Option<(Arc<ClusterIndex>, Arc<str>)> {
-        self.is_forwarded = self.wants_leader && Way::of(session) == Way::Forwarded;
-        let required = match self.wants_leader {
+        self.is_forwarded = self.wants_leader() && Way::of(session) == Way::Forwarded;
+        let required = match self.wants_leader() {
             true => session.index.furthest(),
             false => session.index.floor().filter(|_| spec.depends_on_storage()),
         }?;
@@ -122,14 +155,21 @@ impl Routing {
         deadline: Duration,
         needed: Duration,
     ) -> Option<Duration> {
-        let wanted = self.patience.filter(|_| self.is_forwarded || self.leader.is_some())?.max(needed);
-        self.patience = Some(wanted);
-        let patience = self.patience_at(session, now, deadline)?;
-        if self.until.is_none() {
-            let expected = session.timeouts.expected(RequestKind::Read);
-            self.is_inconclusive = patience < (expected + expected / 2).max(wanted.min(LEADER_WAIT) / 2);
+        let (Phase::Prefers { patience } | Phase::Waits { patience, .. }) = self.phase else { return None };
+        if !self.is_forwarded && self.leader.is_none() {
+            return None;
         }
-        let left = self.until.get_or_insert(now.saturating_add(patience)).saturating_sub(now);
+        let wanted = patience.max(needed);
+        let patience = wanted.min(available(session, now, deadline));
+        let (until, is_inconclusive) = if let Phase::Waits { until, is_inconclusive, .. } = self.phase {
+            (until, is_inconclusive)
+        } else {
+            let expected = session.timeouts.expected(RequestKind::Read);
+            let conclusive = (expected + expected / 2).max(wanted.min(LEADER_WAIT) / 2);
+            (now.saturating_add(patience), patience < conclusive)
+        };
+        self.phase = Phase::Waits { patience: wanted, until, is_inconclusive };
+        let left = until.saturating_sub(now);
         let share = match self.misses {
             _ if limits(session) == LIST_PATIENCE || session.leader.is_unavailable(now) => LEADER_WAIT,
             0 => LEADER_WAIT.min(patience / 2),
@@ -138,24 +178,16 @@ impl Routing {
         Some(left.min(share.max(needed)))
     }
 
-    /// Keeps time for the fallback, even if a login or a queue has used most of the timeout.
-    fn patience_at(&self, session: &Session, now: Duration, deadline: Duration) -> Option<Duration> {
-        let left = deadline.saturating_sub(now);
-        // If there is only time for one read, two attempts would both fail.
-        let available = if left / 2 < session.timeouts.expected(RequestKind::Read) { left } else { left / 2 };
-        Some(self.patience?.min(available))
-    }
-
     /// Returns `true` if the last attempt was meant for the leader, and a fallback may follow it.
     pub fn may_fall_back(&self) -> bool {
-        self.until.is_some()
+        matches!(self.phase, Phase::Waits { .. })
     }
 
     /// Falls back if the read's time is up. It restarts whenever the leader responds to another request.
     pub fn check_time(&mut self, session: &mut Session, now: Duration, deadline: Duration) {
-        let Some(patience) = self.patience_at(session, now, deadline) else { return };
-        let Some(until) = &mut self.until else { return };
-        *until = (*until).max(session.leader.last_response.saturating_add(patience));
+        let Phase::Waits { patience, until, .. } = &mut self.phase else { return };
+        let patience = available(session, now, deadline).min(*patience);
+        *until = (*until).max(session.leader.last_response().saturating_add(patience));
         if now >= *until {
             self.fall_back(session, now);
         }
@@ -163,7 +195,9 @@ impl Routing {
 
     /// Restarts the read's time at its next attempt, after a delay that isn't the leader's.
     pub fn restart(&mut self) {
-        self.until = None;
+        if let Phase::Waits { patience, .. } = self.phase {
+            self.phase = Phase::Prefers { patience };
+        }
     }
 
     /// Like [`Self::restart`], and also forgets the attempts that found no leader.
@@ -192,7 +226,7 @@ impl Routing {
 
     /// Gives up on the leader for this read, and for the following ones if the leader had its chance.
     fn fall_back(&mut self, session: &mut Session, now: Duration) {
-        if !self.is_inconclusive {
+        if !matches!(self.phase, Phase::Waits { is_inconclusive: true, .. }) {
             session.leader.failed(now);
         }
         *self = Self { served_by: ServedBy::Fallback, partition: self.partition, ..Self::new(self.route) };
@@ -223,8 +257,9 @@ impl Routing {
         if self.served_by >= ServedBy::Leader {
             session.leader.responded(now);
         }
-        session.leader.was_missed |=
-            self.may_fall_back() && freshness == Some(Freshness::Behind) && session.nodes.len() == 1;
+        if self.may_fall_back() && freshness == Some(Freshness::Behind) && session.nodes.len() == 1 {
+            session.leader.note_bypass();
+        }
     }
 
     /// Decides what to do with a response, whose server is in `self.served_by`.
@@ -237,40 +272,51 @@ impl Routing {
     ) -> Review {
         let is_missing = reply.response.status() == 404 && !reply.is_deleted_version();
         let matters = if is_missing { self.route != Route::LeaderIfFound } else { reply.is_unwrapped() };
-        if self.wants_leader && self.served_by == ServedBy::Unknown && matters && !spec.is_about_client() {
-            let is_read = self.route == Route::Read;
-            match Way::of(session) {
-                Way::Listed | Way::Unknown
-                    if is_read && session.nodes.len() > 1 && !replace(&mut self.has_searched, true) =>
-                {
-                    return Review::Search;
+        if !self.wants_leader() || self.served_by != ServedBy::Unknown || !matters || spec.is_about_client() {
+            return Review::Accept;
+        }
+        let review = self.next_review(session, now, reply, is_missing);
+        self.last_review = self.last_review.max(review);
+        review
+    }
+
+    /// Returns the next step for a request that wanted the leader, and that a standby may have served.
+    fn next_review(
+        &mut self,
+        session: &mut Session,
+        now: Duration,
+        reply: &ServerResponse,
+        is_missing: bool,
+    ) -> Review {
+        let is_read = self.route == Route::Read;
+        let may_search = is_read && session.nodes.len() > 1 && self.last_review < Review::Search;
+        let may_repeat = self.last_review < Review::Repeat;
+        match Way::of(session) {
+            Way::Listed | Way::Unknown if may_search => return Review::Search,
+            Way::Unknown if self.last_review < Review::Survey => {
+                let is_due = session.leader.is_survey_due(now);
+                // "Not found" has no index, so it doesn't reveal whether standbys can forward reads.
+                if !is_read || is_due || (is_missing && session.index.is_unknown()) {
+                    session.leader.begin_survey();
+                    return Review::Survey;
                 }
-                Way::Unknown if !self.has_surveyed => {
-                    let due = *session.leader.survey_due.get_or_insert(now.saturating_add(SURVEY_DELAY));
-                    // "Not found" has no index, so it doesn't reveal whether standbys can forward reads.
-                    if !is_read || now >= due || (is_missing && session.index.is_unknown()) {
-                        (self.has_surveyed, session.leader.survey_due) = (true, None);
-                        return Review::Survey;
-                    }
-                }
-                // A node that responds without an index would ignore the next request's index too.
-                Way::Forwarded
-                    if (!reply.is_success() || reply.response.header_value("x-vault-index").is_some())
-                        && !replace(&mut self.has_repeated, true) =>
-                {
-                    return Review::Repeat;
-                }
-                Way::Forwarded => session.leader.was_missed |= is_read,
-                Way::WrappedOnly => session.leader.was_missed |= is_read && session.leader.standbys == Standbys::Serve,
-                Way::Listed if is_read && self.leader.is_some() && !replace(&mut self.has_repeated, true) => {
-                    self.patience = Some(LEADER_WAIT);
-                    return Review::Repeat;
-                }
-                Way::Listed if is_read => self.fall_back(session, now),
-                Way::Unknown if is_read => self.served_by = ServedBy::Fallback,
-                Way::AnyNode => self.served_by = ServedBy::Leader,
-                Way::Listed | Way::Unknown => {}
             }
+            // A node that responds without an index would ignore the next request's index too.
+            Way::Forwarded
+                if may_repeat && (!reply.is_success() || reply.response.header_value("x-vault-index").is_some()) =>
+            {
+                return Review::Repeat;
+            }
+            Way::Forwarded if is_read => session.leader.note_bypass(),
+            Way::WrappedOnly if is_read && session.leader.standbys() == Standbys::Serve => session.leader.note_bypass(),
+            Way::Listed if is_read && self.leader.is_some() && may_repeat => {
+                self.phase = Phase::Prefers { patience: LEADER_WAIT };
+                return Review::Repeat;
+            }
+            Way::Listed if is_read => self.fall_back(session, now),
+            Way::Unknown if is_read => self.served_by = ServedBy::Fallback,
+            Way::AnyNode => self.served_by = ServedBy::Leader,
+            Way::Forwarded | Way::WrappedOnly | Way::Listed | Way::Unknown => {}
         }
         Review::Accept
     }

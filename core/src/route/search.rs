@@ -145,7 +145,7 @@ impl HealthSearch {
         sent: Duration,
         node: Option<NodeId>,
     ) -> Option<NodeId> {
-        let leader = node.filter(|_| session.leader.standbys == Standbys::Serve);
+        let leader = node.filter(|_| session.leader.standbys() == Standbys::Serve);
         session.leader.search.last = Some((sent, leader));
         session.leader.search.request.finish(requester, None);
         leader

@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::pin::pin;
 
 use super::backend::on_backend;
-use super::confirm::Purpose;
+use super::write::Purpose;
 use super::{Change, Client, ReadOptions};
 use crate::call::kv2::Versions;
 use crate::call::metadata::Metadata;
@@ -103,7 +103,7 @@ impl<H: Host> Client<H> {
     }
 
     /// [`Self::read_uri`] as a part of another operation.
-    pub(super) async fn read_parsed(&self, uri: &SecretUri, options: ReadOptions) -> Result<Secret> {
+    pub(crate) async fn read_parsed(&self, uri: &SecretUri, options: ReadOptions) -> Result<Secret> {
         self.check_provider(uri.provider())?;
         let admitted = self.settings.tenant().admit_borrowed(uri)?;
         on_backend!(self, read(admitted, options))
@@ -251,7 +251,7 @@ impl<H: Host> Client<H> {
     }
 
     /// Parses the URI and checks its provider and tenant.
-    pub(super) fn admit(&self, uri: &str) -> Result<TenantUri> {
+    pub(crate) fn admit(&self, uri: &str) -> Result<TenantUri> {
         let uri = self.parsing().parse(uri)?;
         self.check_provider(uri.provider())?;
         self.settings.tenant().admit(uri)
@@ -269,7 +269,7 @@ impl<H: Host> Client<H> {
     }
 
     /// Rejects a URI for another provider. The error names only the provider, because a URI may contain a password.
-    pub(super) fn check_provider(&self, provider: Provider) -> Result<()> {
+    pub(crate) fn check_provider(&self, provider: Provider) -> Result<()> {
         if provider == self.settings.provider() {
             return Ok(());
         }

@@ -1,11 +1,9 @@
 //! Reads several URIs concurrently, with one request per secret.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use super::read::no_such_key;
-use super::secrets_api::ViaSecretsApi;
-use super::{Client, Operation, ReadOptions, kv1};
+use super::{Client, Operation, kv1};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::observe::count_as_failed;
@@ -71,19 +69,6 @@ impl<H: Host> Client<H> {
             Ok(results)
         };
         self.span("read_many", "").run(work).await
-    }
-
-    /// Reads a URI that [`Self::plan_read`] has returned, by a deadline that it shares with other reads.
-    async fn read_by(&self, uri: &SecretUri, deadline: Duration) -> Result<Secret> {
-        let admitted = self.settings.tenant().admit_borrowed(uri)?;
-        let options = ReadOptions::new();
-        if self.settings.is_via_secrets_api() {
-            ViaSecretsApi(self.begin_by(deadline)).read(admitted, options).await
-        } else if self.settings.cache().is_some() {
-            self.read_cached(admitted, options, Some(deadline)).await
-        } else {
-            Ok(self.begin_by(deadline).read_secret(uri, options).await?.0)
-        }
     }
 
     /// Replaces the results of the KVv1 URIs, which aren't valid as [`SecretUri`]s.

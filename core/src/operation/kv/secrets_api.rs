@@ -1,10 +1,10 @@
 //! The operations of a client that talks to a Secrets API instead of OpenBao.
 //!
 //! Each is one request. Operations that the API doesn't offer build requests for OpenBao, which
-//! [`check_backend`](super::Client::check_backend) rejects.
+//! [`check_backend`](crate::Client::check_backend) rejects.
 
 use super::change::under_fragment;
-use super::confirm::Purpose;
+use super::write::Purpose;
 use super::{Change, Copied, CopyOptions, Created, Operation, ReadOptions, Search};
 use crate::call::kv2::Address;
 use crate::call::metadata::Metadata;
@@ -17,10 +17,10 @@ use crate::uri::tenant::TenantUriRef;
 use crate::uri::{SecretPrefix, SecretUri};
 
 /// Runs an operation through a Secrets API.
-pub(super) struct ViaSecretsApi<'a, H>(pub Operation<'a, H>);
+pub(crate) struct ViaSecretsApi<'a, H>(pub Operation<'a, H>);
 
 /// Returns the error for a feature that the API doesn't offer.
-pub(super) fn not_offered(what: &str) -> Error {
+pub(crate) fn not_offered(what: &str) -> Error {
     let reason = "the Secrets API doesn't offer this: use a client that connects to OpenBao directly";
     Error::new(Code::NotSupported).about(what.to_owned()).because(reason)
 }
@@ -49,7 +49,7 @@ impl<H: Host> ViaSecretsApi<'_, H> {
         let least = options.min_version.max(known.version);
         let plain = if options.strong { None } else { Some(read(least, false).await) };
         let secret = match plain {
-            Some(Ok(secret)) if options.route == Route::Read => secret,
+            Some(Ok(secret)) if !options.is_for_change => secret,
             // The service's own token may not be allowed a strong read.
             Some(Ok(secret)) => match read(options.min_version, true).await {
                 Err(error) if error.code() == Code::PermissionDenied => secret,

@@ -11,8 +11,8 @@ use super::record::{Phase, Record};
 use crate::call::kv2::VersionState;
 use crate::error::{Code, Error};
 use crate::host::Host;
-use crate::operation::change::new_data;
-use crate::operation::confirm::is_stored_as;
+use crate::operation::kv::cas::is_stored_as;
+use crate::operation::kv::change::new_data;
 use crate::secret::{Secret, SecretValue};
 
 /// The outcome of the steps.

@@ -8,10 +8,11 @@ use std::fmt::Display;
 
 use serde_json::{Map, Value};
 
-use super::confirm::{is_stored_as, is_unreadable};
+use super::cas::{is_stored_as, is_unreadable};
+use super::guarantee::Guarantee;
 use super::read::require_data;
 use super::rounds::Rounds;
-use super::{Change, Operation, ReadOptions};
+use super::{Change, Operation};
 use crate::call::Observation;
 use crate::call::kv2::{self, Address, VersionState, Written};
 use crate::config::Origin;
@@ -48,9 +49,9 @@ impl<H: Host> Operation<'_, H> {
         rounds: &mut Rounds,
     ) -> Result<Change> {
         // The server merges a PATCH into its own newest version, so only a local merge carries data over.
-        let mut options = ReadOptions::EXACT;
+        let mut guarantee = Guarantee::Version;
         loop {
-            let (held, run) = match self.read_version(at, None, options).await {
+            let (held, run) = match self.read_version(at, None, guarantee).await {
                 // The token may be allowed to patch but not to read, which rules out a local merge.
                 Err(error) if is_unreadable(&error) => {
                     let call = kv2::patch_call(at, changes, cas)?;
@@ -61,26 +62,26 @@ impl<H: Host> Operation<'_, H> {
             };
             let base = held.observation();
             if let Some(cas) = cas.filter(|cas| *cas != base.version) {
-                if options.strong {
+                if guarantee == Guarantee::Strong {
                     let reason = format!("the newest version is {}, not {cas}", base.version);
                     let error = Error::new(Code::CasConflict).about(name.to_string()).because(reason);
                     return Err(self.with_node(&run, error));
                 }
-                options = ReadOptions::new().strong();
+                guarantee = Guarantee::Strong;
                 continue;
             }
             let secret = require_data(held, at, name, None).map_err(|error| self.with_node(&run, error))?;
             let merged = SecretValue::from(merge(secret.expose(), changes.expose()));
             let mut patched = None;
             // OpenBao can only patch an object, and the stored data may be `null`.
-            if !options.is_carried && secret.expose().is_object() {
+            if guarantee != Guarantee::Keys && secret.expose().is_object() {
                 let call = kv2::patch_call(at, changes, Some(base.version))?;
                 patched = Some(self.write_version(at, &call, &merged, Some(base)).await);
             }
             let written = match patched.filter(|patched| !patched.as_ref().is_err_and(is_patch_rejected)) {
                 Some(written) => written,
-                None if !options.is_carried && self.may_be_outdated(&run) => {
-                    options = options.for_change();
+                None if guarantee != Guarantee::Keys && self.may_be_outdated(&run) => {
+                    guarantee = Guarantee::Keys;
                     continue;
                 }
                 None => self.write(at, &merged, Some(base)).await,
@@ -89,7 +90,7 @@ impl<H: Host> Operation<'_, H> {
                 Ok(written) => return Ok(change(written)),
                 // Either the node is lagging or the secret was just deleted. A strong read will show which.
                 Err(error) if error.code() == Code::NotFound && rounds.advance() => {
-                    options = ReadOptions::new().strong();
+                    guarantee = Guarantee::Strong;
                     self.suspect_node_of(&error);
                     if !self.pause().await {
                         return Err(error);
@@ -121,7 +122,7 @@ impl<H: Host> Operation<'_, H> {
         refusal: Error,
     ) -> Result<Written> {
         let cas = Some(base.version);
-        let VersionState::Data(secret) = self.read_version(at, cas, ReadOptions::new()).await?.0 else {
+        let VersionState::Data(secret) = self.read_version(at, cas, Guarantee::Configured).await?.0 else {
             return Err(refusal);
         };
         let changes = SecretValue::from(difference(secret.expose(), data.expose()));

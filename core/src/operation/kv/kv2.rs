@@ -2,7 +2,7 @@
 //! untrusted input, but a mount that the application names in its own code is trusted.
 
 use super::list::{Pages, Scan};
-use super::read::require_data;
+use super::read::{Read, require_data};
 use super::secrets::require_object;
 use super::{Change, Client, ReadOptions};
 use crate::call::kv2::config::{self, Kv2Config};
@@ -223,7 +223,7 @@ impl<H: Host> Client<H> {
     ) -> Result<Secret> {
         check_versions(version.as_slice())?;
         let operation = self.begin();
-        let (read, run) = operation.read_consistent(at, version, call, options, None).await?;
+        let (read, run) = operation.read(&Read::with_options(at, version, call, options)).await?;
         require_data(read.version_state(), at, &at.key(), version).map_err(|error| operation.with_node(&run, error))
     }
 

@@ -3,13 +3,14 @@
 //! An operation that both offer is a method of the same name on both types, called through [`on_backend`]. Any other
 //! operation builds requests for OpenBao, which [`Client::check_backend`] rejects on a client of a Secrets API.
 
+use std::time::Duration;
+
 use super::change::{new_data, under_fragment};
-use super::confirm::Purpose;
 use super::manage::OWNER;
 use super::read::pick;
-use super::secrets_api::{ViaSecretsApi, not_offered};
+use super::secrets_api::ViaSecretsApi;
+use super::write::Purpose;
 use super::{Change, Client, Copied, CopyOptions, ReadOptions};
-use crate::call::RequestSpec;
 use crate::call::kv2::{Address, VersionChange};
 use crate::call::metadata::{CustomMetadata, Metadata, MetadataChange};
 use crate::error::Result;
@@ -24,8 +25,8 @@ use crate::uri::tenant::TenantUriRef;
 macro_rules! on_backend {
     ($client:expr, $method:ident($($argument:expr),*)) => {
         match $client.backend() {
-            $crate::operation::backend::Backend::Direct(backend) => backend.$method($($argument),*).await,
-            $crate::operation::backend::Backend::SecretsApi(backend) => backend.$method($($argument),*).await,
+            $crate::operation::kv::backend::Backend::Direct(backend) => backend.$method($($argument),*).await,
+            $crate::operation::kv::backend::Backend::SecretsApi(backend) => backend.$method($($argument),*).await,
         }
     };
 }
@@ -45,12 +46,13 @@ impl<H: Host> Client<H> {
         }
     }
 
-    /// Rejects a request for OpenBao if the client's address and token are those of a Secrets API.
-    pub(super) fn check_backend(&self, spec: &RequestSpec) -> Result<()> {
-        if self.settings.is_via_secrets_api() && !spec.is_for_secrets_api() {
-            return Err(not_offered(spec.path()));
+    /// Reads a URI by a deadline that it shares with other reads.
+    pub(super) async fn read_by(&self, uri: &SecretUri, deadline: Duration) -> Result<Secret> {
+        let admitted = self.settings.tenant().admit_borrowed(uri)?;
+        if self.settings.is_via_secrets_api() {
+            return ViaSecretsApi(self.begin_by(deadline)).read(admitted, ReadOptions::new()).await;
         }
-        Ok(())
+        Direct(self).read_by(admitted, ReadOptions::new(), Some(deadline)).await
     }
 }
 
@@ -58,11 +60,22 @@ impl<H: Host> Client<H> {
 pub(super) struct Direct<'a, H>(pub &'a Client<H>);
 
 impl<H: Host> Direct<'_, H> {
-    pub async fn read(&self, admitted: TenantUriRef<'_>, options: ReadOptions) -> Result<Secret> {
+    pub fn read(&self, admitted: TenantUriRef<'_>, options: ReadOptions) -> impl Future<Output = Result<Secret>> {
+        self.read_by(admitted, options, None)
+    }
+
+    /// Reads by `deadline`, which defaults to that of a call that begins now.
+    async fn read_by(
+        &self,
+        admitted: TenantUriRef<'_>,
+        options: ReadOptions,
+        deadline: Option<Duration>,
+    ) -> Result<Secret> {
         if self.0.settings.cache().is_some() {
-            return self.0.read_cached(admitted, options, None).await;
+            return self.0.read_cached(admitted, options, deadline).await;
         }
-        let (operation, uri) = (self.0.begin(), admitted.uri());
+        let operation = deadline.map_or_else(|| self.0.begin(), |deadline| self.0.begin_by(deadline));
+        let uri = admitted.uri();
         let (secret, run) = operation.read_secret(uri, options).await?;
         match uri.fragment() {
             Some(fragment) => pick(secret, &fragment, uri).map_err(|error| operation.with_node(&run, error)),

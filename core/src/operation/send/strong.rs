@@ -36,7 +36,7 @@ enum SearchOutcome {
 
 impl<H: Host> Operation<'_, H> {
     /// Sends a strong read. If only standbys respond, it retries until the deadline.
-    pub(super) async fn read_strong(&self, spec: &Arc<RequestSpec>) -> Result<CallResponse> {
+    pub(crate) async fn read_strong(&self, spec: &Arc<RequestSpec>) -> Result<CallResponse> {
         let mut strong_read = StrongRead::new(self, spec, None);
         loop {
             if let Some(read) = strong_read.attempt().await? {
@@ -47,7 +47,7 @@ impl<H: Host> Operation<'_, H> {
 }
 
 /// One strong read, across its attempts.
-pub(super) struct StrongRead<'a, H> {
+pub(crate) struct StrongRead<'a, H> {
     operation: &'a Operation<'a, H>,
     spec: &'a Arc<RequestSpec>,
     /// Whether two requests may reach different nodes, because the only address may be a load balancer.
@@ -118,7 +118,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             };
             // A proxy that forces its own token replaces the wrapping token, which must then be in the body.
             let in_body =
-                refusals == 2 || (refusals == 0 && operation.session(|session| session.leader.unwraps_in_body));
+                refusals == 2 || (refusals == 0 && operation.session(|session| session.leader.unwraps_in_body()));
             let unwrap = if in_body { wrapping::unwrap_in_body(&token) } else { wrapping::unwrap(&token) };
             // If this fails, the token may be spent, so the next iteration requests a new one.
             match self.unwrap(unwrap?.spec).await {
@@ -128,7 +128,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
                     continue;
                 }
                 Ok((response, run)) if response.is_unwrapped() && !response.is_blocked() => {
-                    operation.session(|session| session.leader.unwraps_in_body = in_body);
+                    operation.session(|session| session.leader.note_unwrap(in_body));
                     return Ok(Some((response, run)));
                 }
                 // Each attempt leaves a copy of the secret behind, so don't insist on an endpoint that is blocked.
@@ -273,6 +273,6 @@ fn no_leader_read(spec: &RequestSpec) -> Error {
     stale(spec.path(), "the read from the leader failed")
 }
 
-pub(super) fn stale(path: &str, reason: impl Into<Cow<'static, str>>) -> Error {
+pub(crate) fn stale(path: &str, reason: impl Into<Cow<'static, str>>) -> Error {
     Error::new(Code::StaleRead).about(path.to_owned()).because(reason)
 }

@@ -30,13 +30,13 @@ struct Report {
 
 impl<H: Host> Operation<'_, H> {
     /// Returns how long the operation may spend on finding the leader.
-    pub(super) fn leader_wait(&self) -> Duration {
+    pub(crate) fn leader_wait(&self) -> Duration {
         let needed = self.session(|session| session.timeouts.allowance(RequestKind::Read));
         LEADER_WAIT.max(needed.saturating_mul(2)).min(self.client.timeout / 2)
     }
 
     /// Sends a request that is safe to repeat along `route`. Concurrent reads in `partition` may share it.
-    pub(super) async fn send_read(
+    pub(crate) async fn send_read(
         &self,
         spec: &Arc<RequestSpec>,
         route: Route,
@@ -47,9 +47,9 @@ impl<H: Host> Operation<'_, H> {
         let mut routing = self.session(|session| Routing::of_read(route, session, began, self.client.timeout));
         routing.partition = partition;
         // The boxes keep the rare paths from enlarging the future of every read.
-        if routing.wants_leader && self.client.settings.nodes().len() > 1 {
+        if routing.wants_leader() && self.client.settings.nodes().len() > 1 {
             routing.leader = Box::pin(self.find_listed_leader(SearchReason::BeforeRead, began)).await;
-            routing.patience = routing.patience.map(|it| it.saturating_sub(self.now().saturating_sub(began)));
+            routing.spend(self.now().saturating_sub(began));
         }
         let (mut response, mut run) =
             self.send_request(spec.clone(), routing).await.inspect_err(|_| self.report(ServedBy::Unknown, began))?;
@@ -99,7 +99,7 @@ impl<H: Host> Operation<'_, H> {
 
     /// Repeats a request that a standby may have rejected only because it lags behind. Returns `rejected` if there is
     /// no way to the leader. The response is never wrapped, because that would store it.
-    pub(super) async fn confirm_rejection(
+    pub(crate) async fn confirm_rejection(
         &self,
         spec: &Arc<RequestSpec>,
         rejected: CallResponse,
@@ -125,9 +125,9 @@ impl<H: Host> Operation<'_, H> {
 
     /// Finds out the way, unless it is known. The requests have no token, so they don't spend a use of it. Fails
     /// only if a rate limit outlasts the deadline.
-    pub(super) async fn survey(&self) -> Result<Way> {
+    pub(crate) async fn survey(&self) -> Result<Way> {
         let limited = || self.limited(None, self.leader_wait());
-        let known = || self.session(|session| (Way::of(session), session.leader.standbys));
+        let known = || self.session(|session| (Way::of(session), session.leader.standbys()));
         if known() == (Way::Unknown, Standbys::Unknown)
             && let Some(status) = limited().query(status::of_any_node()).await
         {

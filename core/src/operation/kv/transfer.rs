@@ -5,14 +5,15 @@
 use serde::Serialize;
 
 use super::backend::on_backend;
-use super::confirm::Purpose;
-use super::progress::Progress;
+use super::guarantee::Guarantee;
 use super::read::require_data;
-use super::{Client, Operation, ReadOptions};
+use super::write::Purpose;
+use super::{Client, Operation};
 use crate::call::Observation;
 use crate::call::kv2::{Address, VersionChange, VersionState};
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
+use crate::operation::progress::Progress;
 use crate::rules::Rule;
 use crate::secret::Secret;
 use crate::uri::SecretUri;
@@ -257,7 +258,7 @@ impl<H: Host> Operation<'_, H> {
     /// Deletes the copied versions, unless the source was recreated.
     async fn delete_copied(&self, from: &SecretUri, copied: &Copied) -> Result<()> {
         let (at, version, created) = (Address::of(from), copied.source_version, copied.created);
-        let (held, run) = self.read_version(at, Some(version), ReadOptions::new().strong()).await?;
+        let (held, run) = self.read_version(at, Some(version), Guarantee::Strong).await?;
         match &held {
             // Another client has already deleted the only copied version.
             VersionState::Deleted { .. } | VersionState::Destroyed { .. } if copied.older.is_empty() => Ok(()),
@@ -279,7 +280,7 @@ impl<H: Host> Operation<'_, H> {
 
     pub(super) async fn copy(&self, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<Copied> {
         let (at, pin) = (Address::of(from), from.version().map(u64::from));
-        let (held, run) = self.read_version(at, pin, ReadOptions::new().strong()).await?;
+        let (held, run) = self.read_version(at, pin, Guarantee::Strong).await?;
         let created = held.observation().created;
         let source = require_data(held, at, from, pin).map_err(|error| self.with_node(&run, error))?;
         let mut sources = vec![source];
@@ -342,7 +343,7 @@ impl<H: Host> Operation<'_, H> {
         // succeeded, so a failed read only ends the probe.
         let mut dropped = 0;
         for version in copies.take(copied.older.len()) {
-            match self.read_version(Address::of(destination), Some(version), ReadOptions::new()).await {
+            match self.read_version(Address::of(destination), Some(version), Guarantee::Configured).await {
                 Ok((VersionState::Nothing, _)) => dropped += 1,
                 _ => break,
             }

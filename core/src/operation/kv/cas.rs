@@ -1,4 +1,4 @@
-//! Determines whether a change was applied when its response was lost or may be wrong.
+//! Sends a write with check-and-set, and determines whether it was applied if its response was lost or may be wrong.
 //!
 //! A write with `cas` is applied at most once, so it is safe to retry. But the retry may fail with a version mismatch
 //! because the first attempt succeeded, and a lagging standby or a deposed leader also rejects a correct `cas`. So a
@@ -9,91 +9,18 @@ use std::cmp::Ordering;
 
 use serde_json::Value;
 
-use super::change::{Created, require_existing};
-use super::progress::Progress;
-use super::rounds::Rounds;
-use super::{Change, Operation, ReadOptions};
-use crate::call::kv2::{self, Address, VersionChange, VersionState, WriteResponse, Written};
+use super::Operation;
+use crate::call::kv2::{self, Address, VersionState, WriteResponse, Written};
 use crate::call::size::require_readable;
 use crate::call::{Call, Observation};
 use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
 use crate::request_loop::CallSummary;
-use crate::route::{Route, ServedBy};
+use crate::route::Route;
 use crate::rules::Rule;
 use crate::secret::SecretValue;
-use crate::uri::SecretUri;
-
-/// Why the newest version is replaced, which determines how conflicts are handled.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Purpose {
-    /// The last writer wins: a conflict restarts the write.
-    Write,
-    /// Like `Write`, with a value that an older version of the secret may hold already.
-    Copy,
-    /// A conflict is an error.
-    Rotate,
-    /// Like `Rotate`, and the key or secret must already exist.
-    RotateExisting,
-}
 
 impl<H: Host> Operation<'_, H> {
-    /// Read-modify-write: passes the newest version to `make`, and writes the result as the next version.
-    pub(super) async fn replace_newest(
-        &self,
-        uri: &SecretUri,
-        purpose: Purpose,
-        make: impl Fn(VersionState) -> Result<SecretValue>,
-    ) -> Result<Change> {
-        let mut rounds = Rounds::default();
-        self.replace_in_rounds(uri, purpose, make, &mut rounds).await.map_err(|error| rounds.fail(error))
-    }
-
-    async fn replace_in_rounds(
-        &self,
-        uri: &SecretUri,
-        purpose: Purpose,
-        make: impl Fn(VersionState) -> Result<SecretValue>,
-        rounds: &mut Rounds,
-    ) -> Result<Change> {
-        let at = Address::of(uri);
-        let mut options = match purpose {
-            // Nothing is carried over, and a stale version only costs another round.
-            Purpose::Write | Purpose::Copy if uri.fragment().is_none() => ReadOptions::new(),
-            Purpose::Write | Purpose::Copy | Purpose::Rotate => ReadOptions::OR_MISSING,
-            Purpose::RotateExisting => ReadOptions::EXACT,
-        };
-        loop {
-            let (mut held, run) = self.read_base(uri, options).await.map_err(explain_denied_read)?;
-            if purpose == Purpose::RotateExisting {
-                held = require_existing(uri, held).map_err(|error| self.with_node(&run, error))?;
-            }
-            let is_assumed = purpose == Purpose::Copy && run.served_by < ServedBy::Leader;
-            let base = Observation { is_assumed, ..held.observation() };
-            let created = Created::by(uri, &held);
-            match self.write(at, &make(held)?, Some(base)).await {
-                Ok(written) => {
-                    return Ok(Change { old_version: base.version, new_version: written.version(), created });
-                }
-                Err(error) if matches!(purpose, Purpose::Write | Purpose::Copy) => {
-                    rounds.retry_on_conflict(error)?;
-                    // A strong read has confirmed the conflict. Another would give the other writers time to win again.
-                    options.or_caught_up = true;
-                }
-                // The secret existed before the call, but the node that was read didn't have it yet.
-                Err(error)
-                    if error.code() == Code::CasConflict
-                        && base.version == 0
-                        && run.served_by < ServedBy::Leader
-                        && options != ReadOptions::EXACT =>
-                {
-                    options = ReadOptions::EXACT;
-                }
-                Err(error) => return Err(error),
-            }
-        }
-    }
-
     /// Writes the version after `base`, or writes unconditionally if `base` is `None`. Falls back to a patch if the
     /// data has too many strings for one request.
     pub(super) async fn write(
@@ -283,159 +210,11 @@ impl<H: Host> Operation<'_, H> {
         });
         self.report_regression(key, lowered_from, seen.version);
     }
-
-    /// Reads `version` from the leader, or the newest version if it is `None`.
-    pub(super) async fn version_at_leader(&self, at: Address<'_>, version: Option<u64>) -> Result<VersionState> {
-        Ok(self.read_version(at, version, ReadOptions::new().strong()).await?.0)
-    }
-
-    /// Undeletes `versions`. If the response is lost, succeeds if all of them are live and at least one was seen
-    /// deleted earlier, since this client or another must then have undeleted it.
-    pub(super) async fn undelete(&self, at: Address<'_>, versions: &[u64]) -> Result<()> {
-        let before = self.session(|session| session.last_seen(&at.key()).0);
-        match self.change_versions(at, VersionChange::Undelete, versions, None).await {
-            Err(error)
-                if error.code() == Code::Indeterminate && versions.iter().any(|version| before.is_gone(*version)) =>
-            {
-                for version in versions {
-                    if !matches!(self.version_at_leader(at, Some(*version)).await, Ok(VersionState::Data(_))) {
-                        return Err(error);
-                    }
-                }
-                Ok(())
-            }
-            result => result,
-        }
-    }
-
-    /// Deletes, undeletes or destroys `versions`, or deletes the newest version if the list is empty. `created` is the
-    /// hash of the creation time of the last of `versions`, if known. It detects a secret that was recreated.
-    ///
-    /// A lagging node acknowledges a change to a version that it doesn't have, without applying it. If the server
-    /// doesn't report its index, a strong read verifies the change.
-    pub(super) async fn change_versions(
-        &self,
-        at: Address<'_>,
-        change: VersionChange,
-        versions: &[u64],
-        created: Option<u64>,
-    ) -> Result<()> {
-        self.check_mount(at).await?;
-        let key = &at.key();
-        let _changes = self.changes(at);
-        let seen = self.session(|session| session.last_seen(key).0);
-        let before = seen.version;
-        let call = match versions {
-            [] => kv2::delete_latest(at),
-            _ => kv2::change_versions(at, change, versions)?,
-        };
-        let sent = match change {
-            VersionChange::Undelete => self.send_once(&call, versions.iter().any(|it| seen.is_gone(*it))).await,
-            _ => self.send(&call, Route::Leader).await,
-        };
-        let ((), mut run) = sent.map_err(|error| match error.code() {
-            Code::ValueTooLarge => error.with_advice("name fewer versions in one call"),
-            _ => error,
-        })?;
-        self.session(|session| session.seen.changed(key, versions, change != VersionChange::Undelete));
-        if run.is_current {
-            return Ok(());
-        }
-        loop {
-            let Some(held) = trust_if_unreadable(self.find_unapplied(at, change, versions).await)? else {
-                return Ok(());
-            };
-            let version = held.version();
-            if created.is_some() {
-                let newest = match versions.last() {
-                    Some(newest) if *newest != version => {
-                        self.version_at_leader(at, Some(*newest)).await.map_err(Error::into_indeterminate)?
-                    }
-                    _ => held,
-                };
-                if newest.observation().created != created {
-                    return Err(self.unknown(&run, key, "the secret was recreated in the meantime"));
-                }
-            }
-            if versions.is_empty()
-                && version != before
-                && self.may_have_deleted_previous(at, version).await.map_err(Error::into_indeterminate)?
-            {
-                return Err(self.unknown(
-                    &run,
-                    key,
-                    format!(
-                        "version {version} exists, and may have been written \
-                     since"
-                    ),
-                ));
-            }
-            self.suspect(&run);
-            if !self.pause().await {
-                return Err(self.unknown(&run, key, "a lagging node reported success, but nothing was changed"));
-            }
-            // Retry by version number, so that a newer version is never deleted.
-            let newest = [version];
-            let call = kv2::change_versions(at, change, if versions.is_empty() { &newest } else { versions })?;
-            run = self.send(&call, Route::Leader).await.map_err(Error::into_indeterminate)?.1;
-        }
-    }
-
-    /// Returns the state of one of `versions` (or of the newest version, if the list is empty) that still needs the
-    /// change, or `None` if it is fully applied. Destroyed and missing versions need no change.
-    async fn find_unapplied(
-        &self,
-        at: Address<'_>,
-        change: VersionChange,
-        versions: &[u64],
-    ) -> Result<Option<VersionState>> {
-        let options = ReadOptions { or_caught_up: true, ..ReadOptions::new().strong() };
-        let named = versions.iter().rev().copied().map(Some);
-        let mut progress = Progress::new(self);
-        for (done, version) in named.chain(versions.is_empty().then_some(None)).enumerate() {
-            let read = self.read_version(at, version, options).await;
-            let (held, _) = read.map_err(|error| progress.explain(error, &format!("{done} versions were verified")))?;
-            progress.advance();
-            if !change.is_done(&held) {
-                return Ok(Some(held));
-            }
-        }
-        Ok(None)
-    }
-
-    /// Returns `true` if the version before `version` has no data, so a request to delete the newest version may have
-    /// deleted that one.
-    async fn may_have_deleted_previous(&self, at: Address<'_>, version: u64) -> Result<bool> {
-        let before = version.checked_sub(1).filter(|before| *before > 0);
-        let Some(before) = before else { return Ok(false) };
-        Ok(!matches!(self.version_at_leader(at, Some(before)).await?, VersionState::Data(_)))
-    }
-}
-
-/// Maps the errors of the strong read that verifies an acknowledged change. If the read is denied, trusts the
-/// acknowledgement and returns `None`, which means that the change was applied. Other errors become indeterminate.
-pub(super) fn trust_if_unreadable<T>(unapplied: Result<Option<T>>) -> Result<Option<T>> {
-    match unapplied {
-        Err(error) if is_unreadable(&error) => Ok(None),
-        unapplied => unapplied.map_err(Error::into_indeterminate),
-    }
 }
 
 /// Returns `true` if the token may not read the secret, or only with an approval.
 pub(super) fn is_unreadable(error: &Error) -> bool {
     matches!(error.code(), Code::PermissionDenied | Code::ApprovalRequired)
-}
-
-/// Explains the error if the read before a write was denied or deferred.
-fn explain_denied_read(error: Error) -> Error {
-    match error.code() {
-        Code::PermissionDenied => error
-            .because("the token's policies lack the capability read, and the newest version is read before a write"),
-        Code::ApprovalRequired => error.with_advice(
-            "this is the read before the write, so an approval wouldn't write anything: exempt read from the control group",
-        ),
-        _ => error,
-    }
 }
 
 /// Returns `true` if the values are equal as OpenBao stores them, with all numbers as `float64`.

@@ -10,55 +10,11 @@ use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice, fill_random};
 use crate::observe::count_cache_hit;
 use crate::request_loop::grace;
-use crate::route::Route;
 use crate::rules::Rule;
 use crate::secret::Secret;
 use crate::session::cache::{CacheMetrics, CachedSecret, Hit, Lookup, Partition, Query, Shared, SharedRead};
 use crate::uri::SecretUri;
 use crate::uri::tenant::TenantUriRef;
-
-/// The cache-related part of [`ReadOptions`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct CacheOptions {
-    pub partition: Option<Partition>,
-    max_age: Duration,
-}
-
-impl CacheOptions {
-    pub const NONE: Self = Self { partition: None, max_age: Duration::MAX };
-}
-
-impl Default for CacheOptions {
-    fn default() -> Self {
-        Self::NONE
-    }
-}
-
-impl ReadOptions {
-    /// Sets the cache partition, which identifies on whose behalf the secret is read. Only entries read in the same
-    /// partition are served from the cache. The default is the client's own partition. See [`Partition`].
-    #[must_use]
-    pub const fn partition(mut self, partition: Partition) -> Self {
-        self.cached.partition = Some(partition);
-        self
-    }
-
-    /// Limits the age of a cached result, measured from when it was requested. The limit holds even if the cluster is
-    /// unavailable. By default, only the limits of [`CacheConfig`](crate::config::CacheConfig) apply.
-    ///
-    /// ```
-    /// # use baokit_core as baokit;
-    /// use std::time::Duration;
-    /// use baokit::ReadOptions;
-    ///
-    /// let options = ReadOptions::new().max_age(Duration::from_secs(5));
-    /// ```
-    #[must_use]
-    pub const fn max_age(mut self, age: Duration) -> Self {
-        self.cached.max_age = age;
-        self
-    }
-}
 
 impl<H: Host> Client<H> {
     /// Returns the cache's counters, without sending a request. All are zero if the cache is disabled.
@@ -90,11 +46,11 @@ impl<H: Host> Client<H> {
         let mut query = Query {
             path: uri.key(),
             pin,
-            partition: options.cached.partition.unwrap_or_default(),
+            partition: options.partition.unwrap_or_default(),
             // `min_version` doesn't apply to a pinned version.
             min_version: if pin == 0 { options.min_version } else { 0 },
-            strong: options.strong || options.route != Route::Read,
-            max_age: options.cached.max_age,
+            strong: options.strong || options.is_for_change,
+            max_age: options.max_age,
             began: at.monotonic,
             timeout: self.timeout,
         };

@@ -8,9 +8,9 @@ use std::time::Duration;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 
 use super::Operation;
-use super::progress::Progress;
 use crate::error::{Error, Result};
 use crate::host::{Host, within};
+use crate::operation::progress::Progress;
 use crate::secret::Secret;
 
 /// The usual number of reads in flight, or more if each connection then still serves [`READS_PER_CONNECTION`].

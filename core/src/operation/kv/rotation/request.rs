@@ -12,7 +12,7 @@ use crate::error::{Code, Error, Result};
 use crate::host::{Host, fill_random};
 use crate::operation::Client;
 use crate::operation::Created;
-use crate::operation::secrets::require_object;
+use crate::operation::kv::secrets::require_object;
 use crate::secret::{Secret, SecretValue};
 use crate::uri::SecretUri;
 

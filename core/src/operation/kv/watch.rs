@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::{Client, ReadOptions};
+use super::Client;
+use super::guarantee::Guarantee;
 use crate::call::kv2::{Address, Version};
 use crate::drive::SharedSession;
 use crate::error::{Code, Error, Result};
@@ -196,7 +197,7 @@ impl<H: Host> Client<H> {
         // Other watchers depend on this poll, so use the configured deadline instead of this caller's.
         let deadline = self.host.now().monotonic.saturating_add(self.settings.deadline());
         let (operation, uri) = (self.begin_by(deadline), watch.uri.uri());
-        let poll = operation.metadata(Address::of(uri), ReadOptions::new());
+        let poll = operation.metadata(Address::of(uri), Guarantee::Configured);
         // A watch may run for days, so its polls don't belong in the caller's trace.
         let result = self.span_for(Caller::Background, "watch", uri.as_ref()).run(poll).await;
         let outcome = match result {

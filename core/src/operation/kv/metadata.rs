@@ -1,11 +1,13 @@
 //! Metadata changes guarded by `metadata_cas`, deletion of whole keys, and mount settings.
 //!
-//! As with data writes, a version mismatch is trusted only after a strong read: see [`super::confirm`].
+//! As with data writes, a version mismatch is trusted only after a strong read: see [`super::cas`].
 
-use super::confirm::{is_unreadable, trust_if_unreadable};
+use super::Operation;
+use super::cas::is_unreadable;
+use super::guarantee::Guarantee;
 use super::patch::is_patch_rejected;
 use super::rounds::Rounds;
-use super::{Operation, ReadOptions};
+use super::versions::trust_if_unreadable;
 use crate::call::Call;
 use crate::call::kv2::config::{self, Kv2Config};
 use crate::call::kv2::{Address, VersionState};
@@ -15,8 +17,6 @@ use crate::host::Host;
 use crate::request_loop::CallSummary;
 use crate::route::Route;
 use crate::uri::path::{Mount, SecretPath};
-
-const AT_LEADER: ReadOptions = ReadOptions::new().strong();
 
 impl<H: Host> Operation<'_, H> {
     /// Changes the metadata, which must be at version `cas` if that is given. Without `cas`, a conflict with another
@@ -29,10 +29,10 @@ impl<H: Host> Operation<'_, H> {
         cas: Option<u64>,
     ) -> Result<()> {
         change.check(how, at.metadata_path())?;
-        let mut options = if how == CustomMetadata::Merge { ReadOptions::EXACT } else { ReadOptions::OR_MISSING };
+        let mut guarantee = if how == CustomMetadata::Merge { Guarantee::Version } else { Guarantee::VersionOrMissing };
         let mut rounds = Rounds::default();
         loop {
-            let (held, run) = match self.metadata(at, options).await {
+            let (held, run) = match self.metadata(at, guarantee).await {
                 // The token may be allowed to change metadata but not to read it.
                 Err(error) if is_unreadable(&error) => {
                     self.check_mount(at).await?;
@@ -51,10 +51,10 @@ impl<H: Host> Operation<'_, H> {
             if let (Some(cas), Some(version)) = (cas, version)
                 && cas != version
             {
-                if options == AT_LEADER {
+                if guarantee == Guarantee::Strong {
                     return Err(self.with_node(&run, conflict(at, version, cas)));
                 }
-                options = AT_LEADER;
+                guarantee = Guarantee::Strong;
                 continue;
             }
             if held.is_none() && how == CustomMetadata::Merge {
@@ -72,7 +72,7 @@ impl<H: Host> Operation<'_, H> {
                 Err(error) if cas.is_none() => {
                     rounds.retry_on_conflict(error)?;
                     // Retry at the leader: the staleness check of a plain read covers only data versions.
-                    options = AT_LEADER;
+                    guarantee = Guarantee::Strong;
                 }
                 done => return done,
             }
@@ -101,7 +101,7 @@ impl<H: Host> Operation<'_, H> {
             // Without `cas`, a rejection can only mean that a patch found no secret.
             let Some(cas) = cas else { return Err(self.with_node(&run, not_found(at))) };
             let mark_indeterminate = |error: Error| error.indeterminate_if(in_doubt);
-            let (held, looked) = match self.metadata(at, AT_LEADER).await {
+            let (held, looked) = match self.metadata(at, Guarantee::Strong).await {
                 // Without read permission, the mismatch can't be verified.
                 Err(error) if error.code() == Code::PermissionDenied && !in_doubt => {
                     return Err(self.with_node(&run, Error::new(Code::CasConflict).about(at.metadata_path())));

@@ -8,10 +8,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use super::{CertificateRequest, Client, MAX_SLEEP};
+use super::CertificateRequest;
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, POLL, within};
 use crate::observe::Caller;
+use crate::operation::{Client, MAX_SLEEP};
 use crate::rules::Rules;
 use crate::session::kept::upkeep::{Step, Upkeep};
 use crate::session::kept::{Entry, KeptValue, Source};

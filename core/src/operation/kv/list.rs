@@ -300,7 +300,7 @@ impl<H: Host> Operation<'_, H> {
     async fn check_dropped(&self, folder: &Folder, part: Part) -> Result<()> {
         if folder.is_kv1
             || (self.survey().await.ok() != Some(Way::Forwarded)
-                && self.session(|it| it.leader.version) < Some([2, 7, 0]))
+                && self.session(|it| it.leader.version()) < Some([2, 7, 0]))
         {
             return Ok(());
         }

@@ -20,9 +20,11 @@ use crate::call::kv2::{Address, VersionState};
 use crate::call::metadata::{CustomMetadata, MetadataChange};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
-use crate::operation::change::{Change, Created, new_data, require_existing};
-use crate::operation::confirm::Purpose;
-use crate::operation::{Operation, ReadOptions};
+use crate::operation::Operation;
+use crate::operation::kv::change::{Change, Created, new_data, require_existing};
+use crate::operation::kv::guarantee::Guarantee;
+use crate::operation::kv::read::Read;
+use crate::operation::kv::write::Purpose;
 use crate::rules::Rule;
 use crate::secret::SecretValue;
 use crate::uri::SecretUri;
@@ -181,10 +183,10 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
     /// Reads the metadata from the leader, or with a plain read if the token may not do that. The leader is needed
     /// because data writes don't change the metadata version, so check-and-set wouldn't catch a stale data version.
     pub async fn metadata(&self) -> Result<SeenMetadata> {
-        let metadata = match self.operation.metadata(self.at, ReadOptions::new().strong()).await {
+        let metadata = match self.operation.metadata(self.at, Guarantee::Strong).await {
             // A strong read of a missing secret needs a capability that only the default policy grants.
             Err(error) if error.code() == Code::PermissionDenied => {
-                self.operation.metadata(self.at, ReadOptions::EXACT).await?.0
+                self.operation.metadata(self.at, Guarantee::Version).await?.0
             }
             result => result?.0,
         };
@@ -213,10 +215,13 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
     /// value doesn't, because a mark could help to guess it.
     async fn prepare_intent(&self, found: &SeenMetadata, left: Option<Record>) -> Result<Intent> {
         let client = self.operation.client;
-        let (mut held, mut run) = self.operation.read_base(self.uri, ReadOptions::OR_MISSING).await?;
+        let key = self.uri.fragment();
+        let read = Read::of_base(self.at, key.as_deref(), Purpose::Rotate.guarantee(key.is_some()));
+        let (response, mut run) = self.operation.read(&read).await?;
+        let mut held = response.version_state();
         // Re-read at the leader: a standby may still return a newer version from before a snapshot was restored.
         if held.version() != found.current {
-            (held, run) = self.operation.read_version(self.at, None, ReadOptions::new().strong()).await?;
+            (held, run) = self.operation.read_version(self.at, None, Guarantee::Strong).await?;
         }
         let is_new = left.is_none();
         let mut record = left.unwrap_or_else(|| Record {

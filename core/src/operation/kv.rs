@@ -1,0 +1,51 @@
+//! Operations on the secrets of a KV engine.
+//!
+//! | modules | subject |
+//! |---|---|
+//! | [`secrets`], [`manage`], [`kv2`], [`kv1`] | the client's methods, by URI and by mount and path |
+//! | [`backend`], [`secrets_api`] | the choice between OpenBao and a Secrets API |
+//! | [`read`], [`options`], [`guarantee`], [`cache`] | reading a secret |
+//! | [`read_many`], [`overlap`], [`references`] | reading several |
+//! | [`mod@write`], [`patch`], [`cas`], [`rounds`], [`change`] | writing a version |
+//! | [`versions`], [`metadata`] | deleting versions, and changing metadata |
+//! | [`rotation`], [`transfer`] | recorded rotations, copies and moves |
+//! | [`list`], [`search`], [`watch`] | folders and new versions |
+//! | [`mount`] | checking the mount's engine |
+
+mod backend;
+mod cache;
+mod cas;
+mod change;
+mod guarantee;
+mod kv1;
+mod kv2;
+mod list;
+mod manage;
+mod metadata;
+mod mount;
+mod options;
+mod overlap;
+mod patch;
+mod read;
+mod read_many;
+mod references;
+mod rotation;
+mod rounds;
+mod search;
+mod secrets;
+pub(super) mod secrets_api;
+mod transfer;
+mod versions;
+mod watch;
+mod write;
+
+use super::{Client, Operation};
+
+pub use change::{Change, Created};
+pub use list::{Pages, Scan};
+pub use options::ReadOptions;
+pub use read_many::MAX_READS;
+pub use rotation::{Apply, ApplyError, Generator, Rotated, Rotation};
+pub use search::Search;
+pub use transfer::{Copied, CopyOptions};
+pub use watch::{Watch, Watched};

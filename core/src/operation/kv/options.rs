@@ -1,0 +1,107 @@
+//! The options that an application can set for one read.
+
+use std::time::Duration;
+
+use super::guarantee::Guarantee;
+use crate::session::cache::Partition;
+
+/// Requirements for a read, beyond those of the client's [`Consistency`](crate::config::Consistency).
+///
+/// ```
+/// # use baokit_core as baokit;
+/// use baokit::ReadOptions;
+///
+/// // Another process wrote version 7: require that version or a later one.
+/// let options = ReadOptions::new().min_version(7);
+///
+/// // Require the current state, at the cost of a slower read.
+/// let options = ReadOptions::new().strong();
+/// ```
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReadOptions {
+    pub(super) min_version: u64,
+    pub(super) strong: bool,
+    pub(super) is_for_change: bool,
+    pub(super) partition: Option<Partition>,
+    pub(super) max_age: Duration,
+}
+
+impl Default for ReadOptions {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl ReadOptions {
+    /// Returns the default requirements.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self { min_version: 0, strong: false, is_for_change: false, partition: None, max_age: Duration::MAX }
+    }
+
+    /// Requires at least `version`, so that one process can read what another wrote. The default, 0, requires nothing.
+    /// Reads of a pinned version ignore it. If no node has that version, the read fails with [`Code::StaleRead`].
+    #[must_use]
+    pub const fn min_version(mut self, version: u64) -> Self {
+        self.min_version = version;
+        self
+    }
+
+    /// Requires the current state, for data that you are going to write back with `cas`. An outdated copy could bring
+    /// back a deleted or destroyed value, because neither changes the version. The read bypasses the cache, never falls
+    /// back to a standby, and confirms any data with a [strong](Self::strong) read, unless wrapping is blocked.
+    #[must_use]
+    pub const fn for_change(mut self) -> Self {
+        self.is_for_change = true;
+        self
+    }
+
+    /// Requires the current state, even if a deposed leader still responds. This takes two requests, which both write
+    /// to the cluster's log; a plain read takes one, and writes nothing.
+    ///
+    /// With a list of nodes, the result is never stale. Behind a load balancer it can be, if the response can't be
+    /// wrapped: the secret is missing, its path has a control group or contains `..`, or repeated attempts reach no
+    /// node that can wrap it.
+    ///
+    /// Endpoints: that of the read, wrapped (`X-Vault-Wrap-TTL`), and `POST sys/wrapping/unwrap`. If there is nothing
+    /// to wrap, `POST sys/wrapping/wrap` identifies the leader. The default policy allows both.
+    #[must_use]
+    pub const fn strong(mut self) -> Self {
+        self.strong = true;
+        self
+    }
+
+    /// Sets the cache partition, which identifies on whose behalf the secret is read. Only entries read in the same
+    /// partition are served from the cache. The default is the client's own partition. See [`Partition`].
+    #[must_use]
+    pub const fn partition(mut self, partition: Partition) -> Self {
+        self.partition = Some(partition);
+        self
+    }
+
+    /// Limits the age of a cached result, measured from when it was requested. The limit holds even if the cluster is
+    /// unavailable. By default, only the limits of [`CacheConfig`](crate::config::CacheConfig) apply.
+    ///
+    /// ```
+    /// # use baokit_core as baokit;
+    /// use std::time::Duration;
+    /// use baokit::ReadOptions;
+    ///
+    /// let options = ReadOptions::new().max_age(Duration::from_secs(5));
+    /// ```
+    #[must_use]
+    pub const fn max_age(mut self, age: Duration) -> Self {
+        self.max_age = age;
+        self
+    }
+
+    pub(super) const fn guarantee(self) -> Guarantee {
+        if self.strong {
+            Guarantee::Strong
+        } else if self.is_for_change {
+            Guarantee::Keys
+        } else {
+            Guarantee::Configured
+        }
+    }
+}

@@ -1,0 +1,310 @@
+//! Reads of a secret. Whichever node serves one, it never returns older state than the client has already seen.
+//!
+//! A plain read is one request, to the node that [`crate::route`] chooses. If its response is older than the last state
+//! seen of the secret ([`crate::session::last_seen`]), a [strong read](crate::operation::send::strong) fetches the current state.
+
+use std::fmt::Display;
+
+use super::guarantee::Guarantee;
+use super::{Operation, ReadOptions};
+use crate::call::kv2::{self, Address, ReadResponse, VersionState};
+use crate::call::metadata::{self, Metadata};
+use crate::call::{Call, Observation};
+use crate::error::{Code, Error, Result};
+use crate::host::{Host, Notice};
+use crate::operation::send::strong::{StrongRead, stale};
+use crate::request_loop::CallSummary;
+use crate::route::{Route, ServedBy};
+use crate::rules::Rule;
+use crate::secret::Secret;
+use crate::session::cache::Partition;
+use crate::session::last_seen::LastSeen;
+use crate::session::nodes::NodeId;
+use crate::uri::SecretUri;
+
+/// A read of one secret's data or metadata.
+pub(super) struct Read<'a> {
+    at: Address<'a>,
+    /// The version to read, or `None` for the newest.
+    pin: Option<u64>,
+    call: Call<ReadResponse>,
+    pub guarantee: Guarantee,
+    min_version: u64,
+    partition: Partition,
+    /// The key that a change replaces, and so doesn't carry over.
+    pub replaced: Option<&'a str>,
+}
+
+/// A parsed response to a [`Read`], and the details of the call that got it.
+pub(super) type ReadResult = (ReadResponse, CallSummary);
+
+impl<'a> Read<'a> {
+    pub fn new(at: Address<'a>, pin: Option<u64>, call: Call<ReadResponse>, guarantee: Guarantee) -> Self {
+        Self { at, pin, call, guarantee, min_version: 0, partition: Partition::default(), replaced: None }
+    }
+
+    /// Creates a read with the application's options.
+    pub fn with_options(at: Address<'a>, pin: Option<u64>, call: Call<ReadResponse>, options: ReadOptions) -> Self {
+        Self {
+            min_version: options.min_version,
+            partition: options.partition.unwrap_or_default(),
+            ..Self::new(at, pin, call, options.guarantee())
+        }
+    }
+
+    /// Creates a read of the newest version, for a change that replaces the key `replaced`, if any.
+    pub fn of_base(at: Address<'a>, replaced: Option<&'a str>, guarantee: Guarantee) -> Self {
+        Self { replaced, ..Self::new(at, None, kv2::read_call(at, None), guarantee) }
+    }
+}
+
+impl<H: Host> Operation<'_, H> {
+    /// Reads the whole secret that a URI names, ignoring its fragment.
+    pub(super) async fn read_secret(&self, uri: &SecretUri, options: ReadOptions) -> Result<(Secret, CallSummary)> {
+        let (at, pin) = (Address::of(uri), uri.version().map(u64::from));
+        let (response, run) = self.read(&Read::with_options(at, pin, kv2::read_call(at, pin), options)).await?;
+        self.name_node_on_error(require_data(response.version_state(), at, uri, pin), run)
+    }
+
+    /// Reads version `pin` of a secret, or the newest version if `pin` is `None`.
+    pub(super) async fn read_version(
+        &self,
+        at: Address<'_>,
+        pin: Option<u64>,
+        guarantee: Guarantee,
+    ) -> Result<(VersionState, CallSummary)> {
+        let (response, run) = self.read(&Read::new(at, pin, kv2::read_call(at, pin), guarantee)).await?;
+        Ok((response.version_state(), run))
+    }
+
+    /// Like [`Self::read_version`], with a strong read.
+    pub(super) async fn version_at_leader(&self, at: Address<'_>, pin: Option<u64>) -> Result<VersionState> {
+        Ok(self.read_version(at, pin, Guarantee::Strong).await?.0)
+    }
+
+    /// Reads the metadata of a secret. Returns `None` if the secret doesn't exist.
+    pub(super) async fn metadata(
+        &self,
+        at: Address<'_>,
+        guarantee: Guarantee,
+    ) -> Result<(Option<Box<Metadata>>, CallSummary)> {
+        let (response, run) = self.read(&Read::new(at, None, metadata::read(at), guarantee)).await?;
+        Ok((response.into_metadata(), run))
+    }
+
+    /// Reads the metadata of a secret, and fails if the secret doesn't exist.
+    pub(super) async fn require_metadata(&self, at: Address<'_>, options: ReadOptions) -> Result<Box<Metadata>> {
+        let (response, run) = self.read(&Read::with_options(at, None, metadata::read(at), options)).await?;
+        response.into_metadata().ok_or_else(|| {
+            let error = Error::new(Code::SecretNotFound).about(at.metadata_path());
+            self.with_node(&run, at.hint().into_iter().fold(error, Error::because))
+        })
+    }
+
+    /// Sends a read, and returns a response that meets its guarantee.
+    pub(super) async fn read(&self, read: &Read<'_>) -> Result<ReadResult> {
+        let first = self.read_monotonic(read).await;
+        if read.guarantee.method().is_for_change() {
+            // Boxed so that the path of changes doesn't enlarge the future of every read.
+            return Box::pin(self.confirm_base(read, first?)).await;
+        }
+        first
+    }
+
+    /// Sends a read, and replaces a response that is older than what the client has seen with a strong read. A change
+    /// must [confirm](Self::confirm_base) the result before it writes any of it back.
+    pub(super) async fn read_monotonic(&self, read: &Read<'_>) -> Result<ReadResult> {
+        self.enter().await?;
+        let (key, may_be_another_mounts) = (&read.at.key(), read.at.is_ambiguous());
+        if may_be_another_mounts {
+            self.require_kv2(read.at).await.inspect_err(|error| self.update_cache(read, Err(error)))?;
+        }
+        let (known, seen_revision) = self.session(|session| session.last_seen(key));
+        let method = self.method_of(read);
+        let plain = match method.route {
+            Some(route) => Some(self.read_plain(read, route).await),
+            None => None,
+        };
+        let result = match plain {
+            Some(Ok(plain)) if self.is_new_enough(read, &known, &plain) => {
+                let seen = plain.0.observation();
+                self.session(|session| {
+                    session.note(key, &seen, seen_revision, &self.shared_read);
+                    if let Some(position) = plain.1.position.filter(|_| seen.version > known.version) {
+                        session.seen.record_position(key, seen.version, position);
+                    }
+                    if seen.version > 0 && !may_be_another_mounts {
+                        session.mounts.saw_kv2(read.at.parts().0);
+                    }
+                });
+                Ok(plain)
+            }
+            Some(Err(error)) if error.code() != Code::StaleRead => Err(self.with_mount(read.at, error).await),
+            outdated => {
+                let outdated = outdated.and_then(Result::ok);
+                if outdated.is_some() {
+                    // A standby may have responded, so let the next read find out whether to warn.
+                    self.session(|session| session.leader.request_survey());
+                }
+                let suspect = outdated.and_then(|(value, run)| Some((self.suspect(&run)?, value.observation())));
+                let accepts_standby = method.route.is_some() || method.accepts_caught_up;
+                // Boxed so that this rare path doesn't enlarge the future of every read.
+                Box::pin(self.read_confirmed(read, accepts_standby, suspect)).await
+            }
+        };
+        self.update_cache(read, result.as_ref().map(|(value, _)| value));
+        result
+    }
+
+    /// Sends a read without wrapping it.
+    async fn read_plain(&self, read: &Read<'_>, route: Route) -> Result<ReadResult> {
+        // The cache shares reads by its own rules.
+        let is_shared = route == Route::Read && self.shared_read.is_none();
+        let (response, run) = self.send_read(&read.call.spec, route, is_shared.then_some(read.partition)).await?;
+        self.name_node_on_error(read.call.parse(response), run)
+    }
+
+    /// Evicts the cache entries that a read has shown to be deleted, outdated or forbidden.
+    pub(super) fn update_cache(&self, read: &Read<'_>, result: Result<&ReadResponse, &Error>) {
+        // Fast path: most reads return data, which evicts nothing.
+        if matches!(result, Ok(ReadResponse::Version(VersionState::Data(_)))) {
+            return;
+        }
+        let key = read.at.key();
+        self.session(|session| match result {
+            Ok(ReadResponse::Version(_)) => session.cache.gone(&key, read.pin, &self.shared_read),
+            Ok(response) => session.cache.apply_metadata(&key, response.versions(), &self.shared_read),
+            // Purge only if the data path was denied: metadata and subkeys have their own permissions.
+            Err(error) if error.code() == Code::PermissionDenied && read.call.spec.path() == read.at.data_path() => {
+                session.cache.purge(&key, &self.shared_read);
+            }
+            Err(error) if error.code() == Code::MountNotFound => session.cache.gone(&key, None, &self.shared_read),
+            // Clear the whole cache: every entry was read with the token that is now rejected.
+            Err(error) if error.code() == Code::AuthenticationFailed => session.cache.clear(),
+            Err(_) => {}
+        });
+    }
+
+    /// Sends a strong read and records the result. If `accepts_standby`, a standby that has caught up may serve it when
+    /// none can reach the leader. `suspect` is the node that seemed stale, and its response.
+    pub(super) async fn read_confirmed(
+        &self,
+        read: &Read<'_>,
+        accepts_standby: bool,
+        suspect: Option<(NodeId, Observation)>,
+    ) -> Result<ReadResult> {
+        let Read { at, pin, call, min_version, .. } = read;
+        let key = &at.key();
+        // Leave time for the change.
+        let standby_limit = self.method_of(read).is_for_change().then(|| self.leader_wait());
+        let mut strong_read = StrongRead::new(self, &call.spec, standby_limit);
+        let (seen_revision, response, run) = loop {
+            let seen_revision = self.session(|session| session.seen.revision());
+            if let Some((response, run)) = strong_read.attempt().await? {
+                break (seen_revision, response, run);
+            }
+            if accepts_standby && let Some(result) = self.read_at_standby(read, key).await? {
+                return Ok(result);
+            }
+        };
+        let run = CallSummary { served_by: ServedBy::ConfirmedLeader, ..run };
+        let (value, run) = match self.name_node_on_error(call.parse(response), run) {
+            Ok(result) => result,
+            Err(error) => return Err(self.with_mount(*at, error).await),
+        };
+        let seen = value.observation();
+        let lowered_from = self.session(|session| session.confirm(key, &seen, *pin, seen_revision, &self.shared_read));
+        self.report_regression(key, lowered_from, seen.version);
+        if let Some((node, before)) = suspect
+            && before == seen
+        {
+            self.session(|session| session.nodes.trust(node));
+        }
+        if pin.is_none() && seen.version < *min_version {
+            let reason = format!("the newest version is {}, and {min_version} was requested", seen.version);
+            return Err(self.with_node(&run, stale(key, reason)));
+        }
+        Ok((value, run))
+    }
+
+    /// Falls back to a standby when no leader is available. Returns `None` if the response is too old.
+    async fn read_at_standby(&self, read: &Read<'_>, key: &str) -> Result<Option<ReadResult>> {
+        let (known, seen_revision) = self.session(|session| session.last_seen(key));
+        let result = match self.send(&read.call, Route::Any).await {
+            Err(error) if error.code() == Code::StaleRead => return Ok(None),
+            result => result?,
+        };
+        if !self.is_new_enough(read, &known, &result) {
+            return Ok(None);
+        }
+        self.session(|session| session.note(key, &result.0.observation(), seen_revision, &self.shared_read));
+        Ok(Some(result))
+    }
+
+    /// Returns `true` if the response has the read's minimum version, and isn't older than what the client has seen.
+    fn is_new_enough(&self, read: &Read<'_>, known: &LastSeen, (value, run): &ReadResult) -> bool {
+        let seen = value.observation();
+        let is_checked = self.session(|session| session.rules.is_active(Rule::FloorIsJudged));
+        let is_monotonic = known.admits(&seen, read.pin) && !known.supersedes(&seen, run.position);
+        (read.pin.is_some() || seen.version >= read.min_version) && (!is_checked || is_monotonic)
+    }
+
+    /// Warns if `found` is lower than `lowered_from`, the version of the secret that was seen earlier.
+    pub(super) fn report_regression(&self, key: &str, lowered_from: Option<u64>, found: u64) {
+        if let Some(seen) = lowered_from.filter(|seen| *seen > found) {
+            let secret = self.client.shared.name(key);
+            self.client.host.notice(&Notice::VersionRegressed { secret, seen, found });
+        }
+    }
+
+    /// Marks the responding node as suspect, so that later requests avoid it. Returns the node if it was newly marked.
+    pub(super) fn suspect(&self, run: &CallSummary) -> Option<NodeId> {
+        run.node.filter(|node| self.session(|session| session.nodes.suspect(*node)))
+    }
+}
+
+/// Replaces the secret's value with the value of its key `fragment`. Fails if there is no such key.
+pub(super) fn pick(mut secret: Secret, fragment: &str, uri: &SecretUri) -> Result<Secret> {
+    let value = secret.value.expose_mut().as_object_mut().and_then(|map| map.remove(fragment));
+    // The assignment wipes the other keys.
+    secret.value = value.ok_or_else(|| no_such_key(uri, secret.version))?.into();
+    Ok(secret)
+}
+
+pub(super) fn no_such_key(uri: &SecretUri, version: u64) -> Error {
+    let reason = format!("version {version} has no such key");
+    Error::new(Code::FragmentNotFound).about(uri.to_string()).because(reason)
+}
+
+/// Returns the data, or an error that explains its absence. Pinned versions have their own error codes.
+pub(super) fn require_data(
+    held: VersionState,
+    at: Address<'_>,
+    name: &dyn Display,
+    pin: Option<u64>,
+) -> Result<Secret> {
+    let pinned = pin.is_some();
+    let (code, reason) = match held {
+        VersionState::Data(secret) if pin.is_none_or(|pin| pin == secret.version) => return Ok(secret),
+        VersionState::Data(secret) => {
+            (Code::MalformedAnswer, Some(format!("the server returned version {} instead", secret.version)))
+        }
+        VersionState::Nothing => match pin {
+            Some(pin) => (Code::VersionNotFound, Some(format!("there is no version {pin}"))),
+            None => (Code::SecretNotFound, at.hint()),
+        },
+        VersionState::Deleted { version, deletion_time, .. } => {
+            let code = if pinned { Code::VersionDeleted } else { Code::SecretDeleted };
+            (code, Some(format!("version {version} was deleted at {deletion_time}")))
+        }
+        VersionState::Destroyed { version, .. } => {
+            let code = if pinned { Code::VersionDestroyed } else { Code::SecretDestroyed };
+            (code, Some(format!("version {version} was destroyed")))
+        }
+    };
+    let error = Error::new(code).about(name.to_string());
+    Err(match reason {
+        Some(reason) => error.because(reason),
+        None => error,
+    })
+}

@@ -1,0 +1,136 @@
+//! Deletes, undeletes and destroys versions, and verifies the result if a lagging node may have ignored the request.
+
+use super::Operation;
+use super::cas::is_unreadable;
+use super::guarantee::Guarantee;
+use crate::call::kv2::{self, Address, VersionChange, VersionState};
+use crate::error::{Code, Error, Result};
+use crate::host::Host;
+use crate::operation::progress::Progress;
+use crate::route::Route;
+
+impl<H: Host> Operation<'_, H> {
+    /// Undeletes `versions`. If the response is lost, succeeds if all of them are live and at least one was seen
+    /// deleted earlier, since this client or another must then have undeleted it.
+    pub(super) async fn undelete(&self, at: Address<'_>, versions: &[u64]) -> Result<()> {
+        let before = self.session(|session| session.last_seen(&at.key()).0);
+        match self.change_versions(at, VersionChange::Undelete, versions, None).await {
+            Err(error)
+                if error.code() == Code::Indeterminate && versions.iter().any(|version| before.is_gone(*version)) =>
+            {
+                for version in versions {
+                    if !matches!(self.version_at_leader(at, Some(*version)).await, Ok(VersionState::Data(_))) {
+                        return Err(error);
+                    }
+                }
+                Ok(())
+            }
+            result => result,
+        }
+    }
+
+    /// Deletes, undeletes or destroys `versions`, or deletes the newest version if the list is empty. `created` is the
+    /// hash of the creation time of the last of `versions`, if known. It detects a secret that was recreated.
+    ///
+    /// A lagging node acknowledges a change to a version that it doesn't have, without applying it. If the server
+    /// doesn't report its index, a strong read verifies the change.
+    pub(super) async fn change_versions(
+        &self,
+        at: Address<'_>,
+        change: VersionChange,
+        versions: &[u64],
+        created: Option<u64>,
+    ) -> Result<()> {
+        self.check_mount(at).await?;
+        let key = &at.key();
+        let _changes = self.changes(at);
+        let seen = self.session(|session| session.last_seen(key).0);
+        let before = seen.version;
+        let call = match versions {
+            [] => kv2::delete_latest(at),
+            _ => kv2::change_versions(at, change, versions)?,
+        };
+        let sent = match change {
+            VersionChange::Undelete => self.send_once(&call, versions.iter().any(|it| seen.is_gone(*it))).await,
+            _ => self.send(&call, Route::Leader).await,
+        };
+        let ((), mut run) = sent.map_err(|error| match error.code() {
+            Code::ValueTooLarge => error.with_advice("name fewer versions in one call"),
+            _ => error,
+        })?;
+        self.session(|session| session.seen.changed(key, versions, change != VersionChange::Undelete));
+        if run.is_current {
+            return Ok(());
+        }
+        loop {
+            let Some(held) = trust_if_unreadable(self.find_unapplied(at, change, versions).await)? else {
+                return Ok(());
+            };
+            let version = held.version();
+            if created.is_some() {
+                let newest = match versions.last() {
+                    Some(newest) if *newest != version => {
+                        self.version_at_leader(at, Some(*newest)).await.map_err(Error::into_indeterminate)?
+                    }
+                    _ => held,
+                };
+                if newest.observation().created != created {
+                    return Err(self.unknown(&run, key, "the secret was recreated in the meantime"));
+                }
+            }
+            if versions.is_empty()
+                && version != before
+                && self.may_have_deleted_previous(at, version).await.map_err(Error::into_indeterminate)?
+            {
+                let reason = format!("version {version} exists, and may have been written since");
+                return Err(self.unknown(&run, key, reason));
+            }
+            self.suspect(&run);
+            if !self.pause().await {
+                return Err(self.unknown(&run, key, "a lagging node reported success, but nothing was changed"));
+            }
+            // Retry by version number, so that a newer version is never deleted.
+            let newest = [version];
+            let call = kv2::change_versions(at, change, if versions.is_empty() { &newest } else { versions })?;
+            run = self.send(&call, Route::Leader).await.map_err(Error::into_indeterminate)?.1;
+        }
+    }
+
+    /// Returns the state of one of `versions` (or of the newest version, if the list is empty) that still needs the
+    /// change, or `None` if it is fully applied. Destroyed and missing versions need no change.
+    async fn find_unapplied(
+        &self,
+        at: Address<'_>,
+        change: VersionChange,
+        versions: &[u64],
+    ) -> Result<Option<VersionState>> {
+        let named = versions.iter().rev().copied().map(Some);
+        let mut progress = Progress::new(self);
+        for (done, version) in named.chain(versions.is_empty().then_some(None)).enumerate() {
+            let read = self.read_version(at, version, Guarantee::StrongOrCaughtUp).await;
+            let (held, _) = read.map_err(|error| progress.explain(error, &format!("{done} versions were verified")))?;
+            progress.advance();
+            if !change.is_done(&held) {
+                return Ok(Some(held));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns `true` if the version before `version` has no data, so a request to delete the newest version may have
+    /// deleted that one.
+    async fn may_have_deleted_previous(&self, at: Address<'_>, version: u64) -> Result<bool> {
+        let before = version.checked_sub(1).filter(|before| *before > 0);
+        let Some(before) = before else { return Ok(false) };
+        Ok(!matches!(self.version_at_leader(at, Some(before)).await?, VersionState::Data(_)))
+    }
+}
+
+/// Maps the errors of the strong read that verifies an acknowledged change. If the read is denied, trusts the
+/// acknowledgement and returns `None`, which means that the change was applied. Other errors become indeterminate.
+pub(super) fn trust_if_unreadable<T>(unapplied: Result<Option<T>>) -> Result<Option<T>> {
+    match unapplied {
+        Err(error) if is_unreadable(&error) => Ok(None),
+        unapplied => unapplied.map_err(Error::into_indeterminate),
+    }
+}

@@ -1,0 +1,165 @@
+//! Operations on the client's own token: look it up, renew it, revoke it, and check the login.
+
+use std::time::Duration;
+
+use super::Client;
+use crate::call::auth::{Renewal, TokenInfo};
+use crate::call::{self, Call};
+use crate::error::{Code, Result};
+use crate::host::Host;
+
+/// How long a failure is reported if the check can't test the login itself. After that, a request must get its chance.
+const MAX_FAILURE_AGE: Duration = Duration::from_secs(30);
+
+impl<H: Host> Client<H> {
+    /// Looks up the client's own token. If the token has limited uses, this consumes one.
+    ///
+    /// Endpoint: `GET auth/token/lookup-self`.
+    ///
+    /// ```
+    /// # use baokit_core_testing::{run, server};
+    /// # run(async {
+    /// # let client = server();
+    /// let token = client.lookup_self().await?;
+    /// println!("{:?}, for {} s", token.policies(), token.ttl()); // 0 s: never expires
+    /// assert_eq!(token.policies(), ["root"]);
+    /// # Ok(())
+    /// # });
+    /// ```
+    ///
+    /// # Errors
+    /// [`PermissionDenied`](crate::Code::PermissionDenied) if the token lacks the default policy.
+    pub async fn lookup_self(&self) -> Result<TokenInfo> {
+        let work = async {
+            let call = self.about_token(call::auth::lookup_self());
+            self.begin().run(call).await
+        };
+        self.span("lookup_self", "").run(work).await
+    }
+
+    /// Renews the client's token for `increment` seconds, or for its own period if `None`. The client also renews the
+    /// token automatically before it expires.
+    ///
+    /// Endpoint: `POST auth/token/renew-self`. The increment becomes the remaining TTL, so a small one shortens the
+    /// lease.
+    ///
+    /// ```
+    /// # use baokit_core_testing::{client_returning, run};
+    /// # run(async {
+    /// # let client = client_returning(r#"{"auth":{"client_token":"hvs.x","lease_duration":1800,"renewable":true}}"#);
+    /// assert_eq!(client.renew_self(Some(1800)).await?.lease_duration(), 1800); // seconds
+    /// # Ok(())
+    /// # });
+    /// ```
+    ///
+    /// # Errors
+    /// [`RequestRejected`](crate::Code::RequestRejected) if the token can't be renewed.
+    pub async fn renew_self(&self, increment: Option<u64>) -> Result<Renewal> {
+        let work = async {
+            let sent = self.host.now().monotonic;
+            let call = self.about_token(call::auth::renew_self(increment)?);
+            let operation = self.begin();
+            let (response, run) = operation.fetch(&call.spec).await?;
+            let (renewal, run) = operation.name_node_on_error(call.parse(response), run)?;
+            if let Some(generation) = run.generation {
+                self.shared.with(|session| session.tokens.renewed_by_caller(generation, renewal.clone(), sent));
+            }
+            Ok(renewal)
+        };
+        self.span("renew_self", "").run(work).await
+    }
+
+    /// Revokes the client's token, if it has one, and closes the client like [`Client::close`].
+    ///
+    /// Endpoint: `POST auth/token/revoke-self`.
+    ///
+    /// ```
+    /// # use baokit_core_testing::{run, server};
+    /// # run(async {
+    /// # let client = server();
+    /// client.revoke_self().await?;
+    /// assert!(client.lookup_self().await.is_err());
+    /// # Ok(())
+    /// # });
+    /// ```
+    ///
+    /// # Errors
+    /// Network errors, and [`RequestRejected`](crate::Code::RequestRejected) for a batch token. The client is closed
+    /// anyway, and the token stays valid until it expires.
+    pub async fn revoke_self(&self) -> Result<()> {
+        self.revoke_and_close("revoke_self", call::auth::revoke_self()).await
+    }
+
+    async fn revoke_and_close(&self, name: &'static str, call: Call<()>) -> Result<()> {
+        let revocation = async {
+            // Prevent further logins: their tokens would never be revoked.
+            let Some(token) = self.shared.with(|session| session.tokens.retire()) else { return Ok(()) };
+            let call = self.about_token(call).with_token(token);
+            match self.begin().run(call).await {
+                // Already revoked, perhaps by an earlier attempt whose response was lost.
+                Err(error) if error.code() == Code::AuthenticationFailed => Ok(()),
+                result => result,
+            }
+        };
+        let result = self.span(name, "").run(revocation).await;
+        if result.is_ok() {
+            // Revoking the token has revoked its leases, so there is nothing to warn about.
+            self.close_kept();
+        }
+        self.close();
+        result
+    }
+
+    /// Closes the client like [`Client::close`], and first revokes the token if it came from a login. A token supplied
+    /// by the application stays valid, because it may be shared. So does a batch token, which can't be revoked.
+    ///
+    /// Endpoint: `POST auth/token/revoke-self`.
+    ///
+    /// ```
+    /// # use baokit_core_testing::{run, server};
+    /// # run(async {
+    /// # let client = server();
+    /// client.log_out().await?;
+    /// assert!(client.lookup_self().await.is_err()); // the client is closed
+    /// # Ok(())
+    /// # });
+    /// ```
+    ///
+    /// # Errors
+    /// Network errors. The client is closed anyway.
+    pub async fn log_out(&self) -> Result<()> {
+        if self.shared.with(|session| session.tokens.logs_in()) {
+            return self.revoke_and_close("log_out", call::auth::log_out()).await;
+        }
+        self.close();
+        Ok(())
+    }
+
+    /// Directs a call about the client's own token to the namespace that issued the token.
+    pub(super) fn about_token<T>(&self, call: Call<T>) -> Call<T> {
+        self.shared.with(|session| session.tokens.in_login_namespace(call))
+    }
+
+    /// Fails if the last login did. It then attempts another within `limit`, if cancelling that is harmless. It is public
+    /// for the Secrets API, and isn't part of the stable API.
+    #[doc(hidden)]
+    pub async fn check_login(&self, limit: Duration) -> Result<()> {
+        let operation = self.begin_without_slot().limited(None, limit);
+        let failure = || operation.session(|session| session.tokens.failure.clone());
+        let (Some((error, time)), now) = (failure(), operation.now()) else { return Ok(()) };
+        let (is_blocked, may_cancel) = operation
+            .session(|session| (session.tokens.backoff.blocks(now).is_some(), session.tokens.may_cancel_login()));
+        // During the backoff, an attempt only checks whether the credential's file has changed.
+        if is_blocked || may_cancel {
+            drop(operation.run(self.about_token(call::auth::lookup_self())).await);
+            let Some((newer, _)) = failure() else { return Ok(()) };
+            // The check's own attempts must not prolong the failure.
+            operation.session(|session| session.tokens.failure.iter_mut().for_each(|it| *it = (error.clone(), time)));
+            // A login that is merely slow can succeed for a caller with more time.
+            if newer.code() != Code::DeadlineExceeded {
+                return Err(newer);
+            }
+        }
+        if now < time.saturating_add(MAX_FAILURE_AGE) { Err(error) } else { Ok(()) }
+    }
+}
