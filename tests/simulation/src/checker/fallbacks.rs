@@ -73,8 +73,8 @@ impl<'a> Reader<'a> {
         let ends = unserved.flat_map(|(sent, op)| {
             let waited = sent.at.saturating_add(reader.patience().min(timeout / 2));
             let is_waiting = op.end.is_none_or(|end| waited < end);
-            let searched = sent.ended.filter(|_| sent.is_status());
-            [op.end, is_waiting.then_some(waited), searched].into_iter().flatten().map(|at| (at, *op))
+            // A watch outlasts its poll, whose only attempt may end at its deadline.
+            [op.end, is_waiting.then_some(waited), sent.ended].into_iter().flatten().map(|at| (at, *op))
         });
         let mut moments: Vec<_> = fallbacks.map(|(sent, op)| (sent.at, *op)).chain(ends).collect();
         moments.sort_by_key(|(at, _)| *at);

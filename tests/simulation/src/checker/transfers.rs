@@ -122,7 +122,9 @@ impl<'a> TransferCheck<'_, 'a> {
             wrote.is_some_and(|(.., value)| self.value(held) == Some(value)) && (is_in_doubt || own.contains(at))
         };
         let copy = (0..pos).rfind(is_copy);
-        copy.is_some_and(|copy| self.sources(copy.max(self.it.op.start_length)).any(|source| source == held))
+        // Another writer's equal value counts even if it was stored before the source had it.
+        let copied_by = |copy: usize| if own.contains(&copy) { copy } else { pos };
+        copy.is_some_and(|copy| self.sources(copied_by(copy)).any(|source| source == held))
     }
 
     /// Returns `true` if the version was replaced between the move's final read and its delete. The client can't
