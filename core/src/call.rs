@@ -94,6 +94,8 @@ pub(crate) struct RequestSpec {
     pub closes: bool,
     /// Whether a caching proxy must not replay an earlier response, because it creates or renews a lease or a token.
     pub bypasses_cache: bool,
+    /// Whether the operation sends a `POST` instead if this `PATCH` doesn't get through.
+    pub has_fallback: bool,
 }
 
 impl RequestSpec {
@@ -112,6 +114,7 @@ impl RequestSpec {
             wrap_ttl: None,
             closes: false,
             bypasses_cache: false,
+            has_fallback: false,
         }
     }
 

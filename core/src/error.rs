@@ -310,6 +310,8 @@ pub(crate) enum Reason {
     /// The version that a write would have created holds a different value. Either another writer won the race, or the
     /// write succeeded and the secret was deleted since. Either way, the write is absent and can't be applied late.
     OtherValueStored,
+    /// The version that a `PATCH` would change is missing, deleted or destroyed.
+    NothingToPatch,
     /// The token may not send the probe that identifies the leader.
     ProbeDenied,
     /// The response to a wrapped read isn't wrapped.
@@ -330,6 +332,7 @@ impl Reason {
         match self {
             Self::TooManyStrings => "OpenBao accepts at most 1000 strings in one request, including keys",
             Self::OtherValueStored => "another value is stored; the secret may have been recreated",
+            Self::NothingToPatch => "there is nothing to patch",
             Self::ProbeDenied => {
                 "the leader can't be determined: sys/wrapping/wrap, which the default policy allows, was refused"
             }

@@ -124,6 +124,8 @@ pub(crate) struct CallSummary {
     pub is_current: bool,
     /// The responding node's position in the cluster's log, if it reported one.
     pub position: Option<u64>,
+    /// Whether that is the position that the request required, so that the request itself wrote nothing.
+    pub is_index_unchanged: bool,
     pub served_by: ServedBy,
     /// Whether an attempt got no response and may have been applied.
     pub in_doubt: bool,
@@ -167,6 +169,7 @@ impl CallRun {
             is_single_request,
             is_current,
             position,
+            is_index_unchanged: self.request.is_index_unchanged(),
             served_by: routing.served_by,
             in_doubt,
             generation: self.generation,

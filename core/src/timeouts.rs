@@ -7,6 +7,7 @@
 //! | limit | first | after it expires |
 //! |---|---|---|
 //! | an attempt that another node can take over | 1 s at each of up to three nodes | 5 s, 10 s, 20 s… |
+//! | a wrapped read | 5 s, or half of the remaining time | 10 s, 20 s… |
 //! | any other attempt that can be repeated | 5 s | 10 s, 20 s… |
 //! | an attempt that can't be repeated, or is known to be slow | the deadline | |
 //! | connecting | 2 s, and less than its attempt | 6 s, 12 s… |
@@ -66,6 +67,8 @@ pub(crate) enum FirstLimit {
     /// Another node can take over.
     Short,
     Ordinary,
+    /// Another node can take over, but OpenBao may keep the copy of the secret forever if a wrapped read is abandoned.
+    Wrapped,
     /// A read waits this long for the leader, and then falls back to a standby.
     UntilFallback(Duration),
     /// The operation keeps the remaining time to check or redo the request.
@@ -217,6 +220,7 @@ impl Timeouts {
         let attempt = match first {
             FirstLimit::Short => needed.max(SHORT_TIMEOUT),
             FirstLimit::Ordinary => needed.max(ATTEMPT_TIMEOUT),
+            FirstLimit::Wrapped => needed.max(SHORT_TIMEOUT).max(ATTEMPT_TIMEOUT.min(left / 2)),
             FirstLimit::UntilFallback(limit) => limit,
             FirstLimit::Given(limit) => needed.max(limit),
             FirstLimit::Whole => return Limits { attempt: left, connect: left.saturating_sub(left / 10) },

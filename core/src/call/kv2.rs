@@ -15,6 +15,7 @@ pub(crate) mod mount;
 mod read;
 mod versions;
 
+use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -22,7 +23,7 @@ use super::metadata::Metadata;
 use super::object::Object;
 use super::time::timestamp;
 use super::{Call, Fields, Observation, Parser, Replay, RequestSpec, ServerResponse};
-use crate::error::{Code, Error, Result};
+use crate::error::{Code, Error, Reason, Result};
 use crate::http::Method;
 use crate::secret::{MAX_DEPTH, Secret, SecretValue, require_depth};
 use crate::uri::SecretUri;
@@ -256,6 +257,8 @@ pub(crate) enum WriteResponse {
     /// The check-and-set parameter didn't match. This isn't necessarily a conflict: the node may be behind, or an
     /// earlier attempt of the same write may have created the version.
     Mismatch(Error),
+    /// There is no data to patch, or the policy, the server or a proxy doesn't allow `PATCH`.
+    PatchRejected(Error),
 }
 
 /// `POST mount/data/path`. With `cas`, a retry can't create a second version.
@@ -273,11 +276,25 @@ pub(crate) fn write_call(at: Address<'_>, data: &SecretValue, cas: Option<u64>) 
 pub(crate) fn patch_call(at: Address<'_>, changes: &SecretValue, cas: Option<u64>) -> Result<Call<WriteResponse>> {
     change_data(Method::Patch, at, changes, cas, |spec, response| {
         // The secret doesn't exist, or its latest version is deleted.
-        if response.is_not_found() || response.is_deleted_version() {
-            let reason = "there is nothing to patch";
-            return Err(Error::new(Code::NotFound).about(spec.path().to_owned()).because(reason));
+        if response.is_not_found() || (response.is_deleted_version() && !response.is_blocked()) {
+            let error = Error::new(Code::NotFound).about(spec.path().to_owned()).with_reason(Reason::NothingToPatch);
+            return Ok(WriteResponse::PatchRejected(error));
+        }
+        if response.rejects_patch(spec) {
+            return Ok(WriteResponse::PatchRejected(response.into_error(spec)));
         }
         parse_write(spec, response)
+    })
+}
+
+/// `POST sys/capabilities-self`: returns `true` if the token has the capability `patch` for the secret's data.
+pub(crate) fn may_patch_call(at: Address<'_>) -> Result<Call<bool>> {
+    let path = at.data_path();
+    let path = percent_decode_str(&path).decode_utf8_lossy();
+    let body = Fields(&[("paths", [&*path])]);
+    Call::with_body(Method::Post, "/v1/sys/capabilities-self".to_owned(), Replay::Harmless, &body, |spec, response| {
+        let capabilities: Vec<String> = response.field(spec, "capabilities")?;
+        Ok(capabilities.iter().any(|name| name == "patch" || name == "root"))
     })
 }
 

@@ -26,11 +26,16 @@ pub(crate) enum MetadataResponse {
     Done,
     /// `metadata_cas` didn't match, or a patch found no secret. This needn't be a conflict: the node may be behind.
     Mismatch,
+    /// The policy, the server or a proxy doesn't allow `PATCH`.
+    PatchRejected(Error),
 }
 
 fn changed(spec: &RequestSpec, response: ServerResponse) -> Result<MetadataResponse> {
     if response.is_success() {
         return ServerResponse::nothing(spec, response).map(|()| MetadataResponse::Done);
+    }
+    if response.rejects_patch(spec) {
+        return Ok(MetadataResponse::PatchRejected(response.into_error(spec)));
     }
     let error = response.into_error(spec);
     if error.code() == Code::CasConflict { Ok(MetadataResponse::Mismatch) } else { Err(error) }

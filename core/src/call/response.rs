@@ -263,6 +263,16 @@ impl ServerResponse {
         is_foreign || self.response.status() == 403
     }
 
+    /// Returns `true` if the request is a `PATCH` that the policy, the server or a proxy doesn't allow.
+    pub fn rejects_patch(&self, spec: &RequestSpec) -> bool {
+        let Some(rejection) = self.error_response.filter(|_| spec.method == Method::Patch) else { return false };
+        // Servers respond with 400, 405 or 415. A proxy's error page counts as a malformed response.
+        matches!(
+            rejection.into_error(spec, self.response.status()).code(),
+            Code::PermissionDenied | Code::NotSupported | Code::RequestRejected | Code::MalformedAnswer
+        )
+    }
+
     /// Returns `true` if a revocation was rejected because the token is a batch token.
     pub fn is_about_batch_token(&self) -> bool {
         matches!(self.error_response, Some(ErrorResponse::Phrase { phrase, .. }) if *phrase == BATCH_TOKEN)

@@ -6,7 +6,7 @@
 //! | [`backend`], [`secrets_api`] | the choice between OpenBao and a Secrets API |
 //! | [`read`], [`options`], [`guarantee`], [`cache`] | reading a secret |
 //! | [`read_many`], [`overlap`], [`references`] | reading several |
-//! | [`mod@write`], [`patch`], [`cas`], [`rounds`], [`change`] | writing a version |
+//! | [`mod@write`], [`patch`], [`merge`], [`cas`], [`turn`], [`rounds`], [`change`] | writing a version |
 //! | [`versions`], [`metadata`] | deleting versions, and changing metadata |
 //! | [`rotation`], [`transfer`] | recorded rotations, copies and moves |
 //! | [`list`], [`search`], [`watch`] | folders and new versions |
@@ -21,6 +21,7 @@ mod kv1;
 mod kv2;
 mod list;
 mod manage;
+mod merge;
 mod metadata;
 mod mount;
 mod options;
@@ -35,6 +36,7 @@ mod search;
 mod secrets;
 pub(super) mod secrets_api;
 mod transfer;
+mod turn;
 mod versions;
 mod watch;
 mod write;

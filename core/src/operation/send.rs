@@ -52,14 +52,7 @@ impl<H: Host> Operation<'_, H> {
             let route = if is_secret_change { Route::Leader } else { Route::Any };
             self.send_request(spec.clone(), Routing::new(route)).await
         };
-        let result = match result {
-            // All the nodes tried are behind, so read from the leader.
-            Err(error) if error.code() == Code::StaleRead && self.node.is_none() && spec.is_read() => {
-                // Boxed so that this rare path doesn't enlarge the future of every call.
-                Box::pin(self.read_strong(spec)).await
-            }
-            result => result,
-        };
+        let result = self.or_read_strong(spec, result).await;
         if !spec.method.is_read() && spec.path().starts_with("sys/") {
             // Mounts may have changed, so look them up again.
             self.session(|session| session.mounts.clear());
@@ -67,10 +60,29 @@ impl<H: Host> Operation<'_, H> {
         result
     }
 
+    /// Replaces the `result` of a read with that of a strong read, if every node was behind the client's index. Either
+    /// they lag, or a disaster recovery has lowered the index, which only the leader can confirm.
+    async fn or_read_strong(&self, spec: &Arc<RequestSpec>, result: Result<CallResponse>) -> Result<CallResponse> {
+        let may_reach_leader = self.node.is_none() && spec.is_read() && !spec.is_for_secrets_api();
+        match result {
+            Err(error) if error.code() == Code::StaleRead && may_reach_leader => {
+                // Boxed so that this rare path doesn't enlarge the future of every call.
+                Box::pin(self.read_strong(spec)).await
+            }
+            result => result,
+        }
+    }
+
+    /// Sends a read as the setting `consistency` requires, and doesn't parse its response.
+    pub(super) async fn read_response(&self, spec: &Arc<RequestSpec>) -> Result<CallResponse> {
+        self.or_read_strong(spec, self.send_read(spec, Route::Read, None).await).await
+    }
+
     /// Sends a call along `route`, and parses its response. A change of a secret needs [`Route::Leader`]: a standby
     /// would check it against its own data first, and could reject or ignore it.
     pub(super) async fn send<T>(&self, call: &Call<T>, route: Route) -> Result<(T, CallSummary)> {
-        let (response, run) = self.send_request(call.spec.clone(), Routing::new(route)).await?;
+        let result = self.send_request(call.spec.clone(), Routing::new(route)).await;
+        let (response, run) = self.or_read_strong(&call.spec, result).await?;
         self.name_node_on_error(call.parse(response), run)
     }
 

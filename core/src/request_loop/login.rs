@@ -10,13 +10,14 @@ use super::login_attempts::LoginAttempts;
 use super::retry::{Progress, RetriedRequest};
 use super::{Input, Step};
 use crate::call::auth::{LeasedProof, LoginResponse};
-use crate::call::{Bearer, Call};
+use crate::call::{Bearer, Call, status};
 use crate::error::{Code, Error, Result};
-use crate::login::{Loader, LoginStep};
-use crate::route::{Route, Routing};
+use crate::login::{Loader, LoginStep, Method};
+use crate::route::{Route, Routing, Way};
 use crate::session::Session;
 use crate::session::token::Purpose;
 use crate::shared_request::Requester;
+use crate::timeouts::{Growth, SHORT_TIMEOUT};
 
 /// The timeout for reading a credential file. A token callback may run until the deadline.
 const LOAD_LIMIT: Duration = Duration::from_secs(5);
@@ -40,6 +41,8 @@ pub(super) struct LoginRun {
 enum Stage {
     /// Loading a credential.
     Loading,
+    /// Waiting for the cluster's index, before sending this login.
+    Locating(Call<LoginResponse>, Box<RetriedRequest>),
     /// Waiting for a request to complete.
     Requesting(Call<LoginResponse>, Box<RetriedRequest>),
 }
@@ -80,23 +83,70 @@ impl LoginRun {
                 let limit = if matches!(loader, Loader::File(..)) { LOAD_LIMIT.min(left) } else { left };
                 ControlFlow::Continue(Step::Load(loader, limit))
             }
-            Ok(LoginStep::Send(call)) => {
-                let call = session.tokens.in_login_namespace(call);
-                if session.tokens.unwraps(&call.spec) {
-                    session.tokens.lost_unwraps += 1;
-                }
-                let mut request = parent.sibling(call.spec.clone(), self.until);
-                if !call.spec.method.is_read() {
-                    // A standby would reject a credential that it doesn't know yet.
-                    request.routing = Routing::new(Route::Leader);
-                }
-                if let Bearer::Token(token) = &call.spec.bearer {
-                    request.set_proof(token.clone());
-                }
-                self.stage = Stage::Requesting(call, Box::new(request));
+            Ok(LoginStep::Send(call)) if call.spec.is_login() && needs_index(session) => {
+                let request = parent.sibling(status::with_index().for_node_status().spec, self.until);
+                self.stage = Stage::Locating(call, Box::new(request));
                 self.step(session, now, parent, Input::Start)
             }
+            Ok(LoginStep::Send(call)) => self.send(session, now, parent, call, Growth::default()),
             Err(error) => ControlFlow::Break(Err(error)),
+        }
+    }
+
+    /// Starts a request of the login, whose time limits begin with `growth`.
+    fn send(
+        &mut self,
+        session: &mut Session,
+        now: Duration,
+        parent: &mut RetriedRequest,
+        call: Call<LoginResponse>,
+        growth: Growth,
+    ) -> LoginProgress {
+        let call = session.tokens.in_login_namespace(call);
+        if session.tokens.unwraps(&call.spec) {
+            session.tokens.lost_unwraps += 1;
+        }
+        let mut request = parent.sibling(call.spec.clone(), self.until);
+        request.growth = growth;
+        if !call.spec.method.is_read() {
+            // A standby would reject a credential that it doesn't know yet.
+            request.routing = Routing::new(Route::Leader);
+        }
+        if let Bearer::Token(token) = &call.spec.bearer {
+            request.set_proof(token.clone());
+        }
+        self.stage = Stage::Requesting(call, Box::new(request));
+        self.step(session, now, parent, Input::Start)
+    }
+
+    /// Tries to get the cluster's index without retries, and then sends the login, whatever the outcome.
+    fn locate(
+        &mut self,
+        session: &mut Session,
+        now: Duration,
+        parent: &mut RetriedRequest,
+        input: Input,
+    ) -> LoginProgress {
+        let Stage::Locating(call, mut request) = std::mem::replace(&mut self.stage, Stage::Loading) else {
+            return ControlFlow::Break(Err(unexpected_input()));
+        };
+        let mut may_send = matches!(input, Input::Start);
+        if let (Input::Failed(_), Some(node)) = (&input, request.node) {
+            session.nodes.failed(node);
+            // Another node is worth trying if this one is down. After a timeout, the login needs the remaining time.
+            may_send = request.elapsed(now) < SHORT_TIMEOUT && request.tried.len() < session.nodes.len();
+        }
+        match request.step(session, now, input) {
+            Progress::Next(step) if may_send => {
+                self.stage = Stage::Locating(call, request);
+                ControlFlow::Continue(step)
+            }
+            // The login has no time left to find the cause itself.
+            Progress::Done(Err(error)) if now >= request.deadline => {
+                self.stage = Stage::Locating(call, request);
+                ControlFlow::Break(Err(error))
+            }
+            _ => self.send(session, now, parent, call, request.growth),
         }
     }
 
@@ -110,7 +160,8 @@ impl LoginRun {
     ) -> LoginProgress {
         let next = match (&mut self.stage, input) {
             (Stage::Loading, Input::Loaded(loaded)) => loaded.and_then(|value| session.tokens.loaded(value)),
-            (Stage::Loading, _) => Err(Error::new(Code::Internal).because("a login received an unexpected input")),
+            (Stage::Loading, _) => Err(unexpected_input()),
+            (Stage::Locating(..), input) => return self.locate(session, now, parent, input),
             (Stage::Requesting(call, request), input) => {
                 let progress = if request.carries_credential() {
                     self.attempts.step(request, session, now, input)
@@ -140,7 +191,7 @@ impl LoginRun {
     pub fn attempts(&self) -> u32 {
         match &self.stage {
             Stage::Requesting(_, request) => request.attempts,
-            Stage::Loading => 0,
+            Stage::Locating(..) | Stage::Loading => 0,
         }
     }
 
@@ -148,7 +199,7 @@ impl LoginRun {
     pub fn has_expired(&self, now: Duration) -> bool {
         match &self.stage {
             Stage::Requesting(_, request) => request.has_expired,
-            Stage::Loading => now >= self.until,
+            Stage::Locating(..) | Stage::Loading => now >= self.until,
         }
     }
 
@@ -165,6 +216,18 @@ impl LoginRun {
             }
         }
     }
+}
+
+/// Returns `true` if the login needs the cluster's index to be forwarded to the leader. A secret ID is often created
+/// just before its application starts, and a standby that lacks it would count the login towards a lockout.
+fn needs_index(session: &Session) -> bool {
+    matches!(session.tokens.login.method, Method::AppRole { .. })
+        && Way::of(session) == Way::Unknown
+        && session.index.can_be_learned()
+}
+
+fn unexpected_input() -> Error {
+    Error::new(Code::Internal).because("a login received an unexpected input")
 }
 
 /// Returns the step that follows the request to unwrap the secret ID.

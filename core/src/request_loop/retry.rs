@@ -38,6 +38,9 @@ use crate::timeouts::{ATTEMPT_TIMEOUT, Expired, Growth, Limits};
 /// A timeout counts as an outage only if the attempt ran for at least this long.
 const MIN_CONCLUSIVE_WAIT: Duration = Duration::from_secs(1);
 
+/// How many connections a `PATCH` may lose. A proxy may drop every request with that method, and a `POST` can follow.
+const MAX_LOST_PATCHES: u8 = 3;
+
 /// The state of a request after a step.
 #[derive(Debug)]
 pub(super) enum Progress {
@@ -93,6 +96,8 @@ pub(crate) struct RetriedRequest {
     pub(super) has_expired: bool,
     /// The number of consecutive nodes that failed with a TLS or CORS error. If all nodes do, retrying won't help.
     handshake_failures: usize,
+    /// The number of attempts whose connection broke, or that a browser refused to send.
+    lost_connections: u8,
     /// A rejection that another node has yet to confirm.
     pub(super) refusal: Option<Box<Refusal>>,
     /// Whether the token was replaced after a rejection.
@@ -132,6 +137,7 @@ impl RetriedRequest {
             throttled: None,
             has_expired: false,
             handshake_failures: 0,
+            lost_connections: 0,
             refusal: None,
             has_new_token: false,
             met_outage: false,
@@ -153,6 +159,11 @@ impl RetriedRequest {
     /// Adds the node and the number of attempts to an error.
     pub fn with_node(&self, session: &Session, error: Error) -> Error {
         session.nodes.name_in(error, self.node, self.attempts)
+    }
+
+    /// Returns `true` if the response has exactly the index that its attempt required.
+    pub(super) fn is_index_unchanged(&self) -> bool {
+        self.position.is_some() && self.position == self.required_index.as_ref().and_then(|index| index.position())
     }
 
     /// Creates an error about this request's path.
@@ -212,7 +223,7 @@ impl RetriedRequest {
             };
         }
         match session.breaker.may_send(self.needs(session), now) {
-            Admission::Send => match self.routing.choose(session, &self.tried, self.nonce) {
+            Admission::Send => match self.routing.choose(session, now, &self.tried, self.nonce) {
                 Some(node) if std::mem::take(&mut self.met_outage) => self.send_attempt(session, now, node),
                 Some(node) => self.send_within_budget(session, now, node),
                 None => self.wait(session, now),
@@ -550,6 +561,8 @@ impl RetriedRequest {
         };
         self.handshake_failures = if is_handshake_failure { self.handshake_failures + 1 } else { 0 };
         self.in_doubt |= executed == Executed::Maybe;
+        let is_lost = matches!(error.code(), Code::ConnectionLost | Code::CorsRefused);
+        self.lost_connections = self.lost_connections.saturating_add(u8::from(is_lost));
         let timed_out = error.code() == Code::DeadlineExceeded;
         // Standbys before OpenBao 2.6.2 return a server error for a wrapped read instead of forwarding it.
         let wraps_nothing = error.code() == Code::ServerError
@@ -586,7 +599,9 @@ impl RetriedRequest {
             && self.spec.is_read()
             && self.in_doubt
             && now.saturating_sub(self.sent) >= ATTEMPT_TIMEOUT;
-        if scope == Scope::AllNodes || all_handshakes_failed || is_sent_once || is_still_running || no_node_wraps {
+        let is_patch_dropped = self.spec.has_fallback && self.lost_connections >= MAX_LOST_PATCHES;
+        let is_hopeless = all_handshakes_failed || no_node_wraps || is_patch_dropped;
+        if scope == Scope::AllNodes || is_hopeless || is_sent_once || is_still_running {
             return self.give_up(session);
         }
         if let Some(retry_after) = throttled {

@@ -23,6 +23,9 @@ impl RetriedRequest {
             (Some(limit), _) => FirstLimit::Given(limit),
             _ if self.routing.takes_one_attempt && self.attempts == 1 && self.spec.is_ordinary() => FirstLimit::Whole,
             (None, Some(limit)) => FirstLimit::UntilFallback(limit),
+            (None, None) if has_other_nodes && self.spec.is_read() && self.spec.wrap_ttl.is_some() => {
+                FirstLimit::Wrapped
+            }
             (None, None) if has_other_nodes && self.spec.may_time_out_early() => FirstLimit::Short,
             (None, None) => FirstLimit::Ordinary,
         };

@@ -129,9 +129,9 @@ impl Routing {
     }
 
     /// Returns the node for the next attempt, unless all are in `tried`. `seed` differs between clients.
-    pub fn choose(&self, session: &mut Session, tried: &[NodeId], seed: u64) -> Option<NodeId> {
+    pub fn choose(&self, session: &mut Session, now: Duration, tried: &[NodeId], seed: u64) -> Option<NodeId> {
         let is_spread = self.route == Route::Read && session.leader.consistency() == Consistency::Session;
-        let preferred = if is_spread { session.nodes.home(seed) } else { self.leader };
+        let preferred = if is_spread { session.nodes.home(seed, now) } else { self.leader };
         preferred.filter(|node| !tried.contains(node)).or_else(|| session.nodes.choose(tried))
     }
 

@@ -112,6 +112,11 @@ impl Index {
 }
 
 impl ClusterIndex {
+    /// Returns the position in the cluster's log, if the index can be decoded.
+    pub fn position(&self) -> Option<u64> {
+        self.index.as_ref().map(|index| index.value)
+    }
+
     /// Returns `true` if the index is in OpenBao's format. Only then may a request tell lagging standbys to forward it:
     /// Vault rejects such requests unless it is configured to allow them.
     pub fn is_openbao(&self) -> bool {
@@ -171,7 +176,7 @@ impl IndexTracker {
     /// Returns the position in the cluster's log that an index stands for, if it can be decoded.
     pub fn position(&self, text: &str) -> Option<u64> {
         match self.furthest.as_deref().filter(|known| *known.text == *text) {
-            Some(known) => known.index.as_ref().map(|index| index.value),
+            Some(known) => known.position(),
             None => Index::decode(text).map(|index| index.value),
         }
     }
@@ -195,6 +200,11 @@ impl IndexTracker {
     /// Records a successful response without an index.
     pub fn note_absence(&mut self) {
         self.is_absent = true;
+    }
+
+    /// Returns `true` if the server may still turn out to have an index that the host can send.
+    pub fn can_be_learned(&self) -> bool {
+        self.is_unknown() && !self.is_removed
     }
 
     /// Returns `true` if no response has shown yet whether the server reports an index.

@@ -1,9 +1,12 @@
-//! Caches the engine type of each mount, so that a client looks it up only once.
+//! Caches the engine type of each mount and whether it accepts `PATCH`, so that a client finds that out only once.
 
 use std::time::Duration;
 
 /// How long a mount counts as KVv1. An upgrade to KVv2 changes what its paths mean.
 const KV1_TTL: Duration = Duration::from_secs(5);
+
+/// How long a mount counts as rejecting `PATCH`. A policy may grant it at any time.
+const REJECTION_TTL: Duration = Duration::from_secs(300);
 
 /// The capacity of the cache. Most clients use one or two mounts.
 const MAX_MOUNTS: usize = 64;
@@ -14,6 +17,7 @@ const MAX_MOUNTS: usize = 64;
 pub(crate) struct Mounts {
     kv2: Vec<(Box<str>, bool)>,
     pub kv1: Kv1Mounts,
+    pub patches: PatchSupport,
 }
 
 impl Mounts {
@@ -60,5 +64,33 @@ impl Kv1Mounts {
         if !self.contains(mount, now) {
             self.0.push((mount.into(), now));
         }
+    }
+}
+
+/// The mounts whose last `PATCH` succeeded, and those that rejected one, each with the time of the rejection.
+#[derive(Debug, Default)]
+pub(crate) struct PatchSupport(Vec<(Box<str>, Option<Duration>)>);
+
+impl PatchSupport {
+    /// Returns whether the mount accepts `PATCH`, or `None` if that is unknown.
+    pub fn is_allowed(&self, mount: &str, now: Duration) -> Option<bool> {
+        match self.0.iter().find(|(known, _)| **known == *mount)?.1 {
+            None => Some(true),
+            Some(rejected) => (now < rejected.saturating_add(REJECTION_TTL)).then_some(false),
+        }
+    }
+
+    pub fn allow(&mut self, mount: &str) {
+        self.note(mount, None);
+    }
+
+    pub fn reject(&mut self, mount: &str, now: Duration) {
+        self.note(mount, Some(now));
+    }
+
+    fn note(&mut self, mount: &str, rejected: Option<Duration>) {
+        self.0.retain(|(known, _)| **known != *mount);
+        self.0.truncate(MAX_MOUNTS - 1);
+        self.0.insert(0, (mount.into(), rejected));
     }
 }

@@ -12,6 +12,9 @@ pub(crate) struct NodeId(usize);
 /// The rank of a node that failed and is suspect.
 const MAX_RANK: u8 = 3;
 
+/// How long reads stay away from their home node after it has failed.
+const HOME_RETRY: Duration = Duration::from_secs(30);
+
 /// The configured nodes. The client sticks to the node that responded last, because its connection is open. A failed
 /// node is tried last, until the others fail too.
 ///
@@ -29,6 +32,8 @@ pub(crate) struct Nodes {
     pub never_responded: bool,
     /// The node that serves this client's reads with the consistency `session`, once one is drawn.
     home: Option<NodeId>,
+    /// When a read tries that node again, if it has failed.
+    home_retry: Option<Duration>,
 }
 
 #[derive(Debug)]
@@ -57,7 +62,7 @@ impl Nodes {
         };
         let list: Vec<_> = origins.map(node).collect();
         let order = (0..list.len()).map(NodeId).collect();
-        Self { list, order, disconnect: None, never_responded: true, home: None }
+        Self { list, order, disconnect: None, never_responded: true, home: None, home_retry: None }
     }
 
     /// Returns the best node that isn't in `tried`.
@@ -67,9 +72,22 @@ impl Nodes {
     }
 
     /// Returns the node for reads that any node may serve, if it is healthy. The first call's `seed` selects it.
-    pub fn home(&mut self, seed: u64) -> Option<NodeId> {
+    ///
+    /// One read at a time returns to a node that has failed. Otherwise all clients would stay where a rolling restart
+    /// left them.
+    pub fn home(&mut self, seed: u64, now: Duration) -> Option<NodeId> {
         let drawn = usize::try_from(seed.checked_rem(self.list.len() as u64)?).ok()?;
-        Some(*self.home.get_or_insert(NodeId(drawn))).filter(|home| self.is_healthy(*home))
+        let home = *self.home.get_or_insert(NodeId(drawn));
+        if self.is_healthy(home) {
+            self.home_retry = None;
+            return Some(home);
+        }
+        let retry = *self.home_retry.get_or_insert(now.saturating_add(HOME_RETRY));
+        if now < retry || self.is_suspect(home) {
+            return None;
+        }
+        self.home_retry = Some(now.saturating_add(HOME_RETRY));
+        Some(home)
     }
 
     /// Returns the best node that is neither in `tried` nor suspect.

@@ -1,6 +1,6 @@
 //! Concurrency limits for a client's operations and for requests to one secret. Slots are granted in FIFO order.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
@@ -101,6 +101,9 @@ pub(crate) struct Queues {
     map: HashMap<(String, usize), Arc<Semaphore>, BuildHasherDefault<DefaultHasher>>,
     /// How many queues were in use when the unused ones were last removed.
     in_use: usize,
+    /// The queues of whole changes, from their read to their write, by secret.
+    changes: BTreeMap<String, Arc<Semaphore>>,
+    changes_in_use: usize,
 }
 
 impl Queues {
@@ -123,9 +126,21 @@ impl Queues {
         Some(self.map.entry((secret, count)).or_insert_with(|| Arc::new(Semaphore::new(count))).queue())
     }
 
+    /// Takes the turn to change `secret`, or joins the queue. Returns `None` if operations can't overlap anyway.
+    pub fn queue_change(&mut self, secret: String) -> Option<Slot> {
+        if self.max_concurrent <= 1 {
+            return None;
+        }
+        if self.changes.len() > 2 * self.changes_in_use {
+            self.changes.retain(|_, slots| Arc::strong_count(slots) > 1);
+            self.changes_in_use = self.changes.len();
+        }
+        Some(self.changes.entry(secret).or_insert_with(|| Arc::new(Semaphore::new(1))).queue())
+    }
+
     /// Lifts the limits of all queues, like [`Semaphore::open`].
     pub fn open(self) {
-        self.map.values().for_each(|slots| slots.open());
+        self.map.values().chain(self.changes.values()).for_each(|slots| slots.open());
     }
 }
 

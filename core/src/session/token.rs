@@ -27,6 +27,9 @@ const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 const LOOK_UP_AFTER: (Duration, Duration) = (Duration::from_secs(20), Duration::from_secs(2));
 const FEW_USES: u32 = 5;
 
+/// After this many requests, a supplied token probably has no limit on its uses.
+const MANY_USES: u32 = 20;
+
 /// A token's sequence number. A rejection applies only to that generation, never to a later token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Generation(u64);
@@ -39,6 +42,8 @@ struct Token {
     lease: Option<Lease>,
     /// Uses that no request has reserved yet; `None` if unlimited or unknown.
     uses_left: Option<u64>,
+    /// The number of requests that have reserved a use.
+    uses: u32,
     /// Whether the next request must renew or replace it, regardless of its lease.
     is_due: bool,
     /// When it expires according to `keep_token_alive`, which learns that before the lease is known. Only for `stats`.
@@ -160,6 +165,7 @@ impl Tokens {
             generation: Generation(self.generations),
             lease,
             uses_left,
+            uses: 0,
             is_due: false,
             reported_expiry: None,
         });
@@ -272,7 +278,14 @@ impl Tokens {
         if let Some(uses) = &mut token.uses_left {
             *uses = uses.checked_sub(1)?;
         }
+        token.uses = token.uses.saturating_add(1);
         Some((token.proof.clone(), token.generation))
+    }
+
+    /// Returns `true` if an optional request can't take a use that the application needs. Only a login reports a limit.
+    pub fn has_spare_use(&self) -> bool {
+        let is_supplied = matches!(self.login.method, Method::Token);
+        !self.has_limited_uses() && (!is_supplied || self.token.as_ref().is_some_and(|token| token.uses > MANY_USES))
     }
 
     /// Returns `true` if the current token allows a limited number of requests.

@@ -344,7 +344,7 @@ impl World {
         self
     }
 
-    /// Passes the client's search for the leader to the server. By default the host responds instantly, as a server
+    /// Passes the client's search for the leader and its index to the server. By default the host responds instantly, as a server
     /// without standbys.
     pub fn with_health(self) -> Self {
         self.0.forwards_health_checks.set(true);
@@ -511,6 +511,14 @@ impl Host for World {
             && request.target().starts_with("/v1/sys/health?standbyok=true&sealedcode")
             && let Reply::Response(response) =
                 json(200, r#"{"sealed":false,"standby":false,"replication_performance_mode":"disabled"}"#)
+        {
+            return Ok(response);
+        }
+        let has_token = request.headers().iter().any(|header| header.name() == "x-vault-token");
+        if !self.0.forwards_health_checks.get()
+            && !has_token
+            && request.target() == "/v1/sys/internal/ui/mounts"
+            && let Reply::Response(response) = errors(404, "unsupported path")
         {
             return Ok(response);
         }

@@ -5,6 +5,7 @@
 pub mod cluster;
 mod counters;
 mod failover;
+mod key_writes;
 mod warnings;
 
 use std::time::Duration;

@@ -267,15 +267,6 @@ fn unavailable_patch_falls_back_to_local_merge_with_cas() {
         let body = r#"POST data/app {"data":{"a":{"c":1},"token":"canary-value"},"options":{"cas":3}}"#;
         assert_eq!(sent(&world)[1..], [body]);
     }
-
-    // After an indeterminate attempt, a denial doesn't trigger the fallback.
-    let world = losing(
-        |seen| seen.method == Method::Patch,
-        |seen| if seen.method == Method::Patch { permission_denied() } else { secret(3) },
-    );
-    let client = world.client(World::settings(1));
-    assert_eq!(code(world.run(client.kv2_patch("secret", "app", &changes(), None))).unwrap_err(), Code::Indeterminate);
-    assert!(sent(&world).iter().all(|sent| sent.starts_with("PATCH")));
 }
 
 #[test]

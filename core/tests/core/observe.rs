@@ -151,24 +151,25 @@ fn scenario_gives_a_span_for_each_operation_and_attempt() {
         join(kept.upkeep(), async {
             world.sleep(11 * SECOND).await;
             let stats = client.stats();
-            assert_eq!((stats.attempts, stats.failovers, stats.cache_hits), (8, 1, 1));
+            assert_eq!((stats.attempts, stats.failovers, stats.cache_hits), (9, 1, 1));
             assert!((3500..3600).contains(&stats.token_ttl.unwrap()), "{stats:?}");
             assert!((10..15).contains(&stats.credential_ttls["database"]), "{stats:?}");
             kept.close().await;
         })
         .await;
     });
-    let expected = "read(login(POST!connect POST) GET) read read!SECRET_NOT_FOUND(GET) keep(keep.fetch(GET GET)) \
+    let expected = "read(login(GET POST!connect POST) GET) read read!SECRET_NOT_FOUND(GET) keep(keep.fetch(GET GET)) \
                     &keep.renew(GET POST) &keep.revoke(POST!403 POST!connect POST)";
     assert_eq!(spans.tree(None), expected);
     assert_eq!(calls(&client)[..3], ["1 login ok", "2 read ok", "1 read SECRET_NOT_FOUND"]);
-    let retry = &spans.all()[3].attributes;
+    let retry = &spans.all()[4].attributes;
     let expected = "http.request.method=POST server.address=127.0.0.1 server.port=2 http.request.resend_count=1 \
                     baokit.failovers=1 http.response.status_code=200 openbao.request_id=";
     assert!(retry.join(" ").starts_with(expected), "{retry:?}");
     let text = format!("{:?} {:?}", spans.all(), client.stats());
     assert!(!["private", "creds", "canary"].iter().any(|word| text.contains(word)), "{text}");
-    let attempts = spans.all().into_iter().filter(|span| !span.name.starts_with("baokit."));
+    // The host itself responds to the first request, which is for the index.
+    let attempts = spans.all().into_iter().filter(|span| !span.name.starts_with("baokit.")).skip(1);
     let sent = world.seen().into_iter().map(|seen| seen.header("traceparent").unwrap().to_owned());
     assert!(attempts.map(|span| header_of(span.id)).eq(sent));
 }
@@ -239,7 +240,8 @@ fn token_renewal_has_its_own_span() {
     let spans = Spans::of(&client);
     world.pass(3500);
     world.run(client.lookup_self()).unwrap();
-    assert_eq!(spans.tree(None), "lookup_self(token.renew(POST) GET)");
+    // The read tries its first node again, which is still down.
+    assert_eq!(spans.tree(None), "lookup_self(token.renew(POST) GET!connect GET)");
 }
 
 #[test]
@@ -248,7 +250,7 @@ fn failed_login_fails_its_span() {
     let client = world.client(World::app_role(1));
     let spans = Spans::of(&client);
     world.run(client.read(URI)).unwrap_err();
-    assert_eq!(spans.tree(None), "read!AUTHENTICATION_FAILED(login!AUTHENTICATION_FAILED(POST!400))");
+    assert_eq!(spans.tree(None), "read!AUTHENTICATION_FAILED(login!AUTHENTICATION_FAILED(GET POST!400))");
 }
 
 #[test]
@@ -307,13 +309,13 @@ fn concurrent_operations_keep_their_own_attempts() {
 
 #[test]
 fn cancellation_ends_every_open_span_without_an_error() {
-    let world = World::new(|_| Reply::Never);
+    let world = World::new(|_| Reply::Never).with_health();
     let client = world.client(World::app_role(1));
     let spans = Spans::of(&client);
     let mut read = Box::pin(client.read(URI));
     world.poll_once(&mut read);
     drop(read);
-    assert_eq!(spans.tree(None), "read(login(POST))");
+    assert_eq!(spans.tree(None), "read(login(GET))");
     assert!(spans.all().iter().all(|span| span.attributes.last().unwrap() == "baokit.cancelled=1"));
     assert_eq!(calls(&client), ["1 login CANCELLED", "1 read CANCELLED"]);
 }

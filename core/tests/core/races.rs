@@ -106,6 +106,9 @@ impl Drop for Login<'_> {
 }
 
 async fn serve(server: Arc<Server>, request: Request, yield_fn: fn()) -> Response {
+    if request.target() == "/v1/sys/internal/ui/mounts" {
+        return json(200, r#"{"data":{}}"#.to_owned());
+    }
     let is_login = request.target() == "/v1/auth/approle/login";
     let login = is_login.then(|| Login::begin(&server));
     yield_fn();

@@ -48,7 +48,7 @@ impl Script {
 
     /// Returns the exchange that matches `request`. Otherwise records a problem and returns `None`.
     pub fn arrive(&mut self, node: usize, request: &Request) -> Option<Exchange> {
-        if let Some(exchange) = self.mount(request).or_else(|| self.health(request)) {
+        if let Some(exchange) = self.mount(request).or_else(|| self.health(request)).or_else(|| self.index(request)) {
             return Some(exchange);
         }
         self.seen += 1;
@@ -109,6 +109,17 @@ impl Script {
         }
         let status = json!({"sealed": false, "standby": false, "replication_performance_mode": "disabled"});
         serde_json::from_value(json!({"method": "GET", "answer": {"status": 200, "json": status}})).ok()
+    }
+
+    /// Returns a default exchange for a server without an index, if `request` is the client's search for one before a
+    /// login, and the flow doesn't script that request itself.
+    fn index(&self, request: &Request) -> Option<Exchange> {
+        const INDEX: &str = "/v1/sys/internal/ui/mounts";
+        let mut targets = self.expected.iter().filter_map(|expected| expected.exchange.target.as_ref());
+        if request.target != INDEX || targets.any(|target| target == INDEX) {
+            return None;
+        }
+        serde_json::from_value(json!({"method": "GET", "answer": {"status": 200, "json": {"data": {}}}})).ok()
     }
 
     pub fn problem(&mut self, problem: String) {

@@ -84,7 +84,12 @@ impl<H: Host> Direct<'_, H> {
     }
 
     pub async fn change(&self, purpose: Purpose, uri: &SecretUri, value: SecretValue) -> Result<Change> {
-        let change = self.0.begin().replace_newest(uri, purpose, |held| new_data(uri, held, &value)).await?;
+        // Rotations don't take turns, so that one of two concurrent ones reports the conflict.
+        let turn = match purpose {
+            Purpose::Write | Purpose::Copy => self.0.begin_in_turn(Address::of(uri)).await?,
+            Purpose::Rotate | Purpose::RotateExisting => self.0.begin_without_turn(),
+        };
+        let change = turn.operation.replace_newest(uri, purpose, |held| new_data(uri, held, &value)).await?;
         if purpose != Purpose::Write {
             self.0.warn_of_creation(uri, change.created);
         }
@@ -92,7 +97,8 @@ impl<H: Host> Direct<'_, H> {
     }
 
     pub async fn patch(&self, uri: &SecretUri, changes: SecretValue) -> Result<Change> {
-        self.0.begin().patch(Address::of(uri), &under_fragment(uri, changes), None, uri).await
+        let at = Address::of(uri);
+        self.0.begin_in_turn(at).await?.operation.patch(at, &under_fragment(uri, changes), None, uri).await
     }
 
     pub async fn delete(&self, uri: &SecretUri) -> Result<()> {
@@ -114,14 +120,15 @@ impl<H: Host> Direct<'_, H> {
 
     pub async fn set_owner(&self, uri: &SecretUri, owner: &str) -> Result<()> {
         let change = MetadataChange::new().custom(OWNER, owner);
-        self.0.begin().change_metadata(Address::of(uri), &change, CustomMetadata::Merge, None).await
+        let at = Address::of(uri);
+        self.0.begin_in_turn(at).await?.operation.change_metadata(at, &change, CustomMetadata::Merge, None).await
     }
 
     pub async fn copy(&self, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<Copied> {
-        self.0.begin().copy(from, to, options).await
+        self.0.begin_copy(to, options).await?.operation.copy(from, to, options).await
     }
 
     pub async fn move_to(&self, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<Copied> {
-        self.0.begin().move_to(from, to, options).await
+        self.0.begin_copy(to, options).await?.operation.move_to(from, to, options).await
     }
 }

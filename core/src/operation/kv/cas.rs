@@ -20,20 +20,37 @@ use crate::route::Route;
 use crate::rules::Rule;
 use crate::secret::SecretValue;
 
+/// The version that a write replaces. Several requests may carry its number as `cas`, and at most one can succeed.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Cas {
+    pub base: Observation,
+    /// Whether one of them got no response, and may have been applied or still may be.
+    pub in_doubt: bool,
+}
+
+impl Cas {
+    pub const fn new(base: Observation) -> Self {
+        Self { base, in_doubt: false }
+    }
+}
+
+/// The result of a request that writes a version, if another request can follow a rejection.
+pub(super) enum Sent {
+    Written(Written),
+    /// The `PATCH` didn't get through, but a `POST` may.
+    PatchRejected(Error),
+}
+
 impl<H: Host> Operation<'_, H> {
-    /// Writes the version after `base`, or writes unconditionally if `base` is `None`. Falls back to a patch if the
-    /// data has too many strings for one request.
-    pub(super) async fn write(
-        &self,
-        at: Address<'_>,
-        data: &SecretValue,
-        base: Option<Observation>,
-    ) -> Result<Written> {
-        let call = kv2::write_call(at, data, base.map(|base| base.version))?;
-        self.check_mount(at).await?;
-        match (self.write_version(at, &call, data, base).await, base) {
-            (Err(error), Some(base)) if base.version > 0 && error.has_reason(&Reason::TooManyStrings) => {
-                self.write_as_patch(at, data, base, error).await
+    /// Writes the version that follows `cas`, or writes unconditionally without one. Falls back to a patch if the data
+    /// has too many strings for one request.
+    pub(super) async fn write(&self, at: Address<'_>, data: &SecretValue, cas: Option<Cas>) -> Result<Written> {
+        let keep_doubt = |error: Error| error.indeterminate_if(cas.is_some_and(|cas| cas.in_doubt));
+        let call = kv2::write_call(at, data, cas.map(|cas| cas.base.version)).map_err(keep_doubt)?;
+        self.check_mount(at).await.map_err(keep_doubt)?;
+        match (self.write_version(at, &call, data, cas).await, cas) {
+            (Err(error), Some(cas)) if cas.base.version > 0 && error.has_reason(&Reason::TooManyStrings) => {
+                self.write_as_patch(at, data, cas, error).await
             }
             (result, _) => result,
         }
@@ -45,39 +62,58 @@ impl<H: Host> Operation<'_, H> {
         at: Address<'_>,
         call: &Call<WriteResponse>,
         data: &SecretValue,
-        base: Option<Observation>,
+        cas: Option<Cas>,
     ) -> Result<Written> {
+        let Some(mut cas) = cas else { return self.write_unguarded(at, call, data).await };
+        match self.write_guarded(at, call, data, &mut cas).await? {
+            Sent::Written(written) => Ok(written),
+            Sent::PatchRejected(error) => Err(error.indeterminate_if(cas.in_doubt)),
+        }
+    }
+
+    /// Sends a request with `cas` until its outcome is known, and records any doubt in `cas`.
+    pub(super) async fn write_guarded(
+        &self,
+        at: Address<'_>,
+        call: &Call<WriteResponse>,
+        data: &SecretValue,
+        cas: &mut Cas,
+    ) -> Result<Sent> {
         require_readable(data.expose(), call.spec.path())?;
         let key = &at.key();
         let _changes = self.changes(at);
-        let Some(mut base) = base else { return self.write_unguarded(at, key, call, data).await };
-        let cas = base.version;
-        base.created = base.created.or_else(|| self.session(|session| session.seen.created(key, cas)));
-        let mut in_doubt = false;
+        let previous = cas.base.version;
+        cas.base.created = cas.base.created.or_else(|| self.session(|session| session.seen.created(key, previous)));
         loop {
             let seen_revision = self.session(|session| session.seen.revision());
-            let (wrote, run) = match self.send(call, Route::Leader).await {
-                Err(error) => return Err(self.remove_from_kv1(at, error.indeterminate_if(in_doubt)).await),
+            let (response, run) = match self.send(call, Route::Leader).await {
                 Ok(result) => result,
+                // A proxy may drop the connection of every PATCH, and browsers aren't allowed to send one.
+                Err(error) if call.spec.has_fallback && error.code() == Code::Indeterminate => {
+                    cas.in_doubt = true;
+                    return Ok(Sent::PatchRejected(error));
+                }
+                Err(error) => return Err(self.remove_from_kv1(at, error.indeterminate_if(cas.in_doubt)).await),
             };
-            in_doubt |= run.in_doubt;
-            let written = match wrote {
+            cas.in_doubt |= run.in_doubt;
+            let written = match response {
                 WriteResponse::Version(written) => Some(written),
                 WriteResponse::Mismatch(error) => {
-                    self.find_written(at, data, base, self.with_node(&run, error), in_doubt).await?
+                    self.find_written(at, data, *cas, self.with_node(&run, error)).await?
                 }
+                WriteResponse::PatchRejected(error) => return Ok(Sent::PatchRejected(self.with_node(&run, error))),
             };
             let Some(written) = written else {
-                self.avoid_lagging_node(&run, key, in_doubt).await?;
+                self.avoid_lagging_node(&run, key, cas.in_doubt).await?;
                 continue;
             };
             let version = written.version();
-            if Some(version) != cas.checked_add(1) {
-                let reason = format!("the server reported version {version} for a write after version {cas}");
+            if Some(version) != previous.checked_add(1) {
+                let reason = format!("the server reported version {version} for a write after version {previous}");
                 return Err(self.unknown(&run, key, reason));
             }
             self.record_written(at, key, &written, seen_revision);
-            return Ok(written);
+            return Ok(Sent::Written(written));
         }
     }
 
@@ -86,14 +122,18 @@ impl<H: Host> Operation<'_, H> {
     async fn write_unguarded(
         &self,
         at: Address<'_>,
-        key: &str,
         call: &Call<WriteResponse>,
         data: &SecretValue,
     ) -> Result<Written> {
+        require_readable(data.expose(), call.spec.path())?;
+        let key = &at.key();
+        let _changes = self.changes(at);
         let (before, seen_revision) = self.session(|session| session.last_seen(key));
         let written = match self.send_once(call, before.version > 0).await {
             Ok((WriteResponse::Version(written), _)) => written,
-            Ok((WriteResponse::Mismatch(error), run)) => return Err(self.with_node(&run, error)),
+            Ok((WriteResponse::Mismatch(error) | WriteResponse::PatchRejected(error), run)) => {
+                return Err(self.with_node(&run, error));
+            }
             Err(error) if error.code() == Code::Indeterminate => match self.version_at_leader(at, None).await {
                 // An older version with equal data doesn't prove that this write was applied.
                 Ok(VersionState::Data(secret))
@@ -131,13 +171,12 @@ impl<H: Host> Operation<'_, H> {
     /// After a version mismatch, checks at the leader whether an earlier attempt of the write succeeded, and returns
     /// its version if so. Returns `None` if nothing was written since `base`, which means that the mismatch was
     /// spurious. Fails if another writer won or the outcome is unknown.
-    async fn find_written(
+    pub(super) async fn find_written(
         &self,
         at: Address<'_>,
         data: &SecretValue,
-        base: Observation,
+        Cas { base, in_doubt }: Cas,
         mismatch: Error,
-        in_doubt: bool,
     ) -> Result<Option<Written>> {
         let rules = self.session(|session| session.rules);
         if !rules.is_active(Rule::MismatchIsConfirmed) || (in_doubt && !rules.is_active(Rule::MismatchIsResolved)) {

@@ -86,7 +86,7 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Returns `true` if a deposed leader may have served the read.
-    pub(super) fn may_be_outdated(&self, run: &CallSummary) -> bool {
+    fn may_be_outdated(&self, run: &CallSummary) -> bool {
         run.served_by != ServedBy::ConfirmedLeader
             && self.session(|it| {
                 it.leader.standbys() != Standbys::Absent && it.rules.is_active(Rule::CarriedKeysAreConfirmed)

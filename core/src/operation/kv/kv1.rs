@@ -7,7 +7,6 @@ use super::{Client, Operation, ReadOptions};
 use crate::call::Call;
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
-use crate::route::Route;
 use crate::secret::{Secret, SecretValue};
 use crate::uri::{Kv1Uri, Provider};
 
@@ -52,7 +51,7 @@ impl<H: Host> Operation<'_, H> {
                 .parse(spec, |mut document| Some(document.take("data")).filter(|data| data.expose().is_object()))
                 .map(Some)
         })?;
-        let (response, run) = self.send_read(&call.spec, Route::Read, None).await?;
+        let (response, run) = self.read_response(&call.spec).await?;
         let missing = || {
             let error = Error::new(Code::SecretNotFound).about(uri.to_string());
             error.with_advice("check the path")

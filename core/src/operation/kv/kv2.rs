@@ -1,6 +1,7 @@
 //! KVv2 operations that take a mount and a path instead of a URI. They skip the tenant guard: URIs may come from
 //! untrusted input, but a mount that the application names in its own code is trusted.
 
+use super::cas::Cas;
 use super::list::{Pages, Scan};
 use super::read::{Read, require_data};
 use super::secrets::require_object;
@@ -42,8 +43,8 @@ impl<H: Host> Client<H> {
         let work = async {
             let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
             require_object(data, &format_args!("{}/{}", mount.wire(), path.wire()))?;
-            let base = cas.map(|version| Observation { version, ..Observation::default() });
-            self.begin().write(Address::new(&mount, &path), data, base).await
+            let cas = cas.map(|version| Cas::new(Observation { version, ..Observation::default() }));
+            self.begin().write(Address::new(&mount, &path), data, cas).await
         };
         self.span("kv2.write", "").run(work).await
     }
@@ -54,7 +55,8 @@ impl<H: Host> Client<H> {
             let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
             let name = format!("{}/{}", mount.wire(), path.wire());
             require_object(changes, &name)?;
-            self.begin().patch(Address::new(&mount, &path), changes, cas, &name).await
+            let at = Address::new(&mount, &path);
+            self.begin_in_turn(at).await?.operation.patch(at, changes, cas, &name).await
         };
         self.span("kv2.patch", "").run(work).await
     }
@@ -144,7 +146,8 @@ impl<H: Host> Client<H> {
     ) -> Result<()> {
         let work = async {
             let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
-            self.begin().change_metadata(Address::new(&mount, &path), change, CustomMetadata::Replace, cas).await
+            let at = Address::new(&mount, &path);
+            self.begin_in_turn(at).await?.operation.change_metadata(at, change, CustomMetadata::Replace, cas).await
         };
         self.span("kv2.write_metadata", "").run(work).await
     }
@@ -159,7 +162,8 @@ impl<H: Host> Client<H> {
     ) -> Result<()> {
         let work = async {
             let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
-            self.begin().change_metadata(Address::new(&mount, &path), change, CustomMetadata::Merge, cas).await
+            let at = Address::new(&mount, &path);
+            self.begin_in_turn(at).await?.operation.change_metadata(at, change, CustomMetadata::Merge, cas).await
         };
         self.span("kv2.patch_metadata", "").run(work).await
     }

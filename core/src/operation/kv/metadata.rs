@@ -5,7 +5,6 @@
 use super::Operation;
 use super::cas::is_unreadable;
 use super::guarantee::Guarantee;
-use super::patch::is_patch_rejected;
 use super::rounds::Rounds;
 use super::versions::trust_if_unreadable;
 use crate::call::Call;
@@ -60,15 +59,7 @@ impl<H: Host> Operation<'_, H> {
             if held.is_none() && how == CustomMetadata::Merge {
                 return Err(self.with_node(&run, not_found(at)));
             }
-            let done = match (held, self.change_metadata_after(at, change, how, version).await) {
-                // PATCH isn't allowed, so merge locally.
-                (Some(held), Err(error)) if how == CustomMetadata::Merge && is_patch_rejected(&error) => {
-                    let change = change.onto(held.custom_metadata());
-                    self.change_metadata_after(at, &change, CustomMetadata::Replace, version).await
-                }
-                (_, done) => done,
-            };
-            match done {
+            match self.send_metadata(at, change, how, version, held.as_deref()).await {
                 Err(error) if cas.is_none() => {
                     rounds.retry_on_conflict(error)?;
                     // Retry at the leader: the staleness check of a plain read covers only data versions.
@@ -88,15 +79,36 @@ impl<H: Host> Operation<'_, H> {
         how: CustomMetadata,
         cas: Option<u64>,
     ) -> Result<()> {
-        let call = change.call(at, how, cas)?;
+        self.send_metadata(at, change, how, cas, None).await
+    }
+
+    /// Like [`Self::change_metadata_after`]. If a `PATCH` is rejected, merges the change into `base` and sends a `POST`.
+    async fn send_metadata(
+        &self,
+        at: Address<'_>,
+        change: &MetadataChange,
+        how: CustomMetadata,
+        cas: Option<u64>,
+        mut base: Option<&Metadata>,
+    ) -> Result<()> {
+        let mut call = change.call(at, how, cas)?;
         let _changes = self.changes(at);
         let mut in_doubt = false;
         loop {
             let (changed, run) =
                 self.send(&call, Route::Leader).await.map_err(|error| error.indeterminate_if(in_doubt))?;
             in_doubt |= run.in_doubt;
-            if matches!(changed, MetadataResponse::Done) {
-                return Ok(());
+            match changed {
+                MetadataResponse::Done => return Ok(()),
+                MetadataResponse::Mismatch => {}
+                MetadataResponse::PatchRejected(error) => {
+                    // The POST has the same `cas`, so it can't succeed as well as a PATCH whose response was lost.
+                    let Some(base) = base.take() else {
+                        return Err(self.with_node(&run, error).indeterminate_if(in_doubt));
+                    };
+                    call = change.onto(base.custom_metadata()).call(at, CustomMetadata::Replace, cas)?;
+                    continue;
+                }
             }
             // Without `cas`, a rejection can only mean that a patch found no secret.
             let Some(cas) = cas else { return Err(self.with_node(&run, not_found(at))) };

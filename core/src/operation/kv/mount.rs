@@ -51,7 +51,7 @@ impl<H: Host> Operation<'_, H> {
             return Ok(known);
         }
         let find = mount::find(mount);
-        let found = self.send_read(&find.spec, Route::Read, None).await;
+        let found = self.read_response(&find.spec).await;
         let is_truncated = found.as_ref().is_ok_and(|(response, _)| response.is_truncated());
         let is_kv2 = match found.and_then(|(response, run)| self.name_node_on_error(find.parse(response), run)) {
             Ok((found, run)) if !self.is_at(&found, mount) => {
@@ -89,7 +89,7 @@ impl<H: Host> Operation<'_, H> {
         }
         let error = |code, reason: String| Error::new(code).about(mount.to_owned()).because(reason);
         let find = mount::find(mount);
-        let found = self.send_read(&find.spec, Route::Read, None).await;
+        let found = self.read_response(&find.spec).await;
         let found = match found.and_then(|(response, run)| self.name_node_on_error(find.parse(response), run)) {
             Ok((found, _)) if self.is_at(&found, mount) => Some(found),
             Ok((found, _)) => return Err(error(Code::MountNotFound, found.instead_of(mount))),

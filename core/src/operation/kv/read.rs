@@ -14,7 +14,7 @@ use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
 use crate::operation::send::strong::{StrongRead, stale};
 use crate::request_loop::CallSummary;
-use crate::route::{Route, ServedBy};
+use crate::route::{Route, Routing, ServedBy};
 use crate::rules::Rule;
 use crate::secret::Secret;
 use crate::session::cache::Partition;
@@ -24,7 +24,7 @@ use crate::uri::SecretUri;
 
 /// A read of one secret's data or metadata.
 pub(super) struct Read<'a> {
-    at: Address<'a>,
+    pub at: Address<'a>,
     /// The version to read, or `None` for the newest.
     pin: Option<u64>,
     call: Call<ReadResponse>,
@@ -230,10 +230,11 @@ impl<H: Host> Operation<'_, H> {
     /// Falls back to a standby when no leader is available. Returns `None` if the response is too old.
     async fn read_at_standby(&self, read: &Read<'_>, key: &str) -> Result<Option<ReadResult>> {
         let (known, seen_revision) = self.session(|session| session.last_seen(key));
-        let result = match self.send(&read.call, Route::Any).await {
+        let (response, run) = match self.send_request(read.call.spec.clone(), Routing::default()).await {
             Err(error) if error.code() == Code::StaleRead => return Ok(None),
             result => result?,
         };
+        let result = self.name_node_on_error(read.call.parse(response), run)?;
         if !self.is_new_enough(read, &known, &result) {
             return Ok(None);
         }

@@ -5,8 +5,10 @@
 use serde::Serialize;
 
 use super::backend::on_backend;
+use super::cas::Cas;
 use super::guarantee::Guarantee;
 use super::read::require_data;
+use super::turn::Turn;
 use super::write::Purpose;
 use super::{Client, Operation};
 use crate::call::Observation;
@@ -142,9 +144,10 @@ impl<H: Host> Client<H> {
                 if from.1.is_some() {
                     return Err(Error::new(Code::FragmentNotAllowed).about(from.0.to_string()));
                 }
-                let operation = self.begin();
+                let turn = self.begin_copy(to.uri(), options).await?;
+                let operation = &turn.operation;
                 let source = operation.read_kv1(&from.0).await?;
-                let (options, progress) = (options.all_versions(false), Progress::new(&operation));
+                let (options, progress) = (options.all_versions(false), Progress::new(operation));
                 return operation.write_copies(vec![source], None, to.uri(), options, progress).await;
             }
             let from = if options.all_versions { self.admit_bare(from) } else { self.admit_without_fragment(from) }?;
@@ -231,6 +234,11 @@ impl<H: Host> Client<H> {
         };
         self.span("move", from).run(work).await
     }
+
+    /// Starts a copy or move. Only the destination's turn is taken, and only if its newest version is replaced.
+    pub(super) async fn begin_copy(&self, to: &SecretUri, options: CopyOptions) -> Result<Turn<'_, H>> {
+        if options.overwrite { self.begin_in_turn(Address::of(to)).await } else { Ok(self.begin_without_turn()) }
+    }
 }
 
 fn check_distinct(from: &SecretUri, to: &SecretUri) -> Result<()> {
@@ -315,7 +323,7 @@ impl<H: Host> Operation<'_, H> {
                 continue;
             }
             let base = Observation { version: new_version, is_assumed: is_first, ..Observation::default() };
-            let written = self.write(Address::of(to), &data, Some(base)).await.map_err(explain);
+            let written = self.write(Address::of(to), &data, Some(Cas::new(base))).await.map_err(explain);
             let written = written.map_err(|error| match error.code() {
                 _ if !is_first => error.about(format!("{to}, which has the older copies up to version {new_version}")),
                 Code::CasConflict => error.because("the destination already has versions; overwrite adds one"),

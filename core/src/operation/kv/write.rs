@@ -1,27 +1,41 @@
 //! Writes one key or a whole secret: `write`, `rotate`, and a copy with `overwrite`.
 //!
+//! A key write must keep the secret's other keys. But a deposed leader may serve keys that its successor has destroyed,
+//! and `cas` doesn't notice, because destroying a version keeps its number. So either the leader merges the keys itself,
+//! or a strong read confirms them before they are written back:
+//!
 //! ```text
-//!   ┌─► read the newest version at the leader
-//!   │     ├─ the secret has other keys ─► strong read ─┐
-//!   │     ▼                                            │
-//!   │   POST the new data, with `cas` ◄────────────────┘
-//!   │     ├─ stored ─► done
-//!   └─────┴─ another writer came first (a rotation fails instead)
+//! ┌─► read the newest version at the leader
+//! │     ├─ no other keys ─────────────────────────────────────────────────┐
+//! │     ├─ the token lacks `patch` ──────────► strong read of the keys ───┤
+//! │     ▼                                      ▲                          ▼
+//! │   PATCH the difference ─── rejected ───────┘             POST all the keys
+//! │     │                                                                 │
+//! │     └──────────────────────────┬──────────────────────────────────────┘
+//! │                                ▼
+//! └── no (a rotation fails) ── is `cas` still the newest version? ── yes ─► done
 //! ```
 //!
-//! [`super::guarantee`] explains the strong read, and [`super::cas`] what happens if a response is lost.
+//! That takes 2 requests and 1 Raft entry with the `PATCH`, and 4 requests and 14 entries with the strong read.
+//!
+//! Both requests carry the version that was read as `cas`, so only one can succeed, however often they are retried.
+//! [`super::cas`] finds out whether a request without a response did. A client's own writes [take turns](super::turn).
 
+use super::cas::{Cas, Sent};
 use super::change::{Created, require_existing};
 use super::guarantee::Guarantee;
-use super::read::Read;
+use super::merge::patch_of_key;
+use super::read::{Read, ReadResult};
 use super::rounds::Rounds;
 use super::{Change, Operation};
 use crate::call::Observation;
-use crate::call::kv2::{Address, VersionState};
-use crate::error::{Code, Error, Result};
+use crate::call::kv2::{self, Address, ReadResponse, VersionState, Written};
+use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
-use crate::route::ServedBy;
-use crate::secret::SecretValue;
+use crate::request_loop::CallSummary;
+use crate::route::{Route, ServedBy};
+use crate::secret::{Secret, SecretValue};
+use crate::timeouts::RequestKind;
 use crate::uri::SecretUri;
 
 /// Why the newest version is replaced, which determines how conflicts are handled.
@@ -55,6 +69,126 @@ impl Purpose {
     }
 }
 
+/// One write, across its rounds.
+struct Write<'a, H, F> {
+    operation: &'a Operation<'a, H>,
+    uri: &'a SecretUri,
+    purpose: Purpose,
+    /// Builds the new data from the newest version.
+    make: F,
+    /// The read of that version.
+    read: Read<'a>,
+    /// `false` once the leader has found no data to patch.
+    may_patch: bool,
+    rounds: Rounds,
+}
+
+/// A version that is about to be written.
+struct Draft {
+    base: Observation,
+    data: SecretValue,
+    created: Option<Created>,
+}
+
+impl Draft {
+    fn written_as(&self, written: &Written) -> Change {
+        Change { old_version: self.base.version, new_version: written.version(), created: self.created }
+    }
+}
+
+impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
+    async fn run(&mut self) -> Result<Change> {
+        loop {
+            let plain = self.operation.read_monotonic(&self.read).await.map_err(explain_denied_read)?;
+            let may_have_missed_secret = plain.0.is_missing() && plain.1.served_by < ServedBy::Leader;
+            match self.round(plain).await {
+                Ok(change) => return Ok(change),
+                Err(error) => self.start_over(error, may_have_missed_secret)?,
+            }
+        }
+    }
+
+    /// Writes the version that follows `plain`, or follows the state that a strong read shows instead.
+    async fn round(&self, plain: ReadResult) -> Result<Change> {
+        let Self { operation, read, .. } = self;
+        let Some(secret) = self.patchable(&plain).await else {
+            return self.post(operation.confirm_base(read, plain).await.map_err(explain_denied_read)?).await;
+        };
+        let draft = self.draft(VersionState::Data(secret.clone()), &plain.1)?;
+        let changes = read.replaced.and_then(|key| patch_of_key(secret.expose(), draft.data.expose(), key));
+        match operation.patch_or_post(read, plain, changes.as_ref(), &draft.data).await? {
+            Posted::Written(written) => Ok(draft.written_as(&written)),
+            Posted::Outdated(current) => self.post(current).await,
+            // After an undelete, a conflict could be with this call's own PATCH.
+            Posted::DeletedInDoubt(current) => self.post(current).await.map_err(Error::into_indeterminate),
+        }
+    }
+
+    /// Writes the version that follows a confirmed one, with all its keys.
+    async fn post(&self, (response, run): ReadResult) -> Result<Change> {
+        let draft = self.draft(response.version_state(), &run)?;
+        let written = self.operation.write(self.read.at, &draft.data, Some(Cas::new(draft.base))).await?;
+        Ok(draft.written_as(&written))
+    }
+
+    /// Returns the secret that was read, if a `PATCH` of it can save the strong read.
+    async fn patchable<'r>(&self, plain: &'r ReadResult) -> Option<&'r Secret> {
+        let (ReadResponse::Version(VersionState::Data(secret)), run) = plain else { return None };
+        // A standby's version may be old, and a rotation would report that as a conflict.
+        let is_from_leader = run.served_by == ServedBy::Leader;
+        // Only a strong read can prove that a required key is missing.
+        let lacks_required_key = self.purpose == Purpose::RotateExisting
+            && self.read.replaced.is_some_and(|key| secret.expose().get(key).is_none());
+        let saves_strong_read = !self.operation.meets_guarantee(&self.read, plain);
+        let is_worthwhile = self.may_patch && is_from_leader && !lacks_required_key && saves_strong_read;
+        (is_worthwhile && self.operation.has_patch_capability(self.read.at, run).await).then_some(secret)
+    }
+
+    /// Builds the version that follows `held`.
+    fn draft(&self, mut held: VersionState, run: &CallSummary) -> Result<Draft> {
+        if self.purpose == Purpose::RotateExisting {
+            held = require_existing(self.uri, held).map_err(|error| self.operation.with_node(run, error))?;
+        }
+        let is_assumed = self.purpose == Purpose::Copy && run.served_by < ServedBy::Leader;
+        let base = Observation { is_assumed, ..held.observation() };
+        let created = Created::by(self.uri, &held);
+        Ok(Draft { base, created, data: (self.make)(held)? })
+    }
+
+    /// Prepares another round after `error`, or returns the error if it is final.
+    fn start_over(&mut self, error: Error, may_have_missed_secret: bool) -> Result<()> {
+        let is_key = self.read.replaced.is_some();
+        if self.may_patch && has_no_data(&error) {
+            // The version was deleted or destroyed, so the next one has only the new key.
+            self.may_patch = false;
+            return Ok(());
+        }
+        if !self.purpose.is_rotation() {
+            self.rounds.retry_on_conflict(error)?;
+            if is_key {
+                self.read.guarantee = Guarantee::KeysAfterConflict;
+            }
+            return Ok(());
+        }
+        // This isn't a conflict if the secret existed before the call, and a standby didn't have it yet.
+        let at_leader = if is_key { Guarantee::Keys } else { Guarantee::Version };
+        if error.code() == Code::CasConflict && may_have_missed_secret && self.read.guarantee != at_leader {
+            self.read.guarantee = at_leader;
+            return Ok(());
+        }
+        Err(error)
+    }
+}
+
+/// The result of [`Operation::patch_or_post`].
+pub(super) enum Posted {
+    Written(Written),
+    /// Nothing was written, because the strong read shows this other state.
+    Outdated(ReadResult),
+    /// The version is deleted. A `PATCH` that got no response could still be applied if it is undeleted.
+    DeletedInDoubt(ReadResult),
+}
+
 impl<H: Host> Operation<'_, H> {
     /// Read-modify-write: passes the newest version to `make`, and writes the result as the next version.
     pub(super) async fn replace_newest(
@@ -63,50 +197,129 @@ impl<H: Host> Operation<'_, H> {
         purpose: Purpose,
         make: impl Fn(VersionState) -> Result<SecretValue>,
     ) -> Result<Change> {
-        let mut rounds = Rounds::default();
-        self.replace_in_rounds(uri, purpose, make, &mut rounds).await.map_err(|error| rounds.fail(error))
+        let key = uri.fragment();
+        let read = Read::of_base(Address::of(uri), key.as_deref(), purpose.guarantee(key.is_some()));
+        let mut write = Write { operation: self, uri, purpose, make, read, may_patch: true, rounds: Rounds::default() };
+        write.run().await.map_err(|error| write.rounds.fail(error))
     }
 
-    async fn replace_in_rounds(
+    /// Stores `data` as the version after `plain`: as a `PATCH` of `changes`, if those are given and it gets through,
+    /// and otherwise as a `POST`.
+    pub(super) async fn patch_or_post(
         &self,
-        uri: &SecretUri,
-        purpose: Purpose,
-        make: impl Fn(VersionState) -> Result<SecretValue>,
-        rounds: &mut Rounds,
-    ) -> Result<Change> {
-        let (at, key) = (Address::of(uri), uri.fragment());
-        let mut read = Read::of_base(at, key.as_deref(), purpose.guarantee(key.is_some()));
-        loop {
-            let (response, run) = self.read(&read).await.map_err(explain_denied_read)?;
-            let mut held = response.version_state();
-            if purpose == Purpose::RotateExisting {
-                held = require_existing(uri, held).map_err(|error| self.with_node(&run, error))?;
+        read: &Read<'_>,
+        plain: ReadResult,
+        changes: Option<&SecretValue>,
+        data: &SecretValue,
+    ) -> Result<Posted> {
+        let (at, mount) = (read.at, read.at.parts().0);
+        let mut cas = Cas::new(plain.0.observation());
+        let Some(changes) = changes else { return self.confirm_and_post(read, plain, data, cas).await };
+        let call = kv2::patch_call(at, changes, Some(cas.base.version))?.with(|spec| spec.has_fallback = true);
+        let rejection = match self.write_guarded(at, &call, data, &mut cas).await {
+            Ok(Sent::Written(written)) => {
+                self.session(|session| session.mounts.patches.allow(mount));
+                return Ok(Posted::Written(written));
             }
-            let is_assumed = purpose == Purpose::Copy && run.served_by < ServedBy::Leader;
-            let base = Observation { is_assumed, ..held.observation() };
-            let created = Created::by(uri, &held);
-            let error = match self.write(at, &make(held)?, Some(base)).await {
-                Ok(written) => {
-                    return Ok(Change { old_version: base.version, new_version: written.version(), created });
+            Ok(Sent::PatchRejected(error)) if has_no_data(&error) => {
+                if !cas.in_doubt {
+                    return Err(error);
                 }
-                Err(error) => error,
-            };
-            if !purpose.is_rotation() {
-                rounds.retry_on_conflict(error)?;
-                if key.is_some() {
-                    read.guarantee = Guarantee::KeysAfterConflict;
-                }
-                continue;
+                let current = self.read(&Read::of_base(at, None, Guarantee::Strong)).await;
+                return self.post_if_current(at, current.map_err(Error::into_indeterminate)?, data, cas).await;
             }
-            // The secret existed before the call, but the node that was read didn't have it yet.
-            let was_missed = error.code() == Code::CasConflict && base.version == 0 && run.served_by < ServedBy::Leader;
-            let at_leader = Purpose::RotateExisting.guarantee(key.is_some());
-            if !was_missed || read.guarantee == at_leader {
-                return Err(error);
+            Ok(Sent::PatchRejected(error)) => error,
+            // A key write needs an approval only if its POST does.
+            Err(error) if error.code() == Code::ApprovalRequired && read.replaced.is_some() => error,
+            Err(error) => return Err(error),
+        };
+        let posted = self.confirm_and_post(read, plain, data, cas).await;
+        match posted.as_ref().map_err(Error::code) {
+            // The POST failed too, so the rejection says nothing about the method.
+            Err(Code::Indeterminate) if rejection.code() == Code::Indeterminate => return Err(rejection),
+            Err(code) if code != Code::CasConflict && code != Code::ApprovalRequired => {}
+            _ => {
+                let now = self.now();
+                self.session(|session| session.mounts.patches.reject(mount, now));
             }
-            read.guarantee = at_leader;
         }
+        posted
     }
+
+    /// Confirms the keys of `plain`, and writes `data` with the same `cas` as any `PATCH` before it.
+    async fn confirm_and_post(
+        &self,
+        read: &Read<'_>,
+        plain: ReadResult,
+        data: &SecretValue,
+        cas: Cas,
+    ) -> Result<Posted> {
+        let confirmed = self.confirm_base(read, plain).await.map_err(|error| error.indeterminate_if(cas.in_doubt))?;
+        self.post_if_current(read.at, confirmed, data, cas).await
+    }
+
+    /// Writes `data` if the version that it was built from is still the `current` one.
+    async fn post_if_current(
+        &self,
+        at: Address<'_>,
+        current: ReadResult,
+        data: &SecretValue,
+        cas: Cas,
+    ) -> Result<Posted> {
+        let seen = current.0.observation();
+        if seen == cas.base {
+            return self.write(at, data, Some(cas)).await.map(Posted::Written);
+        }
+        if !cas.in_doubt {
+            return Ok(Posted::Outdated(current));
+        }
+        if (seen.version, seen.created) == (cas.base.version, cas.base.created) {
+            // The PATCH hasn't been applied, and can't be to a version without data.
+            let is_destroyed = matches!(current.0, ReadResponse::Version(VersionState::Destroyed { .. }));
+            return Ok(if is_destroyed { Posted::Outdated(current) } else { Posted::DeletedInDoubt(current) });
+        }
+        // The PATCH itself may have changed the secret. Building on the new state would then write a second version.
+        let conflict = self.with_node(&current.1, Error::new(Code::CasConflict).about(at.data_path()));
+        let written = self.find_written(at, data, cas, conflict).await?;
+        let reason = "the secret was recreated in the meantime";
+        written.map(Posted::Written).ok_or_else(|| self.unknown(&current.1, &at.key(), reason))
+    }
+
+    /// Returns `true` if a `PATCH` of the secret will probably get through. `run` is the read of the secret.
+    ///
+    /// The client asks instead of trying, because the audit log would record a denial for every short-lived process.
+    async fn has_patch_capability(&self, at: Address<'_>, run: &CallSummary) -> bool {
+        let (mount, now) = (at.parts().0, self.now());
+        if let Some(is_allowed) = self.session(|session| session.mounts.patches.is_allowed(mount, now)) {
+            return is_allowed;
+        }
+        // The query would spend a use of a token that has few. Counting a use is a write, which raises the index.
+        let has_spare_use = run.is_index_unchanged || self.session(|session| session.tokens.has_spare_use());
+        // OpenBao's CORS settings never allow PATCH.
+        if !has_spare_use || self.client.settings.is_for_page() {
+            return false;
+        }
+        // An inline login leaves no token to ask about.
+        if self.session(|session| session.tokens.is_inline()) {
+            return true;
+        }
+        let Ok(call) = kv2::may_patch_call(at) else { return false };
+        let limit = self.session(|session| session.timeouts.optional(RequestKind::Read, 1));
+        let is_allowed = match self.limited(None, limit).send(&call, Route::Any).await {
+            Ok((is_allowed, _)) => is_allowed,
+            // Without the default policy, only trying can tell.
+            Err(error) => error.code() == Code::PermissionDenied,
+        };
+        if !is_allowed {
+            self.session(|session| session.mounts.patches.reject(mount, now));
+        }
+        is_allowed
+    }
+}
+
+/// Returns `true` if `error` is that of a `PATCH` whose version is missing, deleted or destroyed.
+pub(super) fn has_no_data(error: &Error) -> bool {
+    error.has_reason(&Reason::NothingToPatch)
 }
 
 /// Explains the error if the read before a write was denied or deferred.

@@ -60,15 +60,32 @@ struct State {
     is_sticky: bool,
     /// What another client writes just before the next write arrives.
     rival: Option<Value>,
+    /// Whether each request raises the index, as counting the uses of a token does.
+    always_writes: bool,
+    /// How far a disaster recovery has lowered every node's index.
+    lost_entries: u64,
+}
+
+/// Returns a proxy's own reply to a request, if it has one. It can still have the leader execute the request.
+type Proxy = Box<dyn FnMut(&Seen, &mut dyn FnMut()) -> Option<Reply>>;
+
+/// What lies between the clients and the nodes.
+struct Network {
+    proxy: Proxy,
+    /// The extra time that a response takes.
+    delay: fn(&Seen) -> Duration,
 }
 
 pub struct Cluster {
     pub world: World,
     state: Rc<RefCell<State>>,
+    network: Rc<RefCell<Network>>,
 }
 
 /// The index of the standbys, and by default of the leader: a lagging standby can have the newest that a client knows.
 const INDEX: u64 = 7;
+
+const LATENCY: Duration = Duration::from_millis(1);
 
 pub fn is_forwarded(seen: &Seen) -> bool {
     let Some(index) = seen.header("x-vault-index") else { return false };
@@ -123,7 +140,8 @@ impl State {
         }
         let local =
             if leads || self.server == Server::V2_4 || is_forwarded(seen) { None } else { self.at_standby(seen) };
-        let index = if local.is_some() { INDEX } else { self.leader_index };
+        self.leader_index += u64::from(self.always_writes);
+        let index = if local.is_some() { INDEX } else { self.leader_index } - self.lost_entries;
         let reply = match (local, self.leader) {
             (Some(reply), _) => reply,
             (None, Leader::At(_)) => execute(&mut self.current, 2, seen),
@@ -182,6 +200,9 @@ fn at_sealed(seen: &Seen) -> Reply {
 fn execute(model: &mut Model, key_versions: u64, seen: &Seen) -> Reply {
     match seen.target.as_str() {
         "/v1/sys/internal/ui/mounts" => json(200, r#"{"data":{}}"#),
+        // The model has no KVv1, so the mount `old` shows the response of KVv2 as its secret.
+        "/v1/sys/internal/ui/mounts/old" => json(200, r#"{"data":{"path":"old/","type":"kv","options":null}}"#),
+        "/v1/old/app" => modelled(model, &Seen { target: "/v1/secret/data/app".to_owned(), ..seen.clone() }),
         "/v1/transit/decrypt/key" if (1..=key_versions).any(|it| seen.body.contains(&format!(":v{it}:"))) => {
             json(200, r#"{"data":{"plaintext":"YQ=="}}"#)
         }
@@ -212,9 +233,17 @@ impl Cluster {
             deposed_requests: 0,
             is_sticky: false,
             rival: None,
+            always_writes: false,
+            lost_entries: 0,
         }));
-        let served = state.clone();
-        Self { world: World::new(move |seen| served.borrow_mut().serve(seen)).with_health(), state }
+        let network = Rc::new(RefCell::new(Network { proxy: Box::new(|_, _| None), delay: |_| Duration::ZERO }));
+        let (served, between) = (state.clone(), network.clone());
+        let world = World::slow(move |seen| {
+            let (state, network) = (&mut *served.borrow_mut(), &mut *between.borrow_mut());
+            let reply = (network.proxy)(seen, &mut || drop(execute(&mut state.current, 2, seen)));
+            (LATENCY + (network.delay)(seen), reply.unwrap_or_else(|| state.serve(seen)))
+        });
+        Self { world: world.with_health(), state, network }
     }
 
     /// Creates a cluster in which every node has version 1 of `secret/app`.
@@ -306,6 +335,22 @@ impl Cluster {
 
     pub fn conflict_with_next_write(&self, data: Value) {
         self.state.borrow_mut().rival = Some(data);
+    }
+
+    pub fn proxy(&self, proxy: impl FnMut(&Seen, &mut dyn FnMut()) -> Option<Reply> + 'static) {
+        self.network.borrow_mut().proxy = Box::new(proxy);
+    }
+
+    pub fn delay(&self, delay: fn(&Seen) -> Duration) {
+        self.network.borrow_mut().delay = delay;
+    }
+
+    pub fn write_on_every_request(&self) {
+        self.state.borrow_mut().always_writes = true;
+    }
+
+    pub fn recover_from_backup(&self) {
+        self.state.borrow_mut().lost_entries = 3;
     }
 
     pub fn hang(&self, node: usize) {

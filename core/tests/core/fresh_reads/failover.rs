@@ -71,7 +71,7 @@ fn read_for_a_change_does_not_return_a_deposed_leaders_value() {
 }
 
 #[test]
-fn only_a_change_that_carries_over_keys_needs_a_strong_read() {
+fn only_a_change_that_writes_keys_back_needs_a_strong_read() {
     let (cluster, client) = lagging(Server::V2_7, 1);
     let requests = |result: baokit_core::Result<_>| {
         let count = result.map(|_| cluster.world.seen().len()).unwrap();
@@ -80,7 +80,8 @@ fn only_a_change_that_carries_over_keys_needs_a_strong_read() {
     };
     assert_eq!(requests(cluster.world.run(client.write(format!("{URI}#a"), "1"))), 2);
     assert_eq!(requests(cluster.world.run(client.patch(URI, json!({"b": "1"})))), 2);
-    assert_eq!(requests(cluster.world.run(client.write(format!("{URI}#a"), "1"))), 4);
+    // A PATCH can't store null.
+    assert_eq!(requests(cluster.world.run(client.write(format!("{URI}#a"), json!(null)))), 4);
     assert_eq!(requests(cluster.world.run(client.rotate(URI, json!({"c": "1"})))), 2);
 }
 
@@ -166,9 +167,9 @@ fn throttled_first_read_of_a_new_secret_waits_for_the_leader() {
 fn key_write_needs_no_further_strong_read_after_a_confirmed_conflict() {
     let (cluster, client) = lagging(Server::V2_7, 1);
     cluster.conflict_with_next_write(json!({"a": "3"}));
-    cluster.world.run(client.write(format!("{URI}#b"), "1")).unwrap();
+    cluster.world.run(client.write(format!("{URI}#b"), json!(null))).unwrap();
     let strong_reads = cluster.world.seen().iter().filter(|seen| seen.is_wrapped()).count();
-    assert_eq!((cluster.stored(), strong_reads), (json!({"a": "3", "b": "1"}), 2));
+    assert_eq!((cluster.stored(), strong_reads), (json!({"a": "3", "b": null}), 2));
 }
 
 #[test]

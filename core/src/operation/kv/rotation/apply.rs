@@ -13,6 +13,7 @@ use crate::call::metadata;
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
 use crate::operation::Operation;
+use crate::operation::kv::cas::Cas;
 use crate::secret::{Secret, SecretValue};
 use crate::uri::path::{Mount, SecretPath};
 
@@ -141,7 +142,7 @@ impl Stage {
         data.insert("operation_id".to_owned(), op.into());
         data.insert("value".to_owned(), value.expose().clone());
         let data = SecretValue::from(data);
-        match operation.write(self.at(), &data, Some(held.observation())).await {
+        match operation.write(self.at(), &data, Some(Cas::new(held.observation()))).await {
             Ok(_) => Ok(value),
             // Another process staged a value first. Use that value if it belongs to the same rotation.
             Err(error) if error.code() == Code::CasConflict => self.staged(operation, op).await?.ok_or_else(|| {

@@ -11,7 +11,7 @@ use super::record::{Phase, Record};
 use crate::call::kv2::VersionState;
 use crate::error::{Code, Error};
 use crate::host::Host;
-use crate::operation::kv::cas::is_stored_as;
+use crate::operation::kv::cas::{Cas, is_stored_as};
 use crate::operation::kv::change::new_data;
 use crate::secret::{Secret, SecretValue};
 
@@ -88,7 +88,7 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
                 return Outcome::Unfinished(self.lease_lost());
             }
         }
-        match self.operation.write(self.at, &data, Some(base)).await {
+        match self.operation.write(self.at, &data, Some(Cas::new(base))).await {
             Ok(_) => Outcome::Written,
             Err(error) if error.code() == Code::Indeterminate => Outcome::Unfinished(error),
             Err(error) if error.code() == Code::CasConflict => match self.writer_of_next(&record, Some(&value)).await {
