@@ -39,6 +39,7 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     for (name, text) in &facts.policies {
         for rule in policy::parse(text).unwrap_or_default() {
             found.extend(check_rule(name, &rule, facts));
+            found.extend(check_patch(name, &rule, facts));
         }
     }
     found.extend(tokens(facts));
@@ -77,6 +78,21 @@ pub(super) fn unparsable(facts: &Facts) -> impl Iterator<Item = Unchecked> {
     unparsable.map(|(name, _)| Unchecked {
         what: format!("the policy {}", shell_quote(name)),
         reason: "it can't be parsed: write it as path \"…\" { capabilities = […] }".to_owned(),
+    })
+}
+
+/// Suggests `patch` for a rule that already allows reading a KVv2 secret and writing it back.
+fn check_patch(name: &str, rule: &Rule, facts: &Facts) -> Option<Finding> {
+    let lacks_patch = rule.has(&["read"]) && rule.has(&["update"]) && !rule.has(&["patch", "deny"]);
+    let mut kv2 = facts.mounts.iter().filter(|(_, engine)| engine.is_kv2());
+    let covers_data = kv2.any(|(mount, _)| rule.below(mount).is_some_and(|below| below.reaches("data")));
+    (lacks_patch && covers_data).then(|| {
+        let fix = format!(
+            "add \"patch\" to its capabilities, and to the controlled_capabilities of any control group\n\
+             then: bao policy write {} FILE",
+            shell_quote(name)
+        );
+        POLICY_NO_PATCH.found(format!("the policy {name} allows update but not patch on {:?}", rule.path), fix)
     })
 }
 

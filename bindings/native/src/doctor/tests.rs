@@ -145,6 +145,7 @@ fn problems() -> Vec<(&'static str, &'static str, Value)> {
         ("SNAPSHOT_BROKEN", "/snapshots/newest/is_whole", json!(false)),
         ("POLICY_GRANTS_NOTHING", "/policies/1", policy("secret/app/*", &["read"])),
         ("POLICY_NO_MOUNT", "/policies/1", policy("secrets/data/app/*", &["read"])),
+        ("POLICY_NO_PATCH", "/policies/1", policy("secret/data/app/*", &["read", "update"])),
         ("POLICY_ALLOWS_ALL", "/policies/1", policy("*", &["read"])),
         ("POLICY_SYSTEM", "/policies/1", policy("sys/*", &["update"])),
         ("POLICY_SYSTEM", "/policies/1", policy("auth/*", &["create"])),
