@@ -11,7 +11,7 @@ import part_lint
 import repository
 import servers
 import tools
-from children import ROOT, CannotRun
+from children import ROOT, CannotRun, run
 from report import Part, says
 
 BENCH = "--manifest-path=tests/bench/Cargo.toml"
@@ -147,6 +147,8 @@ def simulation_long(part: Part) -> None:
     command += [f"--first-seed={first}", f"--seeds={count}"]
     for title, options in WORKLOADS.items():
         part.check(title, [*command, *options], expect=says(f"{count} seeds, 0 violations"), timeout=2 * built.LIMIT)
+    search = [*command[: command.index("--") + 1], "--exhaustive=2"]
+    part.check("every placement of two faults", search, timeout=2 * built.LIMIT)
 
 
 def simulation(part: Part) -> None:
@@ -157,6 +159,11 @@ def simulation(part: Part) -> None:
     part.check("simulation", [*command, "1000"], expect=says("1000 seeds, 0 violations"), env=env, timeout=2 * built.LIMIT)
     part.check("kept credentials", [*command, "3000", "--leases"], expect=says("3000 seeds, 0 violations"), env=env)
     part.check("slow links", [*command, "1000", "--slow"], expect=says("1000 seeds, 0 violations"), env=env)
+    search = [*command[:-1], "--exhaustive=1"]
+    part.check("every placement of one fault", search, env=env)
+    for rule, invariant in {"carried-keys-are-confirmed": "stale-base", "mismatch-is-resolved": "duplicate-version"}.items():
+        _, text = run([*search, f"--without={rule}"], timeout=built.LIMIT, env=env, quiet=True)
+        part.verdict(f"the search notices {rule}", None if f"\n{invariant}: " in text else f"no schedule violates {invariant}")
     # Each rule stops at the first seed that notices it. Only about one in 8,000 notices `carried-keys-are-confirmed`.
     variants = [*command, "30000", "--variants", "--first-seed", "1"]
     part.check("every rule that is left out is noticed", variants, env=env, timeout=built.LIMIT)

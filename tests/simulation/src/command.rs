@@ -7,7 +7,7 @@ use clap::Parser;
 
 use crate::campaign::{Campaign, Verdict, processors};
 use crate::run::{Plan, Rule, run};
-use crate::{checker, leases};
+use crate::{checker, exhaustive, leases};
 
 /// Runs baokit-core clients against a simulated cluster with injected faults, and checks the resulting history.
 ///
@@ -32,6 +32,9 @@ struct Arguments {
     /// Use a healthy cluster behind a slow link, instead of injecting faults
     #[arg(long, conflicts_with_all = ["variants", "leases"])]
     slow: bool,
+    /// Instead of random seeds, try every placement of up to this many faults in one change
+    #[arg(long, value_name = "FAULTS", conflicts_with_all = ["seeds", "first_seed", "seed", "leases", "slow", "variants"])]
+    exhaustive: Option<usize>,
     /// Number of threads (default: one per CPU)
     #[arg(long, value_name = "N")]
     threads: Option<NonZeroUsize>,
@@ -71,14 +74,12 @@ pub(crate) fn main() -> ExitCode {
     if let Some(seed) = all.seed {
         return replay(seed, plan);
     }
-    let campaign = Campaign {
-        first: all.first_seed,
-        count: all.seeds,
-        threads: all.threads.map_or_else(processors, NonZeroUsize::get),
-        plan,
-        survey: all.survey,
-        progress: true,
-    };
+    let threads = all.threads.map_or_else(processors, NonZeroUsize::get);
+    if let Some(faults) = all.exhaustive {
+        return report_search(&exhaustive::search(faults, threads, &plan));
+    }
+    let campaign =
+        Campaign { first: all.first_seed, count: all.seeds, threads, plan, survey: all.survey, progress: true };
     if all.variants { variants(&campaign) } else { report(&campaign, &campaign.run()) }
 }
 
@@ -99,6 +100,15 @@ fn report(campaign: &Campaign, verdict: &Verdict) -> ExitCode {
     let broken: u64 = verdict.violations.values().map(|(count, _)| count).sum();
     println!("{} seeds, {broken} violations", verdict.seeds);
     if failed.is_some() { ExitCode::FAILURE } else { ExitCode::SUCCESS }
+}
+
+fn report_search(findings: &exhaustive::Findings) -> ExitCode {
+    findings.trace.iter().for_each(|line| println!("{line}"));
+    for (name, count) in &findings.violations {
+        println!("{name}: {count} schedules");
+    }
+    println!("{} schedules, {} violations", findings.schedules, findings.violations.values().sum::<u64>());
+    if findings.violations.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 /// Runs one seed and prints its trace.

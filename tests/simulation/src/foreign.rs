@@ -49,7 +49,7 @@ fn path(part: &str, key: usize) -> String {
     format!("/v1/secret/{part}/key-{key}")
 }
 
-fn execute(world: &World, request: &Request) -> bool {
+pub(crate) fn execute(world: &World, request: &Request) -> bool {
     let now = world.now();
     let mut cluster = world.cluster.borrow_mut();
     if cluster.leader.is_none_or(|leader| !cluster.commits(leader)) {

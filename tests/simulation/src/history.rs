@@ -54,6 +54,10 @@ pub(crate) enum Kind {
     },
     /// A simple rotation: one read and one write.
     Rotate,
+    /// A simple rotation of one field.
+    RotateFragment,
+    /// Merges one field into a secret.
+    Patch,
     /// A recorded rotation: records the intent, writes, then records completion.
     Recorded(Recorded),
     /// Deletes the latest version.
@@ -78,7 +82,12 @@ impl Kind {
 
     /// Returns `true` if the operation creates a version. Excludes recorded rotations, which are checked separately.
     pub(crate) fn writes(&self) -> bool {
-        matches!(self, Self::Write | Self::WriteFragment | Self::Put { .. } | Self::Rotate | Self::Transfer(_))
+        self.writes_field() || matches!(self, Self::Write | Self::Put { .. } | Self::Rotate | Self::Transfer(_))
+    }
+
+    /// Returns `true` if the operation changes one field and keeps the others. Excludes recorded rotations.
+    pub(crate) fn writes_field(&self) -> bool {
+        matches!(self, Self::WriteFragment | Self::RotateFragment | Self::Patch)
     }
 }
 

@@ -12,6 +12,7 @@
 //! | `workload`, `operations`, `rotations`, `watches` | client behaviour |
 //! | `leases` | a separate workload that keeps database credentials valid, and its checks |
 //! | `slow` | a separate workload on a healthy cluster behind a slow link, and its checks |
+//! | `exhaustive` | a search of every placement of a few faults in one change |
 //! | `history`, `tally` | recorded operations and event counts |
 //! | `checker` | the invariants and their checks |
 //! | `run` | running and checking one seed |
@@ -22,6 +23,7 @@ mod campaign;
 mod checker;
 mod cluster;
 mod command;
+mod exhaustive;
 mod faults;
 mod foreign;
 mod history;

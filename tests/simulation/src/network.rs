@@ -17,6 +17,7 @@ use crate::cluster::effect::Record;
 use crate::cluster::node::{ProcessState, address};
 use crate::cluster::responses;
 use crate::cluster::serve::{Inbound, Reply, serve};
+use crate::exhaustive::schedule;
 use crate::history::{ClientId, Ending, Invariant, SendId, Sent};
 use crate::random::Random;
 use crate::tally::{Event, Fault};
@@ -171,6 +172,7 @@ impl Drop for InFlight<'_> {
 }
 
 async fn send(world: &Rc<World>, client: ClientId, request: Request) -> Result<Response, Failure> {
+    let interruption = schedule::before_request(world, client);
     let (named, sent) = (request.node().as_str(), world.now());
     let is_balanced = named == BALANCER;
     let refusal = world.balancer.borrow().refusal(sent).filter(|_| is_balanced);
@@ -228,6 +230,10 @@ async fn send(world: &Rc<World>, client: ClientId, request: Request) -> Result<R
             refusal.map_or_else(|| Ok(responses::unavailable(None)), failed)
         }
     };
+    if interruption == Some(schedule::Event::Kill) {
+        schedule::kill_leader(world);
+    }
+    let outcome = if interruption.is_some() { failed(FailureKind::AfterSend) } else { outcome };
     let only_reads = op.is_some_and(|op| world.history.borrow().get(op).is_some_and(|op| op.kind.only_reads()));
     if only_reads && node_id.is_some() && target.starts_with("/v1/secret/") {
         world.clock.sleep(world.state_of(client, |state| state.latency).unwrap_or_default()).await;

@@ -39,6 +39,10 @@ async fn attempt(client: &Client<SimulatedHost>, kind: &Kind, task: &Task<'_>) -
         Kind::WriteFragment => {
             Outcome::Written { version: client.write(&format!("{uri}#f"), json!(task.mark)).await?.new_version }
         }
+        Kind::RotateFragment => {
+            Outcome::Written { version: client.rotate(&format!("{uri}#f"), json!(task.mark)).await?.new_version }
+        }
+        Kind::Patch => Outcome::Written { version: client.patch(&uri, json!({ "f": task.mark })).await?.new_version },
         Kind::Put { cas } => Outcome::Written { version: client.kv2_write(MOUNT, key, &value, *cas).await?.version() },
         Kind::Rotate => Outcome::Written { version: client.rotate(&uri, value).await?.new_version },
         Kind::Recorded(recorded) => {

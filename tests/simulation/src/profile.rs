@@ -58,6 +58,8 @@ pub(crate) struct Profile {
     pub(crate) external: bool,
     /// Whether clients abandon rotations and idle long enough for the leases to expire.
     pub(crate) lingers: bool,
+    /// Whether the clients' policy has the capability `patch`.
+    pub(crate) may_patch: bool,
 }
 
 impl Profile {
@@ -92,6 +94,7 @@ impl Profile {
             } else {
                 Balancing::PerConnection
             },
+            may_patch: aside.chance(0.5),
         }
     }
 
@@ -128,8 +131,7 @@ impl Profile {
         f64::from(self.weight(fault)) / 40.0
     }
 
-    /// Returns a profile without faults, for tests.
-    #[cfg(test)]
+    /// Returns a profile without faults.
     pub(crate) fn calm(era: Era, nodes: usize) -> Self {
         let mut random = Random::new(1);
         let weights = vec![0; Fault::ALL.len()];

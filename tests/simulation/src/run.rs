@@ -103,7 +103,10 @@ pub(crate) fn run(seed: u64, plan: &Plan) -> Report {
 
 /// Simulates a profile and checks the history.
 pub(crate) fn play(profile: Profile, mut random: Random, plan: &Plan) -> (Rc<World>, Vec<Violation>) {
-    let cluster = Cluster::new(profile.era, profile.nodes, profile.lease, random.fork());
+    let mut cluster = Cluster::new(profile.era, profile.nodes, profile.lease, random.fork());
+    if profile.may_patch {
+        cluster.grant_patch();
+    }
     let world = Rc::new(World::new(profile, cluster, random.fork(), plan.traced));
     world.trace(|| format!("{:?}", world.profile));
     let mut scripts = Vec::new();

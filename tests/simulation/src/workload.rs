@@ -151,11 +151,13 @@ impl User {
         }
         let known = self.known.borrow().get(key).copied().unwrap_or_default();
         let some = self.draw(|random| random.between(1, known.max(1)));
-        match self.draw(|random| random.below(104)) {
+        match self.draw(|random| random.below(112)) {
             0..=27 => Kind::Read,
             28..=33 => Kind::ReadPinned(some),
             34..=43 => Kind::Write,
             44..=51 => Kind::WriteFragment,
+            104..=107 => Kind::RotateFragment,
+            108..=111 => Kind::Patch,
             52..=66 => Kind::Put { cas: Some(known) },
             67..=74 => Kind::Put { cas: None },
             75..=82 => Kind::Rotate,

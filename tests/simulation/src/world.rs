@@ -10,6 +10,7 @@ use serde_json::Value;
 use crate::balancer::Balancer;
 use crate::cluster::Cluster;
 use crate::cluster::node::{LeaderView, ProcessState};
+use crate::exhaustive::schedule::Schedule;
 use crate::history::{ClientId, History, Invariant, OpId, Outcome, SendId, Sent};
 use crate::network::Delivery;
 use crate::profile::Profile;
@@ -52,6 +53,8 @@ pub(crate) struct World {
     pub(crate) current: Cell<Option<OpId>>,
     /// A delivery fault scheduled by a test: the operation, the number of its requests to skip, and the fault.
     pub(crate) planned: Cell<Option<(OpId, usize, Delivery)>>,
+    /// The events of the exhaustive search, once its change has begun.
+    pub(crate) schedule: RefCell<Option<Schedule>>,
     /// The value that the external system accepts, by secret key.
     pub(crate) external: RefCell<BTreeMap<String, Value>>,
     /// The response to all logins, if the auth method is unavailable.
@@ -78,6 +81,7 @@ impl World {
             balancer: RefCell::default(),
             current: Cell::new(None),
             planned: Cell::new(None),
+            schedule: RefCell::default(),
             external: RefCell::default(),
             login_failure: Cell::default(),
             failed_logins: RefCell::default(),

@@ -15,7 +15,7 @@ pub(super) fn check(it: &CheckedOp<'_, '_>) {
         reads_at_leader(it);
     }
     match &it.op.kind {
-        Kind::WriteFragment => starts_from_current_state(it),
+        kind if kind.writes_field() => starts_from_current_state(it),
         Kind::Recorded(recorded) if !recorded.whole => starts_from_current_state(it),
         _ => {}
     }

@@ -76,6 +76,11 @@ impl Cluster {
         self.states.first_mut().is_some_and(|model| configure(model, steps))
     }
 
+    /// Adds the capability `patch` to the clients' policy.
+    pub(crate) fn grant_patch(&mut self) {
+        self.configure([policy(&["create", "read", "update", "patch", "delete", "list"])]);
+    }
+
     /// Returns the database users that exist at `now`, according to the first `length` entries.
     pub(crate) fn database_users(&self, length: usize, now: Duration) -> Vec<String> {
         let state = length.checked_sub(1).and_then(|pos| self.states.get(pos));
@@ -186,7 +191,12 @@ impl Cluster {
         let mut next = latest.clone();
         let response = next.handle(EPOCH.saturating_add(now), request);
         if (200..300).contains(&response.status) {
-            let effect = Effect::of(request, &response);
+            let mut effect = Effect::of(request, &response);
+            if let Effect::Wrote { value, .. } = &mut effect
+                && request.method == "PATCH"
+            {
+                *value = stored(&mut next, now, request);
+            }
             self.commit(now, next, by, effect);
         }
         response
@@ -289,9 +299,8 @@ pub(crate) fn parse_index(text: &str) -> Option<u64> {
 /// Creates a model with a policy, a static token and an AppRole whose tokens last `lease` seconds.
 fn set_up(seed: u64, lease: u64) -> Model {
     let mut model = Model::new(seed, ROOT);
-    let policy = r#"path \"secret/*\" { capabilities = [\"create\", \"read\", \"update\", \"delete\", \"list\"] }"#;
     let steps = [
-        ("sys/policies/acl/app", format!(r#"{{"policy":"{policy}"}}"#)),
+        policy(&["create", "read", "update", "delete", "list"]),
         ("auth/token/create", format!(r#"{{"id":"{FIXED}","policies":["app"],"ttl":"700h"}}"#)),
         ("sys/auth/approle", r#"{"type":"approle"}"#.to_owned()),
         ("auth/approle/role/app", format!(r#"{{"token_policies":["app"],"token_ttl":"{lease}s"}}"#)),
@@ -300,6 +309,19 @@ fn set_up(seed: u64, lease: u64) -> Model {
     ];
     configure(&mut model, steps);
     model
+}
+
+/// Returns the path and body of the request that writes the clients' policy.
+fn policy(capabilities: &[&str]) -> (&'static str, String) {
+    let policy = format!(r#"path "secret/*" {{ capabilities = {capabilities:?} }}"#);
+    ("sys/policies/acl/app", serde_json::json!({ "policy": policy }).to_string())
+}
+
+/// Returns the newest data of the secret that `request` addresses.
+fn stored(model: &mut Model, now: Duration, request: &Request) -> serde_json::Value {
+    let response = model.handle(EPOCH.saturating_add(now), &Request::new("GET", request.target.clone()).token(ROOT));
+    let body: serde_json::Value = serde_json::from_slice(&response.body).unwrap_or_default();
+    body.pointer("/data/data").cloned().unwrap_or_default()
 }
 
 fn configure(model: &mut Model, steps: impl IntoIterator<Item = (impl Display, String)>) -> bool {

@@ -36,7 +36,8 @@ impl Inbound {
         let wrapped = header("x-vault-wrap-ttl").is_some();
         let index = header("x-vault-index").and_then(|text| parse_index(text));
         let forward = header("x-vault-inconsistent").is_some_and(|text| text == "forward-active-node");
-        let reads = request.method == "GET" && !wrapped && !request.target.starts_with(CREDENTIALS);
+        let is_query = request.method == "GET" || request.target == "/v1/sys/capabilities-self";
+        let reads = is_query && !wrapped && !request.target.starts_with(CREDENTIALS);
         Self { request, send, reads, wrapped, index, forward }
     }
 
