@@ -85,6 +85,8 @@ def files() -> Iterator[tuple[str, str]]:
         yield "docs/failover.svg", charts.failover(figures["failover"])
     if "login" in figures:
         blocks["login"] = login_table(figures["login"])
+    if "rotation" in figures:
+        blocks["rotation"] = rotation_table(figures["rotation"])
     if "login" in figures and "sizes" in figures:
         blocks["footprint"] = _footprint(figures["login"]["languages"], figures["sizes"])
     for name in ("README.md", "docs/performance.md", "tests/bench/README.md"):
@@ -139,6 +141,15 @@ def failover_table(failover: dict[str, Any]) -> str:
 
     rows = [row(setup, *it) for setup, clients in failover["setups"].items() for it in clients.items()]
     return _table([[f"{failover['kills']} kills, with", "client", *charts.FAILOVER_COLUMNS.values()], *rows])
+
+
+def rotation_table(policies: dict[str, Any]) -> str:
+    rows = [
+        (policy, client, f"{cell['requests']:.0f}", f"{cell['entries']:.0f}", _time(cell))
+        for policy, clients in policies.items()
+        for client, cell in clients.items()
+    ]
+    return _table([("policy", "client", "requests", "Raft entries", "time"), *rows])
 
 
 def login_table(login: dict[str, Any]) -> str:

@@ -60,7 +60,11 @@ class Cluster:
         self.with_role = Server(env["OPENBAO_URL"], role, folder)
         credential = {"role_id": env["OPENBAO_ROLE_ID"], "secret_id": env["OPENBAO_SECRET_ID"]}
         token = Api(self.with_role).send("POST", "auth/approle/login", credential)["auth"]["client_token"]
-        self.with_token = Server(env["OPENBAO_URL"], token_settings(token), folder)
+        self.with_token = self.with_other_token(token)
+        self.as_root = self.with_other_token(json.loads((self._folder / "keys.json").read_text())["root_token"])
+
+    def with_other_token(self, token: str) -> Server:
+        return Server(self.with_role.url, token_settings(token), self.with_role.folder)
 
     def kill_leader(self) -> None:
         _ha_cluster(self._folder, "kill", "leader")
@@ -88,6 +92,13 @@ class Cluster:
         balancer = f"0100007F:{int(self.with_role.url.rsplit(':', 1)[1]):04X}"
         pairs = [line.split()[1:3] for line in Path("/proc/net/tcp").read_text().splitlines()]
         return {address for pair in pairs if balancer in pair for address in pair} - {balancer}
+
+
+def served_requests(log: Path, offset: int) -> int:
+    """Counts the requests that a node has served since its audit log had `offset` bytes."""
+    entries = map(json.loads, log.read_bytes()[offset:].splitlines())
+    # A standby logs a login with this error, and then forwards it to the leader, which logs it again.
+    return sum(entry["type"] == "response" and entry.get("error") != "invalid request" for entry in entries)
 
 
 @contextmanager

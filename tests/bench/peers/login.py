@@ -6,19 +6,15 @@ that its connections and memory can be inspected.
 
 from __future__ import annotations
 
-import json
 import time
 from statistics import mean, median
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from children import CannotRun
 
 from . import cluster, goals, programs
 from .processes import Command, started
 from .programs import BAOKIT_JARS, SPRING_JARS, Server
-
-if TYPE_CHECKING:
-    from pathlib import Path
 
 PATHS = [f"start/{number}" for number in range(30)]
 # HAProxy sends consecutive connections to the nodes in turn, so a client starts once per node in each round.
@@ -99,19 +95,12 @@ def _start(nodes: cluster.Cluster, command: Command, idle: float) -> Sample:
         time.sleep(REPLICATION)
         cpu = nodes.cpu_time() - cpu - idle * (time.perf_counter() - began)
         opened = nodes.connections() - connections
-    return Sample(seconds, sum(_requests(log, offset) for log, offset in logs.items()), len(opened), cpu)
+    return Sample(seconds, sum(cluster.served_requests(log, offset) for log, offset in logs.items()), len(opened), cpu)
 
 
 def _check(program: str, line: str, paths: list[str]) -> None:
     if line.split() != paths:
         raise CannotRun(f"{program} printed wrong values: {line}")
-
-
-def _requests(log: Path, offset: int) -> int:
-    """Counts the requests that a node has served since its audit log had `offset` bytes."""
-    entries = map(json.loads, log.read_bytes()[offset:].splitlines())
-    # A standby logs a login with this error, and then forwards it to the leader, which logs it again.
-    return sum(entry["type"] == "response" and entry.get("error") != "invalid request" for entry in entries)
 
 
 def _cell(samples: list[Sample]) -> dict[str, float]:

@@ -35,7 +35,7 @@ pub async fn pauses(cluster: &Cluster, pauses: usize) -> Result<Report> {
     until_healthy(cluster).await?;
     let (plain, load) = (PlainClient::new(cluster)?, Load::start(cluster, &cluster.urls())?);
     let (mut gaps, mut claims) = (Gaps::default(), 0);
-    let mut destroyed = Destroyed::new(cluster)?;
+    let mut destroyed = Destroyed::new(cluster).await?;
     for number in 1..=pauses {
         let writers = destroyed.prepare(until_healthy(cluster).await?).await?;
         let old = until_healthy(cluster).await?;

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use baokit::sys::Role;
 use baokit::{Client, Code};
 use futures_util::future::try_join_all;
 use ha_cluster::{Cluster, Error, NodeId, Result};
@@ -23,7 +24,14 @@ enum Route {
     Balancer,
 }
 
-/// The calls of one pause, and how many milliseconds each has run when the old leader resumes. After a second, a client
+/// Whether a writer's policy has the capability `patch`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Policy {
+    WithPatch,
+    WithoutPatch,
+}
+
+/// The calls of one pause under each policy, and how many milliseconds each has run when the old leader resumes. After a second, a client
 /// has given up on the paused node.
 const CALLS: [(Route, Op, u64); 12] = [
     (Route::NodeList, Op::Write, 800),
@@ -46,6 +54,7 @@ pub(super) struct Writer {
     client: Client,
     path: String,
     route: Route,
+    policy: Policy,
     op: Op,
     head_start: Duration,
 }
@@ -67,6 +76,7 @@ impl Writer {
 struct Written {
     path: String,
     route: Route,
+    policy: Policy,
     description: String,
     result: baokit::Result<u64>,
 }
@@ -75,28 +85,47 @@ struct Written {
 pub(super) struct Destroyed<'a> {
     cluster: &'a Cluster,
     plain: PlainClient,
+    /// The role ID and secret ID of a role without `patch`.
+    narrow_role: (String, String),
     calls: JoinSet<Written>,
 }
 
 impl<'a> Destroyed<'a> {
-    pub(super) fn new(cluster: &'a Cluster) -> Result<Self> {
-        Ok(Self { cluster, plain: PlainClient::new(cluster)?, calls: JoinSet::new() })
+    pub(super) async fn new(cluster: &'a Cluster) -> Result<Self> {
+        let (root, role) = (cluster.operator()?, "without-patch");
+        let policy = format!(r#"path "{MOUNT}/data/*" {{ capabilities = ["create", "read", "update"] }}"#);
+        root.sys().put_policy(role, &policy).await?;
+        let roles = root.sys().app_role("approle")?;
+        roles.put_role(role, &Role::new([role])).await?;
+        let role_id = roles.role_id(role).await?.expose_str()?.to_owned();
+        let secret_id = roles.secret_id(role).await?.secret_id.expose_str()?.to_owned();
+        Ok(Self {
+            cluster,
+            plain: PlainClient::new(cluster)?,
+            narrow_role: (role_id, secret_id),
+            calls: JoinSet::new(),
+        })
     }
 
     /// Creates the secrets for one pause, and clients that have read them from `leader`.
     pub(super) async fn prepare(&self, leader: NodeId) -> Result<Vec<Writer>> {
-        let writer = async |(route, op, head_start)| {
+        let writer = async |(policy, (route, op, head_start))| {
             let urls = match route {
                 Route::NodeList => standbys_first(self.cluster, leader),
                 Route::Balancer => vec![self.cluster.balancer_url()],
             };
-            let (client, path) = (self.cluster.client_builder()?.urls(urls).build()?, new_folder("destroyed"));
+            let mut builder = self.cluster.client_builder()?.urls(urls);
+            if policy == Policy::WithoutPatch {
+                builder = builder.app_role(self.narrow_role.0.as_str(), self.narrow_role.1.as_str());
+            }
+            let (client, path) = (builder.build()?, new_folder("destroyed"));
             self.plain.create(&path, json!({ "password": "old" })).await?;
             let has_read = async || Ok(client.kv2(MOUNT).read(&path).await.is_ok());
             until(ELECTION_TIMEOUT, "a new client has read its secret", has_read).await?;
-            Ok::<_, Error>(Writer { client, path, route, op, head_start: Duration::from_millis(head_start) })
+            Ok::<_, Error>(Writer { client, path, route, policy, op, head_start: Duration::from_millis(head_start) })
         };
-        try_join_all(CALLS.map(writer)).await
+        let calls = [Policy::WithPatch, Policy::WithoutPatch].into_iter().flat_map(|it| CALLS.map(|call| (it, call)));
+        try_join_all(calls.map(writer)).await
     }
 
     /// Destroys the secrets, without a request to the paused node `old`.
@@ -123,9 +152,10 @@ impl<'a> Destroyed<'a> {
             self.calls.spawn(async move {
                 sleep_until(resumption - writer.head_start).await;
                 let result = writer.write().await;
-                let Writer { path, route, op, head_start, .. } = writer;
-                let description = format!("{op:?} of {path}, {route:?}, {head_start:?} before the old leader resumed");
-                Written { path, route, description, result }
+                let Writer { path, route, policy, op, head_start, .. } = writer;
+                let description =
+                    format!("{op:?} of {path}, {route:?} {policy:?}, {head_start:?} before the old leader resumed");
+                Written { path, route, policy, description, result }
             });
         }
         sleep_until(resumption).await;
@@ -136,8 +166,9 @@ impl<'a> Destroyed<'a> {
     pub(super) async fn check(self, report: &mut Report) -> Result<String> {
         let calls = self.calls.join_all().await;
         let url = self.cluster.url(until_healthy(self.cluster).await?)?;
-        let (mut counts, mut errors) = (BTreeMap::<Route, (usize, usize)>::new(), BTreeMap::<&str, usize>::new());
-        for Written { path, route, description, result } in calls {
+        let (mut counts, mut errors) =
+            (BTreeMap::<(Route, Policy), (usize, usize)>::new(), BTreeMap::<&str, usize>::new());
+        for Written { path, route, policy, description, result } in calls {
             let body = match self.plain.get(&url, &format!("{MOUNT}/data/{path}")).await {
                 Some((200 | 404, body)) => body,
                 _ => return Err(Error::new(format!("{path} could not be read"), "see the leader's log")),
@@ -155,7 +186,7 @@ impl<'a> Destroyed<'a> {
             if !is_right {
                 report.violation(format_args!("{description}: returned {result:?}, and version {version} is {data}"));
             }
-            let (revived, written) = counts.entry(route).or_default();
+            let (revived, written) = counts.entry((route, policy)).or_default();
             *revived += usize::from(data.get("password").is_some());
             *written += usize::from(version > 1);
             if let Err(code) = result {
@@ -165,7 +196,9 @@ impl<'a> Destroyed<'a> {
         if !counts.is_empty() && counts.values().all(|(_, written)| *written == 0) {
             report.violation("no write to a destroyed secret was applied, so this proves nothing");
         }
-        let counts = counts.iter().map(|(route, (revived, written))| format!("{route:?} {revived} of {written}"));
+        let counts = counts
+            .iter()
+            .map(|((route, policy), (revived, written))| format!("{route:?} {policy:?} {revived} of {written}"));
         Ok(format!(
             "new versions with a destroyed password: {}, errors {errors:?}",
             counts.collect::<Vec<_>>().join(", ")
