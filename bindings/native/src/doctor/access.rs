@@ -81,19 +81,25 @@ pub(super) fn unparsable(facts: &Facts) -> impl Iterator<Item = Unchecked> {
     })
 }
 
-/// Suggests `patch` for a rule that already allows reading a KVv2 secret and writing it back.
+/// Checks the capability `patch` of a rule for KVv2 data: it makes key writes cheaper, but must not avoid an approval.
 fn check_patch(name: &str, rule: &Rule, facts: &Facts) -> Option<Finding> {
-    let lacks_patch = rule.has(&["read"]) && rule.has(&["update"]) && !rule.has(&["patch", "deny"]);
     let mut kv2 = facts.mounts.iter().filter(|(_, engine)| engine.is_kv2());
-    let covers_data = kv2.any(|(mount, _)| rule.below(mount).is_some_and(|below| below.reaches("data")));
-    (lacks_patch && covers_data).then(|| {
-        let fix = format!(
-            "add \"patch\" to its capabilities, and to the controlled_capabilities of any control group\n\
-             then: bao policy write {} FILE",
-            shell_quote(name)
-        );
-        POLICY_NO_PATCH.found(format!("the policy {name} allows update but not patch on {:?}", rule.path), fix)
-    })
+    if rule.has(&["deny"]) || !kv2.any(|(mount, _)| rule.below(mount).is_some_and(|below| below.reaches("data"))) {
+        return None;
+    }
+    let about = |check: Check, what: &str, fix: &str| {
+        let fix = format!("{fix}\nthen: bao policy write {} FILE", shell_quote(name));
+        Some(check.found(format!("the policy {name} {what} on {:?}", rule.path), fix))
+    };
+    let is_controlled = |capability| rule.controlled.iter().any(|it| it == capability);
+    if rule.has(&["patch"]) && is_controlled("update") && !is_controlled("patch") {
+        let fix = "add \"patch\" to the control group's controlled_capabilities";
+        return about(POLICY_PATCH_UNAPPROVED, "requires an approval for update but not for patch", fix);
+    }
+    if rule.has(&["read"]) && rule.has(&["update"]) && !rule.has(&["patch"]) && !is_controlled("update") {
+        return about(POLICY_NO_PATCH, "allows update but not patch", "add \"patch\" to its capabilities");
+    }
+    None
 }
 
 /// Checks one policy rule, and returns only its most severe finding.
@@ -131,7 +137,7 @@ fn check_rule(name: &str, rule: &Rule, facts: &Facts) -> Option<Finding> {
     if matched.iter().any(|(_, engine, below)| !engine.is_kv2() || KV2.iter().any(|part| below.reaches(part))) {
         return None;
     }
-    if let Some((mount, _, Rule { path: below, capabilities })) = matched.first() {
+    if let Some((mount, _, Rule { path: below, capabilities, .. })) = matched.first() {
         let capabilities = capabilities.iter().map(|it| format!("{it:?}")).collect::<Vec<_>>().join(", ");
         let fix = format!(
             "path \"{mount}data/{below}\" {{ capabilities = [{capabilities}] }}\n\

@@ -83,6 +83,7 @@ checks! {
     POLICY_GRANTS_NOTHING: Warning, "KVv2 serves secrets under data/ and metadata/. The requests that this rule is meant to allow get a 403.";
     POLICY_NO_MOUNT: Note, "Nothing is mounted at this path, so the name may be misspelled.";
     POLICY_NO_PATCH: Note, "With the capability patch, baokit changes one key in 2 requests and 1 Raft entry instead of 4 and 14.";
+    POLICY_PATCH_UNAPPROVED: Warning, "Its tokens can change any key without an approval, and baokit's key writes do.";
     POLICY_ALLOWS_ALL: Warning, "Its tokens can do almost everything that a root token can.";
     POLICY_SYSTEM: Warning, "Anyone who can write to all of sys/ or auth/ can grant themselves any permission.";
     POLICY_SUDO: Warning, "sudo also gives access to root-protected paths, such as those that revoke other users' tokens.";

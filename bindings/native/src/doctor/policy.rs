@@ -11,6 +11,8 @@ use serde_json::Value;
 pub(super) struct Rule {
     pub path: String,
     pub capabilities: Vec<String>,
+    /// The capabilities that the factors of its control group name.
+    pub controlled: Vec<String>,
 }
 
 /// Parses a policy into its rules, or returns `None` on a syntax error.
@@ -38,11 +40,23 @@ fn parse_json(text: &str) -> Option<Vec<Rule>> {
                     (Some(list), _) => words(list)?,
                     (None, old) => legacy_capabilities(old.unwrap_or_default()),
                 };
-                rules.push(Rule { path: path.clone(), capabilities });
+                rules.push(Rule { path: path.clone(), capabilities, controlled: controlled_in(&body) });
             }
         }
     }
     Some(rules)
+}
+
+/// Returns the `controlled_capabilities` at any depth of `value`.
+fn controlled_in(value: &Value) -> Vec<String> {
+    match value {
+        Value::Array(items) => items.iter().flat_map(controlled_in).collect(),
+        Value::Object(fields) => match fields.get("controlled_capabilities").and_then(Value::as_array) {
+            Some(names) => names.iter().filter_map(Value::as_str).map(str::to_owned).collect(),
+            None => fields.values().flat_map(controlled_in).collect(),
+        },
+        _ => Vec::new(),
+    }
 }
 
 #[derive(Debug, PartialEq)]
@@ -64,10 +78,15 @@ fn parse_hcl(text: &str) -> Option<Vec<Rule>> {
             return None;
         }
         let (mut capabilities, mut depth) = (Vec::new(), 1);
+        let mut controlled = Vec::new();
         while depth > 0 {
             match tokens.next()? {
                 Token::Punct('{' | '[') => depth += 1,
                 Token::Punct('}' | ']') => depth -= 1,
+                Token::Word(key) if key == "controlled_capabilities" && depth > 1 => {
+                    tokens.next_if_eq(&Token::Punct('='));
+                    controlled.extend(list(&mut tokens)?);
+                }
                 Token::Word(key) if depth == 1 && tokens.next_if_eq(&Token::Punct('=')).is_some() => {
                     match (key.as_str(), tokens.peek()?) {
                         ("capabilities", _) => capabilities.extend(list(&mut tokens)?),
@@ -78,7 +97,7 @@ fn parse_hcl(text: &str) -> Option<Vec<Rule>> {
                 _ => {}
             }
         }
-        rules.push(Rule { path, capabilities });
+        rules.push(Rule { path, capabilities, controlled });
     }
     Some(rules)
 }
@@ -179,7 +198,7 @@ impl Rule {
             }
             rest = if glob.is_some() { "*" } else { tail };
         }
-        Some(Self { path: rest.to_owned(), capabilities: self.capabilities.clone() })
+        Some(Self { path: rest.to_owned(), ..self.clone() })
     }
 
     /// Returns `true` if the rule matches every path.
@@ -215,7 +234,8 @@ mod tests {
     use super::*;
 
     fn rule(path: &str, capabilities: &[&str]) -> Rule {
-        Rule { path: path.to_owned(), capabilities: capabilities.iter().map(|it| (*it).to_owned()).collect() }
+        let capabilities = capabilities.iter().map(|it| (*it).to_owned()).collect();
+        Rule { path: path.to_owned(), capabilities, ..Rule::default() }
     }
 
     #[test]

@@ -11,6 +11,15 @@ use super::{CHECKS, Facts, Finding, Severity, policy, settings};
 const NOW: i64 = 1_800_000_000;
 const DAY: i64 = 24 * 60 * 60;
 
+const CONTROLLED_HCL: &str = r#"path "secret/data/app" {
+    capabilities = ["update", "patch"]
+    control_group = { factor "ops" { controlled_capabilities = ["update"] } }
+}"#;
+const CONTROLLED_JSON: &str = r#"{"path": {"secret/data/app": {
+    "capabilities": ["update", "patch"],
+    "control_group": {"factor": {"ops": {"controlled_capabilities": ["update"]}}}
+}}}"#;
+
 /// Returns the facts of a healthy three-node cluster.
 fn healthy() -> Value {
     let nodes = (1..=3).map(|id| {
@@ -146,6 +155,8 @@ fn problems() -> Vec<(&'static str, &'static str, Value)> {
         ("POLICY_GRANTS_NOTHING", "/policies/1", policy("secret/app/*", &["read"])),
         ("POLICY_NO_MOUNT", "/policies/1", policy("secrets/data/app/*", &["read"])),
         ("POLICY_NO_PATCH", "/policies/1", policy("secret/data/app/*", &["read", "update"])),
+        ("POLICY_PATCH_UNAPPROVED", "/policies/1", json!(["bad", CONTROLLED_HCL])),
+        ("POLICY_PATCH_UNAPPROVED", "/policies/1", json!(["bad", CONTROLLED_JSON])),
         ("POLICY_ALLOWS_ALL", "/policies/1", policy("*", &["read"])),
         ("POLICY_SYSTEM", "/policies/1", policy("sys/*", &["update"])),
         ("POLICY_SYSTEM", "/policies/1", policy("auth/*", &["create"])),
