@@ -6,9 +6,9 @@
 use crate::rotation::bao;
 use crate::scenario;
 
-use bao::{Action, Bao, LEASE, PASSWORD, code, is_end, is_write};
-use baokit_core::Code;
-use scenario::SECOND;
+use bao::{Action, Bao, Database, LEASE, PASSWORD, code, is_end, is_write};
+use baokit_core::{Client, Code, Rotation};
+use scenario::{SECOND, World};
 
 #[test]
 fn failed_apply_or_test_is_undone_and_secret_is_unchanged() {
@@ -70,8 +70,8 @@ fn resume_that_runs_out_of_time_keeps_the_external_change() {
     assert_eq!((bao.version(), database.password()), (2, bao.password()));
 }
 
-#[test]
-fn resume_applies_again_if_a_delayed_write_followed_an_unrecorded_undo() {
+/// Leaves a rotation whose delayed write has arrived after a resumed call undid the change, and couldn't record that.
+fn written_after_undo() -> (Bao, Database, Client<World>, Rotation) {
     let (bao, database, client) = Bao::with_database();
     let rotation = client.rotation();
     let resumed = client.resume_rotation(rotation.operation_id());
@@ -80,15 +80,28 @@ fn resume_applies_again_if_a_delayed_write_followed_an_unrecorded_undo() {
     database.fails(&["test"]);
     bao.intercept(|seen| if is_end(seen) { Action::RejectAsMismatch } else { Action::Respond });
     assert_eq!(code(bao.run(client.rotate_applied(PASSWORD, &resumed, &database))), Code::RotationFailed);
+    database.fails(&[]);
     bao.intercept(|_| Action::Respond);
     bao.execute_hung();
     assert_eq!((bao.version(), bao.phase().as_deref(), database.password().as_str()), (2, Some("begun"), "old"));
+    (bao, database, client, resumed)
+}
 
-    database.fails(&["apply"]);
-    assert_eq!(code(bao.run(client.rotate_applied(PASSWORD, &resumed, &database))), Code::RotationFailed);
-    database.fails(&[]);
+#[test]
+fn resume_applies_again_if_a_delayed_write_followed_an_unrecorded_undo() {
+    let (bao, database, client, resumed) = written_after_undo();
     bao.run(client.rotate_applied(PASSWORD, &resumed, &database)).unwrap();
     assert_eq!((bao.version(), database.password()), (2, bao.password()));
+}
+
+#[test]
+fn written_value_that_cannot_be_applied_does_not_block_the_next_rotation() {
+    let (bao, database, client, resumed) = written_after_undo();
+    database.fails(&["apply"]);
+    assert_eq!(code(bao.run(client.rotate_applied(PASSWORD, &resumed, &database))), Code::Indeterminate);
+    database.fails(&[]);
+    bao.run(client.rotate_applied(PASSWORD, &client.rotation(), &database)).unwrap();
+    assert_eq!((bao.version(), database.password()), (3, bao.password()));
 }
 
 #[test]

@@ -119,10 +119,7 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
         let (error, is_lost) = match self.writer_of_next(record, staged.as_ref()).await {
             Writer::Finished => return Outcome::Written,
             Writer::ThisRotation(written) => {
-                return self
-                    .verify_applied(record, &written)
-                    .await
-                    .map_or_else(Outcome::Unfinished, |()| Outcome::Written);
+                return self.verify_applied(record, &written).await.unwrap_or_else(Outcome::Unfinished);
             }
             Writer::Unclear(error) => return Outcome::Unfinished(error),
             Writer::Another(error) => (error, false),
@@ -148,22 +145,28 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
     /// Checks that the external system has the value that an earlier call has `written`, and applies it again if not.
     ///
     /// That call's write may have been delayed, and have arrived after another call had undone the external change.
-    async fn verify_applied(&self, record: &Record, written: &Secret) -> Result<(), Error> {
-        let Some((_, apply)) = &self.outside else { return Ok(()) };
-        if apply.test(&written.value).await.is_ok() {
-            return Ok(());
+    async fn verify_applied(&self, record: &Record, written: &Secret) -> Result<Outcome, Error> {
+        let Some((_, apply)) = &self.outside else { return Ok(Outcome::Written) };
+        let newest = self.operation.version_at_leader(self.at, None).await?;
+        // Another writer may have replaced the value since, and changed the external system too.
+        let Some(newest) = readable(&newest).filter(|newest| self.value_in(newest) == self.value_in(written)) else {
+            return Ok(Outcome::Written);
+        };
+        if apply.test(&newest.value).await.is_ok() {
+            return Ok(Outcome::Written);
         }
         let base = self.base(record).await?;
-        let newest = self.operation.version_at_leader(self.at, None).await?;
-        if readable(&newest).is_none_or(|newest| self.value_in(newest) != self.value_in(written)) {
-            // Another writer has replaced the value since, and may have changed the external system too.
-            return Ok(());
-        }
         if !self.holds_lease(record).await {
             return Err(self.lease_lost());
         }
-        apply.apply(readable(&base), &written.value).await.map_err(|error| self.failed("apply", &error))?;
-        apply.test(&written.value).await.map_err(|error| self.failed("test", &error))
+        let mut result = apply.apply(readable(&base), &newest.value).await;
+        if result.is_ok() {
+            result = apply.test(&newest.value).await;
+        }
+        let Err(error) = result else { return Ok(Outcome::Written) };
+        // End the rotation: a value that can't be applied must not block the next one.
+        let reason = format!("version {} is written, but its value couldn't be applied: {error}", written.version);
+        Ok(Outcome::Abandoned(self.error(Code::Indeterminate, reason).with_advice("rotate again")))
     }
 
     /// Reads the version that the rotation replaces.
