@@ -8,8 +8,8 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use super::strong::StrongRead;
 use super::{CallResponse, Operation};
 use crate::call::status::{self, NodeStatus};
-use crate::call::{Call, RequestSpec};
-use crate::error::{Code, Reason, Result};
+use crate::call::{Call, RequestSpec, ServerResponse};
+use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
 use crate::observe::count_fallback_read;
 use crate::route::leader::{LEADER_WAIT, Standbys};
@@ -126,25 +126,32 @@ impl<H: Host> Operation<'_, H> {
     /// Finds out the way, unless it is known. The requests have no token, so they don't spend a use of it. Fails
     /// only if a rate limit outlasts the deadline.
     pub(crate) async fn survey(&self) -> Result<Way> {
-        let limited = || self.limited(None, self.leader_wait());
         let known = || self.session(|session| (Way::of(session), session.leader.standbys()));
-        if known() == (Way::Unknown, Standbys::Unknown)
-            && let Some(status) = limited().query(status::of_any_node()).await
-        {
-            self.session(|session| session.leader.note_status(status.as_ref().ok()));
-        }
-        if known() == (Way::Unknown, Standbys::Serve) {
-            let spec = status::with_index().spec;
-            let sent = limited().send_request(spec.clone(), Routing::default()).await;
-            // Waiting for `Retry-After` doesn't count against the leader.
-            if sent.is_err_and(|error| error.code() == Code::RateLimited)
-                && let Err(error) = self.send_request(spec, Routing::default()).await
-                && error.code() == Code::RateLimited
-            {
-                return Err(error);
+        if known() == (Way::Unknown, Standbys::Unknown) {
+            let call = status::of_any_node();
+            if let Some(response) = self.send_survey(&call.spec).await?.filter(|response| !response.is_truncated()) {
+                self.session(|session| session.leader.note_status(call.parse(response).ok().as_ref()));
             }
         }
+        if known() == (Way::Unknown, Standbys::Serve) {
+            self.send_survey(&status::with_index().spec).await?;
+        }
         Ok(known().0)
+    }
+
+    /// Sends a request of the survey. Returns `None` if no node responds in time.
+    async fn send_survey(&self, spec: &Arc<RequestSpec>) -> Result<Option<ServerResponse>> {
+        let is_throttled = |error: &Error| error.code() == Code::RateLimited || error.retry_after().is_some();
+        let mut result = self.limited(None, self.leader_wait()).send_request(spec.clone(), Routing::default()).await;
+        // Waiting for `Retry-After` doesn't count against the leader.
+        if result.as_ref().is_err_and(is_throttled) {
+            result = self.send_request(spec.clone(), Routing::default()).await;
+        }
+        match result {
+            Ok((response, _)) => Ok(Some(response)),
+            Err(error) if is_throttled(&error) => Err(error),
+            Err(_) => Ok(None),
+        }
     }
 
     /// Sends a status request. Returns `None` if no node responds, and an error if the response is unusable.

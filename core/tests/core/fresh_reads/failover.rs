@@ -157,10 +157,12 @@ fn key_write_waits_while_a_balancer_stays_at_a_deposed_leader() {
 
 #[test]
 fn throttled_first_read_of_a_new_secret_waits_for_the_leader() {
-    let cluster = Cluster::new(Server::V2_7);
-    cluster.write(json!({"a": "1"}));
-    cluster.intercept([scenario::nothing(), retry_after(errors(429, "rate limit quota exceeded"), "2")]);
-    assert_eq!(version(&cluster, &cluster.client(1, Consistency::Leader)), 1);
+    for throttled in [errors(429, "rate limit quota exceeded"), errors(503, "a proxy is overloaded")] {
+        let cluster = Cluster::new(Server::V2_7);
+        cluster.write(json!({"a": "1"}));
+        cluster.intercept([scenario::nothing(), retry_after(throttled, "2")]);
+        assert_eq!(version(&cluster, &cluster.client(1, Consistency::Leader)), 1);
+    }
 }
 
 #[test]
