@@ -297,6 +297,11 @@ impl<T> Call<T> {
         self.with(|spec| spec.bypasses_cache = true)
     }
 
+    /// Lets a `PATCH` give up early, because the operation can send a `POST` instead.
+    pub fn with_fallback(self) -> Self {
+        self.with(|spec| spec.has_fallback = true)
+    }
+
     /// Sends the call with `token`, which isn't replaced if it is rejected.
     pub fn with_token(self, token: Arc<SecretString>) -> Self {
         self.with(|spec| spec.bearer = Bearer::Token(token))

@@ -38,7 +38,7 @@ use crate::timeouts::{ATTEMPT_TIMEOUT, Expired, Growth, Limits};
 /// A timeout counts as an outage only if the attempt ran for at least this long.
 const MIN_CONCLUSIVE_WAIT: Duration = Duration::from_secs(1);
 
-/// How many connections a `PATCH` may lose. A proxy may drop every request with that method, and a `POST` can follow.
+/// How many attempts of a `PATCH` may be lost. A proxy may drop every request with that method, and a `POST` can follow.
 const MAX_LOST_PATCHES: u8 = 3;
 
 /// The state of a request after a step.
@@ -96,8 +96,8 @@ pub(crate) struct RetriedRequest {
     pub(super) has_expired: bool,
     /// The number of consecutive nodes that failed with a TLS or CORS error. If all nodes do, retrying won't help.
     handshake_failures: usize,
-    /// The number of attempts whose connection broke, or that a browser refused to send.
-    lost_connections: u8,
+    /// The number of attempts that ended in a broken connection, a server error or a browser's refusal.
+    lost_attempts: u8,
     /// A rejection that another node has yet to confirm.
     pub(super) refusal: Option<Box<Refusal>>,
     /// Whether the token was replaced after a rejection.
@@ -137,7 +137,7 @@ impl RetriedRequest {
             throttled: None,
             has_expired: false,
             handshake_failures: 0,
-            lost_connections: 0,
+            lost_attempts: 0,
             refusal: None,
             has_new_token: false,
             met_outage: false,
@@ -561,8 +561,9 @@ impl RetriedRequest {
         };
         self.handshake_failures = if is_handshake_failure { self.handshake_failures + 1 } else { 0 };
         self.in_doubt |= executed == Executed::Maybe;
-        let is_lost = matches!(error.code(), Code::ConnectionLost | Code::CorsRefused);
-        self.lost_connections = self.lost_connections.saturating_add(u8::from(is_lost));
+        let is_lost = executed == Executed::Maybe
+            && matches!(error.code(), Code::ConnectionLost | Code::CorsRefused | Code::ServerError);
+        self.lost_attempts = self.lost_attempts.saturating_add(u8::from(is_lost));
         let timed_out = error.code() == Code::DeadlineExceeded;
         // Standbys before OpenBao 2.6.2 return a server error for a wrapped read instead of forwarding it.
         let wraps_nothing = error.code() == Code::ServerError
@@ -599,7 +600,7 @@ impl RetriedRequest {
             && self.spec.is_read()
             && self.in_doubt
             && now.saturating_sub(self.sent) >= ATTEMPT_TIMEOUT;
-        let is_patch_dropped = self.spec.has_fallback && self.lost_connections >= MAX_LOST_PATCHES;
+        let is_patch_dropped = self.spec.has_fallback && self.lost_attempts >= MAX_LOST_PATCHES;
         let is_hopeless = all_handshakes_failed || no_node_wraps || is_patch_dropped;
         if scope == Scope::AllNodes || is_hopeless || is_sent_once || is_still_running {
             return self.give_up(session);

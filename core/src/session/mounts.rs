@@ -88,6 +88,16 @@ impl PatchSupport {
         self.note(mount, Some(now));
     }
 
+    /// Records that a `POST` got through where a `PATCH` didn't. If an earlier one did, a lost one only met an outage.
+    pub fn note_failure(&mut self, mount: &str, is_lost: bool, now: Duration) {
+        if is_lost && self.is_allowed(mount, now) == Some(true) {
+            // Only once: a proxy that drops every PATCH may have been added since.
+            self.0.retain(|(known, _)| **known != *mount);
+        } else {
+            self.reject(mount, now);
+        }
+    }
+
     fn note(&mut self, mount: &str, rejected: Option<Duration>) {
         self.0.retain(|(known, _)| **known != *mount);
         self.0.truncate(MAX_MOUNTS - 1);

@@ -28,8 +28,8 @@ struct Patch<'a, H> {
     /// The version that the caller requires to be the newest.
     cas: Option<u64>,
     name: &'a (dyn Display + Sync),
-    /// Whether to skip the `PATCH`, because the mount has recently rejected one.
-    skips_patch: bool,
+    /// Whether to send a `PATCH` even if the mount has recently rejected one.
+    insists: bool,
     rounds: Rounds,
 }
 
@@ -65,8 +65,11 @@ impl<H: Host> Patch<'_, H> {
             let held = response.version_state();
             let secret = require_data(held, at, self.name, None).map_err(|error| operation.with_node(&run, error))?;
             let merged = SecretValue::from(merge(secret.expose(), changes.expose()));
+            let now = operation.now();
+            let is_rejected = operation.session(|it| it.mounts.patches.is_allowed(at.parts().0, now)) == Some(false);
+            let skips_patch = is_rejected && !self.insists;
             // OpenBao can only patch an object, and the stored data may be `null`.
-            let patch = Some(changes).filter(|_| !self.skips_patch && secret.expose().is_object());
+            let patch = Some(changes).filter(|_| !skips_patch && secret.expose().is_object());
             let base = (ReadResponse::Version(VersionState::Data(secret)), run);
             match operation.patch_or_post(&Read::of_base(at, None, Guarantee::Keys), base, patch, &merged).await {
                 Ok(Posted::Written(written)) => return Ok(written),
@@ -83,7 +86,7 @@ impl<H: Host> Patch<'_, H> {
                     }
                 }
                 // The rejection was another secret's, and this one may allow only a PATCH.
-                Err(error) if self.skips_patch && is_unreadable(&error) => self.skips_patch = false,
+                Err(error) if skips_patch && error.code() == Code::PermissionDenied => self.insists = true,
                 Err(error) if cas.is_none() => self.rounds.retry_on_conflict(error)?,
                 Err(error) => return Err(error),
             }
@@ -100,9 +103,7 @@ impl<H: Host> Operation<'_, H> {
         cas: Option<u64>,
         name: &(dyn Display + Sync),
     ) -> Result<Change> {
-        let now = self.now();
-        let skips_patch = self.session(|session| session.mounts.patches.is_allowed(at.parts().0, now)) == Some(false);
-        let mut patch = Patch { operation: self, at, changes, cas, name, skips_patch, rounds: Rounds::default() };
+        let mut patch = Patch { operation: self, at, changes, cas, name, insists: false, rounds: Rounds::default() };
         let new_version = patch.run().await.map_err(|error| patch.rounds.fail(error))?.version();
         Ok(Change { old_version: new_version.saturating_sub(1), new_version, created: None })
     }

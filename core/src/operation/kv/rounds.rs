@@ -5,6 +5,11 @@ use crate::error::{Code, Error, Reason, Result};
 /// The maximum number of rounds of a change.
 const MAX_ROUNDS: u32 = 8;
 
+/// Returns `true` if another value holds the version that a write would have created.
+pub(super) fn is_conflict(error: &Error) -> bool {
+    error.code() == Code::CasConflict || error.has_reason(&Reason::OtherValueStored)
+}
+
 /// The rounds of one change. Each reads the newest version and writes the next.
 #[derive(Debug, Default)]
 pub(super) struct Rounds {
@@ -22,11 +27,10 @@ impl Rounds {
 
     /// Starts another round after a conflict. Returns the error if it isn't a conflict, or if this was the last round.
     pub fn retry_on_conflict(&mut self, error: Error) -> Result<()> {
-        let in_doubt = error.has_reason(&Reason::OtherValueStored);
-        if error.code() != Code::CasConflict && !in_doubt {
+        if !is_conflict(&error) {
             return Err(error);
         }
-        self.in_doubt |= in_doubt;
+        self.in_doubt |= error.code() == Code::Indeterminate;
         if self.advance() {
             return Ok(());
         }

@@ -16,20 +16,23 @@
 //! └── no (a rotation fails) ── is `cas` still the newest version? ── yes ─► done
 //! ```
 //!
-//! That takes 2 requests and 1 Raft entry with the `PATCH`, and 4 requests and 14 entries with the strong read.
+//! That takes 2 requests and 1 Raft entry with the `PATCH`, and 4 requests and 14 entries with the strong read. A
+//! `PATCH` counts as rejected if the policy, the server or a proxy refuses it, or three attempts are lost. The strong
+//! read is skipped if there are no standbys, if a proxy blocks it, and right after another has confirmed a conflict.
+//! A write has [at most 8 rounds](super::rounds).
 //!
 //! Both requests carry the version that was read as `cas`, so only one can succeed, however often they are retried.
-//! [`super::cas`] finds out whether a request without a response did. A client's own writes [take turns](super::turn).
+//! [`super::cas`] finds out whether a request without a response did. The callers make a client's own writes [take turns](super::turn).
 
 use super::cas::{Cas, Sent};
 use super::change::{Created, require_existing};
 use super::guarantee::Guarantee;
 use super::merge::patch_of_key;
 use super::read::{Read, ReadResult};
-use super::rounds::Rounds;
+use super::rounds::{Rounds, is_conflict};
 use super::{Change, Operation};
-use crate::call::Observation;
 use crate::call::kv2::{self, Address, ReadResponse, VersionState, Written};
+use crate::call::{Call, Observation};
 use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
 use crate::request_loop::CallSummary;
@@ -161,6 +164,7 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
         if self.may_patch && has_no_data(&error) {
             // The version was deleted or destroyed, so the next one has only the new key.
             self.may_patch = false;
+            self.read.guarantee = self.purpose.guarantee(is_key);
             return Ok(());
         }
         if !self.purpose.is_rotation() {
@@ -214,9 +218,10 @@ impl<H: Host> Operation<'_, H> {
     ) -> Result<Posted> {
         let (at, mount) = (read.at, read.at.parts().0);
         let mut cas = Cas::new(plain.0.observation());
+        let version = cas.base.version;
         let Some(changes) = changes else { return self.confirm_and_post(read, plain, data, cas).await };
-        let call = kv2::patch_call(at, changes, Some(cas.base.version))?.with(|spec| spec.has_fallback = true);
-        let rejection = match self.write_guarded(at, &call, data, &mut cas).await {
+        let call = || kv2::patch_call(at, changes, Some(version));
+        let rejection = match self.write_guarded(at, &call()?.with_fallback(), data, &mut cas).await {
             Ok(Sent::Written(written)) => {
                 self.session(|session| session.mounts.patches.allow(mount));
                 return Ok(Posted::Written(written));
@@ -233,17 +238,23 @@ impl<H: Host> Operation<'_, H> {
             Err(error) if error.code() == Code::ApprovalRequired && read.replaced.is_some() => error,
             Err(error) => return Err(error),
         };
-        let posted = self.confirm_and_post(read, plain, data, cas).await;
-        match posted.as_ref().map_err(Error::code) {
+        let is_lost = rejection.code() == Code::Indeterminate;
+        match self.confirm_and_post(read, plain, data, cas).await {
+            // The PATCH may have met an outage, and the token may have no other way to write.
+            Err(error) if is_lost && error.code() == Code::Indeterminate && !is_conflict(&error) => {
+                if !self.pause().await {
+                    return Err(rejection);
+                }
+                self.write_version(at, &call()?, data, Some(cas)).await.map(Posted::Written)
+            }
             // The POST failed too, so the rejection says nothing about the method.
-            Err(Code::Indeterminate) if rejection.code() == Code::Indeterminate => return Err(rejection),
-            Err(code) if code != Code::CasConflict && code != Code::ApprovalRequired => {}
-            _ => {
+            Err(error) if !is_conflict(&error) && error.code() != Code::ApprovalRequired => Err(error),
+            posted => {
                 let now = self.now();
-                self.session(|session| session.mounts.patches.reject(mount, now));
+                self.session(|session| session.mounts.patches.note_failure(mount, is_lost, now));
+                posted
             }
         }
-        posted
     }
 
     /// Confirms the keys of `plain`, and writes `data` with the same `cas` as any `PATCH` before it.
@@ -303,7 +314,7 @@ impl<H: Host> Operation<'_, H> {
         if self.session(|session| session.tokens.is_inline()) {
             return true;
         }
-        let Ok(call) = kv2::may_patch_call(at) else { return false };
+        let Ok(call) = self.capability_query(at) else { return false };
         let limit = self.session(|session| session.timeouts.optional(RequestKind::Read, 1));
         let is_allowed = match self.limited(None, limit).send(&call, Route::Any).await {
             Ok((is_allowed, _)) => is_allowed,
@@ -314,6 +325,16 @@ impl<H: Host> Operation<'_, H> {
             self.session(|session| session.mounts.patches.reject(mount, now));
         }
         is_allowed
+    }
+
+    /// Returns the query for the token's capabilities. The default policy allows it only in the token's own namespace.
+    fn capability_query(&self, at: Address<'_>) -> Result<Call<bool>> {
+        self.session(|session| {
+            let own = session.tokens.login.namespace.as_deref();
+            let below = own.and_then(|own| session.namespace.as_deref()?.strip_prefix(own));
+            let call = kv2::may_patch_call(below.unwrap_or_default().trim_matches('/'), at)?;
+            Ok(session.tokens.in_login_namespace(call))
+        })
     }
 }
 

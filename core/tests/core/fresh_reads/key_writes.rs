@@ -127,7 +127,8 @@ fn token_with_limited_uses_spends_none_on_finding_out_about_patch() {
 
 #[test]
 fn changes_succeed_through_a_proxy_that_does_not_pass_patch() {
-    let rejections: [fn() -> Reply; 5] = [
+    let rejections: [fn() -> Reply; 6] = [
+        || raw(502, "text/html", b"Bad Gateway".to_vec()),
         || raw(405, "text/html", b"Not Allowed".to_vec()),
         || raw(404, "text/plain", b"404 page not found".to_vec()),
         || raw(501, "text/html", b"Unsupported method".to_vec()),
@@ -183,6 +184,32 @@ fn post_after_a_lost_and_a_denied_patch_writes_one_version() {
         assert_eq!(metadata["custom_metadata"]["owner"], "payments");
         assert_eq!(metadata["current_metadata_version"], 1);
     }
+}
+
+#[test]
+fn token_that_can_only_patch_outlasts_a_restart_of_the_load_balancer() {
+    let (cluster, client) = warm(1, r#"path "secret/*" { capabilities = ["read", "patch"] }"#);
+    let mut losses = 0..4;
+    cluster.proxy(move |seen, _| {
+        (is_patch(seen) && losses.next().is_some()).then_some(Reply::Fail(FailureKind::AfterSend))
+    });
+    assert_eq!(cluster.world.run(client.patch(URI, json!({"b": "1"}))).unwrap().new_version, 2);
+}
+
+#[test]
+fn capabilities_are_queried_in_the_namespace_of_the_login() {
+    let world = World::new(|seen| match seen.method {
+        _ if seen.target.ends_with("/login") => scenario::at_index(scenario::logged_in(1, 3600), "c", 7),
+        Method::Get => scenario::at_index(scenario::secret(1), "c", 7),
+        Method::Patch => scenario::written(2),
+        _ => scenario::json(200, r#"{"data":{"capabilities":["patch"]}}"#),
+    });
+    let credential = Credential::app_role("role", "id").unwrap().in_namespace("admin").unwrap();
+    let client = world.client(World::settings(1).credential(credential).namespace("admin/team"));
+    world.run(client.write(format!("{URI}#b"), "1")).unwrap();
+    let query = &world.seen()[2];
+    assert_eq!(query.header("x-vault-namespace"), Some("admin"));
+    assert_eq!(query.body, r#"{"paths":["team/secret/data/app"]}"#);
 }
 
 #[test]
