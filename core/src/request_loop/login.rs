@@ -190,8 +190,8 @@ impl LoginRun {
     /// Returns the number of attempts of the current request.
     pub fn attempts(&self) -> u32 {
         match &self.stage {
-            Stage::Requesting(_, request) => request.attempts,
-            Stage::Locating(..) | Stage::Loading => 0,
+            Stage::Locating(_, request) | Stage::Requesting(_, request) => request.attempts,
+            Stage::Loading => 0,
         }
     }
 
