@@ -233,6 +233,27 @@ fn conflict_undone_by_snapshot_restore_is_not_reported() {
 }
 
 #[test]
+fn lost_write_that_arrives_after_a_snapshot_restore_is_not_a_conflict() {
+    // Between the reads of version 4 and of its predecessor, a restore removes it, and the lost write creates another.
+    let (mut writes, mut is_restored) = (0, false);
+    let world = World::wrapping(move |seen| {
+        if is_write(seen) {
+            writes += 1;
+            return if writes == 1 { Reply::Fail(FailureKind::AfterSend) } else { errors(400, MISMATCH) };
+        }
+        let is_base = seen.target.ends_with("?version=3");
+        is_restored |= is_base;
+        match writes {
+            _ if is_base => holding(3, "base", EPOCH),
+            0 => holding(3, "base", EPOCH),
+            _ => holding(4, if is_restored { "new" } else { "theirs" }, LATER),
+        }
+    });
+    let client = world.client(World::settings(1));
+    assert_eq!(world.run(client.rotate(URI, "new")).unwrap().new_version, 4);
+}
+
+#[test]
 fn lost_write_response_is_resolved_from_leader_versions() {
     type Server = fn(&Seen) -> Reply;
     type Outcome = Result<u64, (Code, &'static str)>;

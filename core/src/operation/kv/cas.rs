@@ -5,7 +5,6 @@
 //! mismatch is trusted only after a strong read. If that is inconclusive, the result is [`Code::Indeterminate`].
 
 use std::borrow::Cow;
-use std::cmp::Ordering;
 
 use serde_json::Value;
 
@@ -198,10 +197,8 @@ impl<H: Host> Operation<'_, H> {
             return Err(mismatch.because(conflict(version)));
         }
         let reason = 'unknown: {
-            let follower = match version.checked_sub(cas) {
-                Some(1) => newest,
-                Some(_) => self.version_at_leader(at, cas.checked_add(1)).await.map_err(Error::into_indeterminate)?,
-                None => break 'unknown "the secret was recreated in the meantime",
+            let Some(follower) = self.follower(at, cas, newest).await? else {
+                break 'unknown "the secret was recreated in the meantime";
             };
             let VersionState::Data(secret) = follower else {
                 break 'unknown "the version that it may have written is deleted, destroyed or pruned";
@@ -226,15 +223,33 @@ impl<H: Host> Operation<'_, H> {
             if created != base.created {
                 break 'unknown "the secret was recreated in the meantime";
             }
-            // Read again: a snapshot restored since the first strong read can make `cas` the newest version.
-            let newest = self.version_at_leader(at, None).await.map_err(Error::into_indeterminate)?.version();
-            match newest.cmp(&cas) {
-                Ordering::Equal => return Ok(None),
-                Ordering::Greater => return Err(mismatch.because(conflict(newest))),
-                Ordering::Less => "the secret was recreated in the meantime",
+            // Read again: a snapshot restored since the first strong read can make `cas` the newest version, and the
+            // lost attempt can then succeed.
+            let newest = self.version_at_leader(at, None).await.map_err(Error::into_indeterminate)?;
+            let version = newest.version();
+            if version == cas {
+                return Ok(None);
+            }
+            match self.follower(at, cas, newest).await? {
+                None => "the secret was recreated in the meantime",
+                Some(VersionState::Data(secret)) if is_stored_as(data.expose(), secret.value.expose()) => {
+                    return Ok(Some(Written::new(secret.version, secret.created_time.clone())));
+                }
+                Some(_) => return Err(mismatch.because(conflict(version))),
             }
         };
         Err(mismatch.because(reason).into_indeterminate())
+    }
+
+    /// Returns the version after `cas`, or `None` if the `newest` version is older than that.
+    async fn follower(&self, at: Address<'_>, cas: u64, newest: VersionState) -> Result<Option<VersionState>> {
+        match newest.version().checked_sub(cas) {
+            None | Some(0) => Ok(None),
+            Some(1) => Ok(Some(newest)),
+            Some(_) => {
+                self.version_at_leader(at, cas.checked_add(1)).await.map(Some).map_err(Error::into_indeterminate)
+            }
+        }
     }
 
     /// Records the version created by an acknowledged write. This is as authoritative as a strong read: if a higher
