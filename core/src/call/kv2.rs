@@ -287,18 +287,6 @@ pub(crate) fn patch_call(at: Address<'_>, changes: &SecretValue, cas: Option<u64
     })
 }
 
-/// `POST sys/capabilities-self`: returns `true` if the token has the capability `patch` for the secret's data.
-/// `namespace` is the secret's, relative to that of the request.
-pub(crate) fn may_patch_call(namespace: &str, at: Address<'_>) -> Result<Call<bool>> {
-    let path = if namespace.is_empty() { at.data_path() } else { format!("{namespace}/{}", at.data_path()) };
-    let path = percent_decode_str(&path).decode_utf8_lossy();
-    let body = Fields(&[("paths", [&*path])]);
-    Call::with_body(Method::Post, "/v1/sys/capabilities-self".to_owned(), Replay::Harmless, &body, |spec, response| {
-        let capabilities: Vec<String> = response.field(spec, "capabilities")?;
-        Ok(capabilities.iter().any(|name| name == "patch" || name == "root"))
-    })
-}
-
 fn change_data(
     method: Method,
     at: Address<'_>,
@@ -374,4 +362,16 @@ pub(crate) fn change_versions(at: Address<'_>, change: VersionChange, versions: 
         &Fields(&[("versions", versions)]),
         ServerResponse::nothing,
     )
+}
+
+/// `POST sys/capabilities-self`: returns `true` if the token has the capability `patch` for the secret's data.
+/// `namespace` is the secret's, relative to that of the request.
+pub(crate) fn may_patch_call(namespace: &str, at: Address<'_>) -> Result<Call<bool>> {
+    let path = if namespace.is_empty() { at.data_path() } else { format!("{namespace}/{}", at.data_path()) };
+    let path = percent_decode_str(&path).decode_utf8_lossy();
+    let body = Fields(&[("paths", [&*path])]);
+    Call::with_body(Method::Post, "/v1/sys/capabilities-self".to_owned(), Replay::Harmless, &body, |spec, response| {
+        let capabilities: Vec<String> = response.field(spec, "capabilities")?;
+        Ok(capabilities.iter().any(|name| name == "patch" || name == "root"))
+    })
 }

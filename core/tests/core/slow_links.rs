@@ -292,7 +292,7 @@ fn gateway_headers_are_sent_with_every_request_and_never_shown() {
     assert!(!format!("{settings:?}").contains("canary-header"));
     let client = world.client(settings);
     world.run(client.read(URI)).unwrap();
-    assert_eq!(world.seen().len(), 3);
+    assert_eq!(world.seen().len(), 4);
     assert!(world.seen().iter().all(|seen| seen.header("cf-access-client-secret") == Some("canary-header")));
     assert!(!format!("{:?} {}", client.settings(), client.settings().describe()).contains("canary-header"));
 }
