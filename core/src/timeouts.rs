@@ -25,7 +25,7 @@ pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The limit after an ordinary one has expired. It is also the most that a call inherits from others.
-const LONG_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const LONG_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The time that a grown limit leaves before the deadline.
 const LAST_ATTEMPT: Duration = Duration::from_secs(1);

@@ -33,7 +33,7 @@ use crate::session::Session;
 use crate::session::breaker::Admission;
 use crate::session::index::{ClusterIndex, Evidence, Freshness};
 use crate::session::nodes::NodeId;
-use crate::timeouts::{ATTEMPT_TIMEOUT, Expired, Growth, Limits};
+use crate::timeouts::{ATTEMPT_TIMEOUT, Expired, Growth, LONG_TIMEOUT, Limits};
 
 /// A timeout counts as an outage only if the attempt ran for at least this long.
 const MIN_CONCLUSIVE_WAIT: Duration = Duration::from_secs(1);
@@ -600,7 +600,8 @@ impl RetriedRequest {
             && self.spec.is_read()
             && self.in_doubt
             && now.saturating_sub(self.sent) >= ATTEMPT_TIMEOUT;
-        let is_patch_dropped = self.spec.has_fallback && self.lost_attempts >= MAX_LOST_PATCHES;
+        let is_swallowed = timed_out && self.limits.attempt >= LONG_TIMEOUT;
+        let is_patch_dropped = self.spec.has_fallback && (self.lost_attempts >= MAX_LOST_PATCHES || is_swallowed);
         let is_hopeless = all_handshakes_failed || no_node_wraps || is_patch_dropped;
         if scope == Scope::AllNodes || is_hopeless || is_sent_once || is_still_running {
             return self.give_up(session);

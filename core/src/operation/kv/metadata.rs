@@ -13,6 +13,7 @@ use crate::call::kv2::{Address, VersionState};
 use crate::call::metadata::{self, CustomMetadata, Metadata, MetadataChange, MetadataResponse};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
+use crate::http::Method;
 use crate::request_loop::CallSummary;
 use crate::route::Route;
 use crate::uri::path::{Mount, SecretPath};
@@ -59,7 +60,11 @@ impl<H: Host> Operation<'_, H> {
             if held.is_none() && how == CustomMetadata::Merge {
                 return Err(self.with_node(&run, not_found(at)));
             }
-            match self.send_metadata(at, change, how, version, held.as_deref()).await {
+            let done = match held.filter(|_| how == CustomMetadata::Merge) {
+                Some(base) => self.merge_metadata(at, change, version, &base).await,
+                None => self.change_metadata_after(at, change, how, version).await,
+            };
+            match done {
                 Err(error) if cas.is_none() => {
                     rounds.retry_on_conflict(error)?;
                     // Retry at the leader: the staleness check of a plain read covers only data versions.
@@ -79,10 +84,35 @@ impl<H: Host> Operation<'_, H> {
         how: CustomMetadata,
         cas: Option<u64>,
     ) -> Result<()> {
-        self.send_metadata(at, change, how, cas, None).await
+        self.send_metadata(at, change, how, cas, None).await.map(drop)
     }
 
-    /// Like [`Self::change_metadata_after`]. If a `PATCH` is rejected, merges the change into `base` and sends a `POST`.
+    /// Merges `change` into `base`, without a `PATCH` if the mount has recently rejected one for metadata.
+    async fn merge_metadata(
+        &self,
+        at: Address<'_>,
+        change: &MetadataChange,
+        cas: Option<u64>,
+        base: &Metadata,
+    ) -> Result<()> {
+        // Policies grant `patch` separately for data and metadata.
+        let (endpoint, now) = ([at.parts().0, "/metadata"].concat(), self.now());
+        if self.session(|session| session.mounts.patches.is_allowed(&endpoint, now)) == Some(false) {
+            let merged = change.onto(base.custom_metadata());
+            match self.change_metadata_after(at, &merged, CustomMetadata::Replace, cas).await {
+                // The rejection was another secret's, and this one may allow only a PATCH.
+                Err(error) if error.code() == Code::PermissionDenied => {}
+                done => return done,
+            }
+        }
+        if self.send_metadata(at, change, CustomMetadata::Merge, cas, Some(base)).await? == Method::Post {
+            self.session(|session| session.mounts.patches.reject(&endpoint, now));
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::change_metadata_after`], and returns the method that succeeded. If a `PATCH` is rejected, merges the
+    /// change into `base` and sends a `POST`.
     async fn send_metadata(
         &self,
         at: Address<'_>,
@@ -90,7 +120,7 @@ impl<H: Host> Operation<'_, H> {
         how: CustomMetadata,
         cas: Option<u64>,
         mut base: Option<&Metadata>,
-    ) -> Result<()> {
+    ) -> Result<Method> {
         let mut call = change.call(at, how, cas)?;
         let _changes = self.changes(at);
         let mut in_doubt = false;
@@ -99,7 +129,7 @@ impl<H: Host> Operation<'_, H> {
                 self.send(&call, Route::Leader).await.map_err(|error| error.indeterminate_if(in_doubt))?;
             in_doubt |= run.in_doubt;
             match changed {
-                MetadataResponse::Done => return Ok(()),
+                MetadataResponse::Done => return Ok(call.spec.method),
                 MetadataResponse::Mismatch => {}
                 MetadataResponse::PatchRejected(error) => {
                     // The POST has the same `cas`, so it can't succeed as well as a PATCH whose response was lost.
@@ -127,7 +157,7 @@ impl<H: Host> Operation<'_, H> {
             if version != cas {
                 let is_next = in_doubt && Some(version) == cas.checked_add(1);
                 if is_next && held.is_some_and(|held| change.is_in(&held, how)) {
-                    return Ok(());
+                    return Ok(call.spec.method);
                 }
                 return Err(self.with_node(&run, mark_indeterminate(conflict(at, version, cas))));
             }

@@ -17,7 +17,7 @@
 //! ```
 //!
 //! That takes 2 requests and 1 Raft entry with the `PATCH`, and 4 requests and 14 entries with the strong read. A
-//! `PATCH` counts as rejected if the policy, the server or a proxy refuses it, or three attempts are lost. The strong
+//! `PATCH` counts as rejected if the policy, the server or a proxy refuses it, or keeps losing it. The strong
 //! read is skipped if there are no standbys, if a proxy blocks it, and right after another has confirmed a conflict.
 //! A write has [at most 8 rounds](super::rounds).
 //!

@@ -96,6 +96,25 @@ fn denied_patch_is_remembered_for_five_minutes() {
 }
 
 #[test]
+fn denied_patch_of_metadata_is_remembered() {
+    let (cluster, client) = warm(1, WITHOUT_PATCH);
+    let set_owner = |owner| cluster.world.run(client.set_owner(URI, owner)).map(|()| requests(&cluster)).unwrap();
+    assert_eq!([set_owner("a"), set_owner("b")], ["GET PATCH POST", "GET POST"]);
+}
+
+#[test]
+fn key_write_succeeds_through_a_proxy_that_never_responds_to_patch() {
+    for nodes in [1, 3] {
+        let (cluster, client) = warm(nodes, WITH_PATCH);
+        cluster.proxy(|seen, _| is_patch(seen).then_some(Reply::Never));
+        write(&cluster, &client, "b", json!("1")).unwrap();
+        cluster.world.forget();
+        write(&cluster, &client, "b", json!("2")).unwrap();
+        assert!(requests(&cluster).ends_with("GET wrapped unwrap POST"));
+    }
+}
+
+#[test]
 fn denied_patch_is_not_remembered_if_the_post_is_denied_too() {
     let (cluster, client) = warm(1, r#"path "secret/*" { capabilities = ["read"] }"#);
     let patch = || cluster.world.run(client.patch(URI, json!({"b": "1"})));
@@ -235,7 +254,7 @@ fn hundred_concurrent_key_writes_succeed_at_linear_cost() {
 #[test]
 fn writes_that_wait_for_their_turn_hold_up_nothing_else() {
     let (cluster, client) = warm(1, WITH_PATCH);
-    cluster.proxy(|seen, _| is_patch(seen).then_some(Reply::Never));
+    cluster.proxy(|seen, _| seen.body.contains("cas").then_some(Reply::Never));
     cluster.change("POST", "secret/data/other", json!({"data": {"a": "1"}}));
     let (world, client) = (&cluster.world, &client);
     let results = world.run_all((0..=100).map(|key| async move {
