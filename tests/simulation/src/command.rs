@@ -135,7 +135,7 @@ fn replay(seed: u64, mut plan: Plan) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Disables each rule in turn and prints the seed that detects its absence. Fails if any rule goes undetected.
+/// Disables each rule in turn and prints the seed or the schedules that detect its absence. Fails if any rule goes undetected.
 fn variants(campaign: &Campaign) -> ExitCode {
     if Rule::ALL.is_empty() {
         eprintln!("simulation: --variants needs a build with --features broken-rules");
@@ -145,6 +145,13 @@ fn variants(campaign: &Campaign) -> ExitCode {
     for rule in Rule::ALL {
         let plan =
             Plan { leases: leases::RULES.contains(&rule.as_str()), without: Some(*rule), ..campaign.plan.clone() };
+        if let Some((name, invariant)) = exhaustive::RULES.iter().find(|(name, _)| *name == rule.as_str()) {
+            let findings = exhaustive::search(1, campaign.threads, &plan);
+            let count = findings.violations.get(invariant).copied().unwrap_or_default();
+            missed += usize::from(count == 0);
+            println!("{name:<32} caught by {count} of {} schedules ({invariant})", findings.schedules);
+            continue;
+        }
         let verdict = Campaign { plan, survey: false, ..campaign.clone() }.run();
         let names: Vec<_> = verdict.violations.keys().copied().collect();
         match verdict.failed {

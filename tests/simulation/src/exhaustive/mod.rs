@@ -23,6 +23,10 @@ use crate::workload::{User, name_of};
 use crate::world::World;
 use schedule::{Event, Events, Rival, Schedule};
 
+/// The rules whose absence a search with one fault must reveal, and the invariant that is then violated.
+pub(crate) const RULES: [(&str, &str); 2] =
+    [("carried-keys-are-confirmed", "stale-base"), ("mismatch-is-resolved", "duplicate-version")];
+
 const NODES: usize = 3;
 const DEADLINE: Duration = Duration::from_secs(30);
 
