@@ -8,6 +8,7 @@ mod failure;
 mod identity;
 mod request_log;
 
+use std::pin::Pin;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
@@ -88,7 +89,7 @@ impl NativeHost {
     /// [`Host::send_identity`], which needs no settings. It is public for the Kotlin and Swift binding.
     #[doc(hidden)]
     pub async fn send_identity_request(request: IdentityRequest) -> Result<Response, Failure> {
-        identity::get(&request).await
+        erased(identity::get(&request)).await
     }
 
     /// [`Host::aws_credentials`], which needs no settings. It is public for the Kotlin and Swift binding.
@@ -97,7 +98,7 @@ impl NativeHost {
     pub async fn find_aws_credentials(
         metadata_url: Option<&str>,
     ) -> Result<baokit_core::identity::AwsCredentials, Failure> {
-        aws::credentials(metadata_url).await
+        erased(aws::credentials(metadata_url)).await
     }
 
     /// Returns the request's URL. Fails if URL syntax would change its path, which would address a different secret.
@@ -162,7 +163,7 @@ impl Host for NativeHost {
 
     async fn send(&self, request: Request) -> Result<Response, Failure> {
         let log = self.logs_sends.then(|| RequestLog::start(&request));
-        let result = self.send_once(&request).await;
+        let result = erased(self.send_once(&request)).await;
         if let Some(log) = log {
             log.end(&result);
         }
@@ -186,7 +187,7 @@ impl Host for NativeHost {
     }
 
     async fn send_identity(&self, request: IdentityRequest) -> Result<Response, Failure> {
-        identity::get(&request).await
+        erased(identity::get(&request)).await
     }
 
     #[cfg(feature = "aws")]
@@ -194,7 +195,7 @@ impl Host for NativeHost {
         &self,
         metadata_url: Option<&str>,
     ) -> Result<baokit_core::identity::AwsCredentials, Failure> {
-        aws::credentials(metadata_url).await
+        erased(aws::credentials(metadata_url)).await
     }
 
     async fn dpop_key(&self) -> Result<Option<String>, Failure> {
@@ -228,6 +229,12 @@ impl Host for NativeHost {
             tokio::time::sleep(duration).await;
         }
     }
+}
+
+/// Hides the type of a future of another library. To prove that an application's task is `Send`, the compiler descends
+/// into every future that it awaits, and fails at a depth of 128.
+fn erased<'a, T>(future: impl Future<Output = T> + Send + 'a) -> Pin<Box<dyn Future<Output = T> + Send + 'a>> {
+    Box::pin(future)
 }
 
 /// Updates the node's client after a failure to connect, and adds advice about a proxy that may be the cause.
