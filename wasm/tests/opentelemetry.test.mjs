@@ -64,7 +64,7 @@ test("an abort ends all spans, and is no error", async () => {
   await assert.rejects(client.read(URI, { signal: controller.signal }), { name: "AbortError" });
   assert.deepEqual(
     telemetry.started.map(({ name, ended, status, attributes }) => [name, ended, status.code, attributes["error.type"], attributes["baokit.cancelled"]]),
-    ["baokit.read", "baokit.login", "POST"].map((name) => [name, true, SpanStatusCode.UNSET, undefined, 1]),
+    ["baokit.read", "baokit.login", "GET"].map((name) => [name, true, SpanStatusCode.UNSET, undefined, 1]),
   );
   const found = await telemetry.metrics();
   assert.deepEqual(values(found["baokit.operation.errors"]), []);
