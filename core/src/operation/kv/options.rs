@@ -40,7 +40,8 @@ impl ReadOptions {
     }
 
     /// Requires at least `version`, so that one process can read what another wrote. The default, 0, requires nothing.
-    /// Reads of a pinned version ignore it. If no node has that version, the read fails with [`Code::StaleRead`].
+    /// Reads of a pinned version ignore it. If no node has that version, the read fails with
+    /// [`StaleRead`](crate::Code::StaleRead).
     #[must_use]
     pub const fn min_version(mut self, version: u64) -> Self {
         self.min_version = version;
