@@ -29,8 +29,9 @@ pub(crate) struct LastSeen {
     /// The newest version before the secret was recreated, and the revision at which that was noticed.
     former: u64,
     former_until: u64,
-    /// Whether a late result could belong to either the old or the recreated secret. Only the leader can tell.
-    is_uncertain: bool,
+    /// The version of a late result that could belong to either the old or the recreated secret. Only the leader can
+    /// tell.
+    uncertain: Option<u64>,
     /// Versions seen as deleted (`true`) or restored (`false`), oldest observation first.
     states: Vec<(u64, bool)>,
     /// `version` at the time this client deleted the whole secret; 0 if it didn't.
@@ -43,7 +44,7 @@ impl LastSeen {
     /// Returns `true` if a response for the newest version, or for the version `pin`, is no older than this state.
     pub fn admits(&self, observed: &Observation, pin: Option<u64>) -> bool {
         let Observation { version, created, gone, .. } = *observed;
-        if self.is_uncertain {
+        if self.uncertain.is_some() {
             return false;
         }
         if version == 0 {
@@ -55,6 +56,11 @@ impl LastSeen {
         let same_secret = version != self.version || self.created.is_none_or(|known| Some(known) == created);
         let of_former = version > self.version && version <= self.former;
         (pin.is_some() || version >= self.version) && same_state && same_secret && !of_former
+    }
+
+    /// Returns the newest version that the client may have seen of the current secret.
+    pub fn newest_possible(&self) -> u64 {
+        self.version.max(self.uncertain.unwrap_or_default())
     }
 
     /// Returns `true` if a node at `position` shows a higher version, although it lags behind the node that showed this
@@ -188,7 +194,7 @@ impl SeenVersions {
                 && !last.knows(observed)
                 && let Some(last) = self.change(key)
             {
-                last.is_uncertain = true;
+                last.uncertain = last.uncertain.max(Some(observed.version));
             }
             return None;
         }
@@ -202,7 +208,7 @@ impl SeenVersions {
         new.add(observed);
         // Standbys must reach the index of a strong read or a write anyway.
         new.position = 0;
-        new.is_uncertain &= pin.is_some();
+        new.uncertain = new.uncertain.filter(|_| pin.is_some());
         if let Some(gone) = gone.filter(|_| is_recreated) {
             // Record the state, so that the old secret's deleted version with the same number isn't taken for this one.
             new.put_state(version, gone);
@@ -293,6 +299,17 @@ mod tests {
         fn admits(&self, observed: Observation, pin: Option<u64>) -> bool {
             self.last().admits(&observed, pin)
         }
+    }
+
+    #[test]
+    fn write_during_a_recreation_may_be_the_newest_version() {
+        let mut table = Table::of(&[data(5)]);
+        let sent = table.0.revision();
+        table.confirm(of(1, "new", false));
+        table.0.confirm("s", &of(2, "new", false), None, sent);
+        assert_eq!((table.last().version, table.last().newest_possible()), (1, 2));
+        table.confirm(of(1, "new", false));
+        assert_eq!(table.last().newest_possible(), 1);
     }
 
     #[test]
