@@ -210,8 +210,10 @@ class BuilderTest {
             assertEquals(credential, client.settings["credential"])
             assertFalse(CANARY in "${client.settings}")
         }
-        assertEquals("granted", server.requests[1].headers.getFirst("X-Vault-Token"))
-        return server.requests.first()
+        // An AppRole login follows a request for the cluster's index.
+        val (login, request) = server.requests.takeLast(2)
+        assertEquals("granted", request.headers.getFirst("X-Vault-Token"))
+        return login
     }
 
     private fun failure(builder: ClientBuilder) =
