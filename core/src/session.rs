@@ -156,8 +156,11 @@ impl Session {
             return None;
         }
         let is_expected = self.seen.is_deletion_expected(key);
+        let was_uncertain = self.seen.get(key).is_some_and(LastSeen::is_uncertain);
         let replaced = self.seen.confirm(key, observation, pin, revision);
-        if replaced.is_some() {
+        let is_uncertain = self.seen.get(key).is_some_and(LastSeen::is_uncertain);
+        // The last poll may describe the secret before it was recreated.
+        if replaced.is_some() || (is_uncertain && !was_uncertain) {
             self.finished.extend(self.watches.restart(key));
         }
         replaced.filter(|_| !is_expected)

@@ -275,19 +275,13 @@ impl Routing {
         if !self.wants_leader() || self.served_by != ServedBy::Unknown || !matters || spec.is_about_client() {
             return Review::Accept;
         }
-        let review = self.next_review(session, now, reply, is_missing);
+        let review = self.next_review(session, now, reply);
         self.last_review = self.last_review.max(review);
         review
     }
 
     /// Returns the next step for a request that wanted the leader, and that a standby may have served.
-    fn next_review(
-        &mut self,
-        session: &mut Session,
-        now: Duration,
-        reply: &ServerResponse,
-        is_missing: bool,
-    ) -> Review {
+    fn next_review(&mut self, session: &mut Session, now: Duration, reply: &ServerResponse) -> Review {
         let is_read = self.route == Route::Read;
         let may_search = is_read && session.nodes.len() > 1 && self.last_review < Review::Search;
         let may_repeat = self.last_review < Review::Repeat;
@@ -295,8 +289,8 @@ impl Routing {
             Way::Listed | Way::Unknown if may_search => return Review::Search,
             Way::Unknown if self.last_review < Review::Survey => {
                 let is_due = session.leader.is_survey_due(now);
-                // "Not found" has no index, so it doesn't reveal whether standbys can forward reads.
-                if !is_read || is_due || (is_missing && session.index.is_unknown()) {
+                // A 404 without an index doesn't reveal whether standbys can forward reads.
+                if !is_read || is_due || (reply.response.status() == 404 && session.index.is_unknown()) {
                     session.leader.begin_survey();
                     return Review::Survey;
                 }

@@ -24,6 +24,8 @@ pub(crate) struct LastSeen {
     pub version: u64,
     /// A hash of the newest version's creation time. If it changes for the same version, the secret was recreated.
     pub created: Option<u64>,
+    /// The revision at which `version` was first seen.
+    version_since: u64,
     /// The position in the cluster's log at which a plain read first showed `version`; 0 if unknown.
     position: u64,
     /// The newest version before the secret was recreated, and the revision at which that was noticed.
@@ -44,7 +46,7 @@ impl LastSeen {
     /// Returns `true` if a response for the newest version, or for the version `pin`, is no older than this state.
     pub fn admits(&self, observed: &Observation, pin: Option<u64>) -> bool {
         let Observation { version, created, gone, .. } = *observed;
-        if self.uncertain.is_some() {
+        if self.is_uncertain() {
             return false;
         }
         if version == 0 {
@@ -56,6 +58,11 @@ impl LastSeen {
         let same_secret = version != self.version || self.created.is_none_or(|known| Some(known) == created);
         let of_former = version > self.version && version <= self.former;
         (pin.is_some() || version >= self.version) && same_state && same_secret && !of_former
+    }
+
+    /// Returns `true` if only the leader can tell whether the secret was recreated.
+    pub fn is_uncertain(&self) -> bool {
+        self.uncertain.is_some()
     }
 
     /// Returns the newest version that the client may have seen of the current secret.
@@ -71,6 +78,9 @@ impl LastSeen {
 
     fn add(&mut self, observed: &Observation) {
         let Observation { version, created, gone, .. } = *observed;
+        if version > self.version {
+            self.version_since = self.revision;
+        }
         if version >= self.version {
             self.version = version;
             self.created = created;
@@ -104,6 +114,14 @@ impl LastSeen {
     /// recreated.
     fn may_be_former(&self, observed: &Observation, revision: u64) -> bool {
         self.former_until > revision && observed.version <= self.former
+    }
+
+    /// Returns `true` if a result from the leader proves that the secret was recreated since this state.
+    fn is_replaced_by(&self, observed: &Observation, pin: Option<u64>) -> bool {
+        let Observation { version, created, .. } = *observed;
+        let is_less = pin.is_none() && version < self.version;
+        let is_another = version > 0 && version == self.version && self.created.is_some() && created != self.created;
+        is_less || is_another
     }
 
     /// Returns `true` if the observation contains nothing new.
@@ -190,19 +208,20 @@ impl SeenVersions {
         let last = self.get(key).cloned().unwrap_or_default();
         if last.revision > revision {
             self.note(key, observed, revision);
-            if last.may_be_former(observed, revision)
-                && !last.knows(observed)
+            let may_be_former = last.may_be_former(observed, revision) && !last.knows(observed);
+            // A deletion that was recorded in the meantime may belong to either secret, so the state can't be replaced.
+            let shows_recreation = last.version_since <= revision && last.is_replaced_by(observed, pin);
+            if (may_be_former || shows_recreation)
                 && let Some(last) = self.change(key)
             {
                 last.uncertain = last.uncertain.max(Some(observed.version));
             }
             return None;
         }
-        let Observation { version, created, gone, .. } = *observed;
-        let is_less = pin.is_none() && version < last.version;
-        let is_another = version > 0 && version == last.version && last.created.is_some() && created != last.created;
-        let is_recreated = is_less || is_another;
+        let Observation { version, gone, .. } = *observed;
+        let is_recreated = last.is_replaced_by(observed, pin);
         let before = last.version;
+        let is_new_version = is_recreated || version > before;
         let mut new =
             if is_recreated { LastSeen { former: before.max(last.former), ..LastSeen::default() } } else { last };
         new.add(observed);
@@ -215,7 +234,9 @@ impl SeenVersions {
         }
         if let Some(last) = self.change(key) {
             let revision = last.revision;
-            *last = LastSeen { revision, former_until: if is_recreated { revision } else { new.former_until }, ..new };
+            let former_until = if is_recreated { revision } else { new.former_until };
+            let version_since = if is_new_version { revision } else { new.version_since };
+            *last = LastSeen { revision, former_until, version_since, ..new };
         }
         is_recreated.then_some(before)
     }
@@ -310,6 +331,25 @@ mod tests {
         assert_eq!((table.last().version, table.last().newest_possible()), (1, 2));
         table.confirm(of(1, "new", false));
         assert_eq!(table.last().newest_possible(), 1);
+    }
+
+    #[test]
+    fn recreation_is_noticed_despite_a_concurrent_deletion() {
+        let mut table = Table::of(&[data(3)]);
+        let sent = table.0.revision();
+        table.0.changed("s", &[2], true);
+        table.0.confirm("s", &of(1, "new", false), None, sent);
+        assert!(!table.admits(data(3), None));
+        assert_eq!(table.confirm(of(1, "new", false)), Some(3));
+    }
+
+    #[test]
+    fn concurrent_write_is_no_recreation() {
+        let mut table = Table::of(&[data(3)]);
+        let sent = table.0.revision();
+        table.confirm(data(4));
+        table.0.confirm("s", &data(3), None, sent);
+        assert!(table.admits(data(4), None));
     }
 
     #[test]

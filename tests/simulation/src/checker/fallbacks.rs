@@ -202,11 +202,12 @@ impl<'a> Reader<'a> {
         // The search for a listed leader uses up the same time.
         let own = self.before(at).take_while(|(sent, _)| sent.at >= began).filter(|(_, of)| std::ptr::eq(*of, op));
         let search = own.filter(|(sent, _)| self.has_list && sent.is_status()).last().map(|(sent, _)| sent.at);
-        let has_waited = |miss: &&Sent| {
-            let first = miss.at.max(began).min(search.unwrap_or(Duration::MAX));
+        let has_waited_since = |first: Duration| {
             let patience = self.patience().min(deadline.saturating_sub(first) / 2);
             at.saturating_sub(first).saturating_add(SLACK) >= patience.saturating_add(self.exempt_time(op, first, at))
         };
+        // After a rate limit, the read's time starts again, and half of what remains then may be less.
+        let has_waited = |miss: &&Sent| has_waited_since(miss.at.max(began)) || search.is_some_and(has_waited_since);
         is_enough || misses.iter().any(has_waited) || (!misses.is_empty() && self.is_in_period(began, at))
     }
 
