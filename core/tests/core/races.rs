@@ -300,7 +300,9 @@ fn thousand_os_threads_log_in_once_per_token() {
                     start.wait();
                     // Complete the login when half of the threads are waiting for it and the rest are about to.
                     let release = || {
-                        if server.tally().in_flight == 1 && waited.fetch_add(1, Ordering::SeqCst) + 1 == 500 {
+                        // Threads may start to wait before the login is sent.
+                        let waiting = waited.fetch_add(1, Ordering::SeqCst) + 1;
+                        if waiting >= 500 && server.tally().in_flight == 1 {
                             server.release();
                         }
                     };
