@@ -211,7 +211,7 @@ fn uris(count: usize) -> Vec<String> {
 
 #[test]
 fn read_many_opens_only_the_connections_that_it_needs() {
-    for (milliseconds, connections) in [(1, 1), (20, 5), (400, 5)] {
+    for (milliseconds, connections) in [(1, 1), (20, 3), (40, 5), (400, 5)] {
         let (world, client) = World::slow(move |_| (MILLISECOND * milliseconds, secret(1))).and_client(1);
         assert!(world.run(client.read_many(&uris(30))).unwrap().iter().all(Result::is_ok));
         assert_eq!(world.most_in_flight(), connections, "{milliseconds} ms");

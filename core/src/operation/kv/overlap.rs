@@ -17,8 +17,8 @@ use crate::secret::Secret;
 const MIN_CONCURRENCY: usize = 5;
 const READS_PER_CONNECTION: usize = 6;
 
-/// A new client opens no more connections for reads that one connection finishes within this time.
-const SERIAL_TIME: Duration = Duration::from_millis(100);
+/// A new client opens one more connection for each such time that its reads would take on a single one.
+const TIME_PER_CONNECTION: Duration = Duration::from_millis(200);
 
 /// How often the pace is compared with the deadline.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
@@ -46,17 +46,14 @@ impl Window {
     /// Records a result that came `step` after the previous one.
     fn finished(&mut self, step: Duration) {
         self.unfinished -= 1;
-        let is_worth_connecting = match self.fastest {
-            // The first read includes the handshake and the login, so only a much longer one shows a slow link.
-            None => step > 3 * SERIAL_TIME,
-            Some(fastest) => {
-                let unfinished = u32::try_from(self.unfinished).unwrap_or(u32::MAX);
-                fastest.min(step).saturating_mul(unfinished) > SERIAL_TIME
-            }
-        };
-        self.fastest = Some(self.fastest.map_or(step, |fastest| fastest.min(step)));
-        if is_worth_connecting {
-            self.size = self.size.max(self.usual);
+        let is_first = self.fastest.is_none();
+        let fastest = self.fastest.map_or(step, |fastest| fastest.min(step));
+        self.fastest = Some(fastest);
+        // The first read includes the handshake, the login and the runtime's warm-up, so it says little about the link.
+        if !is_first {
+            let serial = fastest.saturating_mul(u32::try_from(self.unfinished).unwrap_or(u32::MAX));
+            let more = usize::try_from(serial.as_millis() / TIME_PER_CONNECTION.as_millis()).unwrap_or(usize::MAX);
+            self.size = self.size.max(more.saturating_add(1).min(self.usual));
         }
     }
 
