@@ -97,8 +97,9 @@ class Cluster:
 def served_requests(log: Path, offset: int) -> int:
     """Counts the requests that a node has served since its audit log had `offset` bytes."""
     entries = map(json.loads, log.read_bytes()[offset:].splitlines())
-    # A standby logs a login with this error, and then forwards it to the leader, which logs it again.
-    return sum(entry["type"] == "response" and entry.get("error") != "invalid request" for entry in entries)
+    errors = [entry.get("error", "") for entry in entries if entry["type"] == "response"]
+    # A standby logs a login or a write with an error, and then forwards it to the leader, which logs it again.
+    return sum(not error or "permission denied" in error for error in errors)
 
 
 @contextmanager

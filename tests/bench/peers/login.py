@@ -6,6 +6,7 @@ that its connections and memory can be inspected.
 
 from __future__ import annotations
 
+import select
 import time
 from statistics import mean, median
 from typing import Any, NamedTuple
@@ -21,6 +22,8 @@ PATHS = [f"start/{number}" for number in range(30)]
 ROUNDS = 2
 # Seconds for the standbys to apply the login, which counts towards the servers' CPU time.
 REPLICATION = 0.15
+# Seconds between two checks whether a client has connected.
+POLL = 0.25
 
 
 class Sample(NamedTuple):
@@ -37,11 +40,11 @@ def measure(*, is_smoke_test: bool) -> dict[str, Any]:
         for path in PATHS:
             api.write(path, path)
         time.sleep(cluster.SETTLE)
-        idle = _idle_load(nodes)
         languages = {}
         for language, clients in _commands(nodes.with_role).items():
             # These starts also warm up the file cache.
             memory = {client: _peak_memory(command, 1 if is_smoke_test else 3) for client, command in clients.items()}
+            idle = _idle_load(nodes)
             samples: dict[str, list[Sample]] = {client: [] for client in clients}
             # The JVM's starts take seconds, and the others are cheap to repeat.
             for _ in range(1 if is_smoke_test else ROUNDS * (1 if language == "Java" else 2)):
@@ -89,11 +92,18 @@ def _peak_memory(command: Command, starts: int) -> float:
 def _start(nodes: cluster.Cluster, command: Command, idle: float) -> Sample:
     logs, connections = {log: log.stat().st_size for log in nodes.audit_logs()}, nodes.connections()
     cpu, began = nodes.cpu_time(), time.perf_counter()
+    counted_since = began
     with started(command._replace(words=[*command.words, *PATHS])) as process:
+        # A JVM starts for seconds, in which the error of `idle` would exceed its whole load. So skip that time.
+        while not select.select([process.child.stdout], [], [], POLL)[0] and time.perf_counter() < began + 60:
+            sample = nodes.cpu_time(), time.perf_counter()
+            if nodes.connections() - connections:
+                break
+            cpu, counted_since = sample
         _check(process.name, process.reply(), PATHS)
         seconds = time.perf_counter() - began
         time.sleep(REPLICATION)
-        cpu = nodes.cpu_time() - cpu - idle * (time.perf_counter() - began)
+        cpu = nodes.cpu_time() - cpu - idle * (time.perf_counter() - counted_since)
         opened = nodes.connections() - connections
     return Sample(seconds, sum(cluster.served_requests(log, offset) for log, offset in logs.items()), len(opened), cpu)
 
