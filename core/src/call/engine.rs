@@ -103,6 +103,11 @@ impl EngineAction {
         }
     }
 
+    /// Returns `true` if the result depends on which version of a transit key is the newest.
+    pub(crate) const fn uses_newest_key(self) -> bool {
+        matches!(self, Self::Encrypt | Self::Rewrap | Self::Sign | Self::Hmac | Self::DataKey | Self::WrappedDataKey)
+    }
+
     fn replay(self) -> Replay {
         match self {
             // A retry would create a second credential.

@@ -53,18 +53,21 @@ impl<H: Host> Operation<'_, H> {
         match action.engine() {
             Engine::Database | Engine::Lease => self.call_database(uri, action, body, call).await,
             Engine::Pki => self.call_pki(call).await,
-            Engine::Transit => Ok(action.flatten(self.run_on_engine(call).await?)),
+            Engine::Transit => Ok(action.flatten(self.run_on_engine(action, call).await?)),
         }
     }
 
     /// Like `run`, but a `POST` doesn't clear the cache: these engines change no KV secret.
-    async fn run_on_engine<T>(&self, call: Call<T>) -> Result<T> {
+    async fn run_on_engine<T>(&self, action: EngineAction, call: Call<T>) -> Result<T> {
         if call.spec.is_read() {
             return self.run(call).await;
         }
-        // A standby would rewrap with its own newest key version, which the caller may be about to retire.
-        let mut response = if call.spec.path().rsplit('/').nth(1) == Some(EngineAction::Rewrap.name()) {
+        let mut response = if action == EngineAction::Rewrap {
+            // A standby would rewrap with its own newest key version, which the caller may be about to retire.
             Box::pin(self.send_read(&call.spec, Route::LeaderIfFound, None)).await?
+        } else if action.uses_newest_key() {
+            // A standby keeps its cached keys when it receives a snapshot, so its newest version may no longer exist.
+            Box::pin(self.send_read(&call.spec, Route::Read, None)).await?
         } else {
             self.send_request(call.spec.clone(), Routing::default()).await?
         };

@@ -96,6 +96,15 @@ fn first_read_is_fresh() {
 }
 
 #[test]
+fn first_read_sees_that_a_deleted_version_was_replaced() {
+    let cluster = Cluster::with_secret(Server::V2_6);
+    cluster.change("POST", "secret/delete/app", json!({"versions": [1]}));
+    cluster.replicate();
+    cluster.write(json!({"a": "2"}));
+    assert_eq!(version(&cluster, &cluster.client(3, Consistency::Leader)), 2);
+}
+
+#[test]
 fn first_read_may_be_the_only_use_of_its_token() {
     let cluster = Cluster::with_secret(Server::V2_7);
     let token = cluster.create_token(json!({"num_uses": 1}));
@@ -432,6 +441,20 @@ fn rewrap_uses_the_newest_key_version() {
     let client = cluster.client(1, Consistency::Session);
     let rewrapped = cluster.world.run(client.transit("openbao+transit://transit/key").unwrap().rewrap("vault:v1:x"));
     assert_eq!(rewrapped.unwrap(), "vault:v2:x");
+}
+
+#[test]
+fn encrypt_uses_the_leaders_key_and_falls_back_like_a_read() {
+    for (server, nodes) in [(Server::V2_7, 1), (Server::V2_7, 3), (Server::V2_6, 3)] {
+        let cluster = Cluster::new(server);
+        let client = cluster.client(nodes, Consistency::Leader);
+        let transit = client.transit("openbao+transit://transit/key").unwrap();
+        let encrypt = || cluster.world.run(transit.encrypt(b"a")).unwrap();
+        assert_eq!(encrypt(), "vault:v2:x", "{server:?} {nodes}");
+        cluster.set_leader(Leader::Frozen);
+        assert_eq!(encrypt(), "vault:v1:x", "{server:?} {nodes}");
+        assert_eq!(codes(&cluster), ["LEADER_UNAVAILABLE"]);
+    }
 }
 
 #[test]

@@ -137,10 +137,10 @@ impl<H: Host> Operation<'_, H> {
             }
         }
         if uri.is_static_role() {
-            return Ok(action.flatten(self.run_on_engine(call).await?));
+            return Ok(action.flatten(self.run_on_engine(action, call).await?));
         }
         let token = self.fresh_token().await?;
-        let mut fields = action.flatten(self.run_on_engine(call).await?);
+        let mut fields = action.flatten(self.run_on_engine(action, call).await?);
         let now = self.client.host.now().monotonic;
         self.session(|session| match action {
             _ if !session.rules.is_active(Rule::LeaseEndsWithToken) => {}
@@ -151,12 +151,13 @@ impl<H: Host> Operation<'_, H> {
     }
 
     async fn revoke(&self, lease_id: &str, call: Call<SecretValue>) -> Result<()> {
-        match self.run_on_engine(call).await {
+        match self.run_on_engine(EngineAction::RevokeLease, call).await {
             // With the ID in the path, a policy can allow revocation for one role only.
             Err(denial) if denial.code() == Code::PermissionDenied => {
                 let path =
                     lease_id.split('/').map(escape).fold("sys/leases/revoke".to_owned(), |path, it| path + "/" + &it);
-                self.run_on_engine(Call::post(&path, Replay::Repeatable, Value::Null, ServerResponse::nothing)?).await
+                let call = Call::post(&path, Replay::Repeatable, Value::Null, ServerResponse::nothing)?;
+                self.run_on_engine(EngineAction::RevokeLease, call).await
             }
             result => result.map(drop),
         }

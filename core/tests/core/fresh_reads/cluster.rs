@@ -206,7 +206,9 @@ fn execute(model: &mut Model, key_versions: u64, seen: &Seen) -> Reply {
         "/v1/transit/decrypt/key" if (1..=key_versions).any(|it| seen.body.contains(&format!(":v{it}:"))) => {
             json(200, r#"{"data":{"plaintext":"YQ=="}}"#)
         }
-        "/v1/transit/rewrap/key" => json(200, format!(r#"{{"data":{{"ciphertext":"vault:v{key_versions}:x"}}}}"#)),
+        "/v1/transit/rewrap/key" | "/v1/transit/encrypt/key" => {
+            json(200, format!(r#"{{"data":{{"ciphertext":"vault:v{key_versions}:x"}}}}"#))
+        }
         "/v1/transit/decrypt/key" => errors(400, "invalid ciphertext: version is too new"),
         _ => modelled(model, seen),
     }

@@ -137,7 +137,7 @@ impl<H: Host> Transit<'_, H> {
         while let Some(rest) = items.get(responses.len()..).filter(|rest| !rest.is_empty()) {
             let part = next_chunk(rest, limit);
             let call = action.call(&self.uri, &self.batch_body(action, part), batch_response)?;
-            match operation.run_on_engine(call).await {
+            match operation.run_on_engine(action, call).await {
                 // `rewrap` gives up at a damaged RSA ciphertext, so halve the request until that item is alone.
                 Err(error) if action == Rewrap && is_about_one_item(&error) => match part.len() {
                     1 => responses.push(Err(error)),
