@@ -384,6 +384,7 @@ impl CallRun {
                 }
             }
             (Purpose::Login, Err(error)) => {
+                let error = crate::login::refusal::explain_bare_denial(&session.tokens.login.method, error);
                 let error = session.tokens.backoff.explain(now, error);
                 // All waiters share a rejection. After a timeout, waiters with a later deadline may retry.
                 let grace = grace(now.saturating_sub(login.began));

@@ -276,3 +276,15 @@ async fn completed_or_cancelled_request_logs_one_event_without_its_query() {
     let logged = CAPTURE.lines().join("\n");
     assert!(logged.contains("/v1/auth/oidc/oidc/callback") && !logged.contains("code=canary"), "{logged}");
 }
+
+#[tokio::test]
+async fn wildcard_before_a_single_label_is_explained() {
+    let ca = TestCa::new();
+    for (wildcard, is_explained) in [("*.openbao-internal", true), ("*.openbao.internal", false)] {
+        let server = MockServer::serve(json(200, SECRET), Some(ca.server(wildcard, None))).await;
+        let builder = builder(&server.url).ca_pem(ca.pem()).tls_server_name("openbao-0.openbao-internal");
+        let error = builder.build().unwrap().read(URI).await.unwrap_err();
+        assert_eq!(error.code(), Code::TlsFailed);
+        assert_eq!(error.to_string().contains("OPENBAO_TLS_SERVER_NAME"), is_explained, "{error}");
+    }
+}

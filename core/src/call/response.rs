@@ -146,9 +146,7 @@ impl ErrorResponse {
             (Self::Phrase { phrase, .. }, _) => return error(phrase.code).with_reason(phrase.reason.clone()),
             (Self::TokenDead, _) => {
                 let reason = match spec.bearer {
-                    Bearer::None if spec.path().starts_with("auth/") => {
-                        "the login was refused, or no auth method is mounted there"
-                    }
+                    Bearer::None if spec.path().starts_with("auth/") => BARE_LOGIN_DENIAL,
                     Bearer::None => "the server requires a token",
                     Bearer::Client | Bearer::Token(_) => {
                         "the server rejected the token: it is unknown, expired or revoked, its entity is disabled, or \
@@ -179,6 +177,9 @@ impl ErrorResponse {
         error(code).because(reason)
     }
 }
+
+/// The reason for a login's 403 that has no message but "permission denied".
+pub(crate) const BARE_LOGIN_DENIAL: &str = "the login was refused, or no auth method is mounted there";
 
 /// Returns `true` for the status of a sealed node, or of a proxy that has timed out or has no backend. Cloudflare has
 /// its own, from 520.

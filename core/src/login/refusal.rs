@@ -2,8 +2,9 @@
 //! tells them apart. It may quote the credential, and is never shown.
 
 use self::Cause::{Counted, Outage, Rejected};
+use super::Method;
 use crate::call::RequestSpec;
-use crate::call::response::ErrorResponse;
+use crate::call::response::{BARE_LOGIN_DENIAL, ErrorResponse};
 use crate::error::{Code, Error, Reason};
 use crate::http::Response;
 
@@ -20,6 +21,8 @@ enum Cause {
 const NO_LDAP: Cause = Outage("the server can't reach its LDAP directory");
 const NO_KEYS: Cause = Outage("the server can't get the keys of the JWT's issuer");
 const NO_STS: Cause = Outage("AWS STS is unavailable, or throttles the server");
+const NO_ROLE: Cause = Rejected("the auth method has no role of that name");
+const NOT_CONFIGURED: Cause = Rejected("the auth method isn't configured yet: write its config");
 
 /// Phrases of the auth methods' messages. The first match applies.
 const CAUSES: &[(&str, Cause)] = &[
@@ -38,9 +41,17 @@ const CAUSES: &[(&str, Cause)] = &[
     ("upstream request: error making request", NO_STS),
     ("upstream request: received error code 5", NO_STS),
     ("Throttling", NO_STS),
+    // These quote the role's name, which could contain any of the phrases below.
+    ("invalid role name", NO_ROLE),
+    ("could not be found", NO_ROLE),
+    ("could not load backend configuration", NOT_CONFIGURED),
+    ("could not load configuration", NOT_CONFIGURED),
+    ("service account name not authorized", Rejected("the role's bound_service_account_names lacks the pod's account")),
+    ("namespace not authorized", Rejected("the role's bound_service_account_namespaces lacks the pod's namespace")),
+    ("CIDR restrictions", Rejected("the role or its secret ID is bound to other source addresses (CIDR)")),
     ("token is expired", Rejected("the JWT has expired")),
     ("(nbf) claim", Rejected("the JWT isn't valid yet; check the clocks")),
-    ("audience", Rejected("the JWT's audience isn't in the role's bound_audiences")),
+    ("audience", Rejected("the JWT's audience isn't the role's: check its audience, or bound_audiences for jwt")),
     ("error validating claims", Rejected("the JWT's claims don't match the role's bound_claims")),
     ("invalid subject", Rejected("the JWT's subject isn't the role's bound_subject")),
     ("X-Vault-AWS-IAM-Server-ID", Rejected("set aws_server_id to the server's iam_server_id_header_value")),
@@ -70,6 +81,18 @@ pub(crate) fn outage(spec: &RequestSpec, response: &Response) -> Option<Error> {
     let Outage(reason) = cause(response)? else { return None };
     let error = Error::new(Code::ServerError).about(spec.path().to_owned()).with_reason(Reason::Outage(reason.into()));
     Some(error.with_advice("check the identity provider and the auth method's configuration"))
+}
+
+/// Names the possible causes if the login with a JWT was refused without a reason. The Kubernetes method responds like
+/// that whenever its token review fails, so an outage of the API server can't be told from a denial.
+pub(crate) fn explain_bare_denial(method: &Method, error: Error) -> Error {
+    if !matches!(method, Method::Jwt { .. }) || !error.has_reason(&Reason::Message(BARE_LOGIN_DENIAL.into())) {
+        return error;
+    }
+    error.with_advice(
+        "with Kubernetes, either OpenBao can't reach the API server, or the pod or its service account was deleted; \
+         also check the method's mount, and the source address against the role's token_bound_cidrs",
+    )
 }
 
 /// Returns the refusal in the final response to a login, if it is one. `failure` is `None` for a successful status.

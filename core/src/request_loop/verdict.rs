@@ -9,6 +9,9 @@ use crate::error::{Code, Error, RAISE_TIMEOUT, Reason};
 use crate::http::{Failure, FailureKind, Method, Response, Transfer};
 use crate::timeouts::Expired;
 
+const SHORT_WILDCARD: &str = "a wildcard is only valid before two or more labels: issue a certificate that lists the \
+                              host, or set OPENBAO_TLS_SERVER_NAME to another name in this one";
+
 /// The responses of OpenBao, nginx and Apache to a plain HTTP request on a TLS port.
 const PLAIN_TO_TLS: [&str; 3] = [
     "Client sent an HTTP request to an HTTPS server",
@@ -196,7 +199,11 @@ pub(super) fn of_failure(spec: &RequestSpec, failure: Failure) -> AttemptError {
         FailureKind::Timeout => (Code::DeadlineExceeded, Executed::Maybe, true),
     };
     let is_unfinished_transfer = spec.transfer.is_some() && failure.kind() == FailureKind::Timeout;
-    let advice = if is_unfinished_transfer { Some(RAISE_TIMEOUT) } else { failure.advice };
+    let advice = match failure.kind() {
+        _ if is_unfinished_transfer => Some(RAISE_TIMEOUT),
+        FailureKind::Tls if names_short_wildcard(failure.reason()) => Some(SHORT_WILDCARD),
+        _ => failure.advice,
+    };
     let to_reason = if failure.kind() == FailureKind::NotSigned { Reason::NotSent } else { Reason::Message };
     let reason = match failure.kind() {
         FailureKind::NotTls => "the port doesn't use TLS: use http://, or the TLS port".into(),
@@ -207,6 +214,13 @@ pub(super) fn of_failure(spec: &RequestSpec, failure: Failure) -> AttemptError {
     let error = Error::new(code).about(spec.path().to_owned()).with_reason(to_reason(reason));
     let error = advice.into_iter().fold(error, Error::with_advice);
     if is_retryable { AttemptError::at_node(executed, error) } else { AttemptError::at_all_nodes(executed, error) }
+}
+
+/// Returns `true` if a TLS error quotes a name such as `*.openbao-internal`. Go accepts a wildcard that only one label
+/// follows, so such certificates are common in Kubernetes. Most other TLS libraries don't.
+fn names_short_wildcard(message: &str) -> bool {
+    let is_in_name = |c: &char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.');
+    message.split("*.").skip(1).any(|rest| rest.chars().take_while(is_in_name).all(|c| c != '.'))
 }
 
 fn proxy_denied() -> Error {

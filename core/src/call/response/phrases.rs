@@ -123,6 +123,8 @@ pub(super) static PHRASES: &[Phrase] = &[
     phrase("missing client token", Code::AuthenticationFailed),
     phrase("invalid username or password", Code::AuthenticationFailed),
     phrase("error validating token", Code::AuthenticationFailed),
+    // The Kubernetes auth method reports this with status 500.
+    phrase("could not load backend configuration", Code::RequestRejected),
     phrase("namespace not found", Code::NotFound),
     phrase("request body too large", Code::ValueTooLarge),
     phrase("value being too large", Code::ValueTooLarge),
