@@ -18,8 +18,7 @@ from fastapi.responses import HTMLResponse
 from baokit.asgi import SecretsApi
 from baokit.testing import DevServer
 
-CALLS = """\
-crudservice: listening on {url}
+CALLS = """
   curl -X POST {url}/api/secrets/rotate -H 'Content-Type: application/json' \\
     -d '{{"uri": "openbao+kv2://secret/app/api#token", "value": "new-value"}}'
   curl '{url}/api/secrets/value?uri=openbao+kv2://secret/app/api#token'
@@ -60,6 +59,10 @@ def authenticates() -> bool:
     return os.environ.get("SECRETS_API_REQUIRE_AUTH", "").lower() in ("true", "1", "yes", "on")
 
 
+def is_development() -> bool:
+    return os.environ.get("ENVIRONMENT", "dev") in ("dev", "test")
+
+
 def serve() -> None:
     logging.basicConfig()
     logging.getLogger("baokit.audit").setLevel("INFO")
@@ -71,7 +74,10 @@ def serve() -> None:
     # Bind before printing the URL, because the OS chooses the port if it is 0.
     with config.bind_socket() as listener:
         listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)  # asyncio does this only for its own sockets.
-        print(CALLS.format(url=f"http://127.0.0.1:{listener.getsockname()[1]}"), flush=True)
+        url = f"http://127.0.0.1:{listener.getsockname()[1]}"
+        # In production, an operator who pastes the first call would overwrite a real secret.
+        calls = CALLS.format(url=url) if is_development() else ""
+        print(f"crudservice: listening on {url}{calls}", flush=True)
         web = uvicorn.Server(config)
         with suppress(KeyboardInterrupt):
             web.run([listener])
@@ -80,7 +86,7 @@ def serve() -> None:
 
 
 if __name__ == "__main__":
-    if os.environ.get("OPENBAO_URL") or os.environ.get("ENVIRONMENT", "dev") not in ("dev", "test"):
+    if os.environ.get("OPENBAO_URL") or not is_development():
         serve()
     else:
         # The dev server keeps secrets in memory until the process exits.

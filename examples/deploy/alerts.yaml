@@ -57,7 +57,7 @@ groups:
         annotations:
           summary: "p99 request latency on {{ $labels.instance }} is {{ $value }} ms"
 
-  # `for` is longer than the window, so that one election triggers neither alert.
+  # `for` is longer than the window, so that one election triggers no alert.
   - name: baokit
     rules:
       - alert: BaokitFallbackReads
@@ -72,6 +72,13 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} can't reach OpenBao, and serves expired secrets from its cache"
+      - alert: BaokitLoginFails
+        # This needs no traffic with OPENBAO_KEEP_TOKEN_ALIVE. A Secrets API that isn't ready gets none.
+        expr: sum by (job, instance) (rate(baokit_operation_errors_total{error_type="AUTHENTICATION_FAILED"}[5m])) > 0
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} can't log in to OpenBao: its log has the cause"
 
   - name: secrets-api
     rules:
@@ -99,11 +106,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} gets no decisions from the PDP and is rejecting requests"
       - alert: SecretsApiErrors
-        expr: sum(rate(secrets_decisions_total{effect="error"}[5m])) / sum(rate(secrets_decisions_total[5m])) > 0.05
+        # Not a quotient: a request that is rejected under load gets no decision.
+        expr: sum by (instance) (rate(secrets_failures_total[5m])) > 0.05 * sum by (instance) (rate(secrets_decisions_total[5m]))
         for: 5m
-        labels: { severity: warning }
+        labels: { severity: critical }
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the requests fail"
+          summary: "more than 5 % of the requests to {{ $labels.instance }} fail: secrets_errors_total has the codes"
       - alert: SecretsApiSlow
         expr: histogram_quantile(0.99, sum by (le) (rate(provider_request_latency_seconds_bucket[5m]))) > 2
         for: 10m

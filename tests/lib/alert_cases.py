@@ -96,7 +96,6 @@ def _latency(bound: str) -> str:
 
 
 P99 = _node("vault_core_handle_request", labels=',quantile="0.99"')
-FAILED_DECISIONS = _api("secrets_decisions_total", ',effect="error"')
 UNREACHABLE = _api("provider_circuit_open_total", ',provider="openbao"')
 # Three nodes, of which the first leads; a Secrets API; and an application.
 HEALTHY = {
@@ -113,8 +112,6 @@ HEALTHY = {
     FALLBACKS: ZERO,
     STALE_HITS: ZERO,
     _api("up"): ONE,
-    _api("secrets_decisions_total", ',effect="permit"'): "0+100x30",
-    FAILED_DECISIONS: "0+1x30",
     _latency("0.1"): RISING,
     _latency("5"): RISING,
     _latency("+Inf"): RISING,
@@ -123,6 +120,16 @@ HEALTHY = {
     _api("tenant_mount_violation_total"): ONCE,
     _api("anti_replay_total"): ONCE,
 }
+
+
+def scraped(name: str, scrapes: list[str], *fires: str) -> Case:
+    """Returns a case with the real metrics of a Secrets API, beside a healthy cluster. Each scrape stands for a minute."""
+    samples = [dict(line.rsplit(" ", 1) for line in text.splitlines() if not line.startswith("#")) for text in scrapes]
+    series = {name: values for name, values in HEALTHY.items() if 'job="openbao"' in name}
+    for sample in samples[-1]:
+        metric, _, labels = sample.rstrip("}").partition("{")
+        series[_api(metric, f",{labels}" if labels else "")] = " ".join(it.get(sample, "_") for it in samples)
+    return Case(name, series, fires, len(scrapes) - 1)
 
 
 def _deployment(name: str, changes: dict[str, str], *fires: str) -> Case:
@@ -163,7 +170,6 @@ DEPLOY_CASES = [
     _deployment("the API's audit log fails", {_api("audit_sink_failed_total"): ONCE}, "SecretsApiAuditFails"),
     _deployment("the API can't reach OpenBao", {UNREACHABLE: RISING}, "SecretsApiProviderUnreachable"),
     _deployment("the PDP fails", {_api("pdp_error_total"): RISING}, "SecretsApiPdpFails"),
-    _deployment("a tenth of the requests fail", {FAILED_DECISIONS: RISING}, "SecretsApiErrors"),
     _deployment("the provider is slow", {_latency("0.1"): ZERO}, "SecretsApiSlow"),
     _deployment("many mount violations", {_api("tenant_mount_violation_total"): RISING}, "SecretsApiProbing"),
     _deployment("many replays", {_api("anti_replay_total"): RISING}, "SecretsApiProbing"),

@@ -7,6 +7,7 @@ import tempfile
 import textwrap
 from pathlib import Path
 
+import alert_scrapes
 import downloads
 from alert_cases import DEPLOY_CASES, GUIDE_CASES, Case
 from children import ROOT, CannotRun, run
@@ -19,7 +20,8 @@ DEPLOY = ROOT / "examples" / "deploy" / "alerts.yaml"
 def check(part: Part) -> None:
     """Runs the cases of both rule files, and checks that each rule fires in one of them."""
     promtool = _promtool()
-    for page, rules, cases in ((GUIDE, guide_rules(), GUIDE_CASES), (DEPLOY, DEPLOY.read_text(), DEPLOY_CASES)):
+    deploy_cases = DEPLOY_CASES + alert_scrapes.cases()
+    for page, rules, cases in ((GUIDE, guide_rules(), GUIDE_CASES), (DEPLOY, DEPLOY.read_text(), deploy_cases)):
         untested = set(re.findall(r"- alert: (\w+)", rules)) - {name for case in cases for name in case.fires}
         part.verdict(f"each alert of {page.name} has a case in alert_cases.py", ", ".join(sorted(untested)))
         with tempfile.TemporaryDirectory() as folder:

@@ -69,14 +69,6 @@ pub async fn not_found() -> Response {
     problem(StatusCode::NOT_FOUND, TEXT)
 }
 
-/// Returns the response for an API request on a connection slot that is reserved for health checks.
-pub fn overloaded() -> Response {
-    const TEXT: &str = r#"{"error":"temporarily_unavailable","code":"OVERLOADED","failed":"service","message":"OVERLOADED: too many connections are busy; try again in a second"}"#;
-    let mut response = problem(StatusCode::SERVICE_UNAVAILABLE, TEXT);
-    response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
-    response
-}
-
 fn problem(status: StatusCode, text: &'static str) -> Response {
     let headers = [(header::CONTENT_TYPE, "application/json"), (header::CACHE_CONTROL, "no-store")];
     (status, headers, text).into_response()

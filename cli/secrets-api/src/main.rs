@@ -10,7 +10,6 @@ mod slots;
 mod tls;
 
 use std::io::{IsTerminal, Write};
-use std::net::SocketAddr;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -42,7 +41,8 @@ usage: cargo run -p secrets-api [-- --check]
 serves no requests.
 
 Settings are environment variables. By default, the service keeps secrets in memory until it exits, serves only local
-clients, and checks neither tokens nor policies. It prints example requests at startup.
+clients, and checks neither tokens nor policies. In development, it prints example requests at startup. Times are in
+seconds, or have a unit, as in 5s or 2m.
 
   BIND                     listen address and port; 127.0.0.1:8000 by default
   MAX_CONNECTIONS          maximum open connections, 1 to 100000; one address may use half, except proxies in
@@ -159,6 +159,7 @@ async fn run(settings: Settings, audit: Audit) -> Result<(), Error> {
     reload::on_sighup(sighup, tls.clone(), audit, enforcer.clone());
     let local = settings::is_local_only(&settings, enforcer.settings());
     let mode = settings::mode(&settings, enforcer.settings());
+    let is_development = enforcer.settings().is_development();
     let slots = Slots::new(settings.max_connections);
     let api = SecretsApi::new(enforcer);
     let api = if local { api.only_local() } else { api };
@@ -166,7 +167,10 @@ async fn run(settings: Settings, audit: Audit) -> Result<(), Error> {
     let app = app.fallback(layers::not_found);
     let listener =
         TcpListener::bind(settings.bind).await.map_err(|error| format!("BIND {}: {error}", settings.bind))?;
-    print_line(&banner(if tls.is_some() { "https" } else { "http" }, listener.local_addr()?, &mode));
+    let url = format!("{}://{}", if tls.is_some() { "https" } else { "http" }, listener.local_addr()?);
+    // In production, an operator who pastes the first example would overwrite a real secret.
+    let examples = if is_development { examples(&url) } else { String::new() };
+    print_line(&format!("secrets-api: listening on {url}\nsecrets-api: {mode}{examples}"));
     serve::serve(listener, Server { app, api, tls, slots, idle: settings.idle_timeout, shutdown }).await?;
     print_line("secrets-api: stopped");
     Ok(())
@@ -202,13 +206,12 @@ async fn connect(cache: Option<CacheConfig>) -> Result<(Client, Option<DevServer
     Ok((client.build()?, Some(server)))
 }
 
-/// Returns the startup banner: the address, the mode, and the guide's example calls verbatim. In the first GET example,
-/// curl sends the `+` unencoded and drops everything from the `#` on.
-fn banner(scheme: &str, address: SocketAddr, mode: &str) -> String {
-    let api = format!("{scheme}://{address}/api/secrets");
+/// Returns the guide's example calls verbatim. In the first GET example, curl sends the `+` unencoded and drops
+/// everything from the `#` on.
+fn examples(url: &str) -> String {
+    let api = format!("{url}/api/secrets");
     format!(
-        "secrets-api: listening on {scheme}://{address}
-secrets-api: {mode}
+        "
   curl -X POST {api}/rotate -H 'Content-Type: application/json' \\
     -d '{{\"uri\": \"openbao+kv2://secret/app/api#token\", \"value\": \"new-value\"}}'
   curl '{api}/value?uri=openbao+kv2://secret/app/api#token'

@@ -11,6 +11,7 @@ use axum::extract::ConnectInfo;
 use axum::http::Request;
 use baokit::SecretsApi;
 use baokit::axum::ClientCertificate;
+use baokit::service::Code;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
@@ -107,7 +108,7 @@ async fn requests<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
         }
         async move {
             if slot.is_spare && request.uri().path().starts_with("/api/") {
-                return Ok(layers::overloaded());
+                return Ok(baokit::axum::to_axum(server.api.turn_away(Code::Overloaded)));
             }
             slot.set_busy(true);
             let response = layers::wrap(request, peer.ip(), &server.shutdown, |request| app.call(request)).await;

@@ -143,7 +143,7 @@ fn shutdown_timeout_cancels_requests_and_exits_with_1() {
     assert_eq!(service.wait_for_exit().code(), Some(1));
     service.log_with("requests were cancelled");
     // The cancelled request is audited.
-    service.log_with("INDETERMINATE");
+    service.log_with("CANCELLED");
 }
 
 #[test]
@@ -206,7 +206,7 @@ fn shutdown_waits_for_write_of_disconnected_client() {
 
 #[test]
 fn service_is_not_ready_but_still_serves_during_shutdown_delay() {
-    let mut service = Service::start(&[("SHUTDOWN_DELAY", "3600")]);
+    let mut service = Service::start(&[("SHUTDOWN_DELAY", "1h")]);
     assert_eq!(service.get("/readyz", &[]).status, 200);
     service.signal(Signal::TERM);
     let response =
@@ -357,6 +357,24 @@ fn banner_shows_development_mode_and_exposed_audit_endpoint() {
     assert!(line.contains("/api/secrets/audit"), "{unset}");
     let set = Service::start(&[("ENVIRONMENT", "test")]).banner.clone();
     assert!(set.contains("development mode, since ENVIRONMENT is test"), "{set}");
+}
+
+#[test]
+fn production_banner_has_no_example_calls() {
+    let mut service = Service::start(&[
+        ("ENVIRONMENT", "production"),
+        ("OPENBAO_URL", "http://127.0.0.1:1"),
+        ("OPENBAO_TOKEN", "unused"),
+        ("TENANT_ID", "acme"),
+        ("TENANT_ALLOWED_MOUNTS", "secret"),
+        ("TENANT_SALT", "0123456789abcdef0123456789abcdef"),
+        ("SECRETS_API_REQUIRE_AUTH", "true"),
+        ("SECRETS_ENFORCE_SCOPES", "true"),
+        ("OIDC_ISSUER", "https://127.0.0.1:1"),
+    ]);
+    service.signal(Signal::TERM);
+    service.wait_for_exit();
+    assert_eq!(service.later_output(), ["secrets-api: stopped"]);
 }
 
 #[test]

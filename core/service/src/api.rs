@@ -159,7 +159,7 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
     /// Builds the response for a request that the host rejects, for example under load, and counts it in the metrics.
     #[must_use]
     pub fn turn_away(&self, code: Code) -> Response {
-        self.enforcer.audit().metrics().error(code.as_str());
+        self.enforcer.audit().metrics().error_of(code);
         Response::error(&Error::new(code), false)
     }
 

@@ -46,6 +46,12 @@ named_enum! {
 }
 
 impl Purpose {
+    /// Returns `true` unless an operation with this purpose leaves secrets and leases as they are.
+    pub(crate) const fn changes_state(self) -> bool {
+        use Purpose::{Decrypt, Encrypt, Execute, Read, ReadMetadata, Sign, Verify};
+        !matches!(self, Execute | Read | ReadMetadata | Encrypt | Decrypt | Sign | Verify)
+    }
+
     /// Returns the access token scope that this purpose requires.
     #[must_use]
     pub const fn scope(self) -> &'static str {

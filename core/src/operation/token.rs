@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Client;
 use crate::call::auth::{Renewal, TokenInfo};
 use crate::call::{self, Call};
-use crate::error::{Code, Result};
+use crate::error::{Code, Error, Result};
 use crate::host::Host;
 
 /// How long a failure is reported if the check can't test the login itself. After that, a request must get its chance.
@@ -140,12 +140,21 @@ impl<H: Host> Client<H> {
         self.shared.with(|session| session.tokens.in_login_namespace(call))
     }
 
-    /// Fails if the last login did. It then attempts another within `limit`, if cancelling that is harmless. It is public
-    /// for the Secrets API, and isn't part of the stable API.
+    /// Fails if the last login did. It then attempts another within `limit`, if cancelling that is harmless. With
+    /// `keep_token_alive`, it also fails until the first login has succeeded. It is public for the Secrets API, and
+    /// isn't part of the stable API.
     #[doc(hidden)]
     pub async fn check_login(&self, limit: Duration) -> Result<()> {
         let operation = self.begin_without_slot().limited(None, limit);
         let failure = || operation.session(|session| session.tokens.failure.clone());
+        // The background task attempts that login. Without this check, a rollout with a wrong role would succeed.
+        if self.settings.keeps_token_alive() && operation.session(|session| session.tokens.awaits_first_login()) {
+            let pending = || {
+                let error = Error::new(Code::AuthenticationFailed).because("the first login hasn't finished yet");
+                error.with_advice("try again in a moment")
+            };
+            return Err(failure().map_or_else(pending, |(error, _)| error));
+        }
         let (Some((error, time)), now) = (failure(), operation.now()) else { return Ok(()) };
         let (is_blocked, may_cancel) = operation
             .session(|session| (session.tokens.backoff.blocks(now).is_some(), session.tokens.may_cancel_login()));

@@ -450,6 +450,11 @@ impl Tokens {
         self.login.logs_in()
     }
 
+    /// Returns `true` if the client logs in, and has never had a token.
+    pub fn awaits_first_login(&self) -> bool {
+        self.logs_in() && self.generations == 0
+    }
+
     /// Drops the rejected token `generation` if it can be replaced. Returns `true` if a new token can be obtained by a
     /// login or a reload.
     pub fn evict(&mut self, generation: Generation, rules: Rules) -> bool {

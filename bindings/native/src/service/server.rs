@@ -152,8 +152,14 @@ impl Reader<'_> {
         self.parsed(key, default, &expected, |text| text.parse().ok().filter(|number| range.contains(number)))
     }
 
-    fn seconds(&mut self, key: &'static str, default: usize, range: RangeInclusive<usize>) -> Duration {
-        Duration::from_secs(self.number(key, default, range) as u64)
+    fn seconds(&mut self, key: &'static str, default: u64, range: RangeInclusive<u64>) -> Duration {
+        let (min, max) = range.into_inner();
+        let expected =
+            format!("a number of seconds from {min} to {max}, or such a duration with a unit, as in 5s or 2m");
+        // Released versions accept `+5` and `05`.
+        let parse = |text: &str| text.parse().map(Duration::from_secs).or_else(|_| parse::seconds(text)).ok();
+        let is_in_range = |time: &Duration| (Duration::from_secs(min)..=Duration::from_secs(max)).contains(time);
+        self.parsed(key, Duration::from_secs(default), &expected, |text| parse(text).filter(is_in_range))
     }
 
     fn tls(&mut self) -> Option<TlsFiles> {

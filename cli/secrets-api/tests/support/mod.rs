@@ -103,6 +103,7 @@ pub struct Service {
     pub banner: String,
     /// The example commands in the banner.
     pub calls: Vec<String>,
+    output: std::sync::Mutex<mpsc::Receiver<String>>,
     folder: TempDir,
 }
 
@@ -121,7 +122,9 @@ impl Service {
         // Drains standard output until the process exits.
         std::thread::spawn(move || output.lines().map_while(Result::ok).for_each(|line| drop(send.send(line))));
         let mut text = String::new();
-        while !text.contains("--data-urlencode") {
+        // Only development mode prints example calls.
+        let is_production = environment.contains(&("ENVIRONMENT", "production"));
+        while !text.contains(if is_production { "production mode" } else { "--data-urlencode" }) {
             match lines.recv_timeout(TIMEOUT) {
                 Ok(line) => text = text + &line + "\n",
                 Err(_) => panic!("the service did not start: {}", fs::read_to_string(folder.path("log")).unwrap()),
@@ -132,7 +135,12 @@ impl Service {
         wait("a connection", || TcpStream::connect::<SocketAddr>(address).ok());
         let joined = text.replace("\\\n", "");
         let calls = joined.lines().map(str::trim).filter(|line| line.starts_with("curl ")).map(str::to_owned);
-        Self { address, calls: calls.collect(), banner: text, folder, child }
+        Self { address, calls: calls.collect(), banner: text, output: lines.into(), folder, child }
+    }
+
+    /// Returns the lines of standard output after the banner. The process must have exited.
+    pub fn later_output(&self) -> Vec<String> {
+        self.output.lock().unwrap().iter().collect()
     }
 
     /// Returns the standard error output: the log, plus the audit events unless `AUDIT_FILE` is set.

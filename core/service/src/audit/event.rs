@@ -119,7 +119,7 @@ pub struct Event {
     /// The version that was read or changed: a number, a list, or an object with `old` and `new`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kv_version: Option<KvVersion>,
-    /// The error code of a denial or failure, such as `SECRET_AUTHZ_FAILED`.
+    /// The error code of a denial or failure, such as `SECRET_AUTHZ_FAILED`, or `CANCELLED` if the caller disconnected and nothing changed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub code: Option<&'static str>,
     /// The ID of the calling system.

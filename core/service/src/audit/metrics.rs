@@ -10,6 +10,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use super::event::Effect;
+use crate::error::Code;
 
 /// The histogram bucket bounds for provider latency, in seconds.
 pub const SECONDS: [f64; 14] = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0];
@@ -38,6 +39,11 @@ const PROVIDER_LATENCY: Metric = Metric {
     bounds: &SECONDS,
 };
 const ERRORS: Metric = counter("secrets_errors_total", &["code"], "Denials and failures by code");
+const FAILURES: Metric = counter(
+    "secrets_failures_total",
+    &["failed"],
+    "Operations that failed through no fault of the caller, in this service or in a backend",
+);
 const TENANT_VIOLATIONS: Metric =
     counter("tenant_mount_violation_total", &[], "Requests for a mount that is not in TENANT_ALLOWED_MOUNTS");
 const PEP_LATENCY: Metric = Metric {
@@ -63,10 +69,11 @@ const SINKS_FAILED: Metric = counter(
 );
 
 /// All metrics, in output order.
-static ALL: [Metric; 13] = [
+static ALL: [Metric; 14] = [
     DECISIONS,
     PROVIDER_LATENCY,
     ERRORS,
+    FAILURES,
     TENANT_VIOLATIONS,
     PEP_LATENCY,
     GRANT_HITS,
@@ -131,6 +138,9 @@ impl Metrics {
         for effect in Effect::ALL {
             metrics.record(&DECISIONS, &[effect.as_str()], None);
         }
+        for failed in ["backend", "service"] {
+            metrics.record(&FAILURES, &[failed], None);
+        }
         for provider in &metrics.providers {
             metrics.record(&CIRCUITS_OPEN, &[provider], None);
         }
@@ -150,6 +160,15 @@ impl Metrics {
     /// Counts a denial or failure by the name of its [`Code`](crate::Code).
     pub fn error(&self, code: &'static str) {
         self.count(&ERRORS, &[code]);
+    }
+
+    /// Like [`Metrics::error`], and also counts a failure that an operator should know of.
+    pub(crate) fn error_of(&self, code: Code) {
+        self.error(code.as_str());
+        // Any caller can cause a 501, by asking for an operation that isn't offered.
+        if let Some(failed) = code.failed().filter(|_| code.status() != 501) {
+            self.count(&FAILURES, &[failed]);
+        }
     }
 
     /// Counts a request for a mount that is not allowed.

@@ -54,7 +54,8 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     /// - Each cluster has an initialised, unsealed node, or had one within its cache's `stale_if_error`. With
     ///   `VAULT_ENABLE_FALLBACK`, one cluster is enough. OpenBao is probed at most once a second, with up to five
     ///   attempts in 900 ms.
-    /// - The client's login doesn't keep failing, unless that is an outage that the cache covers.
+    /// - The client's login doesn't keep failing, unless that is an outage that the cache covers. With
+    ///   `keep_token_alive`, its first login has succeeded.
     /// - With `AUDIT_REQUIRED`, the audit log can be written.
     ///
     /// # Errors

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use baokit_core::observe::metrics::CANCELLED_CODE;
 use baokit_core::{Code as CoreCode, Host};
 
 use super::{Access, Enforcer, Permit, Who};
@@ -40,16 +41,17 @@ impl Progress {
 pub(super) struct Completion {
     /// The versions that were read, created or changed.
     pub version: Option<KvVersion>,
-    /// The error code, or `None` on success.
+    /// The error code, if the operation failed.
     pub code: Option<Code>,
     /// Whether the operation succeeded without changing anything.
     pub is_unchanged: bool,
+    /// Whether the operation was dropped before it ended.
+    pub is_cancelled: bool,
 }
 
 impl Completion {
-    /// Creates the completion for a cancelled operation, whose outcome is unknown.
-    pub fn cancelled() -> Self {
-        Self { code: Some(Code::Core(CoreCode::Indeterminate)), ..Self::default() }
+    fn cancelled() -> Self {
+        Self { is_cancelled: true, ..Self::default() }
     }
 
     pub fn failed(error: &Error) -> Self {
@@ -61,7 +63,7 @@ impl Completion {
         match result {
             Ok(outcome) => {
                 let is_unchanged = matches!(outcome, Outcome::Unchanged);
-                Self { version: version_of(outcome).or(named), code: None, is_unchanged }
+                Self { version: version_of(outcome).or(named), is_unchanged, ..Self::default() }
             }
             Err(error) => Self { version: named, ..Self::failed(error) },
         }
@@ -69,7 +71,7 @@ impl Completion {
 }
 
 /// A guard that records an event exactly once, when dropped. If the caller disconnects and its future is dropped
-/// early, the event reports an unknown outcome.
+/// early, the event reports that.
 pub(super) struct OpenEvent<F: FnMut(Completion)> {
     record: F,
     completion: Option<Completion>,
@@ -107,8 +109,16 @@ impl<H: Host, S: Store> Enforcer<H, S> {
 
     /// Audits a request that got no permit because it was denied, a check failed, or the caller disconnected.
     pub(super) fn record_undecided(&self, completion: &Completion, access: &Access, progress: &Progress) {
-        let (Some(code), (caller, denial)) = (completion.code, progress.lock().clone()) else { return };
-        self.record_refusal(code, access.purpose, Some(&access.resource), &caller, denial.as_ref());
+        let (caller, denial) = progress.lock().clone();
+        if let Some(code) = completion.code {
+            self.record_refusal(code, access.purpose, Some(&access.resource), &caller, denial.as_ref());
+        } else if completion.is_cancelled {
+            let mut event = self.event(Kind::Error, Effect::Error, access.purpose, Some(&access.resource), &caller);
+            event.code = Some(CANCELLED_CODE);
+            self.audit.metrics().decision(Effect::Error);
+            self.audit.metrics().error(CANCELLED_CODE);
+            self.audit.record(event);
+        }
     }
 
     pub(super) fn record_refusal(
@@ -122,7 +132,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         let metrics = self.audit.metrics();
         let (effect, kind) = if code.is_refusal() { (Effect::Deny, Kind::Deny) } else { (Effect::Error, Kind::Error) };
         metrics.decision(effect);
-        metrics.error(code.as_str());
+        metrics.error_of(code);
         match code {
             Code::Core(CoreCode::TenantMountMismatch) => metrics.tenant_violation(),
             Code::ProofReplayed | Code::TokenReplayed => metrics.anti_replay(),
@@ -140,7 +150,11 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     /// Audits the outcome of a permitted operation.
     pub(super) fn record_completion(&self, permit: &Permit, kind: Kind, completion: Completion) {
         let Permit { access: Access { purpose, resource, .. }, caller, basis } = permit;
-        let kind = match completion.code {
+        // A change that was cancelled may still have been applied.
+        let is_in_doubt = completion.is_cancelled && purpose.changes_state();
+        let code = if is_in_doubt { Some(Code::Core(CoreCode::Indeterminate)) } else { completion.code };
+        let name = code.map(Code::as_str).or(completion.is_cancelled.then_some(CANCELLED_CODE));
+        let kind = match name {
             Some(_) => Kind::Error,
             None if completion.is_unchanged => Kind::Unchanged,
             None => kind,
@@ -149,9 +163,11 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         event.decision_id.clone_from(&basis.decision_id);
         event.policy_version.clone_from(&basis.policy_version);
         event.kv_version = completion.version;
-        event.code = completion.code.map(Code::as_str);
-        if let Some(code) = event.code {
-            self.audit.metrics().error(code);
+        event.code = name;
+        if let Some(code) = code {
+            self.audit.metrics().error_of(code);
+        } else if completion.is_cancelled {
+            self.audit.metrics().error(CANCELLED_CODE);
         }
         if basis.is_remembered && kind != Kind::Error {
             self.audit.record_hit(event);

@@ -52,6 +52,7 @@ fn metrics_have_documented_names_types_labels_and_buckets() {
         "provider_request_latency_seconds histogram",
         "secrets_decisions_total counter",
         "secrets_errors_total counter",
+        "secrets_failures_total counter",
         "tenant_mount_violation_total counter",
     ];
     assert_eq!(types, expected);

@@ -181,21 +181,25 @@ fn audit_event_has_tenant_id_of_client() {
 }
 
 #[test]
-fn request_cancelled_after_permit_is_audited_as_indeterminate() {
+fn only_a_cancelled_change_is_audited_as_indeterminate() {
     let service = Service::open();
     service.put("app", json!({"token": "canary-value"}));
     let copy = TestRequest::post("/api/secrets/copy", json!({"fromUri": APP, "toUri": "openbao+kv2://secret/b"}));
-    for (req, events) in [(TestRequest::value(APP), 1), (TestRequest::write(APP, json!({"x": 1})), 1), (copy, 2)] {
+    for (req, codes) in [
+        (TestRequest::value(APP), &["CANCELLED"][..]),
+        (TestRequest::write(APP, json!({"x": 1})), &["INDETERMINATE"]),
+        (copy, &["INDETERMINATE", "CANCELLED"]),
+    ] {
         let before = service.events().len();
         let mut work = Box::pin(service.api.handle(req.request()));
         service.world.poll_once(&mut work);
         assert_eq!(service.events().len(), before, "the request is still in flight");
         drop(work);
         let new = service.events().split_off(before);
-        assert_eq!(new.len(), events);
-        for event in new {
+        assert_eq!(new.len(), codes.len());
+        for (event, code) in new.iter().zip(codes) {
             let summary = (&event["event"], &event["effect"], &event["code"]);
-            assert_eq!(summary, (&json!("SECRET_ERROR"), &json!("permit"), &json!("INDETERMINATE")));
+            assert_eq!(summary, (&json!("SECRET_ERROR"), &json!("permit"), &json!(code)));
         }
     }
 }
@@ -391,7 +395,7 @@ fn request_cancelled_at_any_point_is_audited() {
         if is_done {
             break;
         }
-        assert_eq!(service.event()["code"], "INDETERMINATE");
+        assert_eq!(service.event()["code"], "CANCELLED");
     }
     let subjects: Vec<_> = service.events().iter().map(|event| event["subject"].clone()).collect();
     assert!(subjects.contains(&json!("anonymous")) && subjects.contains(&json!("alice")), "{subjects:?}");

@@ -7,9 +7,9 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use baokit_core::Client;
 use baokit_core::config::{CacheConfig, Credential};
 use baokit_core::http::FailureKind;
+use baokit_core::{Client, within};
 use baokit_service::api::Request;
 use baokit_service::audit::{Event, Kind, Sink, SinkFailed};
 use baokit_service::{Enforcer, SecretsApi};
@@ -217,4 +217,30 @@ fn service_is_unready_while_its_login_fails_and_recovers_without_requests() {
         world.pass(30);
         assert_eq!(status(), 200);
     }
+}
+
+#[test]
+fn service_that_keeps_its_token_alive_is_unready_until_it_has_logged_in() {
+    let has_role = Rc::new(RefCell::new(false));
+    let shared = has_role.clone();
+    let world = World::new(move |seen| match *shared.borrow() {
+        _ if seen.target.starts_with("/v1/sys/health") => health(false),
+        false => scenario::errors(400, "invalid role name"),
+        true if seen.target.ends_with("/login") => scenario::logged_in(1, 0),
+        true => scenario::permission_denied(),
+    });
+    let builder = client().credential(Credential::jwt("role", "a.b.c").unwrap()).option("keep_token_alive", "true");
+    let client = Arc::new(Client::new(world.clone(), builder.build().unwrap()));
+    let api = SecretsApi::new(Arc::new(Enforcer::new(client.clone(), world.clone(), settings(OPEN))));
+    let status = || world.run(api.handle(Request::new("GET", "/readyz", ""))).status;
+    let logins = || world.seen().iter().filter(|seen| seen.target.ends_with("/login")).count();
+    let run_background_task = || world.run(within(&world, Duration::from_secs(1), client.keep_token_alive()));
+
+    assert_eq!((status(), logins()), (503, 0));
+    run_background_task();
+    has_role.replace(true);
+    world.pass(600);
+    assert_eq!((status(), logins()), (503, 1), "a probe starts no login");
+    run_background_task();
+    assert_eq!(status(), 200);
 }
