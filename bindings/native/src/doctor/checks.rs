@@ -68,6 +68,7 @@ checks! {
     // Server configuration.
     ONE_KEY_HOLDER: Warning, "A single person can unseal the cluster and generate root tokens.";
     UNSAFE_CONFIGURATION: Warning, "These settings are meant for debugging or for obsolete clients.";
+    REQUESTS_FAIL: Error, "Writes and logins fail, although the node reports that it is healthy. The usual cause is that it can't write its audit log.";
     AUDIT_OFF: Warning, "There is no record of who read or changed a secret.";
     AUDIT_ONE_DEVICE: Warning, "If the only audit device fails, for example because its disk is full, OpenBao rejects all requests.";
     AUDIT_FILES_ONLY: Note, "If the disks of all audit devices fill up, OpenBao rejects all requests.";

@@ -36,6 +36,11 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     found.extend(quorum(facts));
     found.extend(server(facts));
     found.extend(audit(facts));
+    found.extend(facts.internal_errors.first().map(|error| {
+        let fix = "search the leader's log for \"failed to audit\", and check whether its audit volume is full\n\
+                   then free space, and reload the node (SIGHUP)";
+        REQUESTS_FAIL.found(format!("OpenBao responds with \"internal error\": {error}"), fix)
+    }));
     found
 }
 

@@ -31,6 +31,8 @@ pub struct Facts {
     pub(super) is_vault: bool,
     /// Whether a node reported that there is no leader.
     pub(super) has_no_leader: bool,
+    /// The errors of the requests that kept failing with OpenBao's "internal error".
+    pub(super) internal_errors: Vec<String>,
     /// Each consistency header that a proxy removes, with its direction.
     pub(super) removed_headers: Vec<String>,
     pub(super) seal: Option<SealStatus>,
@@ -198,7 +200,11 @@ impl Facts {
     /// Returns `true` if all nodes are on loopback, which indicates a trial setup rather than production.
     pub(super) fn is_one_machine(&self) -> bool {
         let is_here = |node: &Node| Origin::parse(&node.url).is_ok_and(|url| url.is_loopback());
-        !self.nodes.is_empty() && self.nodes.iter().all(is_here)
+        // A port-forward or a tunnel is on loopback too, but the nodes behind it advertise their real addresses.
+        let leaders = self.nodes.iter().filter_map(|node| node.leader.as_deref());
+        let mut advertised = leaders.chain(self.ha_nodes.iter().map(|node| node.api_address.as_str()));
+        let is_elsewhere = |url| Origin::parse(url).is_ok_and(|url| !url.is_loopback() && url.host() != "0.0.0.0");
+        !self.nodes.is_empty() && self.nodes.iter().all(is_here) && !advertised.any(is_elsewhere)
     }
 
     /// Runs all checks on the gathered facts. Does no I/O.

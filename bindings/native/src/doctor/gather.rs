@@ -134,7 +134,13 @@ impl Collector<'_> {
             return self.not_checked(what, format!("permission denied; add to the token's policy: {rule}"));
         }
         self.facts.has_no_leader |= error.code() == Code::NoLeader;
-        let is_down = matches!(error.code().family(), Family::Transport)
+        if error.code() == Code::ServerError && error.server_messages().expose().to_string().contains("internal error")
+        {
+            self.facts.internal_errors.push(error.to_string());
+        }
+        // Each such request is retried until its timeout, and the second shows that it isn't about one endpoint.
+        let is_down = self.facts.internal_errors.len() > 1
+            || matches!(error.code().family(), Family::Transport)
             || matches!(error.code(), Code::NoLeader | Code::ServerSealed | Code::AuthenticationFailed);
         let more = if is_down { " and all remaining checks" } else { "" };
         self.is_down |= is_down;

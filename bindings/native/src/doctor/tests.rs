@@ -140,6 +140,7 @@ fn problems() -> Vec<(&'static str, &'static str, Value)> {
         ("ONE_KEY_HOLDER", "/seal/t", json!(1)),
         ("UNSAFE_CONFIGURATION", "/configuration/raw_storage_endpoint", json!(true)),
         ("UNSAFE_CONFIGURATION", "/configuration/listeners/0/config/tls_min_version", json!("tls10")),
+        ("REQUESTS_FAIL", "/internal_errors", json!(["SERVER_ERROR: sys/ha-status: the server returned 500"])),
         ("AUDIT_OFF", "/audit", json!({})),
         ("AUDIT_OFF", "/audit", json!({"file/": {"type": "file", "options": {"file_path": "discard"}}})),
         ("AUDIT_OFF", "/audit", json!({"file/": {"type": "file", "options": {"file_path": "/dev/null"}}})),
@@ -310,4 +311,18 @@ fn docs_list_all_checks() {
     } else {
         assert!(page == fresh, "docs/doctor.md is stale: run tests/generate");
     }
+}
+
+#[test]
+fn port_forward_is_not_taken_for_a_trial_cluster() {
+    let severity = |advertised: &str| {
+        let mut facts = healthy();
+        facts["nodes"] = json!([{"url": "https://127.0.0.1:8200", "health": health(false), "leader": advertised}]);
+        facts["ha_nodes"] = json!([]);
+        facts["audit"] = json!({"file/": {"type": "file"}});
+        let report = serde_json::from_value::<Facts>(facts).unwrap().report();
+        report.findings.iter().find(|finding| finding.code == "AUDIT_ONE_DEVICE").unwrap().severity
+    };
+    assert_eq!(severity("https://127.0.0.1:8200"), Severity::Note);
+    assert_eq!(severity("https://openbao-0.openbao-internal:8200"), Severity::Warning);
 }
