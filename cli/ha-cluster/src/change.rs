@@ -14,7 +14,7 @@ use crate::state::Node;
 use crate::status::members;
 use crate::up::{Outcome, Step, bring_up, write_configurations};
 use crate::wait::Poller;
-use crate::{Error, Result, balancer, files, ports, server};
+use crate::{Error, Result, balancer, files, ports, server, voters};
 
 /// The highest node number that `add` assigns, limited by the size of the cluster's port block.
 const MAX_NODES: u8 = 9;
@@ -204,6 +204,29 @@ impl Cluster {
                 self.folder().save(self.state())?;
                 *self = bring_up(self.clone(), progress).await?;
             }
+        }
+        Ok(())
+    }
+
+    /// Restarts every node but the leader, one at a time. The caller must hold the folder's lock.
+    pub(crate) async fn restart_standbys(&self, progress: &(dyn Fn(&Step<'_>) + Send + Sync)) -> Result<()> {
+        let leader = self.wait_for_leader().await?;
+        let mut standbys = self.status().await?.nodes;
+        standbys.retain(|node| node.id != leader);
+        let (serving, others): (Vec<_>, Vec<_>) = standbys.iter().partition(|node| node.sealed == Some(false));
+        let done = |id| progress(&Step { name: "restart", text: format!("restarted {id}"), outcome: Outcome::Changed });
+        // These come first, so that the quorum holds without each of the serving ones.
+        for node in others {
+            self.service(node.id)?.ensure_down().await?;
+            self.start(node.id).await?;
+            done(node.id);
+        }
+        for node in serving {
+            voters::ensure(self, || ()).await?;
+            balancer::ensure(self).await?;
+            self.retire(node.id).await?;
+            self.start(node.id).await?;
+            done(node.id);
         }
         Ok(())
     }

@@ -188,18 +188,28 @@ impl Members {
         })
     }
 
-    /// Returns the ID for a new node on `host`: the first label of a host name, or the whole IP address.
+    /// Returns the ID for a new node on `host`: the first label of a host name, or the whole IP address. `host` may
+    /// have a scheme and a port.
     #[must_use]
     pub fn id_on(host: &str) -> &str {
+        let (_, host, _) = split_address(host);
         if host.parse::<IpAddr>().is_ok() { host } else { host.split('.').next().unwrap_or(host) }
     }
 
-    /// Returns the commands that add a node on `host`.
+    /// Returns the commands that add a node on `host`, which may have a scheme and a port.
     ///
     /// # Errors
-    /// Fails if a member on another host has the same ID, because the new node would replace it.
+    /// Fails if `host` is invalid, or if a member on another host has the same ID, because the new node would replace
+    /// it.
     pub fn to_add(&self, host: &str) -> Result<String> {
         let id = Self::id_on(host);
+        let (scheme, host, port) = split_address(host);
+        let in_url = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
+        let api = Origin::parse(&format!("{scheme}://{in_url}:{port}")).ok().filter(|api| api.prefix().is_empty());
+        let api = api.ok_or_else(|| {
+            Error::usage("the new node's host is invalid", "pass openbao-4.internal or https://openbao-4.internal:8200")
+        })?;
+        let cluster_port = api.port().saturating_add(1);
         if let Some(member) = self.members.iter().find(|member| member.id == id && member.host() != host) {
             return Err(Error::new(
                 format!("{id} is already a member, on {}", member.host()),
@@ -208,14 +218,14 @@ impl Members {
         }
         let mut text = format!(
             "{}\n# Copy /etc/openbao/openbao.hcl from another node, and change the certificate and these lines:\n\
-             #   api_addr     = \"https://{host}:8200\"\n\
-             #   cluster_addr = \"https://{host}:8201\"\n\
+             #   api_addr     = \"{api}\"\n\
+             #   cluster_addr = \"https://{in_url}:{cluster_port}\"\n\
              #   node_id      = \"{id}\"\n\
              ssh {host} sudo apt-get install -y openbao={}\n",
             self.address(),
             self.newest()
         );
-        self.start(&mut text, host, &format!("https://{host}:8200"));
+        self.start(&mut text, host, api.as_str());
         Ok(text)
     }
 
@@ -313,5 +323,32 @@ impl Members {
         let voters = self.members.iter().filter(|member| member.votes).count();
         let others = self.members.iter().filter(|member| member.votes && member.healthy && member.id != id).count();
         require_majority(id, others, voters, "restore the other nodes first, or add nodes")
+    }
+}
+
+/// Splits `[scheme://]host[:port]`, with OpenBao's defaults. An IPv6 address is returned without brackets.
+fn split_address(text: &str) -> (&str, &str, &str) {
+    let (scheme, rest) = text.trim_end_matches('/').split_once("://").unwrap_or(("https", text));
+    let has_no_port = rest.ends_with(']') || rest.parse::<IpAddr>().is_ok();
+    let (host, port) = rest.rsplit_once(':').filter(|_| !has_no_port).unwrap_or((rest, "8200"));
+    (scheme, host.trim_matches(['[', ']']), port)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_host_may_be_an_address() {
+        for (text, expected) in [
+            ("bao-4.internal", ("https", "bao-4.internal", "8200")),
+            ("https://bao-4.internal:8200", ("https", "bao-4.internal", "8200")),
+            ("http://bao-4.internal:9200/", ("http", "bao-4.internal", "9200")),
+            ("10.0.0.4:8300", ("https", "10.0.0.4", "8300")),
+            ("fd00::4", ("https", "fd00::4", "8200")),
+            ("https://[fd00::4]:8300", ("https", "fd00::4", "8300")),
+        ] {
+            assert_eq!(split_address(text), expected);
+        }
     }
 }

@@ -10,6 +10,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use ha_cluster::{Cluster, Error, NodeId, Options, Outcome, Reach, Result, Step};
 
 mod cli {
+    pub mod address;
     pub mod backup;
     pub mod certificates;
     pub mod doctor;
@@ -224,6 +225,18 @@ impl Location {
         match &self.dir {
             Some(dir) => Ok(dir.clone()),
             None => Cluster::folder_of(self.name.as_deref().unwrap_or(DEFAULT)),
+        }
+    }
+
+    /// Names the practice cluster if a command that also accepts `--url` is about to use it.
+    fn announce_unless_remote(&self, urls: &[String]) {
+        let Some(cluster) = self.folder().and_then(Cluster::open).ok().filter(|_| urls.is_empty()) else { return };
+        eprint_line(&format!("using the practice cluster {} in {}", cluster.name(), cluster.path().display()));
+        if let Some(variable) = cli::address::variable_for_other_cluster(&cluster) {
+            eprint_line(&format!(
+                "warning: {variable} points to another cluster, and ha-cluster ignores it. To use that one, pass \
+                 --url \"${variable}\""
+            ));
         }
     }
 

@@ -25,7 +25,18 @@ const LEADER_QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// # Errors
 /// Fails if settings are malformed or missing. An unreachable cluster is reported by the client's first call.
 pub async fn connect<U: AsRef<str>>(urls: impl IntoIterator<Item = U>) -> Result<Client> {
-    let settings = Client::builder_from_env().urls(urls);
+    discover(Client::builder_from_env().urls(urls), true).await
+}
+
+/// Like [`connect`], but discovers only the leader. That needs no token, so a single-use one remains unused.
+///
+/// # Errors
+/// See [`connect`].
+pub async fn connect_to_leader<U: AsRef<str>>(urls: impl IntoIterator<Item = U>) -> Result<Client> {
+    discover(Client::builder_from_env().urls(urls), false).await
+}
+
+async fn discover(settings: Builder, finds_standbys: bool) -> Result<Client> {
     let client = settings.clone().build()?;
     let given = client.settings().nodes().to_vec();
     let settings = for_advertised_address(settings);
@@ -45,7 +56,8 @@ pub async fn connect<U: AsRef<str>>(urls: impl IntoIterator<Item = U>) -> Result
     }
 
     let mut nodes = vec![leader.clone()];
-    for node in client.sys().ha_status().await.unwrap_or_default() {
+    let members = if finds_standbys { client.sys().ha_status().await.unwrap_or_default() } else { Vec::new() };
+    for node in members {
         nodes.extend(own_address(&node.api_address, &node.cluster_address).filter(|origin| !nodes.contains(origin)));
     }
     let mut nodes = confirmed(&client, &settings, nodes).await;

@@ -1,16 +1,17 @@
 //! Restores a snapshot into a running cluster, or into a new one after all nodes were lost.
 
+mod leader_loss;
 mod new;
 mod replace;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use baokit::Client;
+use baokit::{Client, Origin};
 use zeroize::Zeroizing;
 
 use self::new::New;
-use self::replace::{Unseal, sealed, send, served};
+use self::replace::{Sent, Unseal, sealed, send, served};
 use crate::cluster::Cluster;
 use crate::keys::Keys;
 use crate::remote::lists_leader;
@@ -133,8 +134,11 @@ impl Restore {
         Ok(Self { snapshot, target: Target::Running(Box::new(running)) })
     }
 
-    /// Runs the restore, and returns once all nodes serve the restored data. For a new cluster, this first stops and
+    /// Runs the restore, and returns once all nodes have the restored data. For a new cluster, this first stops and
     /// removes anything left by an interrupted restore.
+    ///
+    /// Standbys keep their cached keys, policies and mounts until they are restarted. This restarts those of a local
+    /// cluster. For a remote one, it passes the steps to `progress`.
     ///
     /// # Errors
     /// Fails if a step fails. The message states what was done and what to do next.
@@ -151,16 +155,18 @@ impl Restore {
         let saved = crate::snapshot::before(&client, &backup, "restore").await?;
         report(progress, "save", format!("backed up the current data to {}", saved.path.display()));
         let kept = saved.path.with_extension("keys.json");
-        if let (Some(cluster), KeySource::With(_)) = (&cluster, &key_source)
-            && let Some(text) = files::read(&cluster.folder().keys())?.map(Zeroizing::new)
-        {
+        let own_keys = match (&cluster, &key_source) {
+            (Some(cluster), KeySource::With(_)) => files::read(&cluster.folder().keys())?.map(Zeroizing::new),
+            _ => None,
+        };
+        if let Some(text) = &own_keys {
             // Save the current keys with the backup, which can't be decrypted without them.
             files::replace(&kept, text.as_bytes())?;
         }
         let sent = send(&client, &snapshot, !matches!(key_source, KeySource::Own)).await?;
         let waiting = "the leader has received the snapshot; applying it takes about 10 s".to_owned();
         progress(&Step { name: "restore", text: waiting, outcome: Outcome::Waiting });
-        match (&cluster, &key_source) {
+        let has_fresh_caches = match (&cluster, &key_source) {
             (Some(cluster), KeySource::With(old)) => {
                 // From here on, the nodes need the snapshot's keys.
                 files::replace(&cluster.folder().keys(), old.text.as_bytes())?;
@@ -169,21 +175,55 @@ impl Restore {
                     "keys",
                     format!("keys.json now has the snapshot's keys; the previous file is {}", kept.display()),
                 );
-                sealed(&client, &sent).await?;
+                let result = sealed(&client, &sent).await;
+                if let Some(text) = own_keys.filter(|_| result.is_err())
+                    && sent.require_not_lost(&client).await.is_err()
+                {
+                    files::replace(&cluster.folder().keys(), text.as_bytes())?;
+                    report(progress, "keys", "keys.json has the previous keys again".to_owned());
+                }
+                result?;
                 for (id, _) in cluster.nodes() {
                     cluster.service(id)?.ensure_down().await?;
                 }
+                true
             }
             (_, KeySource::Own) => served(&client, &sent, Unseal::Same, progress).await?,
             (_, KeySource::With(old)) => served(&client, &sent, Unseal::With(&old.keys), progress).await?,
             (_, KeySource::Forced) => served(&client, &sent, Unseal::Manual, progress).await?,
+        };
+        if let Some(cluster) = cluster {
+            if !has_fresh_caches {
+                cluster.restart_standbys(progress).await?;
+            }
+            drop(lock);
+            up(cluster.path(), progress).await?;
+        } else if !has_fresh_caches && sent.receiver.has_standbys {
+            progress(&Step { name: "restart", text: restart_steps(&client, &sent).await, outcome: Outcome::Waiting });
+            let text = "the leader serves the restored data; each standby does once you have restarted it";
+            report(progress, "restore", text.to_owned());
+            return Ok(());
         }
-        drop(lock);
-        match cluster {
-            Some(cluster) => up(cluster.path(), progress).await,
-            None => Ok(()),
-        }
+        report(progress, "restore", "all nodes serve the restored data".to_owned());
+        Ok(())
     }
+}
+
+/// Returns the instructions for restarting the standbys of a remote cluster.
+async fn restart_steps(client: &Client, sent: &Sent) -> String {
+    let current = leader(client).await.map_or_else(|_| sent.receiver.url.clone(), |(url, _)| url);
+    let mut standbys: Vec<&str> = client.settings().nodes().iter().map(Origin::as_str).collect();
+    standbys.retain(|url| *url != current);
+    if standbys.is_empty() {
+        standbys.push("STANDBY_URL");
+    }
+    let steps = "\n  systemctl restart openbao    # on the host of URL, or delete its pod\
+                 \n  bao operator unseal -address=URL";
+    let steps: String = standbys.iter().map(|url| steps.replace("URL", url)).collect();
+    format!(
+        "standbys keep their cached keys, policies and mounts, so what they encrypt may never decrypt. Restart every \
+         standby now, one at a time:{steps}"
+    )
 }
 
 /// Runs `up`, which starts the nodes and recreates anything missing from the snapshot, such as the client credential.
@@ -216,7 +256,7 @@ impl fmt::Display for Restore {
                 writeln!(f, "  1. back up the current data to {}", backup.display())?;
                 writeln!(f, "  2. replace the data on all nodes; writes made after the snapshot are lost")?;
                 match key_source {
-                    KeySource::Own => writeln!(f, "  3. check that all nodes serve it, after about 10 s"),
+                    KeySource::Own => writeln!(f, "  3. after about 10 s, restart the standbys one at a time"),
                     KeySource::With(_) => writeln!(f, "  3. restart all nodes, and unseal them with the old keys"),
                     KeySource::Forced => writeln!(f, "  3. wait for all nodes to be restarted and unsealed manually"),
                 }?;

@@ -9,6 +9,7 @@
     reason = "test helpers fail by panicking"
 )]
 
+mod restores;
 mod support;
 
 use std::collections::BTreeMap;
@@ -202,6 +203,8 @@ fn check_dry_runs(dir: &TestDir, backup: &BackupDir, balancer: &str, root: &str)
     for command in [&["add", "openbao-4.internal"][..], &["replace", "node-2"], &["upgrade", "--version", "2.8.0"]] {
         remote(command).ok();
     }
+    let add = remote(&["add", "https://openbao-4.internal:8200"]).ok().out;
+    assert_eq!(add, remote(&["add", "openbao-4.internal"]).ok().out);
     for refused in [local(&["remove", "node-2"]), remote(&["remove", "node-2"])] {
         refused.fails_with(&["tolerate no failure"]);
     }
@@ -271,7 +274,8 @@ async fn client_recovers_after_cluster_is_rebuilt_from_snapshot() {
     let refused = run_remote(&balancer, &root, Some(&ca), &["restore", &backup.path("foreign.snap")]);
     refused.fails_with(&["from another cluster", "nothing was restored"]);
     assert_eq!(client.read(uri("secret-1")).await.unwrap().expose()["value"], "later");
-    run_remote(&balancer, &root, Some(&ca), &["restore", &backup.path("good.snap")]).ok();
+    let output = run_remote(&balancer, &root, Some(&ca), &["restore", &backup.path("good.snap")]).ok().err;
+    assert_eq!(output.matches("systemctl restart openbao").count(), 2, "one for each standby: {output}");
     assert_eq!(content(&client).await, before);
     let last = client.read(uri("last")).await.unwrap();
     assert_eq!(last.expose()["number"], 4, "the snapshot includes the last write");

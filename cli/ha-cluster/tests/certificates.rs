@@ -20,6 +20,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use baokit::Client;
+use baokit_openbao::{Proxy, free_address};
 use ha_cluster::Cluster;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, date_time_ymd};
 use support::{RunOutput, TestDir};
@@ -118,6 +119,18 @@ fn check_remote_rotation(dir: &TestDir, cluster: &Cluster) {
     assert_eq!(reloads(), 3, "{second}");
     run("openssl verify -x509_strict -CAfile ca.crt tls.crt && openssl verify -CAfile ca.crt ca-new.crt");
     run("openssl x509 -checkip 127.0.0.1 -noout -in tls.crt | grep 'does match'");
+
+    // Swap the CAs, so that the nodes have the newest one. A load balancer with tls.crt then has the old one.
+    run("cat ca-new.crt ../ca.crt > ca.crt && cat tls.crt tls.key > balancer.pem");
+    check(&["--check"]).ok();
+    let (address, pem) = (free_address().unwrap(), folder.join("balancer.pem"));
+    let node = url.trim_start_matches("https://");
+    let rules = format!("bind {address} ssl crt {}\n server node {node} ssl verify none", pem.display());
+    let _balancer = Proxy::haproxy(free_address().unwrap(), &[], &rules).unwrap();
+    let balancer = format!("https://{address}");
+    let output = check(&["--url", &balancer]).ok().out;
+    assert!(output.contains(&format!("{balancer} still has")) && !output.contains("Remove the old"), "{output}");
+    assert_eq!(check(&["--url", &balancer, "--check"]).status, Some(1));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -154,6 +154,37 @@ async fn post(client: &Client, path: &str, body: Value) -> Value {
     response.unwrap_or_else(|error| panic!("{path}: {error}")).expose().clone()
 }
 
+/// Checks that commands name the practice cluster, and warn if the environment points to another.
+fn check_cluster_is_named(dir: &TestDir, cluster: &Cluster) {
+    let snapshot = dir.file("named.snap").display().to_string();
+    for arguments in [&["doctor"][..], &["snapshot", &snapshot]] {
+        for (url, warns) in [(cluster.balancer_url().as_str(), false), ("https://127.0.0.1:1", true)] {
+            let output = RunOutput::new(dir.command(arguments).env("OPENBAO_URL", url).output().unwrap()).ok().err;
+            assert!(output.contains(&format!("cluster {} in {}", cluster.name(), dir.path().display())), "{output}");
+            assert_eq!(output.contains("OPENBAO_URL points to another cluster"), warns, "{output}");
+        }
+    }
+    fs::remove_file(snapshot).unwrap();
+}
+
+/// Checks that it is an error if the leader can't write its audit log, as with a full volume.
+async fn check_failing_audit_log(dir: &TestDir, cluster: &Cluster) {
+    let leader = cluster.leader().await.unwrap();
+    let log = dir.file(&format!("{leader}/audit.log"));
+    let quick = cluster.operator().unwrap().timeout(Duration::from_secs(1));
+    let is_audited = async || quick.sys().ha_status().await.is_ok();
+    fs::remove_file(&log).unwrap();
+    fs::create_dir(&log).unwrap();
+    reload(cluster, leader);
+    until("requests fail", async || !is_audited().await).await;
+    let found = doctor(dir, &[]);
+    found.has(["REQUESTS_FAIL"]);
+    assert_eq!(found.status, Some(1));
+    fs::remove_dir(&log).unwrap();
+    reload(cluster, leader);
+    until("requests succeed", is_audited).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn doctor_reports_injected_faults_and_passes_clean_cluster() {
     let dir = TestDir::new().await;
@@ -165,6 +196,8 @@ async fn doctor_reports_injected_faults_and_passes_clean_cluster() {
     assert_eq!(clean.codes(), BTreeSet::from(notes), "{}", clean.text);
 
     let (cluster, other) = (dir.open(), TestDir::without_slot());
+    check_cluster_is_named(&dir, &cluster);
+    check_failing_audit_log(&dir, &cluster).await;
     let client = cluster.operator().unwrap();
     let given = cluster.client_builder().unwrap();
     // Grow an audit log to the rotation size, as a sparse file.

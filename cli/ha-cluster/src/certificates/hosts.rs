@@ -3,7 +3,7 @@
 use std::fmt;
 use std::net::IpAddr;
 
-use baokit::config::Pem;
+use baokit::config::{Pem, Scheme};
 use baokit::{Client, Origin, doctor};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
@@ -28,6 +28,8 @@ pub struct HostCertificates {
     /// Whether the file contains a CA that is signed by another CA.
     has_intermediate: bool,
     nodes: Vec<(Origin, Option<NodeCertificate>)>,
+    /// The given addresses that aren't those of members. They may be load balancers with certificates of their own.
+    balancers: Vec<(Origin, Option<NodeCertificate>)>,
 }
 
 /// The subject and expiry date of a CA certificate.
@@ -48,12 +50,21 @@ struct NodeCertificate {
 }
 
 impl HostCertificates {
-    /// Fetches the certificate of each cluster member. The client needs a CA file (such as `OPENBAO_CACERT`) and
-    /// permission to list the members.
+    /// Fetches the certificate of each cluster member, and of the client's other addresses. The client needs a CA file
+    /// (such as `OPENBAO_CACERT`) and permission to list the members.
     ///
     /// # Errors
     /// Fails if the client's CA is not a file, the file contains no certificate, or the members can't be listed.
     pub async fn look(client: &Client) -> Result<Self> {
+        Self::look_through(client, client).await
+    }
+
+    /// Like [`Self::look`], but takes the other addresses from `given`: [`connect`](crate::connect) replaces a load
+    /// balancer's address with those of the nodes.
+    ///
+    /// # Errors
+    /// See [`Self::look`].
+    pub async fn look_through(client: &Client, given: &Client) -> Result<Self> {
         let Some(Pem::File(path)) = client.settings().tls().ca() else {
             return Err(Error::new(
                 "no CA file is configured",
@@ -69,33 +80,45 @@ impl HostCertificates {
                 "set OPENBAO_CACERT to the cluster's CA file",
             ));
         }
-        let mut nodes = Vec::new();
-        for node in members(client).await? {
-            let presented = doctor::shown_certificates(client, &node).await;
-            let presented = presented.first().and_then(|der| NodeCertificate::read(der, &cas));
-            nodes.push((node, presented));
+        let fetch = async |address: &Origin| {
+            let presented = doctor::shown_certificates(client, address).await;
+            (address.clone(), presented.first().and_then(|der| NodeCertificate::read(der, &cas)))
+        };
+        let members = members(client).await?;
+        let (mut nodes, mut balancers) = (Vec::new(), Vec::new());
+        for node in &members {
+            nodes.push(fetch(node).await);
+        }
+        for address in given.settings().nodes() {
+            if address.scheme() == Scheme::Https && !members.contains(address) {
+                balancers.push(fetch(address).await);
+            }
         }
         let has_intermediate = cas.iter().any(|ca| ca.issuer() != ca.subject());
         let cas = cas.iter().map(CaSummary::of).collect();
-        Ok(Self { file: quoted(path), cas, has_intermediate, nodes })
+        Ok(Self { file: quoted(path), cas, has_intermediate, nodes, balancers })
     }
 
-    /// Returns `true` if every node presents a certificate from a CA in the file.
+    /// Returns `true` if every address presents a certificate from a CA in the file.
     #[must_use]
     pub fn is_trusted(&self) -> bool {
-        self.nodes.iter().all(|(_, presented)| presented.is_some())
+        self.nodes.iter().chain(&self.balancers).all(|(_, presented)| presented.is_some())
     }
 
-    /// Returns `true` if every node presents a certificate from the newest CA, which is the last one in the file. If
+    /// Returns `true` if every address presents a certificate from the newest CA, which is the last one in the file. If
     /// the file contains an intermediate CA, the order is meaningless and any of its CAs is accepted.
     #[must_use]
     pub fn is_new(&self) -> bool {
-        self.is_trusted() && (self.has_intermediate || self.outdated().next().is_none())
+        let mut outdated = self.outdated(&self.nodes).chain(self.outdated(&self.balancers));
+        self.is_trusted() && (self.has_intermediate || outdated.next().is_none())
     }
 
-    /// Returns the nodes whose certificates aren't from the newest CA yet.
-    fn outdated(&self) -> impl Iterator<Item = (&Origin, &NodeCertificate)> {
-        let presented = self.nodes.iter().filter_map(|(node, presented)| Some((node, presented.as_ref()?)));
+    /// Returns the addresses whose certificates aren't from the newest CA yet.
+    fn outdated<'a>(
+        &self,
+        addresses: &'a [(Origin, Option<NodeCertificate>)],
+    ) -> impl Iterator<Item = (&'a Origin, &'a NodeCertificate)> {
+        let presented = addresses.iter().filter_map(|(node, presented)| Some((node, presented.as_ref()?)));
         presented.filter(|(_, presented)| presented.by + 1 < self.cas.len())
     }
 }
@@ -142,7 +165,7 @@ impl NodeCertificate {
 /// Formats each line as a shell comment, so that commands can follow.
 impl fmt::Display for HostCertificates {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (node, presented) in &self.nodes {
+        for (node, presented) in self.nodes.iter().chain(&self.balancers) {
             match presented.as_ref().and_then(|presented| Some((presented, self.cas.get(presented.by)?))) {
                 Some((presented, by)) => {
                     writeln!(f, "# {node}: until {}, signed by {} (until {})", presented.until, by.name, by.until)?;
@@ -181,9 +204,20 @@ impl HostCertificates {
         }
         if self.is_new() {
             return format!(
-                "\n# Every node uses the new CA. Remove the old one:\n\
+                "\n# Every node uses the new CA. If a load balancer has a certificate of its own, pass its address to \
+                 --url first.\n# Remove the old CA:\n\
                  cp ca-new.crt {file} && mv ca-new.key ca.key && rm ca-new.crt\n{}# This completes the rotation.\n",
                 self.copy()
+            );
+        }
+        // A load balancer that passes TLS through shows a node's certificate, so it only counts after the nodes.
+        if self.outdated(&self.nodes).next().is_none() {
+            let addresses: Vec<&str> = self.outdated(&self.balancers).map(|(address, _)| address.as_str()).collect();
+            return format!(
+                "\n# Every node uses the new CA, but {} still has a certificate from the old one. Keep the old CA until \
+                 you have issued it one from ca-new.crt, or its clients are locked out.\n\
+                 # Then run this command again.\n",
+                addresses.join(" and ")
             );
         }
         // Chain the commands with `&&`: if openssl fails, the new key must not be copied with the previous node's
@@ -198,7 +232,7 @@ impl HostCertificates {
                 presented.names.join(",")
             )
         };
-        let commands: String = self.outdated().map(certify).collect();
+        let commands: String = self.outdated(&self.nodes).map(certify).collect();
         format!("\n# Issue certificates from the new CA, node by node:\n{commands}# Then run this command again.\n")
     }
 

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use baokit::Client;
 use clap::{Args, Subcommand};
-use ha_cluster::{Autopilot, Cluster, Error, Options, Restore, RestoreOptions, Result, Snapshot, connect};
+use ha_cluster::{
+    Autopilot, Cluster, Error, Options, Restore, RestoreOptions, Result, Snapshot, connect, connect_to_leader,
+};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep_until};
 
@@ -75,10 +77,17 @@ impl Hosts {
     async fn client(&self, location: &Location) -> Result<Client> {
         if self.url.is_empty() { Cluster::open(location.folder()?)?.operator() } else { connect(&self.url).await }
     }
+
+    /// Like [`Self::client`], but a remote client may reach only the leader.
+    async fn leader_client(&self, location: &Location) -> Result<Client> {
+        if self.url.is_empty() { self.client(location).await } else { connect_to_leader(&self.url).await }
+    }
 }
 
 impl Command {
     pub async fn run(self, location: &Location) -> Result<ExitCode> {
+        let (Self::Snapshot { hosts, .. } | Self::Restore { hosts, .. } | Self::Autopilot { hosts, .. }) = &self;
+        location.announce_unless_remote(&hosts.url);
         match self {
             Self::Snapshot { path, every, keep, hosts } => {
                 let path = match path {
@@ -97,7 +106,7 @@ impl Command {
                         return delete_older(&save(&hosts, location, &path).await?, keep);
                     };
                     // Fail immediately on invalid settings instead of retrying.
-                    hosts.client(location).await?;
+                    hosts.leader_client(location).await?;
                     repeat(every, async || save(&hosts, location, &path).await, keep).await
                 };
                 tokio::select! {
@@ -143,7 +152,7 @@ fn usage_error(what: &str) -> ExitCode {
 }
 
 async fn save(hosts: &Hosts, location: &Location, path: &Path) -> Result<Snapshot> {
-    let snapshot = Snapshot::save(&hosts.client(location).await?, path).await?;
+    let snapshot = Snapshot::save(&hosts.leader_client(location).await?, path).await?;
     print(&format!("{}\n", snapshot.path.display()))?;
     Ok(snapshot)
 }

@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use baokit::Client;
 use clap::Subcommand;
 use ha_cluster::{Cluster, HostCertificates, Result, connect};
 
@@ -22,7 +23,7 @@ pub enum Command {
         /// commands for the next step
         #[arg(long, value_name = "URL", value_delimiter = ',', conflicts_with_all = ["prepare", "dry_run"])]
         url: Vec<String>,
-        /// With --url: only check that every node presents a certificate from the newest CA in OPENBAO_CACERT
+        /// With --url: only check that every node, and each address in --url, presents a certificate from the newest CA in OPENBAO_CACERT
         #[arg(long, requires = "url")]
         check: bool,
     },
@@ -31,8 +32,10 @@ pub enum Command {
 impl Command {
     pub async fn run(self, location: &Location) -> Result<ExitCode> {
         let Self::RotateCerts { prepare, dry_run, url, check } = self;
+        location.announce_unless_remote(&url);
         if !url.is_empty() {
-            let certificates = HostCertificates::look(&connect(&url).await?).await?;
+            let given = Client::builder_from_env().urls(&url).build()?;
+            let certificates = HostCertificates::look_through(&connect(&url).await?, &given).await?;
             print(&certificates.to_string())?;
             if !check {
                 print(&certificates.next_step())?;

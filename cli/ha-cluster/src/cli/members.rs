@@ -12,7 +12,7 @@ use crate::{Cli, Location, NodeArg, eprint_line, print, print_step};
 pub enum Command {
     /// Add a node, and wait until it is a voter
     Add {
-        /// With --url: the new node's host, such as openbao-4.internal
+        /// With --url: the new node's host, such as openbao-4.internal, or its address
         #[arg(requires = "url")]
         host: Option<String>,
         #[command(flatten)]
@@ -60,6 +60,7 @@ impl Command {
     pub async fn run(self, location: &Location) -> Result<ExitCode> {
         let (Self::Add { how, .. } | Self::Replace { how, .. } | Self::Remove { how, .. } | Self::Upgrade { how, .. }) =
             &self;
+        location.announce_unless_remote(&how.url);
         if !how.url.is_empty() {
             print(&self.on_hosts(how).await?)?;
             return Ok(ExitCode::SUCCESS);

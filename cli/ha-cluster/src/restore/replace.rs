@@ -10,7 +10,8 @@ use std::time::Duration;
 use baokit::sys::SealStatus;
 use baokit::{Client, Code, SecretValue};
 
-use super::{foreign, report};
+use super::foreign;
+use super::leader_loss::Receiver;
 use crate::keys::Keys;
 use crate::remote::query_all;
 use crate::snapshot::{CountingFile, Snapshot, TRANSFER_TIMEOUT, leader, unless_stalled};
@@ -25,7 +26,7 @@ const APPLY_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 const MANUAL_UNSEAL_TIMEOUT: Duration = Duration::from_secs(60 * 60);
 
 /// The timeout for one request.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How the nodes are unsealed after the restore.
 #[derive(Clone, Copy)]
@@ -40,8 +41,9 @@ pub(super) enum Unseal<'a> {
 
 /// A snapshot that the leader has accepted.
 pub(super) struct Sent {
+    pub receiver: Receiver,
     /// A wrapping token created after the snapshot, which the restore therefore invalidates.
-    marker: SecretValue,
+    pub marker: SecretValue,
     /// The number of nodes that responded before the restore.
     nodes: usize,
     /// How many of the responding nodes were unsealed.
@@ -50,7 +52,8 @@ pub(super) struct Sent {
 
 /// Uploads a snapshot to the leader. With `force`, it may be from another cluster.
 pub(super) async fn send(client: &Client, snapshot: &Snapshot, force: bool) -> Result<Sent> {
-    let (url, _) = leader(client).await?;
+    let (url, status) = leader(client).await?;
+    let receiver = Receiver::new(client, &url, status).await;
     let before = seals(client).await;
     let (nodes, open) = (before.len(), before.values().filter(|status| !status.sealed).count());
     let marker = client.sys().at(&url)?.wrap(serde_json::json!({}), TRANSFER_TIMEOUT).await?.token;
@@ -65,7 +68,7 @@ pub(super) async fn send(client: &Client, snapshot: &Snapshot, force: bool) -> R
     };
     // The file has been verified, so a rejection means that the keys don't match.
     sent.map_err(|error| if error.code() == Code::RequestRejected { foreign(snapshot) } else { error.into() })?;
-    Ok(Sent { marker, nodes, open })
+    Ok(Sent { receiver, marker, nodes, open })
 }
 
 /// Waits until all nodes have applied another cluster's snapshot and sealed themselves, and returns `true`. They then
@@ -78,22 +81,25 @@ pub(super) async fn sealed(client: &Client, sent: &Sent) -> Result<bool> {
             sealed if sealed >= sent.nodes => return Ok(true),
             0 if is_replaced(client, &sent.marker).await => return Ok(false),
             _ if !poller.wait().await => return Err(timeout_error(&poller)),
-            _ => {}
+            _ => sent.require_not_lost(client).await?,
         }
     }
 }
 
 /// Waits until the nodes serve the snapshot. If the restore seals them, unseals them with the old keys or waits for the
 /// operators to do so. Otherwise, waits only for as many nodes as were unsealed before.
+///
+/// Returns `true` if the nodes were sealed, which clears their caches.
 pub(super) async fn served(
     client: &Client,
     sent: &Sent,
     unseal: Unseal<'_>,
     progress: &(dyn Fn(&Step<'_>) + Send + Sync),
-) -> Result<()> {
+) -> Result<bool> {
     let wait = |name, text| progress(&Step { name, text, outcome: Outcome::Waiting });
     let mut expected = sent.open;
-    if !matches!(unseal, Unseal::Same) && sealed(client, sent).await? {
+    let were_sealed = !matches!(unseal, Unseal::Same) && sealed(client, sent).await?;
+    if were_sealed {
         expected = sent.nodes;
         let list = |command: &str| -> String {
             client
@@ -118,12 +124,21 @@ pub(super) async fn served(
         }
     }
     let poller = Poller::new(if matches!(unseal, Unseal::Same) { APPLY_TIMEOUT } else { MANUAL_UNSEAL_TIMEOUT });
+    // With the same keys, the node that received the snapshot only seals itself if the restore failed there.
+    let mut has_failed = false;
     loop {
         let seals = seals(client).await;
+        if !were_sealed && !has_failed && seals.get(&sent.receiver.url).is_some_and(|status| status.sealed) {
+            has_failed = true;
+            sent.await_successor(client, progress).await?;
+            expected = expected.saturating_sub(1);
+        }
         let open = seals.values().filter(|status| !status.sealed).count();
         if open >= expected && is_replaced(client, &sent.marker).await {
-            report(progress, "restore", format!("{open} nodes serve the restored data"));
-            return Ok(());
+            return Ok(were_sealed);
+        }
+        if !were_sealed && !has_failed {
+            sent.require_not_lost(client).await?;
         }
         if let Unseal::With(keys) = unseal {
             for (url, _) in seals.iter().filter(|(_, status)| status.sealed && threshold_matches(status, keys)) {
@@ -153,12 +168,19 @@ async fn seals(client: &Client) -> BTreeMap<String, SealStatus> {
     query_all(client, |client, url| async move { client.sys().at(&url)?.seal_status().await }).await
 }
 
+/// Returns whether the marker is gone from the node at `url`, or `None` if the node doesn't tell.
+pub(super) async fn has_snapshot(client: &Client, url: &str, marker: &SecretValue) -> Option<bool> {
+    match client.timeout(REQUEST_TIMEOUT).sys().at(url).ok()?.wrapping_lookup(marker.clone()).await {
+        Ok(_) => Some(false),
+        Err(error) => (error.code() == Code::WrappingTokenSpent).then_some(true),
+    }
+}
+
 /// Returns `true` if the marker is gone from the leader and all other nodes have caught up.
 async fn is_replaced(client: &Client, marker: &SecretValue) -> bool {
     let client = &client.timeout(REQUEST_TIMEOUT);
     let Ok((url, _)) = leader(client).await else { return false };
-    let Ok(sys) = client.sys().at(&url) else { return false };
-    if !sys.wrapping_lookup(marker.clone()).await.is_err_and(|error| error.code() == Code::WrappingTokenSpent) {
+    if has_snapshot(client, &url, marker).await != Some(true) {
         return false;
     }
     // Wait for the standbys too. They serve the old secrets until the snapshot reaches them, which can take a while.
