@@ -2,7 +2,7 @@
 # for how to create the certificates in tls/ and the .env file with the Secrets API's credentials.
 
 x-openbao: &openbao
-  image: docker.io/openbao/openbao:2.7.2
+  image: docker.io/openbao/openbao:2.7.2 # change: the newest patch release
   command: server
   restart: unless-stopped
   cap_drop: [ALL]

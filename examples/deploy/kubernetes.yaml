@@ -1,9 +1,5 @@
 # The Secrets API, in the same namespace as OpenBao from openbao-values.yaml. Edit the lines that end in "# change".
-#
-#   kubectl create secret generic secrets-api --from-literal=TENANT_SALT="$(openssl rand -hex 32)"
-#   kubectl apply -f kubernetes.yaml
-#
-# It logs in with its service account, so OpenBao needs the kubernetes auth method with a role named secrets-api.
+# docs/kubernetes.md has the commands, and creates the secret secrets-api, the role and the mounts.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -23,6 +19,9 @@ spec:
       labels: { app.kubernetes.io/name: secrets-api }
     spec:
       serviceAccountName: secrets-api
+      automountServiceAccountToken: false
+      # Otherwise each service in the namespace adds variables such as OPENBAO_PORT and SECRETS_API_PORT.
+      enableServiceLinks: false
       # Must exceed SHUTDOWN_DELAY plus SHUTDOWN_TIMEOUT.
       terminationGracePeriodSeconds: 70
       securityContext:
@@ -48,6 +47,9 @@ spec:
             - { name: OPENBAO_CACERT, value: /etc/openbao/ca.crt }
             - { name: OPENBAO_AUTH_METHOD, value: kubernetes }
             - { name: OPENBAO_AUTH_ROLE, value: secrets-api }
+            - { name: OPENBAO_TOKEN_FILE, value: /etc/openbao/token }
+            # The pod logs in at startup, and isn't ready before that succeeds.
+            - { name: OPENBAO_KEEP_TOKEN_ALIVE, value: "true" }
             - name: TENANT_SALT
               valueFrom: { secretKeyRef: { name: secrets-api, key: TENANT_SALT } }
             - { name: TENANT_ID, value: acme } # change
@@ -61,7 +63,7 @@ spec:
             - { name: SHUTDOWN_DELAY, value: "5" }
             - { name: SHUTDOWN_TIMEOUT, value: "60" }
           volumeMounts:
-            - { name: openbao-ca, mountPath: /etc/openbao, readOnly: true }
+            - { name: openbao, mountPath: /etc/openbao, readOnly: true }
           livenessProbe:
             httpGet: { path: /healthz, port: http }
           readinessProbe:
@@ -75,10 +77,13 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
       volumes:
-        - name: openbao-ca
-          secret:
-            secretName: openbao-tls
-            items: [{ key: ca.crt, path: ca.crt }]
+        - name: openbao
+          projected:
+            sources:
+              - serviceAccountToken: { audience: openbao, path: token }
+              - secret:
+                  name: openbao-tls
+                  items: [{ key: ca.crt, path: ca.crt }]
 ---
 apiVersion: v1
 kind: Service

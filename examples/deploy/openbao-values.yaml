@@ -1,9 +1,5 @@
-# Values for OpenBao's Helm chart, 0.29.2. Edit the lines that end in "# change".
-#
-#   helm install openbao openbao --repo https://openbao.github.io/openbao-helm --version 0.29.2 -f openbao-values.yaml
-#
-# The secret openbao-tls contains tls.crt, tls.key and ca.crt, in cert-manager's layout. The certificate must cover
-# openbao-0.openbao-internal to openbao-2.openbao-internal, openbao, openbao.NAMESPACE.svc, localhost and 127.0.0.1.
+# Values for OpenBao's Helm chart, 0.29.2, in the namespace openbao. Edit the lines that end in "# change".
+# docs/kubernetes.md has the commands, and creates the secrets openbao-tls and openbao-snapshots.
 fullnameOverride: openbao
 global:
   tlsDisable: false
@@ -11,23 +7,36 @@ injector:
   enabled: false
 server:
   image:
-    tag: 2.7.2
+    tag: 2.7.2 # change: the newest patch release
   # A sealed pod must not block the others from starting.
   podManagementPolicy: Parallel
   resources: # change
     requests: { cpu: 500m, memory: 512Mi }
     limits: { memory: 2Gi }
+  statefulSet:
+    securityContext:
+      # Pod Security "restricted" rejects the chart's default.
+      container:
+        allowPrivilegeEscalation: false
+        capabilities: { drop: [ALL] }
   extraEnvironmentVars:
     BAO_CACERT: /openbao/userconfig/openbao-tls/ca.crt
   extraVolumes:
     - { type: secret, name: openbao-tls }
+  extraPorts:
+    - { name: metrics, containerPort: 9101 }
+  ingress:
+    enabled: true
+    ingressClassName: traefik # change
+    hosts: [{ host: openbao.internal }] # change
+    tls: [{ secretName: openbao-tls, hosts: [openbao.internal] }] # change
   service:
     # Clients reach unsealed nodes only. The nodes find each other through openbao-internal.
     publishNotReadyAddresses: false
+    active:
+      annotations:
+        traefik.ingress.kubernetes.io/service.serverstransport: openbao-openbao@kubernetescrd
   dataStorage:
-    size: 10Gi # change
-  auditStorage:
-    enabled: true
     size: 10Gi # change
   ha:
     enabled: true
@@ -64,10 +73,44 @@ server:
           tls_key_file    = "/openbao/userconfig/openbao-tls/tls.key"
         }
 
-        audit "file" "file" {
+        # Only metrics, without a token.
+        listener "tcp" {
+          address       = "[::]:9101"
+          tls_cert_file = "/openbao/userconfig/openbao-tls/tls.crt"
+          tls_key_file  = "/openbao/userconfig/openbao-tls/tls.key"
+          telemetry {
+            metrics_only                   = true
+            unauthenticated_metrics_access = true
+          }
+        }
+
+        telemetry {
+          disable_hostname = true
+        }
+
+        # OpenBao rejects all requests while it can't write its audit log. The kubelet rotates this one.
+        audit "file" "stdout" {
           options {
-            file_path = "/openbao/audit/audit.log"
+            file_path = "stdout"
           }
         }
 
         service_registration "kubernetes" {}
+snapshotAgent:
+  enabled: true
+  schedule: "0 * * * *"
+  s3CredentialsSecret: openbao-snapshots
+  config:
+    s3Host: s3.internal # change
+    s3Bucket: openbao-snapshots # change
+    s3Uri: s3://openbao-snapshots # change
+    s3ExpireDays: "14"
+  extraEnvironmentVars:
+    BAO_CACERT: /etc/openbao/ca.crt
+  extraVolumes:
+    - name: openbao-ca
+      secret:
+        secretName: openbao-tls
+        items: [{ key: ca.crt, path: ca.crt }]
+  extraVolumeMounts:
+    - { name: openbao-ca, mountPath: /etc/openbao, readOnly: true }

@@ -27,6 +27,7 @@ OWN_TESTS = {
     "docs/guide/secrets-api.md": "cli/secrets-api/tests/readme.rs",
     "docs/guide/spring-boot.md": "tests/lib/part_spring.py",
     **{f"docs/install/{name}.md": "tests/lib/part_install.py" for name in ("javascript", "kotlin", "python")},
+    "docs/kubernetes.md": "tests/kubernetes/page.py",
     "docs/production.md": "tests/lib/part_production.py",
     "examples/deploy/README.md": "tests/lib/part_deploy.py",
 }

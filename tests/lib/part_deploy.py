@@ -5,6 +5,7 @@ import re
 import shutil
 import sys
 import tempfile
+import textwrap
 from pathlib import Path
 
 import alerts
@@ -27,7 +28,7 @@ def deploy(part: Part) -> None:
     # DL3064 mistakes SECRETS_API_REQUIRE_AUTH for a secret.
     part.check("hadolint", [folder / "bin" / "hadolint", "--ignore=DL3064", *DEPLOY.glob("*.Dockerfile")])
     validate = [sys.executable, "-m", "kubernetes_validate", "--strict"]
-    part.check("kubernetes-validate", [*validate, DEPLOY / "kubernetes.yaml"], env=packages)
+    part.check("kubernetes-validate", [*validate, DEPLOY / "kubernetes.yaml", DEPLOY / "crudservice.yaml"], env=packages)
     part.check("compose config", [*_compose(), "--file", DEPLOY / "compose.yaml", "config", "--quiet"])
     alerts.check(part)
     with tempfile.TemporaryDirectory() as name:
@@ -35,8 +36,8 @@ def deploy(part: Part) -> None:
         _check_units(part, work)
         part.check("a certificate for all names", ["sh", "-ec", "".join(pages.shell_blocks(DEPLOY / "README.md"))], cwd=work)
         values = (DEPLOY / "openbao-values.yaml").read_text().partition("      config: |\n")[2]
-        # Drop the service registration, which needs Kubernetes.
-        _check_node(part, "openbao-values.yaml", re.sub(r"^ {8}|service_registration .*", "", values, flags=re.MULTILINE), work)
+        # The service registration needs Kubernetes.
+        _check_node(part, "openbao-values.yaml", textwrap.dedent(values.partition("        service_registration")[0]), work)
         _check_node(part, "compose.hcl", (DEPLOY / "compose.hcl").read_text(), work)
         metrics = _check_node(part, "node.hcl", (DEPLOY / "node.hcl").read_text(), work)
         (work / "metrics").write_text(metrics)
@@ -76,9 +77,9 @@ def _check_node(part: Part, name: str, config: str, work: Path) -> str:
         r"https://openbao-\d[\w.-]*:8201": f"https://localhost:{cluster}",
         r"(0\.0\.0\.0|\[::\]):8200": f"127.0.0.1:{api}",
         r"(0\.0\.0\.0|\[::\]):8201": f"127.0.0.1:{cluster}",
-        r"0\.0\.0\.0:9101": f"127.0.0.1:{metrics}",
+        r"(0\.0\.0\.0|\[::\]):9101": f"127.0.0.1:{metrics}",
         r'"/[^"]+/(tls\.crt|tls\.key|ca\.crt)"': rf'"{work}/tls/\1"',
-        r'"/[^"]+/audit\.log"': f'"{folder}/audit.log"',
+        r'(?<=file_path = )"[^"]+"': f'"{folder}/audit.log"',
         r'(\bpath += )"/[^"]+"': rf'\1"{folder}/data"',
     }.items():
         config = re.sub(old, new, config)

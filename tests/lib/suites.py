@@ -16,6 +16,7 @@ import part_django
 import part_flow
 import part_guide
 import part_install
+import part_kubernetes
 import part_lint
 import part_macos
 import part_mobile
@@ -94,7 +95,7 @@ MORE = {
     "identity": Suite(part_api.identity, "services", "OpenBao HAProxy Maven Node curl", API + "tests/identity", IDLE),
     "postgres": Suite(part_pools.postgres, "services", "OpenBao PostgreSQL", POOLS + "examples/rotate-postgres docs", IDLE),
     "cli-tools": Suite(part_cli.cli_tools, "services", "Linux OpenBao HAProxy Node openssl systemd", CLI, IDLE),
-    "deploy": Suite(part_deploy.deploy, "services", "Linux OpenBao openssl systemd", "examples/deploy tests/proxies docs", IDLE),
+    "deploy": Suite(part_deploy.deploy, "services", "Linux OpenBao openssl systemd", API + "examples/deploy tests/proxies docs", IDLE),
     "vault": Suite(part_vault.vault, "services", "Linux OpenBao conda slapd", CLI + "tests/vault tests/vectors", IDLE),
     "production": Suite(
         part_production.production, "clusters", "OpenBao HAProxy curl jq openssl",
@@ -147,6 +148,10 @@ NIGHTLY = {
     "hydra": Suite(part_api.hydra, "servers", "Go curl", API + "tests/identity"),
     "opa": Suite(part_service.opa, "servers", "OpenBao Go curl", API + "tests/pdp"),
     "proxies": Suite(part_deploy.proxies, "servers", "OpenBao HAProxy Go", CLUSTER + "tests/proxies"),
+    "kubernetes": Suite(
+        part_kubernetes.kubernetes, "kubernetes", "Linux x86-64 OpenBao conda bubblewrap curl jq openssl",
+        API + PYTHON + "docs/kubernetes.md examples/crudservice examples/deploy tests/kubernetes",
+    ),
     "vault-aws": Suite(part_vault.vault_aws, "servers", "Linux Python-3.11 conda", CLI + "tests/vault tests/logins"),
     "browser": Suite(part_vault.browser, "servers", "OpenBao Node conda chromium", CLI + "tests/browser-login tests/identity"),
     "simulation-long": Suite(part_rust.simulation_long, "simulation", "", CORE + "tests/simulation"),
