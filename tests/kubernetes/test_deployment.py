@@ -134,7 +134,8 @@ def test_api_server_outage_is_a_denial_once_the_token_expires(deployment: Deploy
         bao.read(URI)
         logged_in = time.monotonic()
         deployment.api.stop_api_server()
-        with pytest.raises(baokit.BaokitError, match=r"can't reach the API server, or the pod or its service account was deleted"):
+        causes = "can't reach the API server, or the pod or its service account was deleted"
+        with pytest.raises(baokit.BaokitError, match=causes):
             for _ in range(60):
                 time.sleep(0.5)
                 bao.read(URI)

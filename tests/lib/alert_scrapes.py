@@ -61,8 +61,10 @@ def _expired_app_role(url: str) -> dict[str, str]:
 
 
 def _with_login_failures(scrape: str, count: int) -> str:
-    lines = scrape.splitlines()
-    return "\n".join(f"{it.rpartition(' ')[0]} {count}" if "errors_total" in it and "AUTHENTICATION" in it else it for it in lines)
+    def with_count(line: str) -> str:
+        return f"{line.rpartition(' ')[0]} {count}" if "errors_total" in line and "AUTHENTICATION" in line else line
+
+    return "\n".join(map(with_count, scrape.splitlines()))
 
 
 @contextmanager

@@ -95,7 +95,9 @@ MORE = {
     "identity": Suite(part_api.identity, "services", "OpenBao HAProxy Maven Node curl", API + "tests/identity", IDLE),
     "postgres": Suite(part_pools.postgres, "services", "OpenBao PostgreSQL", POOLS + "examples/rotate-postgres docs", IDLE),
     "cli-tools": Suite(part_cli.cli_tools, "services", "Linux OpenBao HAProxy Node openssl systemd", CLI, IDLE),
-    "deploy": Suite(part_deploy.deploy, "services", "Linux OpenBao openssl systemd", API + "examples/deploy tests/proxies docs", IDLE),
+    "deploy": Suite(
+        part_deploy.deploy, "services", "Linux OpenBao openssl systemd", API + "examples/deploy tests/proxies docs", IDLE
+    ),
     "vault": Suite(part_vault.vault, "services", "Linux OpenBao conda slapd", CLI + "tests/vault tests/vectors", IDLE),
     "production": Suite(
         part_production.production, "clusters", "OpenBao HAProxy curl jq openssl",

@@ -6,7 +6,6 @@ that its connections and memory can be inspected.
 
 from __future__ import annotations
 
-import select
 import time
 from statistics import mean, median
 from typing import Any, NamedTuple
@@ -95,7 +94,7 @@ def _start(nodes: cluster.Cluster, command: Command, idle: float) -> Sample:
     counted_since = began
     with started(command._replace(words=[*command.words, *PATHS])) as process:
         # A JVM starts for seconds, in which the error of `idle` would exceed its whole load. So skip that time.
-        while not select.select([process.child.stdout], [], [], POLL)[0] and time.perf_counter() < began + 60:
+        while not process.has_output(POLL) and time.perf_counter() < began + 60:
             sample = nodes.cpu_time(), time.perf_counter()
             if nodes.connections() - connections:
                 break

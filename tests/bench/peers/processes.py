@@ -36,10 +36,13 @@ class Process:
     def __init__(self, child: subprocess.Popen[str], name: str) -> None:
         self.child, self.name = child, name
 
+    def has_output(self, within: float) -> bool:
+        assert self.child.stdout
+        return bool(select.select([self.child.stdout], [], [], within)[0])
+
     def reply(self) -> str:
         assert self.child.stdout
-        is_ready = select.select([self.child.stdout], [], [], REPLY_LIMIT)[0]
-        line: str = self.child.stdout.readline() if is_ready else ""
+        line: str = self.child.stdout.readline() if self.has_output(REPLY_LIMIT) else ""
         if not line:
             raise CannotRun(f"no reply from {self.name}")
         return line.strip()

@@ -70,13 +70,14 @@ fn metrics_have_documented_names_types_labels_and_buckets() {
         ("secrets_decisions_total", &[("effect", "deny")], 1.0),
         ("secrets_decisions_total", &[("effect", "error")], 0.0),
         ("secrets_errors_total", &[("code", "SECRET_AUTHZ_FAILED")], 1.0),
+        ("secrets_failures_total", &[("failed", "backend")], 0.0),
         ("provider_circuit_open_total", &[("provider", "openbao")], 1.0),
         ("provider_circuit_open_total", &[("provider", "ours")], 0.0),
     ] {
         assert_eq!(value(&text, name, labels), expected, "{name} {labels:?}");
     }
     for counter in expected.iter().filter_map(|name| name.strip_suffix("_total counter")) {
-        let is_plain = !["provider_circuit_open", "secrets_decisions", "secrets_errors"].contains(&counter);
+        let is_plain = !counter.starts_with("secrets_") && counter != "provider_circuit_open";
         assert!(!is_plain || value(&text, &format!("{counter}_total"), &[]) == 1.0, "{counter}");
     }
 }

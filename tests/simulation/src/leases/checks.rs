@@ -42,6 +42,11 @@ pub(super) fn is_rolled_back(cluster: &Cluster, name: &str) -> bool {
     effects().skip(issued.unwrap_or_default()).any(|effect| matches!(effect, Effect::Restored { .. }))
 }
 
+/// Returns the number of snapshots that have been restored.
+pub(super) fn restores(cluster: &Cluster) -> usize {
+    cluster.log.iter().filter(|entry| matches!(entry.effect, Effect::Restored { .. })).count()
+}
+
 /// Returns the start of a minute with too many orphans, given their times in ascending order.
 pub(crate) fn crowded_minute(orphans: &[Duration]) -> Option<Duration> {
     orphans

@@ -1,6 +1,6 @@
 //! A connection pool that follows core's rules, on a simulated PostgreSQL replica. Logins and queries take no time.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::future::ready;
 use std::sync::Arc;
@@ -33,18 +33,21 @@ pub(super) struct Pool<'a> {
     idle: Vec<Login>,
     /// The last user that served a query.
     last_user: Option<String>,
-    /// The users that have failed a query.
-    denied: BTreeSet<String>,
+    /// The users that have failed a query, each with the number of restores until then.
+    denied: BTreeSet<(String, usize)>,
     /// The users whose login was rejected during the current checkout.
     rejected: RefCell<Vec<String>>,
+    /// Whether a user that no longer existed has tried to log in since the last new connection. Core then replaces
+    /// that user's successor too, possibly in a later checkout.
+    has_lost_user: Cell<bool>,
 }
 
 impl<'a> Pool<'a> {
     pub(super) fn new(app: &'a Application, kept: Arc<Kept<Process>>, role: usize, lag: Duration) -> Self {
         let ttl = Duration::from_secs(app.scenario.roles.get(role).map_or(0, |role| role.ttl));
         let credential = PoolCredential::new(kept.clone());
-        let (idle, last_user, denied, rejected) = Default::default();
-        Self { app, kept, credential, ttl, lag, idle, last_user, denied, rejected }
+        let (idle, last_user, denied, rejected, has_lost_user) = Default::default();
+        Self { app, kept, credential, ttl, lag, idle, last_user, denied, rejected, has_lost_user }
     }
 
     /// Runs batches of queries until `until`.
@@ -94,7 +97,10 @@ impl<'a> Pool<'a> {
         }
         self.check_replacement();
         match result {
-            Ok(((), login)) => Some(login),
+            Ok(((), login)) => {
+                self.has_lost_user.set(false);
+                Some(login)
+            }
             Err(error) => {
                 world.note(Event::CredentialMissing);
                 world.trace(|| format!("no connection: {error:?}"));
@@ -127,7 +133,7 @@ impl<'a> Pool<'a> {
         let rejected = self.rejected.borrow();
         let is_new = current.reason == ChangeReason::Rejected
             && rejected.iter().any(|name| current.expose_field("username").is_ok_and(|current| current != name));
-        if is_new && rejected.iter().all(|name| self.user(name) == User::Valid) {
+        if is_new && !self.has_lost_user.get() && rejected.iter().all(|name| self.user(name) == User::Valid) {
             self.app.world.violate(Invariant::NeedlessReplacement, format!("of {rejected:?}"));
         }
     }
@@ -140,7 +146,9 @@ impl<'a> Pool<'a> {
         if !is_replicated {
             world.note(Event::LoginBeforeReplication);
         }
-        if is_replicated && self.user(name) == User::Valid {
+        if self.user(name) != User::Valid {
+            self.has_lost_user.set(true);
+        } else if is_replicated {
             return Ok(());
         }
         world.trace(|| format!("the database rejects {name}"));
@@ -158,14 +166,16 @@ impl<'a> Pool<'a> {
     }
 
     /// Runs a query, and returns or closes the connection. A user may fail one query, if an operator destroyed it.
+    /// Each restore can bring a user back and destroy it again.
     fn query(&mut self, login: Login) {
         let (world, name) = (&self.app.world, login.username().to_owned());
         let user = self.user(&name);
+        let restores = checks::restores(&world.cluster.borrow());
         world.trace(|| format!("a query as {name}: {user:?}"));
         if user == User::Valid {
             world.note(Event::QuerySucceeded);
             self.last_user = Some(name);
-        } else if user == User::Destroyed && self.denied.insert(name.clone()) {
+        } else if user == User::Destroyed && self.denied.insert((name.clone(), restores)) {
             world.note(Event::QueryDenied);
         } else {
             world.violate(Invariant::DeadConnection, format!("{name} is {user:?} at {:?}", world.now()));

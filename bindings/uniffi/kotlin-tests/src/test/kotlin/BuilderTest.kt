@@ -211,7 +211,7 @@ class BuilderTest {
             assertFalse(CANARY in "${client.settings}")
         }
         // An AppRole login follows a request for the cluster's index.
-        val (login, request) = server.requests.takeLast(2)
+        val (login, request) = server.requests.dropWhile { !it.target.startsWith("/v1/auth/") }
         assertEquals("granted", request.headers.getFirst("X-Vault-Token"))
         return login
     }
