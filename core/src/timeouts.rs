@@ -45,6 +45,9 @@ const EXTENSION_INTERVAL: Duration = Duration::from_secs(60);
 /// The time in which a remembered latency halves, once responses are faster again.
 const HALF_LIFE: Duration = Duration::from_secs(60);
 
+/// The largest request that takes the server about as long as a read. It holds fewer than 100 items of a batch.
+const SMALL_BODY_BYTES: usize = 2048;
+
 /// The time limits of one attempt.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Limits {
@@ -264,6 +267,16 @@ impl Timeouts {
         // The request may need a new connection, although recent ones didn't.
         let connecting = self.new_connection.saturating_add(self.new_connection / 2);
         with_headroom(peak).max(connecting.min(peak.saturating_mul(4)))
+    }
+
+    /// Returns the time that a healthy leader may need for `spec`, which falls back to a standby after that.
+    pub fn before_fallback(&self, spec: &RequestSpec) -> Duration {
+        // Reads say nothing about the time that transit needs for a large value, or for many signatures.
+        match spec.body.as_ref().map(|body| body.as_ref().len()) {
+            None => self.allowance(RequestKind::Read),
+            Some(..=SMALL_BODY_BYTES) => self.allowance(RequestKind::Other),
+            Some(_) => self.allowance(RequestKind::Other).max(ATTEMPT_TIMEOUT),
+        }
     }
 
     /// Like [`Self::allowance`], for a read that has to open a connection.

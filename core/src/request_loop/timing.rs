@@ -7,7 +7,7 @@ use super::verdict;
 use crate::call::Needs;
 use crate::http::{Failure, FailureKind};
 use crate::session::Session;
-use crate::timeouts::{ATTEMPT_TIMEOUT, Expired, FirstLimit, Limits, RequestKind};
+use crate::timeouts::{ATTEMPT_TIMEOUT, Expired, FirstLimit, Limits};
 
 const SLOW_CONNECTION_ADVICE: &str =
     "check the address, DNS, and any firewall or proxy; on a slow link, raise the timeout (timeout, OPENBAO_TIMEOUT)";
@@ -16,7 +16,7 @@ impl RetriedRequest {
     /// Returns the limits of the attempt that has begun.
     pub(super) fn next_limits(&mut self, session: &Session, now: Duration) -> Limits {
         let timeouts = &session.timeouts;
-        let needed = timeouts.allowance(RequestKind::Read).max(timeouts.time_to_connect(&self.growth));
+        let needed = timeouts.before_fallback(&self.spec).max(timeouts.time_to_connect(&self.growth));
         let until_fallback = self.routing.limit(session, now, self.deadline, needed);
         let has_other_nodes = session.nodes.len() > 1 && self.reflects_health();
         let first = match (self.attempt_limit, until_fallback) {

@@ -444,6 +444,22 @@ fn rewrap_uses_the_newest_key_version() {
 }
 
 #[test]
+fn slow_transit_call_is_not_taken_for_a_silent_leader() {
+    for (server, nodes) in [(Server::V2_7, 1), (Server::V2_7, 3), (Server::V2_6, 3)] {
+        let cluster = Cluster::new(server);
+        cluster.delay(|seen| Duration::from_secs(if seen.target.contains("encrypt") { 3 } else { 0 }));
+        let client = cluster.client(nodes, Consistency::Leader);
+        cluster.world.run(client.read("openbao+kv2://secret/missing")).unwrap_err();
+        let transit = client.transit("openbao+transit://transit/key").unwrap();
+        // The first is large, and the second follows a slow one.
+        for size in [100_000, 1] {
+            assert_eq!(cluster.world.run(transit.encrypt(&vec![0; size])).unwrap(), "vault:v2:x", "{server:?} {nodes}");
+        }
+        assert_eq!(codes(&cluster), [""; 0]);
+    }
+}
+
+#[test]
 fn encrypt_uses_the_leaders_key_and_falls_back_like_a_read() {
     for (server, nodes) in [(Server::V2_7, 1), (Server::V2_7, 3), (Server::V2_6, 3)] {
         let cluster = Cluster::new(server);
