@@ -213,20 +213,17 @@ impl Cluster {
         let leader = self.wait_for_leader().await?;
         let mut standbys = self.status().await?.nodes;
         standbys.retain(|node| node.id != leader);
-        let (serving, others): (Vec<_>, Vec<_>) = standbys.iter().partition(|node| node.sealed == Some(false));
-        let done = |id| progress(&Step { name: "restart", text: format!("restarted {id}"), outcome: Outcome::Changed });
-        // These come first, so that the quorum holds without each of the serving ones.
-        for node in others {
+        // The quorum may need these while another node restarts. They restart too: they begin with their old data.
+        for node in standbys.iter().filter(|node| node.sealed != Some(false)) {
             self.service(node.id)?.ensure_down().await?;
             self.start(node.id).await?;
-            done(node.id);
         }
-        for node in serving {
+        for node in &standbys {
             voters::ensure(self, || ()).await?;
             balancer::ensure(self).await?;
             self.retire(node.id).await?;
             self.start(node.id).await?;
-            done(node.id);
+            progress(&Step { name: "restart", text: format!("restarted {}", node.id), outcome: Outcome::Changed });
         }
         Ok(())
     }

@@ -4,8 +4,8 @@ mod leader_loss;
 mod new;
 mod replace;
 
-use std::fmt;
 use std::path::{Path, PathBuf};
+use std::{fmt, iter};
 
 use baokit::{Client, Origin};
 use zeroize::Zeroizing;
@@ -154,6 +154,11 @@ impl Restore {
         };
         let saved = crate::snapshot::before(&client, &backup, "restore").await?;
         report(progress, "save", format!("backed up the current data to {}", saved.path.display()));
+        // The given keys may be the cluster's own. No node seals then, and one that does must not be unsealed.
+        let key_source = match key_source {
+            KeySource::With(old) if saved.opens_with(&old.keys) => KeySource::Own,
+            other => other,
+        };
         let kept = saved.path.with_extension("keys.json");
         let own_keys = match (&cluster, &key_source) {
             (Some(cluster), KeySource::With(_)) => files::read(&cluster.folder().keys())?.map(Zeroizing::new),
@@ -194,11 +199,11 @@ impl Restore {
         };
         if let Some(cluster) = cluster {
             if !has_fresh_caches {
-                cluster.restart_standbys(progress).await?;
+                cluster.restart_standbys(progress).await.map_err(|error| stale_standbys(&error))?;
             }
             drop(lock);
             up(cluster.path(), progress).await?;
-        } else if !has_fresh_caches && sent.receiver.has_standbys {
+        } else if !has_fresh_caches && sent.receiver.standbys != Some(0) {
             progress(&Step { name: "restart", text: restart_steps(&client, &sent).await, outcome: Outcome::Waiting });
             let text = "the leader serves the restored data; each standby does once you have restarted it";
             report(progress, "restore", text.to_owned());
@@ -214,9 +219,8 @@ async fn restart_steps(client: &Client, sent: &Sent) -> String {
     let current = leader(client).await.map_or_else(|_| sent.receiver.url.clone(), |(url, _)| url);
     let mut standbys: Vec<&str> = client.settings().nodes().iter().map(Origin::as_str).collect();
     standbys.retain(|url| *url != current);
-    if standbys.is_empty() {
-        standbys.push("STANDBY_URL");
-    }
+    let unlisted = sent.receiver.standbys.unwrap_or(1).saturating_sub(standbys.len());
+    standbys.extend(iter::repeat_n("STANDBY_URL", unlisted));
     let steps = "\n  systemctl restart openbao    # on the host of URL, or delete its pod\
                  \n  bao operator unseal -address=URL";
     let steps: String = standbys.iter().map(|url| steps.replace("URL", url)).collect();
@@ -233,6 +237,13 @@ async fn up(folder: &Path, progress: &(dyn Fn(&Step<'_>) + Send + Sync)) -> Resu
 
 fn report(progress: &(dyn Fn(&Step<'_>) + Send + Sync), name: &str, text: String) {
     progress(&Step { name, text, outcome: Outcome::Changed });
+}
+
+fn stale_standbys(cause: &Error) -> Error {
+    Error::new(
+        format!("the data is restored, but standbys may still use their previous keys and policies: {}", cause.what()),
+        "restart all nodes with `down` and then `up`; `up` alone restarts none",
+    )
 }
 
 fn foreign(snapshot: &Snapshot) -> Error {

@@ -20,8 +20,8 @@ pub(super) struct Receiver {
     cluster_address: String,
     /// Its member ID, or a placeholder if the token may not list the members.
     id: String,
-    /// Whether the cluster has, or may have, other members.
-    pub has_standbys: bool,
+    /// The number of other members, if the token may list them.
+    pub standbys: Option<usize>,
 }
 
 impl Receiver {
@@ -32,7 +32,7 @@ impl Receiver {
             url: url.to_owned(),
             cluster_address: status.leader_cluster_address,
             id: id.unwrap_or_else(|| "ID".to_owned()),
-            has_standbys: members.is_none_or(|members| members.len() > 1),
+            standbys: members.map(|members| members.len().saturating_sub(1)),
         }
     }
 
@@ -82,7 +82,7 @@ impl Sent {
     }
 
     /// Returns `None` unless another node than the receiver is the leader.
-    async fn successor_has_snapshot(&self, client: &Client) -> Option<bool> {
+    pub(super) async fn successor_has_snapshot(&self, client: &Client) -> Option<bool> {
         let (url, status) = leader(&client.timeout(REQUEST_TIMEOUT)).await.ok()?;
         if status.leader_cluster_address == self.receiver.cluster_address {
             return None;

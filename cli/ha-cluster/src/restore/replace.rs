@@ -77,9 +77,13 @@ pub(super) async fn send(client: &Client, snapshot: &Snapshot, force: bool) -> R
 pub(super) async fn sealed(client: &Client, sent: &Sent) -> Result<bool> {
     let poller = Poller::new(APPLY_TIMEOUT);
     loop {
-        match seals(client).await.values().filter(|status| status.sealed).count() {
+        let seals = seals(client).await;
+        let is_receiver_sealed = seals.get(&sent.receiver.url).is_some_and(|status| status.sealed);
+        match seals.values().filter(|status| status.sealed).count() {
             sealed if sealed >= sent.nodes => return Ok(true),
             0 if is_replaced(client, &sent.marker).await => return Ok(false),
+            // It has only lost its leadership: a node that lacked the snapshot's keys couldn't serve it.
+            1 if is_receiver_sealed && sent.successor_has_snapshot(client).await == Some(true) => return Ok(false),
             _ if !poller.wait().await => return Err(timeout_error(&poller)),
             _ => sent.require_not_lost(client).await?,
         }
@@ -109,6 +113,11 @@ pub(super) async fn served(
                 .map(|node| format!("\n  {}", command.replace("URL", node.as_str())))
                 .collect()
         };
+        if sent.receiver.standbys.is_none_or(|standbys| standbys >= sent.nodes) {
+            let text = "check that the nodes outside --url are sealed too. If they aren't, the leader has only lost its \
+                        leadership, and may hold other data than they do: replace it";
+            wait("sealed", text.to_owned());
+        }
         let restart = list("systemctl restart openbao    # on the host of URL");
         match unseal {
             Unseal::With(keys) if seals(client).await.values().all(|status| threshold_matches(status, keys)) => {

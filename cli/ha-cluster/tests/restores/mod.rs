@@ -66,7 +66,12 @@ async fn restore_succeeds_only_if_every_node_serves_the_snapshot() {
 
     post(&operator, "transit/keys/key/rotate", json!({})).await;
     crate::until("every node has cached the new key", async || key_versions(&cluster).await == [2, 2, 2]).await;
+    // One standby misses the restore, and starts with the rotated key.
+    let leader = cluster.leader().await.unwrap();
+    let (absent, _) = cluster.nodes().find(|(id, _)| *id != leader).unwrap();
+    dir.run(["stop", &absent.to_string()]).ok();
     let output = dir.run(["restore", &snapshot]).ok().err;
+    assert_eq!(output.matches("restarted node").count(), 2, "{output}");
     assert_eq!(key_versions(&cluster).await, [1, 1, 1], "{output}");
 
     // On a busy machine, the pause can come so late that the standbys get the snapshot.
