@@ -20,6 +20,7 @@ BEFORE = {
     "Replace a pod": """
         until openssl s_client -connect 127.0.0.1:8200 < /dev/null 2> /dev/null | openssl x509 | cmp - tls.crt; do sleep 1; done
     """,
+    "Upgrade": "sed -i 's/tag: 2.6.2/tag: 2.7.2/' openbao-values.yaml",
 }
 
 
