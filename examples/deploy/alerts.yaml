@@ -74,7 +74,11 @@ groups:
           summary: "{{ $labels.instance }} can't reach OpenBao, and serves expired secrets from its cache"
       - alert: BaokitLoginFails
         # This needs no traffic with OPENBAO_KEEP_TOKEN_ALIVE. A Secrets API that isn't ready gets none.
-        expr: sum by (job, instance) (rate(baokit_operation_errors_total{error_type="AUTHENTICATION_FAILED"}[5m])) > 0
+        expr: |
+          sum by (job, instance) (
+            rate(baokit_operation_errors_total{error_type="AUTHENTICATION_FAILED"}[5m])
+            or rate(baokit_operation_errors_total{baokit_operation="keep_token_alive"}[5m])
+          ) > 0
         for: 10m
         labels: { severity: critical }
         annotations:

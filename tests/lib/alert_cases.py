@@ -122,13 +122,18 @@ HEALTHY = {
 }
 
 
+def samples(scrape: str) -> dict[str, str]:
+    """Returns the value of each series."""
+    return dict(line.rsplit(" ", 1) for line in scrape.splitlines() if not line.startswith("#"))
+
+
 def scraped(name: str, scrapes: list[str], *fires: str) -> Case:
     """Returns a case with the real metrics of a Secrets API, beside a healthy cluster. Each scrape stands for a minute."""
-    samples = [dict(line.rsplit(" ", 1) for line in text.splitlines() if not line.startswith("#")) for text in scrapes]
+    minutes = [samples(text) for text in scrapes]
     series = {name: values for name, values in HEALTHY.items() if 'job="openbao"' in name}
-    for sample in samples[-1]:
+    for sample in minutes[-1]:
         metric, _, labels = sample.rstrip("}").partition("{")
-        series[_api(metric, f",{labels}" if labels else "")] = " ".join(it.get(sample, "_") for it in samples)
+        series[_api(metric, f",{labels}" if labels else "")] = " ".join(it.get(sample, "_") for it in minutes)
     return Case(name, series, fires, len(scrapes) - 1)
 
 

@@ -1,6 +1,7 @@
 """Runs the Secrets API on a real OpenBao, breaks it, and turns its metrics into cases for the alert rules."""
 
 import json
+import re
 import socket
 import time
 from collections.abc import Callable, Iterator
@@ -10,10 +11,11 @@ from urllib.parse import quote
 from urllib.request import ProxyHandler, build_opener
 
 import built
-from alert_cases import Case, scraped
+from alert_cases import Case, samples, scraped
 from servers import listening, real_server, request
 
 MINUTES = 15
+BACKGROUND_FAILURES = re.compile(r'^baokit_operation_errors_total{.*"keep_token_alive".*} (\d+)$', re.MULTILINE)
 READ = f"/api/secrets/value?uri={quote('openbao+kv2://secret/app', safe='')}"
 MISTAKES = [f"{READ}-missing", READ.replace("secret%2Fapp", "secret%2F..%2Fapp"), f"/api/secrets?{READ.partition('?')[2]}"]
 
@@ -26,15 +28,14 @@ def cases() -> list[Case]:
             healthy = _scrapes(api, lambda: [_get(api + path) for path in (READ, *MISTAKES)])
         with _service(expired) as api:
             rejected = _scrapes(api, lambda: _get(api + READ))
-        with _service(expired | {"OPENBAO_KEEP_TOKEN_ALIVE": "true"}) as api:
-            # The background task tries again within 30 s, so each minute has at least one more failure.
-            request(f"{api}/metrics", has="AUTHENTICATION_FAILED")
-            first = _get(f"{api}/metrics")
-            idle = [_with_login_failures(first, count) for count in range(1, MINUTES + 2)]
+        idle = _without_traffic(expired)
+        # The server speaks plain HTTP.
+        no_tls = _without_traffic(expired | {"OPENBAO_URL": url.replace("http:", "https:"), "OPENBAO_TIMEOUT": "1"})
     return [
         scraped("callers make mistakes", healthy),
         scraped("the secret ID has expired", rejected, "SecretsApiErrors", "BaokitLoginFails"),
         scraped("the secret ID has expired, and no request arrives", idle, "BaokitLoginFails"),
+        scraped("TLS fails, and no request arrives", no_tls, "BaokitLoginFails"),
         scraped("the service is overloaded", _overload(), "SecretsApiErrors"),
     ]
 
@@ -60,11 +61,23 @@ def _expired_app_role(url: str) -> dict[str, str]:
     return {"OPENBAO_ROLE_ID": json.loads(request(f"{role}/role-id"))["data"]["role_id"], "OPENBAO_SECRET_ID": secret_id}
 
 
-def _with_login_failures(scrape: str, count: int) -> str:
-    def with_count(line: str) -> str:
-        return f"{line.rpartition(' ')[0]} {count}" if "errors_total" in line and "AUTHENTICATION" in line else line
+def _without_traffic(env: dict[str, str]) -> list[str]:
+    """Scrapes a service after two failures of its background login, and lets each minute repeat their difference."""
+    scrapes: dict[str, str] = {}
+    with _service(env | {"OPENBAO_KEEP_TOKEN_ALIVE": "true"}) as api:
+        deadline = time.monotonic() + 120
+        while len(scrapes) < 2 and time.monotonic() < deadline:
+            scrape = _get(f"{api}/metrics")
+            if count := BACKGROUND_FAILURES.search(scrape):
+                scrapes.setdefault(count[1], scrape)
+            time.sleep(0.1)
+    first, second = map(samples, scrapes.values())
 
-    return "\n".join(map(with_count, scrape.splitlines()))
+    def after(minutes: int, series: str) -> float:
+        start = float(first[series])
+        return start + minutes * (float(second[series]) - start)
+
+    return ["\n".join(f"{series} {after(minutes, series):f}" for series in first) for minutes in range(MINUTES + 1)]
 
 
 @contextmanager

@@ -455,7 +455,12 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     pub async fn carry_out(&self, permit: Permit, operation: Operation) -> Result<Outcome> {
         let (name, kind, named) = (operation.name(), operation.event(), operation.versions());
         let began = self.host.now();
-        let event = OpenEvent::new(|completion| self.record_completion(&permit, kind, completion));
+        let event = OpenEvent::new(|completion| {
+            // Cancelled operations count too. Otherwise a provider that hangs is invisible if callers give up first.
+            let spent = self.host.now().monotonic.saturating_sub(began.monotonic);
+            self.audit.metrics().provider_latency(permit.access.resource.provider(), name, spent);
+            self.record_completion(&permit, kind, completion);
+        });
         let Access { purpose, resource, .. } = &permit.access;
         let covers_it = *purpose == operation.purpose() && resource.widened_for(&operation).is_none();
         let stale_reads = self.stale_reads(&permit.access);
@@ -471,8 +476,6 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         {
             self.mark_up(client);
         }
-        let spent = self.host.now().monotonic.saturating_sub(began.monotonic);
-        self.audit.metrics().provider_latency(permit.access.resource.provider(), name, spent);
         event.end(Completion::of(&result, named));
         result
     }

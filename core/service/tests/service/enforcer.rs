@@ -202,6 +202,8 @@ fn only_a_cancelled_change_is_audited_as_indeterminate() {
             assert_eq!(summary, (&json!("SECRET_ERROR"), &json!("permit"), &json!(code)));
         }
     }
+    let timed = service.metric(r#"provider_request_latency_seconds_count{provider="openbao",op="read"}"#);
+    assert_eq!(timed, 1.0, "a cancelled read has a latency");
 }
 
 #[test]
