@@ -228,6 +228,14 @@ impl Cluster {
         Ok(())
     }
 
+    /// Removes a node from the cluster and moves its data aside, so that `up` lets it join again. The caller must hold
+    /// the folder's lock.
+    pub(crate) async fn set_aside(&self, id: NodeId) -> Result<()> {
+        self.service(id)?.ensure_down().await?;
+        self.leave(id).await?;
+        self.folder().retire_data(id).map(drop)
+    }
+
     async fn stopping(&self, id: NodeId) -> Action {
         Action::Stop(id, self.leader().await.is_ok_and(|leader| leader == id))
     }

@@ -137,9 +137,10 @@ pub(crate) fn host_in(address: &str) -> &str {
     address.rsplit_once(':').map_or(address, |(host, _)| host)
 }
 
-/// Guesses the API address of a node that is down from its cluster address.
+/// Guesses the API address of a node that is down from its cluster address, whose port usually follows the API's.
 pub(crate) fn default_url(address: &str) -> String {
-    format!("https://{}:8200", host_in(address))
+    let port = address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok()?.checked_sub(1));
+    format!("https://{}:{}", host_in(address), port.unwrap_or(8200))
 }
 
 /// Queries all of the client's nodes concurrently. Returns the successful responses by node address.

@@ -171,7 +171,7 @@ impl Restore {
         let sent = send(&client, &snapshot, !matches!(key_source, KeySource::Own)).await?;
         let waiting = "the leader has received the snapshot; applying it takes about 10 s".to_owned();
         progress(&Step { name: "restore", text: waiting, outcome: Outcome::Waiting });
-        let has_fresh_caches = match (&cluster, &key_source) {
+        let applied = match (&cluster, &key_source) {
             (Some(cluster), KeySource::With(old)) => {
                 // From here on, the nodes need the snapshot's keys.
                 files::replace(&cluster.folder().keys(), old.text.as_bytes())?;
@@ -187,15 +187,20 @@ impl Restore {
                     files::replace(&cluster.folder().keys(), text.as_bytes())?;
                     report(progress, "keys", "keys.json has the previous keys again".to_owned());
                 }
-                result?;
-                for (id, _) in cluster.nodes() {
-                    cluster.service(id)?.ensure_down().await?;
+                if result.is_ok() {
+                    for (id, _) in cluster.nodes() {
+                        cluster.service(id)?.ensure_down().await?;
+                    }
                 }
-                true
+                result.map(|_| true)
             }
-            (_, KeySource::Own) => served(&client, &sent, Unseal::Same, progress).await?,
-            (_, KeySource::With(old)) => served(&client, &sent, Unseal::With(&old.keys), progress).await?,
-            (_, KeySource::Forced) => served(&client, &sent, Unseal::Manual, progress).await?,
+            (_, KeySource::Own) => served(&client, &sent, Unseal::Same, progress).await,
+            (_, KeySource::With(old)) => served(&client, &sent, Unseal::With(&old.keys), progress).await,
+            (_, KeySource::Forced) => served(&client, &sent, Unseal::Manual, progress).await,
+        };
+        let has_fresh_caches = match (applied, &cluster) {
+            (Err(error), Some(cluster)) => return Err(sent.contain(&client, cluster, error).await),
+            (applied, _) => applied?,
         };
         if let Some(cluster) = cluster {
             if !has_fresh_caches {
@@ -268,7 +273,9 @@ impl fmt::Display for Restore {
                 writeln!(f, "  2. replace the data on all nodes; writes made after the snapshot are lost")?;
                 match key_source {
                     KeySource::Own => writeln!(f, "  3. after about 10 s, restart the standbys one at a time"),
-                    KeySource::With(_) => writeln!(f, "  3. restart all nodes, and unseal them with the old keys"),
+                    KeySource::With(_) => {
+                        writeln!(f, "  3. restart all nodes, and unseal them with the old keys if those differ")
+                    }
                     KeySource::Forced => writeln!(f, "  3. wait for all nodes to be restarted and unsealed manually"),
                 }?;
             }

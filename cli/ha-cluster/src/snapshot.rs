@@ -360,7 +360,10 @@ pub(crate) async fn unless_stalled<T>(transfer: impl Future<Output = T>, moved: 
             Err(_) if moved.load(Ordering::Relaxed) != before => {}
             Err(_) => {
                 let what = format!("the snapshot transfer stalled for {} s", STALL_TIMEOUT.as_secs());
-                return Err(Error::new(what, "check whether the leader is overloaded, then try again"));
+                return Err(Error::new(
+                    what,
+                    "run `doctor`: the leader may be overloaded, or unable to write its audit log",
+                ));
             }
         }
     }

@@ -81,7 +81,8 @@ fn node(node: &Node) -> Vec<Finding> {
             found.push(NOT_INITIALIZED.found(format!("{url} is not initialised"), fix));
         }
         Some(health) if health.sealed => {
-            let fix = format!("bao operator unseal -address={url}   # once for each required key share");
+            let note = "once for each key share; if it sealed itself in a failed restore, replace it instead";
+            let fix = format!("bao operator unseal -address={url}   # {note}");
             found.push(NODE_SEALED.found(format!("{url} is sealed"), fix));
         }
         Some(_) => {}

@@ -7,6 +7,7 @@ use baokit::Client;
 use baokit::sys::Leader;
 
 use super::replace::{REQUEST_TIMEOUT, Sent, has_snapshot};
+use crate::cluster::Cluster;
 use crate::nodes::ELECTION_TIMEOUT;
 use crate::snapshot::leader;
 use crate::up::{Outcome, Step};
@@ -39,7 +40,7 @@ impl Receiver {
     fn replace_advice(&self) -> String {
         format!(
             "don't unseal that node or run `up`: it may have the snapshot, and would then serve other data than the \
-             rest. Replace it with `replace {}`, and restore again",
+             rest. Replace it with `replace {}` and the same --url or --dir, and restore again",
             self.id
         )
     }
@@ -49,6 +50,19 @@ impl Sent {
     /// Fails if another node has become the leader without the snapshot.
     pub(super) async fn require_not_lost(&self, client: &Client) -> Result<()> {
         if self.successor_has_snapshot(client).await == Some(false) { Err(self.lost()) } else { Ok(()) }
+    }
+
+    /// Returns the error of a local restore. If the receiver alone may have the snapshot, first sets that node aside,
+    /// because `up` would unseal it.
+    pub(super) async fn contain(&self, client: &Client, cluster: &Cluster, error: Error) -> Error {
+        let (Err(lost), Ok(id)) = (self.require_not_lost(client).await, self.receiver.id.parse()) else { return error };
+        if cluster.set_aside(id).await.is_err() {
+            return lost;
+        }
+        Error::new(
+            lost.what(),
+            format!("{id} has left the cluster: run `up`, which lets it join again, and then restore"),
+        )
     }
 
     /// Reports that the receiver has sealed itself, and succeeds once a new leader turns out to have the snapshot.

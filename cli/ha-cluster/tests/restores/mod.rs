@@ -69,7 +69,7 @@ async fn restore_succeeds_only_if_every_node_serves_the_snapshot() {
     // One standby misses the restore, and starts with the rotated key.
     let leader = cluster.leader().await.unwrap();
     let (absent, _) = cluster.nodes().find(|(id, _)| *id != leader).unwrap();
-    dir.run(["stop", &absent.to_string()]).ok();
+    dir.run(["kill", &absent.to_string()]).ok();
     let output = dir.run(["restore", &snapshot]).ok().err;
     assert_eq!(output.matches("restarted node").count(), 2, "{output}");
     assert_eq!(key_versions(&cluster).await, [1, 1, 1], "{output}");
@@ -86,8 +86,10 @@ async fn restore_succeeds_only_if_every_node_serves_the_snapshot() {
             break (leader, ran);
         }
     };
-    let replace = format!("`replace {leader}`");
-    failed.fails_with(&["the other nodes don't have the snapshot", "don't unseal", &replace]);
-    dir.run(["replace", &leader.to_string()]).ok();
+    failed.fails_with(&["the other nodes don't have the snapshot", &format!("{leader} has left the cluster")]);
+    dir.run(["up"]).ok();
+    let builder = Client::builder().url(cluster.url(leader).unwrap()).ca_pem(cluster.ca_pem().unwrap());
+    let rejoined = builder.token(cluster.root_token().unwrap().expose_str().unwrap()).build().unwrap();
+    crate::until("the node has the others' data", async || rejoined.sys().policy("later").await.is_ok()).await;
     std::fs::remove_dir_all(cluster.snapshots()).unwrap();
 }
