@@ -318,6 +318,8 @@ pub(crate) enum Reason {
     NotWrapped,
     /// The request that unwraps a wrapped read was refused.
     UnwrapBlocked,
+    /// A reference names a key whose value is null.
+    NullValue,
     /// A URL has an IPv6 address without brackets.
     BareIpv6,
     /// No node serves requests, although the code may not say so: a load balancer reports that as a server error.
@@ -338,6 +340,7 @@ impl Reason {
             }
             Self::NotWrapped => "the response isn't wrapped: check whether a proxy drops X-Vault-Wrap-TTL",
             Self::UnwrapBlocked => "sys/wrapping/unwrap was refused: check whether a proxy blocks it",
+            Self::NullValue => "the key's value is null",
             Self::BareIpv6 => "an IPv6 address must be in brackets, as in https://[2001:db8::1]:8200",
             Self::Outage(message) | Self::NotSent(message) | Self::Message(message) => message,
         }
@@ -501,6 +504,12 @@ impl Error {
     #[must_use]
     pub fn retry_after(&self) -> Option<Duration> {
         self.0.retry_after
+    }
+
+    /// Returns `true` if this [`Code::FragmentNotFound`] is about a reference whose key exists, and holds null.
+    #[must_use]
+    pub fn is_null_value(&self) -> bool {
+        self.has_reason(&Reason::NullValue)
     }
 
     /// Returns `true` if the same call may succeed later; see [`Code::is_retryable`]. That includes a TLS failure at an

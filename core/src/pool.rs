@@ -1,4 +1,4 @@
-//! Decides which user a PostgreSQL connection pool logs in with, and which of its connections may be used.
+//! Decides which user a connection pool logs in with, and which of its connections may be used.
 //!
 //! baokit has adapters for sqlx and deadpool-postgres (the crate `baokit-postgres`), SQLAlchemy, Django, node-postgres
 //! and HikariCP. To adapt another pool, call [`PoolCredential`] from its hooks:
@@ -9,7 +9,9 @@
 //! | before a checkout | [`probe`](PoolCredential::probe), then [`check_out`](PoolCredential::check_out) |
 //! | a query fails | [`Login::query_failed`]. Without such a hook, run [`CHECK_QUERY`] at every checkout |
 //! | a connection is returned | [`check_in`](PoolCredential::check_in) |
-//! | every [`MAINTENANCE_INTERVAL`] | close the idle connections before [`oldest_generation`](PoolCredential::oldest_generation) |
+//! | every [`MAINTENANCE_INTERVAL`] | close the idle connections before [`oldest_generation`](PoolCredential::oldest_generation), and run any [`ownership_check`](PoolCredential::ownership_check) |
+//!
+//! The queries are PostgreSQL's. On MySQL and MariaDB, use the driver's ping as the check, and skip the ownership check.
 //!
 //! ```text
 //! one user serves ──it is replaced──► the old user serves, and checkouts probe the new one
@@ -20,6 +22,7 @@
 //! ```
 
 mod login;
+mod ownership;
 mod users;
 
 use std::fmt;
@@ -28,10 +31,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::error::{Code, Error, Result};
-use crate::host::Host;
+use crate::host::{Host, Notice};
 use crate::operation::Kept;
 use crate::rules::{Rule, Rules};
 pub use login::{Login, is_rejected_login};
+pub use ownership::OWNERSHIP_QUERY;
+use ownership::Schedule;
 use users::{Recovery, Users};
 
 /// Returns the session's user in its first column. It fails if that user was dropped or disabled.
@@ -42,6 +47,7 @@ pub const CHECK_QUERY: &str =
 pub const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The longest that a checkout should wait for a [probe](PoolCredential::probe), since it has a working connection.
+/// No other probe starts in that time, unless this one has ended.
 pub const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The most logins for one connection.
@@ -59,6 +65,7 @@ pub struct PoolCredential<H> {
     kept: Arc<Kept<H>>,
     rules: Rules,
     users: Mutex<Users>,
+    ownership: Mutex<Schedule>,
     /// Increases with each failed check, which makes every connection due for one.
     epoch: AtomicUsize,
 }
@@ -116,7 +123,8 @@ impl<H: Host + Clone> PoolCredential<H> {
     /// Takes the handle of a database role, or of a secret with the keys `username` and `password`.
     pub fn new(kept: Arc<Kept<H>>) -> Self {
         let rules = kept.rules();
-        let pool = Self { kept, rules, users: Mutex::new(Users::new(rules)), epoch: AtomicUsize::new(1) };
+        let users = Mutex::new(Users::new(rules));
+        let pool = Self { kept, rules, users, ownership: Mutex::default(), epoch: AtomicUsize::new(1) };
         // Remember the value now, in case it expires before the first connection. The first call reports an error.
         drop(pool.users());
         pool
@@ -165,14 +173,21 @@ impl<H: Host + Clone> PoolCredential<H> {
         users.serving(now).map(|value| Login::new(value, self.epoch())).transpose()
     }
 
-    /// Returns the new user if the previous one still serves, at most once a second. Try to log in with it, and call
-    /// [`PoolCredential::accept`] if that succeeds. Ignore a failure.
+    /// Returns the new user if the previous one still serves: to one caller at a time, and at most once a second. Try
+    /// to log in with it within [`PROBE_TIMEOUT`], and call [`PoolCredential::accept`] or
+    /// [`PoolCredential::probe_failed`].
     ///
     /// # Errors
     /// Those of [`Kept::current`].
     pub fn probe(&self) -> Result<Option<Login>> {
         let (mut users, now) = self.users()?;
         Ok(users.probe(now).and_then(|value| Login::new(value, self.epoch()).ok()))
+    }
+
+    /// Records that a [probe](PoolCredential::probe) has failed or timed out. The previous user keeps serving.
+    pub fn probe_failed(&self) {
+        let now = self.kept.host().now().monotonic;
+        self.lock().end_probe(now);
     }
 
     /// Records a successful login, which retires all earlier users.
@@ -240,6 +255,37 @@ impl<H: Host + Clone> PoolCredential<H> {
     /// Those of [`Kept::current`].
     pub fn oldest_generation(&self) -> Result<u64> {
         self.users().map(|(users, now)| users.oldest(now))
+    }
+
+    /// Returns the serving user if it is leased, and it is time to find out whether it owns any objects.
+    ///
+    /// Log in with it outside the pool, in the background, and pass the result of [`OWNERSHIP_QUERY`] to
+    /// [`PoolCredential::record_ownership`]. Ignore a failure.
+    pub fn ownership_check(&self) -> Option<Login> {
+        if !self.kept.is_leased() {
+            return None;
+        }
+        let (users, now) = self.users().ok()?;
+        let value = users.accepted(now)?;
+        let is_due = self.schedule().take(value.generation, now);
+        Login::new(value, self.epoch()).ok().filter(|_| is_due)
+    }
+
+    /// Records the result of an [ownership check](PoolCredential::ownership_check), and
+    /// [warns](Notice::UserOwnsObjects) once if the user owns any objects.
+    pub fn record_ownership(&self, login: &Login, session_user: &str, objects: u64) {
+        // A proxy may connect all users as a permanent one, which may own the tables.
+        if objects == 0 || session_user != login.username() {
+            return;
+        }
+        let is_first = self.schedule().take_warning();
+        if is_first {
+            self.kept.host().notice(&Notice::UserOwnsObjects { user: session_user, objects });
+        }
+    }
+
+    fn schedule(&self) -> MutexGuard<'_, Schedule> {
+        self.ownership.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the users, updated from the handle, and the time.

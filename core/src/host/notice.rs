@@ -9,8 +9,8 @@ use crate::error::Code;
 
 macro_rules! notices {
     ($( $(#[doc = $doc:literal])+ $name:ident = $code:literal $({ $($fields:tt)+ })?, )+) => {
-        /// An event that operators should know about, but not an error. It names paths and nodes, never a value or a
-        /// token.
+        /// An event that operators should know about, but not an error. It names paths, nodes and database users,
+        /// never a password, another value or a token.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         #[non_exhaustive]
         pub enum Notice<'a> {
@@ -149,6 +149,17 @@ notices! {
         /// The code of the error that prevented the refresh.
         code: Code,
     },
+    /// A pool's temporary user owns tables or other objects. PostgreSQL can't drop that user, and will deny its
+    /// successor access to them. Each pool reports it once.
+    ///
+    /// As an administrator, run the statement in the message, in that database and with your permanent role. Then create
+    /// objects as that role, as the guide to database credentials shows.
+    UserOwnsObjects = "USER_OWNS_OBJECTS" {
+        /// The database user.
+        user: &'a str,
+        /// How many objects it owns.
+        objects: u64,
+    },
 }
 
 impl fmt::Display for Notice<'_> {
@@ -201,6 +212,13 @@ impl fmt::Display for Notice<'_> {
                 f,
                 "the cache serves expired values, because a refresh failed with {code}; they may miss changes by other \
                  clients"
+            ),
+            Self::UserOwnsObjects { user, objects } => write!(
+                f,
+                "the pool's temporary user owns database objects ({objects}), so it can't be dropped, and its \
+                 successor will be denied access to them; as an administrator, run REASSIGN OWNED BY \"{}\" TO your \
+                 permanent role, and create tables and large objects only after SET ROLE",
+                user.replace('"', "\"\"")
             ),
             Self::LeaderBypassed => f.write_str(
                 "reads through this address may not reach the leader, and miss recent changes by other clients; \

@@ -1,4 +1,4 @@
-//! The user of one connection, and what PostgreSQL's errors say about it.
+//! The user of one connection, and what the database's errors say about it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -73,17 +73,23 @@ impl Login {
     }
 }
 
-/// Returns `true` if a failure to connect means that PostgreSQL rejected the user or password. The `message` matters
-/// if there is no `sqlstate`, as with libpq, or only PgBouncer's general one.
+/// Returns `true` if a failure to connect means that PostgreSQL, MySQL or MariaDB rejected the user or password. The
+/// `message` matters if there is no `sqlstate`, as with libpq, or only PgBouncer's general one.
 #[must_use]
 pub fn is_rejected_login(sqlstate: Option<&str>, message: &str) -> bool {
     let is_about_role = |line: &str| {
         let after_name = line.split_once("role \"").map(|(_, rest)| rest).unwrap_or_default();
         after_name.contains("\" does not exist") || after_name.contains("\" is not permitted to log in")
     };
+    // With "to database", the password was accepted.
+    let is_denied_by_mysql = message.contains("Access denied for user") && !message.contains(" to database ");
     match sqlstate {
         Some(PROTOCOL_VIOLATION) => message.contains("authentication failed"),
         Some(sqlstate) => REJECTED.contains(&sqlstate),
-        None => message.contains("password authentication failed") || message.lines().any(is_about_role),
+        None => {
+            message.contains("password authentication failed")
+                || message.lines().any(is_about_role)
+                || is_denied_by_mysql
+        }
     }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::PROBE_TIMEOUT;
 use crate::rules::{Rule, Rules};
 use crate::session::kept::{ChangeReason, KeptValue};
 
@@ -76,6 +77,11 @@ impl Users {
         self.serving_user(now).map(|user| user.value.clone())
     }
 
+    /// Returns the serving user if it has logged in, and hasn't expired.
+    pub fn accepted(&self, now: Duration) -> Option<Arc<KeptValue>> {
+        self.serving_user(now).filter(|user| user.is_accepted && now < user.use_until).map(|user| user.value.clone())
+    }
+
     /// Returns the generation of the serving user. All earlier ones are retired.
     pub fn oldest(&self, now: Duration) -> u64 {
         self.serving_user(now).map_or(0, |user| user.value.generation)
@@ -91,8 +97,13 @@ impl Users {
         if self.serving_previous(now).is_none() || now < self.next_probe {
             return None;
         }
-        self.next_probe = now.saturating_add(PROBE_INTERVAL);
+        // If logins hang, a probe each second would occupy one connection of the pool after the other.
+        self.next_probe = now.saturating_add(PROBE_TIMEOUT + PROBE_INTERVAL);
         self.latest.as_ref().map(|latest| latest.value.clone())
+    }
+
+    pub fn end_probe(&mut self, now: Duration) {
+        self.next_probe = now.saturating_add(PROBE_INTERVAL);
     }
 
     pub fn accept(&mut self, generation: u64) {
@@ -110,7 +121,7 @@ impl Users {
         }
         let Some(latest) = self.latest.as_mut().filter(|latest| latest.is(generation)) else { return Recovery::Retry };
         latest.is_accepted = false;
-        self.next_probe = now.saturating_add(PROBE_INTERVAL);
+        self.end_probe(now);
         if self.serving_previous(now).is_some() {
             Recovery::Retry
         } else if now < self.pending_until && self.rules.is_active(Rule::NewUsersAreAwaited) {

@@ -5,7 +5,9 @@
 use std::future::ready;
 use std::sync::Arc;
 
-use baokit_core::pool::{Attempts, Checkout, ConnectError, Login, MAX_LOGINS, PoolCredential, is_rejected_login};
+use baokit_core::pool::{
+    Attempts, Checkout, ConnectError, Login, MAX_LOGINS, PROBE_TIMEOUT, PoolCredential, is_rejected_login,
+};
 use baokit_core::{Code, Host, Kept};
 use futures_util::future::join;
 use serde_json::json;
@@ -47,7 +49,7 @@ fn previous_user_is_retired_when_the_new_one_logs_in() {
 }
 
 #[test]
-fn new_user_is_probed_once_a_second_while_the_previous_one_serves() {
+fn failing_user_is_probed_once_a_second_while_the_previous_one_serves() {
     let server = Server::new("");
     server.world.run(async {
         let (kept, pool, _) = connected(&server).await;
@@ -55,11 +57,90 @@ fn new_user_is_probed_once_a_second_while_the_previous_one_serves() {
         replace_user(&server, &kept).await;
         let mut generations = Vec::new();
         for _ in 0..5 {
-            generations.push(pool.login().unwrap().unwrap().generation());
+            let generation = pool.login().unwrap().unwrap().generation();
+            if generation == 2 {
+                pool.probe_failed();
+            }
+            generations.push(generation);
             server.world.sleep(SECOND / 2).await;
         }
         assert_eq!(generations, [2, 1, 2, 1, 2]);
     });
+}
+
+#[test]
+fn probe_that_hangs_is_the_only_one_until_its_timeout() {
+    let server = Server::new("");
+    server.world.run(async {
+        let (kept, pool, _) = connected(&server).await;
+        replace_user(&server, &kept).await;
+        assert!(pool.probe().unwrap().is_some());
+        server.world.sleep(PROBE_TIMEOUT).await;
+        assert!(pool.probe().unwrap().is_none());
+        server.world.sleep(SECOND).await;
+        assert!(pool.probe().unwrap().is_some());
+    });
+}
+
+/// Returns the seconds within the next `count` in which an ownership check is due.
+async fn ownership_checks(server: &Server, pool: &PoolCredential<World>, count: u32) -> Vec<u32> {
+    let mut due = Vec::new();
+    for second in 0..count {
+        due.extend(pool.ownership_check().map(|_| second));
+        server.world.sleep(SECOND).await;
+    }
+    due
+}
+
+#[test]
+fn ownership_is_checked_soon_after_each_users_first_login() {
+    let server = Server::new("");
+    server.world.run(async {
+        let kept = Arc::new(server.client().keep(ROLE).await.unwrap());
+        let pool = PoolCredential::new(kept.clone());
+        assert_eq!(ownership_checks(&server, &pool, 3).await, [0; 0]);
+        connect(&pool).await;
+        assert_eq!(ownership_checks(&server, &pool, 41).await, [1, 4, 13, 40]);
+        replace_user(&server, &kept).await;
+        connect(&pool).await;
+        assert_eq!(ownership_checks(&server, &pool, 5).await, [1, 4]);
+    });
+}
+
+#[test]
+fn owned_objects_cause_one_warning() {
+    let server = Server::new("");
+    server.world.run(async {
+        let (_kept, pool, login) = connected(&server).await;
+        pool.record_ownership(&login, login.username(), 0);
+        pool.record_ownership(&login, "user-of-a-proxy", 9);
+        assert_eq!(server.world.notices(), [""; 0]);
+        for _ in 0..2 {
+            pool.record_ownership(&login, login.username(), 2);
+        }
+        let repair = format!(r#"REASSIGN OWNED BY "{}" TO"#, login.username());
+        assert!(
+            matches!(&*server.world.notices(), [it] if it.starts_with("USER_OWNS_OBJECTS") && it.contains(&repair))
+        );
+        assert_eq!(ownership_checks(&server, &pool, 5).await, [0; 0]);
+    });
+}
+
+#[test]
+fn permanent_user_may_own_objects() {
+    let server = Server::new("");
+    server.admin("POST", "secret/data/db", json!({"data": {"username": "app", "password": "static"}}));
+    server.world.run(async {
+        let pool = PoolCredential::new(Arc::new(server.client().keep("openbao+kv2://secret/db").await.unwrap()));
+        connect(&pool).await;
+        assert_eq!(ownership_checks(&server, &pool, 5).await, [0; 0]);
+    });
+}
+
+#[test]
+fn mysql_rejection_is_recognised_by_its_message() {
+    assert!(is_rejected_login(None, "(1045, \"Access denied for user 'v-app'@'localhost' (using password: YES)\")"));
+    assert!(!is_rejected_login(None, "(1044, \"Access denied for user 'v-app'@'%' to database 'other'\")"));
 }
 
 #[test]

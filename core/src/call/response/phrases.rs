@@ -52,6 +52,9 @@ const NO_DATABASE: &str = "OpenBao can't connect to the database";
 const SQL_REJECTED: &str =
     "the database rejected the role's SQL: check its statements, and the privileges of OpenBao's database user";
 
+const USER_HAS_DEPENDENTS: &str = "PostgreSQL can't drop the user, which owns objects or holds privileges: as an \
+     administrator, run REASSIGN OWNED and DROP OWNED for it in each database";
+
 /// The known phrases. The first match wins.
 pub(super) static PHRASES: &[Phrase] = &[
     INLINE_MFA,
@@ -72,6 +75,7 @@ pub(super) static PHRASES: &[Phrase] = &[
     refused("Upgrading from non-versioned to versioned data", Code::ServerError),
     // A standby returns this until it learns that the leader has finished the upgrade.
     refused("Waiting for the primary to upgrade from non-versioned to versioned data", Code::ServerError),
+    explained("(SQLSTATE 2BP01)", Code::RequestRejected, USER_HAS_DEPENDENTS),
     // The database's own message follows, and could contain any of the phrases below.
     explained("failed to execute query: ERROR", Code::RequestRejected, SQL_REJECTED),
     // MySQL's class of syntax and access errors.

@@ -121,6 +121,11 @@ impl<H: Host + Clone> Kept<H> {
         self.task.entry.source.uri()
     }
 
+    /// Returns `true` if each value is a new database user.
+    pub(crate) fn is_leased(&self) -> bool {
+        matches!(&self.task.entry.source, Source::Database(uri) if !uri.is_static_role())
+    }
+
     pub(crate) fn host(&self) -> &H {
         &self.task.client.host
     }

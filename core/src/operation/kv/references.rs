@@ -2,7 +2,7 @@
 
 use super::Client;
 use crate::call::kv2::Address;
-use crate::error::{Code, Error, Result};
+use crate::error::{Code, Error, Reason, Result};
 use crate::host::{Host, Notice};
 use crate::reference::Reference;
 use crate::secret::Secret;
@@ -100,9 +100,7 @@ fn require_value(reference: &Reference<'_>, read: Result<Secret>) -> Result<Secr
     match read? {
         secret if secret.expose().is_null() => {
             let error = Error::new(Code::FragmentNotFound).about(reference.uri.to_owned());
-            Err(error
-                .because("the key's value is null")
-                .with_advice("store a value, or write optional: before the URI"))
+            Err(error.with_reason(Reason::NullValue).with_advice("store a value, or write optional: before the URI"))
         }
         secret => Ok(secret),
     }

@@ -73,10 +73,11 @@ impl<'a> Pool<'a> {
 
     async fn check_out(&mut self) -> Option<Login> {
         while let Some(login) = self.idle.pop() {
-            if let Some(probe) = self.credential.probe().ok()?
-                && self.log_in(&probe).is_ok()
-            {
-                self.credential.accept(&probe);
+            if let Some(probe) = self.credential.probe().ok()? {
+                match self.log_in(&probe) {
+                    Ok(()) => self.credential.accept(&probe),
+                    Err(Rejected) => self.credential.probe_failed(),
+                }
             }
             match self.credential.check_out(&login).ok()? {
                 Checkout::Use => return Some(login),

@@ -1,0 +1,61 @@
+//! Detects that a temporary user owns database objects, and decides when to look for them.
+//!
+//! PostgreSQL can't drop such a user, and denies its successor access to those objects. That may be a day later.
+
+use std::time::Duration;
+
+/// Returns the session's user, and how many objects that user owns in the session's database, including large objects.
+/// Temporary objects don't count, because they are dropped with their session. Nor do default privileges and
+/// user mappings, which a role's statements create, and no successor needs. It needs PostgreSQL.
+pub const OWNERSHIP_QUERY: &str = "\
+SELECT session_user::text, count(*)::int FROM pg_shdepend
+WHERE refclassid = 'pg_authid'::regclass AND deptype = 'o'
+AND refobjid = (SELECT oid FROM pg_roles WHERE rolname = session_user)
+AND CASE
+WHEN dbid = 0 THEN true
+WHEN dbid <> (SELECT oid FROM pg_database WHERE datname = current_database()) THEN false
+WHEN classid IN ('pg_default_acl'::regclass, 'pg_user_mapping'::regclass) THEN false
+WHEN classid = 'pg_largeobject'::regclass THEN true
+ELSE (SELECT identity IS NOT NULL AND coalesce(schema, '') !~ '^pg_temp' FROM pg_identify_object(classid, objid, 0))
+END";
+
+/// The time between a user's first login and its first check.
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+
+/// The longest time between two checks.
+const MAX_PAUSE: Duration = Duration::from_secs(15 * 60);
+
+/// When a pool's next check is due. Most objects are created at startup, so each pause is three times the last.
+#[derive(Debug, Default)]
+pub(super) struct Schedule {
+    /// The user that `due` applies to.
+    generation: u64,
+    due: Duration,
+    pause: Duration,
+    has_warned: bool,
+}
+
+impl Schedule {
+    /// Returns `true` if a check of the user `generation` is due, and schedules the next one.
+    pub fn take(&mut self, generation: u64, now: Duration) -> bool {
+        if generation != self.generation {
+            self.generation = generation;
+            self.wait(FIRST_PAUSE, now);
+        }
+        let is_due = now >= self.due && !self.has_warned;
+        if is_due {
+            self.wait(self.pause.saturating_mul(3).min(MAX_PAUSE), now);
+        }
+        is_due
+    }
+
+    /// Ends the checks. Returns `true` for the first call.
+    pub fn take_warning(&mut self) -> bool {
+        !std::mem::replace(&mut self.has_warned, true)
+    }
+
+    fn wait(&mut self, pause: Duration, now: Duration) {
+        self.pause = pause;
+        self.due = now.saturating_add(pause);
+    }
+}
