@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use baokit::pool::{CHECK_QUERY, ConnectError, Login, MAINTENANCE_INTERVAL, PROBE_TIMEOUT, is_rejected_login};
+use baokit::pool::{
+    CHECK_QUERY, ConnectError, Login, MAINTENANCE_INTERVAL, OWNERSHIP_QUERY, PROBE_TIMEOUT, is_rejected_login,
+};
 use baokit::{Code, Error, Kept, Result};
 use deadpool_postgres::tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use deadpool_postgres::tokio_postgres::{self as postgres, NoTls, SimpleQueryMessage, Socket};
@@ -119,17 +121,31 @@ impl Connector {
     }
 
     async fn is_usable(&self, client: &ClientWrapper, limit: Duration) -> bool {
-        if let Ok(Some(login)) = self.sessions.credential.probe()
-            && let Ok(Ok(_connection)) = timeout(limit.min(PROBE_TIMEOUT), self.log_in(&login)).await
-        {
-            self.sessions.record(&login);
-            self.sessions.credential.accept(&login);
+        if let Ok(Some(login)) = self.sessions.credential.probe() {
+            if let Ok(Ok(_connection)) = timeout(limit.min(PROBE_TIMEOUT), self.log_in(&login)).await {
+                self.sessions.record(&login);
+                self.sessions.credential.accept(&login);
+            } else {
+                self.sessions.credential.probe_failed();
+            }
         }
         let Ok(Ok(messages)) = timeout(limit, client.simple_query(CHECK_QUERY)).await else { return false };
         messages.iter().any(|message| match message {
             SimpleQueryMessage::Row(row) => matches!(row.try_get(0), Ok(Some(user)) if self.sessions.serves(user)),
             _ => false,
         })
+    }
+
+    /// Returns `None` if the check failed.
+    async fn check_ownership(self: Arc<Self>, login: Login) -> Option<()> {
+        let (client, _connection) = self.log_in(&login).await.ok()?;
+        // A prepared statement would fail behind a pooler in transaction mode.
+        for message in client.simple_query(OWNERSHIP_QUERY).await.ok()? {
+            if let SimpleQueryMessage::Row(row) = message {
+                self.sessions.record_ownership(&login, row.try_get(0).ok()??, row.try_get(1).ok()??.parse().ok()?);
+            }
+        }
+        Some(())
     }
 }
 
@@ -141,7 +157,7 @@ impl Connect for Hooks {
     }
 }
 
-/// Closes the idle connections from before the last replacement, until the pool is closed or dropped.
+/// Closes the idle connections from before the last replacement and checks ownership, until the pool is closed or dropped.
 async fn maintain(pool: WeakPool, connector: Arc<Connector>) {
     let credential = &connector.sessions.credential;
     let (mut generation, mut since) = (credential.oldest_generation().unwrap_or_default(), Instant::now());
@@ -153,6 +169,9 @@ async fn maintain(pool: WeakPool, connector: Arc<Connector>) {
         }
         pool.retain(|_, metrics| metrics.created >= since);
         drop(pool);
+        if let Some(login) = credential.ownership_check() {
+            tokio::spawn(timeout(PROBE_TIMEOUT, connector.clone().check_ownership(login)));
+        }
         sleep(MAINTENANCE_INTERVAL).await;
     }
 }

@@ -31,6 +31,11 @@ impl Sessions {
         login.generation() >= newest
     }
 
+    /// Records the result of core's ownership query, whose count is an `int`.
+    pub(crate) fn record_ownership(&self, login: &Login, user: &str, objects: i32) {
+        self.credential.record_ownership(login, user, objects.unsigned_abs().into());
+    }
+
     /// Returns `true` if a connection of `user` may be used. A name is unknown if a proxy maps users.
     pub(crate) fn serves(&self, user: &str) -> bool {
         let generation = self.users().iter().find(|(name, _)| name == user).map(|(_, generation)| *generation);

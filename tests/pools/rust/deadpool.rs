@@ -10,6 +10,7 @@ use tokio_postgres::NoTls;
 
 #[tokio::main(worker_threads = 1)]
 async fn main() -> Result<(), Box<dyn Error>> {
+    tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_writer(std::io::stderr).init();
     let mut limits = PoolConfig::new(4);
     limits.timeouts.create = Some(Duration::from_secs(var("POOL_TIMEOUT")?.parse()?));
     let url = format!("postgres://{}:{}/{}", var("PGHOST")?, var("PGPORT")?, var("PGDATABASE")?);

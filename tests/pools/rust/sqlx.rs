@@ -9,6 +9,7 @@ use sqlx::{Error, Executor, PgPool};
 
 #[tokio::main(worker_threads = 1)]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_writer(std::io::stderr).init();
     let kept = Client::from_env()?.keep(var("POOL_URI")?).await?;
     let timeout = Duration::from_secs(var("POOL_TIMEOUT")?.parse()?);
     let connect = || {

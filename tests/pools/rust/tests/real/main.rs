@@ -2,16 +2,16 @@
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "test helpers fail by panicking")]
 
+mod ownership;
 mod pools;
 mod setups;
 mod support;
 
-use std::sync::Mutex;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use baokit::ChangeReason;
 use serde_json::json;
-use support::{CREATION, MAY_LEASE, MAY_REVOKE, Servers, URI, until};
+use support::{CREATION, MAY_LEASE, MAY_REVOKE, Servers, URI, has_warning, until};
 use tokio::task::JoinSet;
 use tokio_postgres::error::SqlState;
 
@@ -94,31 +94,29 @@ async fn static_role_follows_scheduled_and_manual_rotations() {
 
 #[tokio::test]
 async fn close_without_permission_warns_and_leaves_the_user() {
-    static WARNINGS: Warnings = Warnings(Mutex::new(Vec::new()));
-    log::set_logger(&WARNINGS).unwrap();
-    log::set_max_level(log::LevelFilter::Warn);
     let servers = Servers::start().await;
 
     servers.client(&[MAY_LEASE], json!({})).await.keep(URI).await.unwrap().close().await;
 
     assert_eq!(servers.users().await, 1);
-    let warnings = WARNINGS.0.lock().unwrap();
-    let is_expected = |line: &String| line.starts_with("LEASE_NOT_REVOKED") && line.contains("PERMISSION_DENIED");
-    assert!(warnings.iter().any(is_expected), "{warnings:?}");
+    assert!(has_warning("LEASE_NOT_REVOKED", "PERMISSION_DENIED"));
 }
 
 #[tokio::test]
 async fn owned_table_blocks_revocation() {
     let servers = Servers::start().await;
-    let kept = servers.client(&[MAY_LEASE], json!({})).await.keep(URI).await.unwrap();
+    let kept = servers.client(&[MAY_LEASE, MAY_REVOKE], json!({})).await.keep(URI).await.unwrap();
     let connection = servers.log_in(&kept.current().unwrap()).await.unwrap();
     connection.batch_execute("CREATE TABLE orders ()").await.unwrap();
 
     for statements in [json!([support::REVOCATION]), json!([])] {
         servers.change_role(json!({"revocation_statements": statements})).await;
-        servers.try_post(REVOKE_ALL, json!({})).await.unwrap_err();
+        let error = servers.try_post(REVOKE_ALL, json!({})).await.unwrap_err();
+        assert!(error.to_string().contains("owns objects"), "{error}");
         servers.log_in(&kept.current().unwrap()).await.unwrap();
     }
+    kept.close_within(Duration::from_secs(30)).await;
+    assert!(has_warning("LEASE_NOT_REVOKED", "owns objects"));
 }
 
 #[tokio::test]
@@ -143,18 +141,4 @@ async fn set_role_lets_a_migrating_user_be_revoked() {
         let error = connection.batch_execute("SELECT session_user").await.unwrap_err();
         assert_eq!(error.code(), Some(&SqlState::UNDEFINED_OBJECT));
     }
-}
-
-struct Warnings(Mutex<Vec<String>>);
-
-impl log::Log for Warnings {
-    fn enabled(&self, _: &log::Metadata<'_>) -> bool {
-        true
-    }
-
-    fn log(&self, record: &log::Record<'_>) {
-        self.0.lock().unwrap().push(record.args().to_string());
-    }
-
-    fn flush(&self) {}
 }

@@ -85,3 +85,78 @@ async fn full_sqlx_pool_notices_a_rejected_login() {
     servers.revoke_after_a_second(REVOKE_ALL).await;
     crate::support::until(async || pool.connect_options().get_username() != first).await;
 }
+
+#[cfg(feature = "sqlx")]
+#[tokio::test]
+async fn sqlx_pool_with_an_idle_connection_notices_a_rotation() {
+    use std::time::Duration;
+
+    use sqlx::postgres::PgPoolOptions;
+
+    let servers = Servers::start().await;
+    servers.sql.batch_execute("CREATE ROLE fixed LOGIN").await.unwrap();
+    let role = json!({"db_name": "db", "username": "fixed", "rotation_period": "1h"});
+    servers.post("database/static-roles/fixed", role).await;
+    let policy = r#"path "database/static-creds/fixed" { capabilities = ["read"] }"#;
+    let client = servers.client(&[policy], json!({})).await;
+    let kept = client.keep("openbao+database://database/static-creds/fixed").await.unwrap();
+    let pool = baokit_postgres::sqlx::connect(&kept, PgPoolOptions::new(), servers.url().parse().unwrap()).await;
+    let pool = pool.unwrap();
+    servers.revoke_after_a_second("database/rotate-role/fixed").await;
+
+    // Maintenance almost never sees the pool without an idle connection. Five seconds allow 25 attempts.
+    let mut taken = Vec::new();
+    for _ in 0..25 {
+        while taken.len() < 4
+            && let Ok(connection) = pool.acquire().await
+        {
+            taken.push(connection);
+        }
+        if taken.len() == 4 {
+            break;
+        }
+        taken.clear();
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    assert_eq!(taken.len(), 4, "logins still fail");
+}
+
+#[cfg(feature = "sqlx")]
+#[tokio::test]
+async fn sqlx_runs_the_applications_hook() {
+    use sqlx::Executor;
+    use sqlx::postgres::PgPoolOptions;
+
+    let servers = Servers::start().await;
+    let kept = servers.client(&[MAY_LEASE], json!({})).await.keep(URI).await.unwrap();
+    let (limits, options) = (PgPoolOptions::new().max_connections(1), servers.url().parse().unwrap());
+    let pool = baokit_postgres::sqlx::connect_with(&kept, limits, options, |connection, _| {
+        Box::pin(async move { connection.execute("SET app.tenant = 'none'").await.map(|_| true) })
+    });
+    let pool = pool.await.unwrap();
+    pool.execute("SET app.tenant = 'acme'").await.unwrap();
+    assert_eq!(sqlx::query_scalar::<_, String>("SHOW app.tenant").fetch_one(&pool).await.unwrap(), "none");
+}
+
+#[cfg(feature = "sqlx")]
+#[tokio::test]
+async fn sqlx_waits_for_a_database_that_is_starting() {
+    use sqlx::postgres::PgPoolOptions;
+    use tokio::net::{TcpSocket, TcpStream};
+
+    let servers = Servers::start().await;
+    let kept = servers.client(&[MAY_LEASE], json!({})).await.keep(URI).await.unwrap();
+    // The port refuses connections until it listens.
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let (url, port) = (format!("postgres://{}/postgres", socket.local_addr().unwrap()), servers.port());
+    tokio::spawn(async move {
+        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+        let listener = socket.listen(16).unwrap();
+        while let Ok((mut client, _)) = listener.accept().await {
+            let mut server = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
+            tokio::spawn(async move { tokio::io::copy_bidirectional(&mut client, &mut server).await });
+        }
+    });
+    baokit_postgres::sqlx::connect(&kept, PgPoolOptions::new(), url.parse().unwrap()).await.unwrap();
+}

@@ -1,5 +1,6 @@
 //! A real OpenBao whose database engine manages the users of a real PostgreSQL.
 
+use std::sync::Mutex;
 use std::time::Duration;
 
 use baokit::{Client, Credential, Kept, KeptValue, SecretValue};
@@ -29,6 +30,9 @@ pub struct Servers {
 
 impl Servers {
     pub async fn start() -> Self {
+        // Only the first test of the process succeeds in this.
+        let _ = log::set_logger(&WARNINGS);
+        log::set_max_level(log::LevelFilter::Warn);
         let (postgres, openbao) = (Postgres::start().await.unwrap(), Server::start(Version::V2_7_2).unwrap());
         let admin = Client::builder().url(openbao.url()).token(openbao.root_token()).build().unwrap();
         let sql = connect(postgres.admin()).await.unwrap();
@@ -108,8 +112,12 @@ impl Servers {
         connect(self.url().parse::<Config>().unwrap().user(user).password(password)).await
     }
 
+    pub fn port(&self) -> u16 {
+        self.postgres.port()
+    }
+
     pub fn url(&self) -> String {
-        format!("postgres://127.0.0.1:{}/postgres", self.postgres.port())
+        format!("postgres://127.0.0.1:{}/postgres", self.port())
     }
 
     pub async fn count(&self, rows: &str) -> i64 {
@@ -136,4 +144,25 @@ pub async fn until(condition: impl AsyncFn() -> bool) {
         }
     };
     timeout(Duration::from_secs(60), poll).await.unwrap();
+}
+
+/// The warnings of all tests.
+static WARNINGS: Warnings = Warnings(Mutex::new(Vec::new()));
+
+pub fn has_warning(code: &str, text: &str) -> bool {
+    WARNINGS.0.lock().unwrap().iter().any(|line| line.starts_with(code) && line.contains(text))
+}
+
+struct Warnings(Mutex<Vec<String>>);
+
+impl log::Log for Warnings {
+    fn enabled(&self, _: &log::Metadata<'_>) -> bool {
+        true
+    }
+
+    fn log(&self, record: &log::Record<'_>) {
+        self.0.lock().unwrap().push(record.args().to_string());
+    }
+
+    fn flush(&self) {}
 }
