@@ -25,7 +25,7 @@ export function createPool(pg, kept, config = {}) {
   if (!BaseClient.prototype.getStartupConf) throw mistake("pg.native isn't supported: pass pg itself and its JavaScript Client", SETTING);
 
   const { credential, requireOpen } = handle[FOR_POOL]();
-  const { checkQuery, maintenanceInterval, maxLogins, probeTimeout } = credential;
+  const { checkQuery, maintenanceInterval, maxLogins, ownershipQuery, probeTimeout } = credential;
   /** @type {WeakMap<object, State>} */
   const states = new WeakMap();
   /** The login that each error rejected, or `undefined` if there was none. @type {WeakMap<object, unknown>} */
@@ -162,17 +162,33 @@ export function createPool(pg, kept, config = {}) {
     /** Logs in once, outside the pool. @param {unknown} login */
     async #probe(login) {
       const client = new Client({ ...this.options, connectionTimeoutMillis: probeTimeout }, login);
-      await new Promise((resolve) => /** @type {any} */ (client).connect(resolve));
+      const error = await new Promise((resolve) => /** @type {any} */ (client).connect(resolve));
+      if (error) credential.probeFailed();
       client.end(ignore);
     }
 
-    /** Follows the handle, and evicts idle connections of retired users. */
+    /** Has core warn if the user owns objects, on a connection outside the pool. @param {unknown} login */
+    async #checkOwnership(login) {
+      const limits = { connectionTimeoutMillis: probeTimeout, query_timeout: probeTimeout };
+      const client = /** @type {any} */ (new Client({ ...this.options, ...limits }, login));
+      try {
+        await client.connect();
+        const [[user, objects]] = (await client.query({ text: ownershipQuery, rowMode: "array" })).rows;
+        credential.recordOwnership(login, user, Number(objects));
+      } finally {
+        client.end(ignore);
+      }
+    }
+
+    /** Follows the handle, checks ownership, and evicts idle connections of retired users. */
     #maintain() {
       if (this.ending) return clearInterval(this.#timer);
       let oldest = 0;
       try {
         requireOpen();
         oldest = credential.oldestGeneration();
+        const login = credential.ownershipCheck();
+        if (login) this.#checkOwnership(login).catch(ignore);
       } catch (/** @type {any} */ error) {
         if (error?.code === "CLIENT_CLOSED") clearInterval(this.#timer);
       }

@@ -41,6 +41,11 @@ impl RawPool {
         pool::CHECK_QUERY.to_owned()
     }
 
+    #[wasm_bindgen(getter, js_name = ownershipQuery, skip_typescript)]
+    pub fn ownership_query(&self) -> String {
+        pool::OWNERSHIP_QUERY.to_owned()
+    }
+
     #[wasm_bindgen(getter, js_name = maintenanceInterval, skip_typescript)]
     pub fn maintenance_interval(&self) -> f64 {
         milliseconds(pool::MAINTENANCE_INTERVAL)
@@ -69,6 +74,11 @@ impl RawPool {
     #[wasm_bindgen(skip_typescript)]
     pub fn probe(&self) -> Result<Option<RawLogin>, JsValue> {
         Ok(self.pool.probe().map_err(js_error)?.map(Rc::new).map(RawLogin))
+    }
+
+    #[wasm_bindgen(js_name = probeFailed, skip_typescript)]
+    pub fn probe_failed(&self) {
+        self.pool.probe_failed();
     }
 
     #[wasm_bindgen(skip_typescript)]
@@ -107,6 +117,16 @@ impl RawPool {
     #[wasm_bindgen(js_name = oldestGeneration, skip_typescript)]
     pub fn oldest_generation(&self) -> Result<u64, JsValue> {
         self.pool.oldest_generation().map_err(js_error)
+    }
+
+    #[wasm_bindgen(js_name = ownershipCheck, skip_typescript)]
+    pub fn ownership_check(&self) -> Option<RawLogin> {
+        self.pool.ownership_check().map(Rc::new).map(RawLogin)
+    }
+
+    #[wasm_bindgen(js_name = recordOwnership, skip_typescript)]
+    pub fn record_ownership(&self, login: &RawLogin, session_user: &str, objects: u32) {
+        self.pool.record_ownership(&login.0, session_user, objects.into());
     }
 }
 

@@ -25,6 +25,8 @@ async function start(config = {}, ttl = 3600) {
   generations.set(kept.current().value.expose().username, 1);
   class Client extends pg.Client {
     connect(callback) {
+      // Only the ownership check uses the form with a promise.
+      if (!callback) return Promise.reject(new Error("the fake has no catalog"));
       this.generation = generations.get(this.user) ?? kept.current().generation;
       generations.set(this.user, this.generation);
       logins.push(this.generation);

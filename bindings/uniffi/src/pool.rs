@@ -42,6 +42,14 @@ impl PoolCredential {
         Seconds(pool::MAINTENANCE_INTERVAL)
     }
 
+    pub fn ownership_query(&self) -> String {
+        pool::OWNERSHIP_QUERY.to_owned()
+    }
+
+    pub fn probe_timeout(&self) -> Seconds {
+        Seconds(pool::PROBE_TIMEOUT)
+    }
+
     pub fn is_rejected_login(&self, sqlstate: Option<String>, message: &str) -> bool {
         pool::is_rejected_login(sqlstate.as_deref(), message)
     }
@@ -52,6 +60,10 @@ impl PoolCredential {
 
     pub fn probe(&self) -> Result<Option<Arc<PoolLogin>>> {
         Ok(self.0.probe()?.map(PoolLogin).map(Arc::new))
+    }
+
+    pub fn probe_failed(&self) {
+        self.0.probe_failed();
     }
 
     pub fn accept(&self, login: &PoolLogin) {
@@ -80,6 +92,14 @@ impl PoolCredential {
 
     pub fn oldest_generation(&self) -> Result<u64> {
         Ok(self.0.oldest_generation()?)
+    }
+
+    pub fn ownership_check(&self) -> Option<Arc<PoolLogin>> {
+        self.0.ownership_check().map(PoolLogin).map(Arc::new)
+    }
+
+    pub fn record_ownership(&self, login: &PoolLogin, session_user: &str, objects: u64) {
+        self.0.record_ownership(&login.0, session_user, objects);
     }
 }
 

@@ -12,6 +12,7 @@ import org.junit.jupiter.api.Test
 import org.junit.jupiter.api.Timeout
 import java.lang.reflect.Proxy
 import java.sql.Connection
+import java.sql.DatabaseMetaData
 import java.sql.Driver
 import java.sql.DriverManager
 import java.sql.SQLException
@@ -19,6 +20,8 @@ import java.sql.Statement
 import java.util.Properties
 import java.util.concurrent.CopyOnWriteArrayList
 import java.util.concurrent.CopyOnWriteArraySet
+import java.util.concurrent.CountDownLatch
+import java.util.concurrent.TimeUnit
 import javax.sql.DataSource
 
 /** A credential that is younger than a second isn't replaced. */
@@ -65,6 +68,21 @@ class KeptDataSourceTest {
         revoked.clear()
         delay(FRESH_MILLIS)
         assertEquals(next, pool.user())
+    }
+
+    @Test
+    fun `login that hangs delays one checkout`() = withPool { pool, kept ->
+        val first = pool.user()
+        val released = CountDownLatch(1)
+        beforeLogin = { released.await(60, TimeUnit.SECONDS) }
+        delay(FRESH_MILLIS)
+        val next = kept.refresh().value.exposeField("username")
+        repeat(3) {
+            assertEquals(first, pool.user())
+            delay(FRESH_MILLIS)
+        }
+        assertEquals(listOf(first, next), logins)
+        released.countDown()
     }
 
     @Test
@@ -135,12 +153,14 @@ class KeptDataSourceTest {
 
     /** Returns a connection whose schema is its user, and on which `commit` is denied. */
     private fun logIn(user: String): Connection {
+        if (Thread.currentThread().name == "baokit-ownership") throw SQLException("the fake has no catalog")
         logins += user
         beforeLogin()
         if (user in revoked) throw SQLException("password authentication failed", "28P01")
         return fake { method, _ ->
             when (method) {
                 "getSchema" -> user
+                "getMetaData" -> fake<DatabaseMetaData> { _, _ -> "PostgreSQL" }
                 "createStatement" -> statement(user)
                 "commit" -> throw SQLException("permission denied", "42501")
                 "isValid", "getAutoCommit" -> true

@@ -22,6 +22,7 @@ import java.util.WeakHashMap
 import java.util.concurrent.TimeUnit
 import java.util.concurrent.atomic.AtomicLong
 import javax.sql.DataSource
+import kotlin.concurrent.thread
 import kotlin.concurrent.timer
 
 private val LOGIN_KEYS = setOf<Any>("user", "password")
@@ -47,13 +48,22 @@ public class KeptDataSource(config: HikariConfig, private val kept: Kept) : Hika
     /** The connections of all generations before this one have been evicted. */
     private val evictedBefore = AtomicLong()
 
+    private val prober = Worker("baokit-probe")
+    private val ownershipChecker = Worker("baokit-ownership")
+
+    /** Whether core's queries apply. It is known from the first login. */
+    @Volatile private var isPostgres = false
+
     init {
         requireNoLogin(config)
         config.copyStateTo(this)
     }
 
     private val maintenance =
-        timer("baokit-pool", daemon = true, period = credential.maintenanceInterval().inWholeMilliseconds) { evictRetired() }
+        timer("baokit-pool", daemon = true, period = credential.maintenanceInterval().inWholeMilliseconds) {
+            evictRetired()
+            if (isPostgres) credential.ownershipCheck()?.let(::checkOwnership)
+        }
 
     /** Checks the settings and applies them. HikariCP calls it before the pool starts. */
     override fun validate() {
@@ -99,7 +109,7 @@ public class KeptDataSource(config: HikariConfig, private val kept: Kept) : Hika
         val connection = borrowed.unwrap(Connection::class.java)
         val state = states.getValue(connection)
         state.borrowed = WeakReference(borrowed)
-        orSqlException { credential.probe() }?.use { (dataSource as Connector).probe(it) }
+        orSqlException { credential.probe() }?.let(::probe)
         return when (orSqlException { credential.checkOut(state.login) }) {
             PoolCheckout.USE -> true
             PoolCheckout.CHECK -> check(connection)
@@ -107,17 +117,54 @@ public class KeptDataSource(config: HikariConfig, private val kept: Kept) : Hika
         }
     }
 
-    private fun check(connection: Connection): Boolean = try {
-        connection.createStatement().use {
-            it.queryTimeout = (validationTimeout / 1000).toInt().coerceAtLeast(1)
-            it.execute(credential.checkQuery())
+    /** Tries the new user. After any failure, the previous one keeps serving. */
+    private fun probe(login: PoolLogin) {
+        val worker = prober.start(login) {
+            try {
+                (dataSource as Connector).logIn(login).close()
+            } catch (_: SQLException) {
+                credential.probeFailed()
+            }
+        } ?: return
+        try {
+            worker.join(credential.probeTimeout().inWholeMilliseconds.coerceAtMost(connectionTimeout / 2))
+        } catch (_: InterruptedException) {
+            Thread.currentThread().interrupt()
         }
-        if (!connection.autoCommit) connection.rollback()
-        true
-    } catch (_: SQLException) {
-        credential.checkFailed()
-        false
     }
+
+    private fun checkOwnership(login: PoolLogin) {
+        ownershipChecker.start(login) {
+            try {
+                (dataSource as Connector).logIn(login).use { connection ->
+                    val rows = statement(connection).executeQuery(credential.ownershipQuery())
+                    if (rows.next()) credential.recordOwnership(login, rows.getString(1), rows.getLong(2).toULong())
+                }
+            } catch (_: SQLException) {
+                // The check only serves a warning.
+            }
+        }
+    }
+
+    private fun check(connection: Connection): Boolean {
+        val works = try {
+            if (isPostgres) hasUser(connection) else connection.isValid(validationSeconds())
+        } catch (_: SQLException) {
+            false
+        }
+        if (!works) credential.checkFailed()
+        return works
+    }
+
+    private fun hasUser(connection: Connection): Boolean {
+        val hasRow = statement(connection).use { it.execute(credential.checkQuery()) }
+        if (!connection.autoCommit) connection.rollback()
+        return hasRow
+    }
+
+    private fun statement(connection: Connection) = connection.createStatement().apply { queryTimeout = validationSeconds() }
+
+    private fun validationSeconds() = (validationTimeout / 1000).toInt().coerceAtLeast(1)
 
     private fun evictRetired() {
         val oldest = try {
@@ -166,16 +213,9 @@ public class KeptDataSource(config: HikariConfig, private val kept: Kept) : Hika
         override fun getConnection(username: String?, password: String?): Connection =
             throw SQLFeatureNotSupportedException("the kept credential supplies the user: remove the credentials provider")
 
-        fun probe(login: PoolLogin) {
-            try {
-                logIn(login).close()
-            } catch (_: SQLException) {
-                // The previous user keeps serving.
-            }
-        }
-
-        private fun logIn(login: PoolLogin): Connection =
+        fun logIn(login: PoolLogin): Connection =
             database.getConnection(login.username(), login.exposePassword()).also {
+                isPostgres = it.metaData?.databaseProductName == "PostgreSQL"
                 credential.accept(login)
                 // HikariCP evicts all connections or none, so do it before this one joins the pool.
                 evictRetired()
@@ -204,6 +244,22 @@ public class KeptDataSource(config: HikariConfig, private val kept: Kept) : Hika
             }
             return given?.adjudicate(error) ?: SQLExceptionOverride.Override.CONTINUE_EVICT
         }
+    }
+}
+
+/** Runs one login at a time on its own thread, because JDBC can't limit or cancel a single login. */
+private class Worker(private val name: String) {
+    private var running: Thread? = null
+
+    /** Starts `task`, or returns null if the last one is still running. Either way, `login` is closed afterwards. */
+    @Synchronized
+    fun start(login: PoolLogin, task: () -> Unit): Thread? {
+        if (running?.isAlive == true) {
+            login.close()
+            return null
+        }
+        running = thread(name = name, isDaemon = true) { login.use { task() } }
+        return running
     }
 }
 
