@@ -81,6 +81,7 @@ public final class BaokitDataSourceAutoConfiguration {
       value = DataSource.class,
       type = {ConnectionDetails.BOOT_3, ConnectionDetails.BOOT_4})
   @EnableConfigurationProperties
+  @Import(PoolPostProcessor.Registration.class)
   static final class PoolFromProperties {
     @Bean(POOL)
     @ConfigurationProperties(PREFIX + "hikari")
@@ -113,6 +114,7 @@ public final class BaokitDataSourceAutoConfiguration {
   @ConditionalOnClass(name = HIKARI)
   @ConditionalOnMissingBean(DataSource.class)
   @EnableConfigurationProperties
+  @Import(PoolPostProcessor.Registration.class)
   static final class PoolFromDetails {
     @Bean(POOL)
     @ConfigurationProperties(PREFIX + "hikari")

@@ -3,6 +3,7 @@ package org.baokit.spring;
 import com.zaxxer.hikari.util.DriverDataSource;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
+import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
 import javax.sql.DataSource;
@@ -10,6 +11,7 @@ import org.baokit.BaokitException;
 import org.baokit.KeptDataSource;
 import org.baokit.SecretValue;
 import org.springframework.beans.factory.BeanFactory;
+import org.springframework.jdbc.CannotGetJdbcConnectionException;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
 import org.springframework.jdbc.datasource.SimpleDriverDataSource;
 
@@ -84,6 +86,20 @@ final class OwnerDataSource extends DelegatingDataSource {
       }
       KeptDataSource pool = unwrap(chosen);
       return pool == null ? null : new Target(pool, pool.getJdbcUrl());
+    }
+
+    /** Returns true if the pool's sessions start as another role, which owns what they create. */
+    boolean hasSwitchedRole() {
+      try (Connection connection = pool.getConnection();
+          Statement statement = connection.createStatement()) {
+        if (!"PostgreSQL".equals(connection.getMetaData().getDatabaseProductName())) {
+          return false;
+        }
+        ResultSet rows = statement.executeQuery("SELECT current_user <> session_user");
+        return rows.next() && rows.getBoolean(1);
+      } catch (SQLException error) {
+        throw new CannotGetJdbcConnectionException("could not query the pool's role", error);
+      }
     }
 
     private static KeptDataSource unwrap(DataSource source) {

@@ -42,17 +42,17 @@ final class OwnerRole implements SmartInitializingSingleton {
     if (target == null) {
       return chosen;
     }
-    if (role.isEmpty()) {
+    if (ownsTables(target)) {
       log.warn(tool + TEMPORARY + "; " + ADVICE);
       return chosen;
     }
     isApplied = true;
-    return new OwnerDataSource(target, role);
+    return new OwnerDataSource(target, role.isEmpty() ? NONE : role);
   }
 
   /** Like {@link #apply}, but a missing or conflicting role is an error. */
   DataSource applyToFlyway(DataSource chosen) {
-    if (role.isEmpty() && OwnerDataSource.Target.find(chosen, beans) != null) {
+    if (ownsTables(OwnerDataSource.Target.find(chosen, beans))) {
       throw new StartupException("Flyway" + TEMPORARY, ADVICE);
     }
     if (!role.isEmpty() && environment.containsProperty("spring.flyway.user")) {
@@ -60,6 +60,17 @@ final class OwnerRole implements SmartInitializingSingleton {
           "spring.flyway.user conflicts with " + ClientSettings.OWNER_ROLE, "remove one of them");
     }
     return apply("Flyway", chosen);
+  }
+
+  /** Returns true if the temporary user would own the tables of a tool that uses {@code target}. */
+  private boolean ownsTables(OwnerDataSource.Target target) {
+    return role.isEmpty() && target != null && !target.hasSwitchedRole();
+  }
+
+  private boolean hasPoolSwitchedRole() {
+    DataSource pool = beans.getBeanProvider(DataSource.class).getIfUnique();
+    OwnerDataSource.Target target = OwnerDataSource.Target.find(pool, beans);
+    return target != null && target.hasSwitchedRole();
   }
 
   /** Only warns, because a profile or a test may have turned the migrations off. */
@@ -76,7 +87,8 @@ final class OwnerRole implements SmartInitializingSingleton {
     }
     String ddl = environment.getProperty("spring.jpa.hibernate.ddl-auto", "");
     if (HIBERNATE_DDL.contains(ddl.toLowerCase(Locale.ROOT))
-        && beans.containsSingleton(BaokitDataSourceAutoConfiguration.CREDENTIAL)) {
+        && beans.containsSingleton(BaokitDataSourceAutoConfiguration.CREDENTIAL)
+        && !hasPoolSwitchedRole()) {
       log.warn(
           "Hibernate"
               + TEMPORARY

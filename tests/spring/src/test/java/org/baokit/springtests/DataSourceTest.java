@@ -4,14 +4,17 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.zaxxer.hikari.HikariDataSource;
 import java.io.File;
+import java.lang.management.ManagementFactory;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.sql.Connection;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.TimeUnit;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
+import javax.management.ObjectName;
 import javax.sql.DataSource;
 import org.baokit.BlockingClient;
 import org.baokit.BlockingKept;
@@ -60,6 +63,38 @@ class DataSourceTest extends ApplicationFixture {
     public void postProcessBeforeDestruction(Object bean, String name) {
       closed.add(bean);
     }
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"eager", "lazy"})
+  void poolRegistersItsOwnMBeans(String fetch) throws Exception {
+    String jmx =
+        """
+        spring.jmx.enabled=true
+        spring.datasource.name=shop
+        spring.datasource.hikari.register-mbeans=true
+        spring.datasource.connection-fetch=
+        """;
+    var context = start(ROOT + Servers.pool("jmx") + jmx.strip() + fetch, Full.class);
+    context.getBean(JdbcTemplate.class).execute("SELECT 1");
+    ObjectName pools = new ObjectName("com.zaxxer.hikari:*");
+    assertThat(ManagementFactory.getPlatformMBeanServer().queryNames(pools, null)).hasSize(2);
+  }
+
+  @Test
+  void lazyConnectionIsFetchedForItsFirstStatement() throws Exception {
+    String lazy = "spring.jmx.enabled=true\nspring.datasource.connection-fetch=lazy";
+    var context = start(ROOT + Servers.pool("lazy") + lazy, Full.class);
+    DataSource source = context.getBean(DataSource.class);
+    KeptDataSource pool = source.unwrap(KeptDataSource.class);
+    try (Connection connection = source.getConnection()) {
+      assertThat(pool.getHikariPoolMXBean().getActiveConnections()).isZero();
+      connection.createStatement().execute("SELECT 1");
+      assertThat(pool.getHikariPoolMXBean().getActiveConnections()).isOne();
+    }
+    context.close();
+    assertThat(pool.isClosed()).isTrue();
+    assertThat(Servers.users("lazy")).isEmpty();
   }
 
   @Test

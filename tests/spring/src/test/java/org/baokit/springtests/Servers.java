@@ -83,6 +83,27 @@ final class Servers {
         .formatted(DATABASE, role);
   }
 
+  /** Like {@link #pool}, with the guide's optional role, whose sessions start as {@code app}. */
+  static String switchingPool(String role) throws Exception {
+    String properties = pool(role);
+    List<String> creation =
+        List.of(
+            "CREATE ROLE \"{{name}}\" LOGIN PASSWORD '{{password}}' IN ROLE app",
+            "ALTER ROLE \"{{name}}\" SET ROLE app");
+    List<String> revocation =
+        List.of(
+            "ALTER ROLE \"{{name}}\" NOLOGIN",
+            "COMMIT",
+            "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity"
+                + " WHERE usename = '{{name}}'",
+            "DROP ROLE IF EXISTS \"{{name}}\"");
+    request(
+        "POST",
+        "database/roles/" + role,
+        Map.of("creation_statements", creation, "revocation_statements", revocation));
+    return properties;
+  }
+
   static List<String> users(String role) {
     // OpenBao shortens the role's name in the user's.
     String name = role.substring(0, Math.min(8, role.length()));
