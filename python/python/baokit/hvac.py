@@ -8,6 +8,8 @@
 hvac still builds the requests and parses the responses, so results and exceptions are unchanged. Only the transport is
 replaced, by `Client.send`.
 
+To log in and renew with baokit, pass `client=baokit.Client.from_env()` instead of a URL and a token.
+
 For libraries that create their own `hvac.Client`, call `install()` first.
 
 For traces and metrics, pass `on_client=baokit.opentelemetry.instrument` to `hvac.Client` or to `install`.
@@ -29,11 +31,12 @@ import hvac.adapters
 import hvac.exceptions
 import requests
 from hvac.constants.client import DEFAULT_URL
-from requests.adapters import BaseAdapter
+from requests.adapters import BaseAdapter, HTTPAdapter
 from requests.structures import CaseInsensitiveDict
 from requests.utils import get_encoding_from_headers, select_proxy
 
 from . import BaokitError, Client
+from ._hvac_login import CLIENT_TOKEN, DEFAULT_TIMEOUT, has_nodes, settings_for
 from ._hvac_tls import Cert, Tls, Verify, check_mounted, is_path
 
 __all__ = ["Adapter", "RawAdapter", "install"]
@@ -41,6 +44,7 @@ __all__ = ["Adapter", "RawAdapter", "install"]
 # Headers that aren't forwarded, because baokit's transport sets them itself.
 _CONNECTION_HEADERS = {"accept-encoding", "connection", "content-length", "host", "transfer-encoding"}
 _TOKEN_ADVICE = "a token has only visible ASCII characters; remove line breaks, spaces and other characters from it"
+_SHARED_TOKEN = "hvac can't revoke the baokit client's token, which would end its leases: use the client's revoke_on_close"
 _ERRORS = {"DEADLINE_EXCEEDED": requests.Timeout, "TLS_FAILED": requests.exceptions.SSLError}
 
 
@@ -48,10 +52,15 @@ class RawAdapter(hvac.adapters.RawAdapter):  # type: ignore[misc]
     """Replaces `hvac.adapters.RawAdapter`: calls return a `requests.Response`.
 
     `on_client` is called with each baokit `Client` that the adapter creates, before its first request.
+
+    With `client`, requests use that client's nodes, connections and login. A token that hvac gets in code, or from one of
+    its own logins, replaces that login.
     """
 
-    # The default for an adapter that was pickled without it.
+    # The defaults for an adapter that was pickled without them.
     _on_client: Callable[[Client], object] | None = None
+    _client: Client | None = None
+    token: str | None
 
     def __init__(
         self,
@@ -61,9 +70,13 @@ class RawAdapter(hvac.adapters.RawAdapter):  # type: ignore[misc]
         verify: Verify = True,
         *args: object,
         on_client: Callable[[Client], object] | None = None,
+        client: Client | None = None,
         **kwargs: object,
     ) -> None:
         _check_on_client(on_client)
+        if client is not None:
+            base_uri, token = settings_for(client, base_uri, token, cert=cert, verify=verify, proxies=kwargs.get("proxies"))
+        self._client = client
         self._on_client = on_client
         super().__init__(base_uri, token, cert, verify, *args, **kwargs)
         # Restore the CA path: hvac overrides it with a session's default, verify=True, which trusts the system's CAs.
@@ -86,8 +99,9 @@ class RawAdapter(hvac.adapters.RawAdapter):  # type: ignore[misc]
         transport = session.adapters.get("")
         # from_adapter() passes another adapter's session. In that case, keep the application's original session.
         self._original: requests.Session = transport.adapter._original if isinstance(transport, _Transport) else session
-        if isinstance(transport, _Transport) and self._on_client is None:
-            self._on_client = transport.adapter._on_client
+        if isinstance(transport, _Transport):
+            self._on_client = self._on_client or transport.adapter._on_client
+            self._client = self._client or transport.adapter._client
         self._attach(session)
 
     def _attach(self, session: requests.Session) -> None:
@@ -106,6 +120,16 @@ class RawAdapter(hvac.adapters.RawAdapter):  # type: ignore[misc]
         if isinstance(token, str | bytes) and re.search(r"^\s|[\r\n]", _text(token)):
             raise requests.exceptions.InvalidHeader(f"Invalid header value in X-Vault-Token: {_TOKEN_ADVICE}")
         return type(self._session).prepare_request(self._session, request)
+
+    def login(self, url: str, use_token: bool = True, **kwargs: object) -> object:
+        """Logs in without the baokit client's token, so that it doesn't depend on that client's credential."""
+        if self.token != CLIENT_TOKEN or "auth/token/" in url:
+            return super().login(url, use_token, **kwargs)
+        anonymous = copy.copy(self)
+        anonymous.token = None
+        response = anonymous.login(url, use_token, **kwargs)
+        self.token = anonymous.token if use_token else self.token
+        return response
 
     def urljoin(self, *parts: object) -> str:
         """Joins URL parts. If there are several nodes, the first one serves as the base URL."""
@@ -170,6 +194,8 @@ class _Transport(BaseAdapter):  # type: ignore[misc]
         cert: Cert = None,
         proxies: Mapping[str, str] | None = None,
     ) -> requests.Response:
+        if _is_mocked():
+            return HTTPAdapter().send(request, stream=stream, timeout=timeout, verify=verify, cert=cert, proxies=proxies)
         nodes, original = self.adapter.base_uri, self.adapter._original
         for node in nodes.split(","):
             check_mounted(original, f"{node.strip().rstrip('/')}/v1/")
@@ -179,21 +205,31 @@ class _Transport(BaseAdapter):  # type: ignore[misc]
         tls = Tls.of(verify, cert or original.cert)
         target = urlsplit(request.url)
         headers = {name: _text(value) for name, value in request.headers.items() if name.lower() not in _CONNECTION_HEADERS}
+        # hvac's `url` may have changed, and the client's token must not reach other servers.
+        given = self.adapter._client if self.adapter._client and has_nodes(self.adapter._client, nodes) else None
+        has_token = "X-Vault-Token" in request.headers
+        if given and headers.get("X-Vault-Token") == CLIENT_TOKEN:
+            if target.path.rstrip("/").endswith("/v1/auth/token/revoke-self"):
+                raise hvac.exceptions.InvalidRequest(_SHARED_TOKEN)
+            del headers["X-Vault-Token"]
         try:
             # Cache by process ID, because the hvac client may be used after a fork.
-            client = self._client(os.getpid(), nodes, timeout, tls, select_proxy(request.url, proxies))
+            client = given or self._client(os.getpid(), nodes, timeout, tls, select_proxy(request.url, proxies))
             reply = client.send(
                 request.method,
                 target.path.removeprefix(urlsplit(nodes.split(",")[0]).path.rstrip("/")),
                 query=dict(parse_qsl(target.query, keep_blank_values=True)),
                 headers=headers,
                 body=_bytes(request.body),
-                token=None if "X-Vault-Token" in request.headers else "",
+                token=None if has_token else "",
                 checked=False,
+                timeout=None if timeout == DEFAULT_TIMEOUT else _seconds(timeout),
             )
         except BaokitError as error:
             if (error.code, error.subject) == ("INVALID_SETTING", "the token"):
                 raise _RejectedToken(request=request) from error
+            if given and error.code == "AUTHENTICATION_FAILED":
+                raise hvac.exceptions.Forbidden(str(error)) from error
             other = requests.RequestException if error.family == "caller" else requests.ConnectionError
             raise _ERRORS.get(error.code, other)(str(error), request=request) from error
         if 300 <= reply.status < 400:
@@ -221,9 +257,18 @@ def _client(
     """Creates a client from the settings of one request. It has no token, because each request supplies its own."""
     settings = tls.settings()
     settings["urls"], settings["auth_method"], settings["proxy"] = nodes.split(","), "none", proxy
-    # requests has separate connect and read timeouts, while baokit has one for the whole call.
-    settings["timeout"] = sum(limit or 0 for limit in timeout) or None if isinstance(timeout, tuple) else timeout
+    settings["timeout"] = _seconds(timeout)
     return Client(**settings)
+
+
+def _seconds(timeout: float | tuple[float | None, float | None] | None) -> float | None:
+    """Converts requests' separate connect and read timeouts to one for the whole call."""
+    return sum(limit or 0 for limit in timeout) or None if isinstance(timeout, tuple) else timeout
+
+
+def _is_mocked() -> bool:
+    """Returns `True` if `responses` or `unittest.mock` has replaced requests' transport. Tracing libraries replace it too."""
+    return hasattr(HTTPAdapter.send, "assert_called") or getattr(HTTPAdapter.send, "__module__", None) == "responses"
 
 
 def _text(value: str | bytes) -> str:

@@ -1,0 +1,43 @@
+"""Fits hvac's arguments to a baokit client that supplies the nodes and the login."""
+
+from __future__ import annotations
+
+import os
+from typing import TYPE_CHECKING
+
+from hvac.constants.client import DEFAULT_URL, VAULT_CACERT, VAULT_CAPATH, VAULT_CLIENT_CERT, VAULT_CLIENT_KEY
+from hvac.utils import get_token_from_env
+
+from . import Client
+
+if TYPE_CHECKING:
+    from ._hvac_tls import Cert, Verify
+
+# Stands for the client's token, which hvac never sees. Without any token, `is_authenticated()` would send no request.
+CLIENT_TOKEN = "token-of-the-baokit-client"
+# What hvac passes if the application has set no timeout.
+DEFAULT_TIMEOUT = 30
+
+
+def settings_for(client: Client, url: str, token: str | None, *, cert: Cert, verify: Verify, proxies: object) -> tuple[str, str]:
+    """Returns the adapter's URL and token. hvac has already replaced missing arguments with defaults from the environment."""
+    if not isinstance(client, Client):
+        raise TypeError(f"client must be a baokit Client, not {type(client).__name__}")
+    is_default = {
+        "url": url == os.getenv("VAULT_ADDR", DEFAULT_URL) or has_nodes(client, url),
+        "cert": cert in (None, (VAULT_CLIENT_CERT, VAULT_CLIENT_KEY)),
+        "verify": verify in (True, VAULT_CACERT, VAULT_CAPATH),
+        "proxies": not proxies,
+    }
+    if conflicts := [name for name in is_default if not is_default[name]]:
+        raise ValueError(f"{' and '.join(conflicts)} can't apply with client, which has its own: configure the client instead")
+    return ",".join(_nodes(client)), CLIENT_TOKEN if token is None or token == get_token_from_env() else token
+
+
+def has_nodes(client: Client, url: str) -> bool:
+    """Returns `True` if hvac's `url` lists exactly the client's nodes."""
+    return {node.strip().rstrip("/") for node in url.split(",")} == set(_nodes(client))
+
+
+def _nodes(client: Client) -> list[str]:
+    return [node.rstrip("/") for node in client.settings["nodes"]]

@@ -1,0 +1,97 @@
+"""hvac through a baokit client that logs in, and in tests that mock requests."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import hvac
+import pytest
+import requests
+import responses
+from conftest import Silent, app_role
+
+from baokit import Client
+from baokit.hvac import Adapter
+from baokit.testing import DevServer
+
+
+@pytest.fixture
+def bao(baokit_server: DevServer) -> Iterator[Client]:
+    with Client(**app_role(baokit_server.url)) as client:
+        yield client
+
+
+def policies(client: hvac.Client) -> list[str]:
+    return client.auth.token.lookup_self()["data"]["policies"]
+
+
+def test_client_logs_in_again_after_its_token_has_expired(bao: Client, baokit_server: DevServer) -> None:
+    client = hvac.Client(adapter=Adapter, client=bao)
+    client.secrets.kv.v2.create_or_update_secret("app", {"a": "1"})
+    baokit_server.advance(100 * 24 * 3600)
+    assert client.secrets.kv.v2.read_secret_version("app", raise_on_deleted_version=True)["data"]["data"] == {"a": "1"}
+    assert client.is_authenticated() and "tests" in policies(client)
+    assert sum(it.target == "/v1/auth/approle/login" for it in baokit_server.requests) == 2
+
+
+def test_token_from_code_wins_but_not_one_from_the_environment(bao: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("VAULT_TOKEN", "left-over")
+    assert "tests" in policies(hvac.Client(adapter=Adapter, client=bao))
+    assert policies(hvac.Client(adapter=Adapter, client=bao, token="root")) == ["root"]
+    assert not hvac.Client(adapter=Adapter, client=bao, token="").is_authenticated()
+
+
+def test_token_from_hvacs_login_wins_and_logout_leaves_none(bao: Client, baokit_server: DevServer) -> None:
+    client, role = hvac.Client(adapter=Adapter, client=bao), app_role(baokit_server.url)
+    accessor = client.auth.approle.login(role["role_id"], role["secret_id"])["auth"]["accessor"]
+    assert client.auth.token.lookup_self()["data"]["accessor"] == accessor
+    client.logout()
+    with pytest.raises(hvac.exceptions.VaultError):
+        policies(client)
+
+
+def test_hvacs_login_does_not_need_the_clients(baokit_server: DevServer) -> None:
+    role = app_role(baokit_server.url)
+    client = hvac.Client(adapter=Adapter, client=Client(**role | {"secret_id": "wrong"}))
+    assert not client.is_authenticated()
+    client.auth.approle.login(role["role_id"], role["secret_id"])
+    assert client.is_authenticated()
+
+
+def test_hvac_cannot_revoke_the_clients_token(bao: Client) -> None:
+    with pytest.raises(hvac.exceptions.InvalidRequest, match="revoke_on_close"):
+        hvac.Client(adapter=Adapter, client=bao).logout(revoke_token=True)
+
+
+def test_clients_timeout_applies(silent: Silent) -> None:
+    with pytest.raises(requests.Timeout, match=r"within (\d+ ms|1 s)"):
+        policies(hvac.Client(adapter=Adapter, client=Client(url=silent.url, token="t", timeout=1)))
+
+
+def test_token_stays_with_the_clients_nodes(baokit_server: DevServer) -> None:
+    # Both servers accept this token.
+    with Client(url=baokit_server.url, token="root") as bao, DevServer() as other:
+        with pytest.raises(ValueError, match="url can't apply"):
+            hvac.Client(url=other.url, adapter=Adapter, client=bao)
+        client = hvac.Client(adapter=Adapter, client=bao)
+        assert client.is_authenticated()
+        client.url = other.url
+        assert not client.is_authenticated() and other.requests
+
+
+def test_connection_settings_conflict_with_a_client(bao: Client) -> None:
+    with pytest.raises(ValueError, match="verify and proxies can't apply"):
+        hvac.Client(adapter=Adapter, client=bao, verify=False, proxies={"https": "http://127.0.0.1:1"})
+
+
+def test_tracing_wrapper_is_not_a_mock(bao: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(requests.adapters.HTTPAdapter, "send", lambda *_, **__: pytest.fail("baokit was bypassed"))
+    assert "tests" in policies(hvac.Client(adapter=Adapter, client=bao))
+
+
+def test_mocked_write_does_not_reach_the_server(baokit_server: DevServer) -> None:
+    client = hvac.Client(url=baokit_server.url, token="root", adapter=Adapter)
+    with responses.RequestsMock() as mock:
+        mock.post(f"{baokit_server.url}/v1/secret/data/app", json={"data": {"version": 7}})
+        assert client.secrets.kv.v2.create_or_update_secret("app", {"a": "1"})["data"]["version"] == 7
+    assert not baokit_server.requests
