@@ -580,7 +580,7 @@ client! {
     #[pyo3(signature = (*_exception: "object"))]
     fn __aexit__(&self, py: Python<'_>, _exception: &Bound<'_, PyTuple>) -> PyResult<Coroutine<()>> {
         if let Some(client) = self.0.to_revoke() {
-            return Coroutine::run(py, client, revoke);
+            return Coroutine::clean_up(py, client, revoke);
         }
         self.0.close(py)?;
         Coroutine::run(py, (), |()| ready(Ok(())))

@@ -31,6 +31,12 @@ pub fn raise(py: Python<'_>, error: Error) -> PyErr {
     let (message, code, advice) = (error.to_string(), error.code().as_str(), error.advice());
     let fields = (message, code, error.subject(), error.node(), error.tries(), messages.ok(), advice, approval.ok());
     let result = MAKE.import(py, "baokit._errors", "make").and_then(|make| make.call1(fields));
+    let result = result.and_then(|exception| {
+        if error.is_null_value() {
+            exception.setattr("_is_null_value", true)?;
+        }
+        Ok(exception)
+    });
     result.map_or_else(|failed| failed, PyErr::from_value)
 }
 

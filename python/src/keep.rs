@@ -153,7 +153,7 @@ macro_rules! kept {
             /// or takes longer than timeout, by default 3 seconds. In a forked child, it does nothing.
             #[pyo3(signature = (*, timeout = None))]
             fn close(&self, py: Python<'_>, timeout: Option<Timeout>) -> PyResult<$of<()>> {
-                $of::run(py, self.0.clone(), |kept| async move { kept.close(timeout).await })
+                $of::clean_up(py, self.0.clone(), |kept| async move { kept.close(timeout).await })
             }
 
             fn _for_pool(&self, py: Python<'_>) -> PyResult<PyPoolCredential> {

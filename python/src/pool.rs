@@ -64,6 +64,16 @@ impl PyPoolCredential {
         pool::MAINTENANCE_INTERVAL.as_secs_f64()
     }
 
+    #[getter]
+    fn ownership_query(&self) -> &'static str {
+        pool::OWNERSHIP_QUERY
+    }
+
+    #[getter]
+    fn probe_timeout(&self) -> f64 {
+        pool::PROBE_TIMEOUT.as_secs_f64()
+    }
+
     #[staticmethod]
     fn is_rejected_login(sqlstate: Option<&str>, message: &str) -> bool {
         pool::is_rejected_login(sqlstate, message)
@@ -75,6 +85,10 @@ impl PyPoolCredential {
 
     fn probe(&self, py: Python<'_>) -> PyResult<Option<PyLogin>> {
         Ok(self.call(py, PoolCredential::probe)?.map(Arc::new).map(PyLogin))
+    }
+
+    fn probe_failed(&self) {
+        self.pool.probe_failed();
     }
 
     fn accept(&self, login: &PyLogin) {
@@ -118,6 +132,14 @@ impl PyPoolCredential {
 
     fn oldest_generation(&self, py: Python<'_>) -> PyResult<u64> {
         self.call(py, PoolCredential::oldest_generation)
+    }
+
+    fn ownership_check(&self, py: Python<'_>) -> PyResult<Option<PyLogin>> {
+        Ok(self.call(py, |pool| Ok(pool.ownership_check()))?.map(Arc::new).map(PyLogin))
+    }
+
+    fn record_ownership(&self, login: &PyLogin, session_user: &str, objects: u64) {
+        self.pool.record_ownership(&login.0, session_user, objects);
     }
 }
 

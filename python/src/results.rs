@@ -55,6 +55,15 @@ impl<T: IntoPython> Blocking<T> {
         run::block(py, client, causes, |py, it: T| it.into_python(py), call).map(|it| Self(it, PhantomData))
     }
 
+    /// The same as [`run`](Self::run), since no scope cancels a blocking call. See [`Coroutine::clean_up`].
+    pub fn clean_up<C, F: Future<Output = Result<T, Error>> + Send + 'static>(
+        py: Python<'_>,
+        client: C,
+        call: impl FnOnce(C) -> F,
+    ) -> PyResult<Self> {
+        Self::run(py, client, call)
+    }
+
     /// Converts a value that is already available.
     pub fn of(py: Python<'_>, it: T) -> PyResult<Self> {
         it.into_python(py).map(|it| Self(it, PhantomData))
@@ -79,6 +88,16 @@ impl<T: IntoPython> Coroutine<T> {
         call: impl FnOnce(C) -> F,
     ) -> PyResult<Self> {
         run::coroutine(py, client, causes, |py, it: T| it.into_python(py), call).map(|it| Self(it, PhantomData))
+    }
+
+    /// Like [`run`](Self::run), for cleanup that must complete even in a cancelled scope of anyio or trio.
+    pub fn clean_up<C, F: Future<Output = Result<T, Error>> + Send + 'static>(
+        py: Python<'_>,
+        client: C,
+        call: impl FnOnce(C) -> F,
+    ) -> PyResult<Self> {
+        let Self(coroutine, _) = Self::run(py, client, call)?;
+        py.import("baokit._shield")?.call_method1("shield", (coroutine,)).map(Self::from_object)
     }
 }
 

@@ -49,6 +49,11 @@ tokio::task_local! {
     static INTERRUPT: Cell<Option<PyErr>>;
 }
 
+thread_local! {
+    /// Whether this thread's blocking call is paused for a signal handler, which may make calls of its own.
+    static IS_PAUSED: Cell<bool> = const { Cell::new(false) };
+}
+
 static THREADS: Mutex<Option<&Threads>> = Mutex::new(None);
 
 /// How many of our threads hold the GIL or are waiting for it.
@@ -156,7 +161,8 @@ pub fn block<C, T: Send + 'static, F: Future<Output = Result<T, Error>> + Send +
     call: impl FnOnce(C) -> F,
 ) -> ObjectResult {
     static WAIT: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
-    if Handle::try_current().is_ok() {
+    let runtime = Handle::try_current();
+    if runtime.is_ok() && !IS_PAUSED.get() {
         // A nested blocking call, for example from a logging handler that is processing one of our records.
         return Err(PyRuntimeError::new_err(
             "a blocking call can't run inside another one, such as in a logging handler",
@@ -168,8 +174,22 @@ pub fn block<C, T: Send + 'static, F: Future<Output = Result<T, Error>> + Send +
     }
     follow_log_level(py)?;
     let (connections, call) = (&threads(py)?.connections, interruptible(call(client)));
-    let result = py.detach(|| INTERRUPT.sync_scope(Cell::new(None), || connections.wait(call)))?;
+    let wait = move || with_paused(false, || INTERRUPT.sync_scope(Cell::new(None), || connections.wait(call)));
+    let result = if runtime.is_err_and(|error| error.is_thread_local_destroyed()) {
+        // uWSGI runs `atexit` hooks from C's `exit`, which has already destroyed tokio's state for this thread.
+        let helper = thread::Builder::new().name("baokit-exit".to_owned()).spawn(wait)?;
+        py.detach(|| helper.join()).map_err(|_| raise(py, Error::new(Code::Internal)))??
+    } else {
+        py.detach(wait)?
+    };
     convert(py, result.map_err(|error| causes.raise(py, error))?)
+}
+
+fn with_paused<T>(is_paused: bool, work: impl FnOnce() -> T) -> T {
+    let before = IS_PAUSED.replace(is_paused);
+    let result = work();
+    IS_PAUSED.set(before);
+    result
 }
 
 /// Returns `true` if gevent has patched threading. Blocking the thread would then stall all greenlets.
@@ -194,7 +214,7 @@ async fn interruptible<T>(call: impl Future<Output = T>) -> PyResult<T> {
         match timeout(SIGNAL_CHECK, &mut call).await {
             Ok(done) => return done,
             // Signals can't be checked during interpreter exit.
-            Err(_) => attached(|py| py.check_signals()).unwrap_or(Ok(()))?,
+            Err(_) => attached(|py| with_paused(true, || py.check_signals())).unwrap_or(Ok(()))?,
         }
     }
 }

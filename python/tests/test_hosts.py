@@ -1,5 +1,6 @@
 """baokit under production application servers, workers and event loops, run as separate processes."""
 
+import ast
 import asyncio
 import os
 import re
@@ -18,6 +19,7 @@ from typing import Any
 import pytest
 from conftest import Silent, app_role
 
+import baokit
 from baokit import AsyncClient, BaokitError, Client
 from baokit.testing import DevServer
 
@@ -143,6 +145,41 @@ def test_slow_call_does_not_block_gevent_worker(
         value, _, worker = get(found[1], "1")
         assert value == "value-1" and not any(it.done() for it in slow)
         assert {tuple(it.result()) for it in slow} == {("DEADLINE_EXCEEDED", worker)}
+
+
+POOL_APPLICATION = """
+import sqlite3
+from sqlalchemy import QueuePool, create_engine, text
+from baokit import Client
+from baokit.sqlalchemy import use_credential
+
+engine = create_engine("sqlite://", poolclass=QueuePool)
+engine.dialect.connect = lambda *_, **__: sqlite3.connect(":memory:", check_same_thread=False)
+use_credential(engine, Client.from_env(), "openbao+kv2://secret/db")
+
+def application(environ, start_response):
+    with engine.connect() as connection:
+        start_response("200 OK", [])
+        return [connection.scalar(text("SELECT 'ok'")).encode()]
+"""
+
+
+def test_first_requests_of_a_preloaded_gevent_worker_share_a_pool(role: dict[str, Any], tmp_path: Path) -> None:
+    """The engine's lock is native, because gevent patches threading only after the fork."""
+    with Client(**role) as client:
+        client.write("openbao+kv2://secret/db", {"username": "app", "password": "static"})
+    (tmp_path / "application.py").write_text(POOL_APPLICATION)
+    command = [*SERVERS["gunicorn with gevent"], "--workers=1"]
+    with running(command, tmp_path, environment(role), r"Listening at: (\S+)") as found, ThreadPoolExecutor(8) as pool:
+        assert list(pool.map(get, [found[1]] * 8, "12345678")) == [["ok"]] * 8
+
+
+def test_bundlers_can_find_every_module_that_the_native_module_imports() -> None:
+    sources = "".join(file.read_text() for file in (Path(__file__).parents[1] / "src").glob("*.rs"))
+    needed = set(re.findall(r'import\((?:py, )?"baokit\.(\w+)"', sources))
+    statements = ast.walk(ast.parse(Path(baokit.__file__).read_text()))
+    imported = {alias.name for it in statements if isinstance(it, ast.ImportFrom) and not it.module for alias in it.names}
+    assert "_coroutine" in needed and needed <= imported
 
 
 def test_gevent_timeout_cancels_request(silent: Silent) -> None:

@@ -13,6 +13,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
+import anyio
 import pytest
 from conftest import app_role
 
@@ -89,6 +90,40 @@ def test_async_changes_survive_cancellation_and_end_on_close(env: dict[str, str]
             assert await asyncio.wait_for(waiting, 30) == "ended"
 
     asyncio.run(main())
+
+
+@pytest.mark.parametrize("backend", ["asyncio", "trio"])
+def test_cancelled_scope_still_revokes_the_lease(env: dict[str, str], baokit_server: DevServer, backend: str) -> None:
+    async def main() -> None:
+        async with AsyncClient.from_env(env) as client:
+            kept = await client.keep(URI)
+            with anyio.CancelScope() as scope:
+                async with kept:
+                    scope.cancel()
+                    await anyio.sleep_forever()
+            assert scope.cancelled_caught and count(baokit_server, "sys/leases/revoke") == 1
+
+    anyio.run(main, backend=backend)
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="it needs SIGALRM")
+def test_signal_handler_can_call_while_the_main_thread_waits(env: dict[str, str]) -> None:
+    program = f"""
+import signal
+from baokit import Client
+
+def stop(*_):
+    print(client.lookup_self().policies[0])
+    kept.close()
+
+client = Client.from_env()
+kept = client.keep("{URI}")
+signal.signal(signal.SIGALRM, stop)
+for value in kept.changes():
+    signal.setitimer(signal.ITIMER_REAL, 0.2)
+print("closed")
+"""
+    assert run(program, env) == ["root", "closed"]
 
 
 def test_dropped_handle_revokes_its_lease(env: dict[str, str], baokit_server: DevServer) -> None:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import sqlite3
+import threading
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
 import pytest
@@ -134,6 +136,24 @@ def test_previous_user_serves_until_the_new_one_can_log_in(fake: Fake) -> None:
     assert fake.generation() == 2
 
 
+def test_login_that_hangs_delays_one_checkout(fake: Fake) -> None:
+    def hang(*_: object, **__: object) -> None:
+        fake.logins.append(2)
+        released.wait(60)
+        raise sqlite3.OperationalError
+
+    with fake.engine.connect(), fake.engine.connect():
+        pass
+    released, fake.engine.dialect.connect = threading.Event(), hang
+    fake.replace()
+    with ThreadPoolExecutor() as threads:
+        probing = threads.submit(fake.user)
+        time.sleep(1.5)
+        assert [fake.user(), probing.result(30), fake.user()] == [1, 1, 1]
+    assert fake.logins.count(2) == 1
+    released.set()
+
+
 def test_expired_user_is_tried_during_an_outage_but_not_after_its_replacement(start: Callable[[int], Fake]) -> None:
     fake = start(4)
     fake.expire()
@@ -223,6 +243,8 @@ def test_revocation_fails_one_query_instead_of_one_per_connection(fake: Fake) ->
     def deny(*_: object) -> None:
         raise sqlite3.DatabaseError({"C": "42501"})
 
+    fake.engine.dialect.name = "postgresql"
+    use_credential(fake.engine, fake.kept)
     with fake.engine.connect(), fake.engine.connect(), fake.engine.connect():
         pass
     fake.rejected.add(1)

@@ -17,7 +17,7 @@ from contextlib import closing, contextmanager, suppress
 from http.client import HTTPConnection
 from pathlib import Path
 
-from database_roles import POLICY, create_role
+from database_roles import POLICY, SWITCHING_ROLE, create_role
 from openbao_server import OpenBao
 from postgres_server import Postgres
 
@@ -93,6 +93,54 @@ def test_example_survives_replacements_and_leaves_no_user(openbao: OpenBao, post
         for run in runs:
             run.result()
     assert postgres.sql("SELECT rolname FROM pg_roles WHERE rolname LIKE 'v-%-app-%'") == []
+
+
+def environment(openbao: OpenBao, postgres: Postgres, role: str) -> dict[str, str]:
+    """Returns the variables of a project with its own role and database."""
+    login = create_role(openbao, role, 3600, 3600, 3600)
+    policy = POLICY.replace("ROLE", role) + 'path "secret/data/django" { capabilities = ["read"] }'
+    openbao.request("POST", f"sys/policies/acl/{role}", policy=policy)
+    openbao.request("POST", "secret/data/django", data={"secret_key": "a test key"})
+    postgres.sql(f"CREATE DATABASE {role} OWNER app")
+    env = {name: os.environ[name] for name in ("PATH", "PYTHONPATH")} | postgres.environment() | login
+    own = {"PGDATABASE": role, "PYTHONDONTWRITEBYTECODE": "1", "DJANGO_SETTINGS_MODULE": "one_login_settings"}
+    return env | own | {"TENANT_ALLOWED_MOUNTS": "secret,openbao+database:database"}
+
+
+def manage(env: dict[str, str], *arguments: str) -> None:
+    subprocess.run([sys.executable, "manage.py", *arguments], cwd=ROOT / "examples/django", env=env, check=True, timeout=LIMIT)
+
+
+def test_switching_role_migrates_with_one_login_and_no_owner_role(openbao: OpenBao, postgres: Postgres) -> None:
+    env = environment(openbao, postgres, "once")
+    openbao.request("POST", "database/roles/once", **SWITCHING_ROLE)
+    # `test --parallel` pickles the settings for each worker, unless it can fork.
+    manage(env, "shell", "-c", "import pickle; from django.conf import settings; pickle.loads(pickle.dumps(settings.DATABASES))")
+
+    openbao.request("POST", "auth/pools/role/once", secret_id_num_uses=1)
+    manage(env | {"OPENBAO_SECRET_ID": openbao.request("POST", "auth/pools/role/once/secret-id")["secret_id"]}, "migrate")
+    assert set(postgres.sql("SELECT tableowner FROM pg_tables WHERE schemaname = 'public'", "once")) == {"app"}
+    assert postgres.sql("SELECT rolname FROM pg_roles WHERE rolname LIKE 'v-%-once-%'") == []
+
+
+def test_uwsgi_workers_revoke_their_users_on_sigterm(openbao: OpenBao, postgres: Postgres, tmp_path: Path) -> None:
+    env = environment(openbao, postgres, "uwsgi") | {"DJANGO_SETTINGS_MODULE": "uwsgi_settings"}
+    manage(env, "migrate")
+    log = tmp_path / "log"
+    with socket.create_server(("127.0.0.1", 0)) as listener, log.open("w") as output:
+        port, descriptor = listener.getsockname()[1], listener.fileno()
+        command = ["uwsgi", f"--http-socket=fd://{descriptor}", "--master", "--processes=2", "--die-on-term", "-wmysite.wsgi"]
+        server = subprocess.Popen(command, cwd=ROOT / "examples/django", env=env, stderr=output, pass_fds=[descriptor])
+    try:
+        for _ in range(8):
+            visit(port)
+    finally:
+        server.terminate()
+        with suppress(subprocess.TimeoutExpired):
+            server.wait(LIMIT)
+        server.kill()
+    assert "panicked" not in log.read_text()
+    assert postgres.sql("SELECT rolname FROM pg_roles WHERE rolname LIKE 'v-%-uwsgi-%'") == []
 
 
 def test_checks_static_files_and_tests_need_no_server(tmp_path: Path) -> None:

@@ -28,6 +28,16 @@ _LISTS = ("Entries", "Names", "Search")
 _NAMES = [*_answers.__all__, *_baokit.__all__, *_errors.__all__, *_results.__all__, *_uris.__all__, *_LISTS, "resolve_references"]
 __all__ = sorted(name for name in _NAMES if name[0] != "_")
 
+
+def _import_for_native_module():
+    """Never called. Bundlers such as PyInstaller find the modules that only the native module imports here."""
+    import contextvars
+    import difflib
+    import logging
+
+    from . import _coroutine, _file, _lists, _observer, _settings, _shield, _steps, _token, _values
+
+
 TYPE_CHECKING = False  # As typing has it, which takes long to import.
 if TYPE_CHECKING:
     from ._codes import *

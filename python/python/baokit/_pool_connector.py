@@ -9,6 +9,7 @@ import weakref
 from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, TypeAlias, TypeVar
 
 from . import AsyncKept, BaokitError, Kept
@@ -58,11 +59,31 @@ class Requester:
             raise no_credential(self._error, str(error)) from error
 
 
+class _Worker:
+    """Runs one task at a time on its own thread, because drivers have no common way to limit or cancel a login."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+        self._thread: threading.Thread | None = None
+
+    def run(self, task: Callable[[], None], wait: float) -> None:
+        """Starts `task` unless the last one is still running, and waits for it for at most `wait` seconds."""
+        if self._thread is None or not self._thread.is_alive():
+            self._thread = thread = threading.Thread(target=task, name=self._name, daemon=True)
+            thread.start()
+            thread.join(wait)
+
+
 class Connector:
-    """The hooks that all pools share. A subclass evicts idle connections. `error` is the driver's `OperationalError`."""
+    """The hooks that all pools share. `error` is the driver's `OperationalError`.
+
+    A subclass evicts idle connections, and opens connections outside the pool.
+    """
 
     # How messages name the time limit of a login.
     timeout_name = "the timeout"
+    # Whether core's queries apply.
+    is_postgres = True
 
     def __init__(self, kept: Kept | AsyncKept, error: type[Exception]) -> None:
         self.kept = kept
@@ -71,6 +92,11 @@ class Connector:
         self._error = error
         self._credential = kept._for_pool()
         self._lock = threading.Lock()
+        self._prober = _Worker("baokit-probe")
+        self._ownership_checker = _Worker("baokit-ownership")
+
+    def start(self) -> None:
+        """Starts the maintenance. Hold no lock: with gevent, starting a thread runs other greenlets, which may block on it."""
         arguments = [weakref.ref(self), self._credential.maintenance_interval]
         threading.Thread(target=_watch, args=arguments, name="baokit-pool", daemon=True).start()
 
@@ -93,18 +119,34 @@ class Connector:
             if not has_recovered or time.monotonic() >= deadline:
                 raise no_credential(self._error, f"{reason}; no other login succeeded within {self.timeout_name}")
 
-    def is_usable(self, connection: Connection, state: State, log_in: LogIn) -> bool:
-        """Returns `True` if the connection may be checked out. It may try a new user with `log_in`."""
+    def is_usable(self, connection: Connection, state: State) -> bool:
+        """Returns `True` if the connection may be checked out. It may first try a new user."""
         if login := self._credential.probe():
-            # After any failure, the previous user keeps serving.
-            with suppress(Exception):
-                self._log_in(log_in, login).close()
+            self._run_probe(partial(self._probe, login))
         step = self._credential.check_out(state.login)
         return step == "use" or (step == "check" and self._check(connection))
 
-    def check_in(self, connection: Connection, state: State) -> None:
-        if self._credential.check_in(state.login):
-            self._check(connection)
+    def check_in(self, connection: Connection, state: State) -> bool:
+        """Returns `True` if a returned connection may stay in the pool."""
+        return not self._credential.check_in(state.login) or self._check(connection)
+
+    def _probe(self, login: _Login) -> None:
+        try:
+            self._log_in(self._dial, login).close()
+        except Exception:
+            # The previous user keeps serving.
+            self._credential.probe_failed()
+
+    def _check_ownership(self, login: _Login) -> None:
+        with suppress(Exception), closing(self._log_in(self._dial, login)) as connection, closing(connection.cursor()) as cursor:
+            cursor.execute(self._credential.ownership_query)
+            self._credential.record_ownership(login, *cursor.fetchone())
+
+    def _run_probe(self, probe: Callable[[], None]) -> None:
+        self._prober.run(probe, wait=self._credential.probe_timeout)
+
+    def _start_ownership_check(self, check: Callable[[], None]) -> None:
+        self._ownership_checker.run(check, wait=0)
 
     def _choose(self) -> _Login | None:
         try:
@@ -122,25 +164,33 @@ class Connector:
     def _check(self, connection: Connection) -> bool:
         """Returns `True` if the connection's user still exists."""
         try:
-            with closing(connection.cursor()) as cursor:
-                cursor.execute(self._credential.check_query)
-            connection.rollback()
+            self._query_user(connection)
         except Exception:
             self._credential.check_failed()
             return False
         return True
 
+    def _query_user(self, connection: Connection) -> None:
+        with closing(connection.cursor()) as cursor:
+            cursor.execute(self._credential.check_query)
+        connection.rollback()
+
     def _recover(self, attempts: _Attempts, rejected: _Login | None, timeout: float) -> bool:
         return self._credential.recover(attempts, rejected, timeout)
 
     def maintain(self) -> None:
-        """Follows the handle, and evicts idle connections of retired users."""
+        """Follows the handle, evicts idle connections of retired users, and checks ownership."""
         try:
             oldest = self._credential.oldest_generation()
         except BaokitError as error:
             self.is_stopped |= error.code == "CLIENT_CLOSED"
         else:
             self._evict_before(oldest)
+            if self.is_postgres and (login := self._credential.ownership_check()):
+                self._start_ownership_check(partial(self._check_ownership, login))
+
+    def _dial(self, login: dict[str, str]) -> Connection:
+        raise NotImplementedError
 
     def _evict_before(self, generation: int) -> None:
         raise NotImplementedError

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Iterable, MutableMapping
+from collections.abc import Callable, Iterable, MutableMapping
 from contextlib import nullcontext
 from typing import Any, TypeVar
 
@@ -19,20 +19,23 @@ _Settings = TypeVar("_Settings", bound=MutableMapping[Any, Any])
 _Result = Secret | BaokitError | None
 
 
-def resolve_references(settings: _Settings, *, client: Client | None = None, literal: Iterable[str] = ()) -> _Settings:
+def resolve_references(
+    settings: _Settings, *, client: Client | Callable[[], Client] | None = None, literal: Iterable[str] = ()
+) -> _Settings:
     """Replaces each value such as `openbao+kv2://secret/app#key` with its secret, in place, and returns `settings`.
 
     It searches nested dicts, lists and tuples, and reads all references with one `read_many`. After `optional:`, a
     missing or null secret removes its key or item. In `os.environ`, a value that isn't a string becomes JSON.
     A value that was derived from a reference, such as an f-string, stays as it is and logs a warning.
 
-    Without `client`, it uses a temporary `Client.from_env()` if there are references. `literal` names keys to leave
-    alone, as in `CACHES.default.LOCATION`. A failure changes nothing, and its `BaokitError` names every failing key.
+    `client` may be a function, which is called only if there are references. Without it, a temporary `Client.from_env()`
+    reads them. `literal` names keys to leave alone, as in `CACHES.default.LOCATION`. A failure changes nothing, and
+    its `BaokitError` names every failing key.
     """
     if not isinstance(settings, MutableMapping):
         raise TypeError(f"settings must be a mutable mapping, not {type(settings).__name__}")
-    if client is not None and not isinstance(client, Client):
-        raise TypeError(f"client must be a Client, not {type(client).__name__}")
+    if client is not None and not isinstance(client, Client) and not callable(client):
+        raise TypeError(f"client must be a Client, or a function that returns one, not {type(client).__name__}")
     names = set(literal)
     if isinstance(literal, str) or not all(isinstance(name, str) for name in names):
         raise TypeError("literal must be a list of key names")
@@ -41,7 +44,8 @@ def resolve_references(settings: _Settings, *, client: Client | None = None, lit
     results: dict[Slot, _Result] = {slot: _rejection(slot) for slot in slots if isinstance(slot.value, str)}
     if pending := [slot for slot, rejection in results.items() if rejection is None]:
         try:
-            with temporary_client() if client is None else nullcontext(client) as reader:
+            given = client if client is None or isinstance(client, Client) else client()
+            with temporary_client() if given is None else nullcontext(given) as reader:
                 reads = _read_references(reader, [str(slot.value) for slot in pending])
             results |= zip(pending, map(_as_variable, reads) if is_environment else reads, strict=True)
         except BaokitError as error:

@@ -8,6 +8,7 @@ from contextlib import ExitStack, suppress
 from typing import TYPE_CHECKING, Any
 
 from sqlalchemy import util
+from sqlalchemy.exc import DisconnectionError
 from sqlalchemy.pool import QueuePool
 from sqlalchemy.util.queue import Empty
 
@@ -15,6 +16,7 @@ from . import AsyncKept, Kept
 from ._pool_connector import Connector, State
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from concurrent import futures
 
     from sqlalchemy.engine import Engine
@@ -35,6 +37,7 @@ class EngineConnector(Connector):
 
     def __init__(self, engine: Engine, kept: Kept | AsyncKept) -> None:
         self._engine = engine
+        self.is_postgres = engine.dialect.name == "postgresql"
         self._arguments: tuple[list[Any], dict[str, Any]] = ([], {})
         self._entries: weakref.WeakSet[ConnectionPoolEntry] = weakref.WeakSet()
         self._evicting: futures.Future[object] | None = None
@@ -54,11 +57,33 @@ class EngineConnector(Connector):
         if state.is_new:
             state.is_new = False
             return True
-        return self.is_usable(connection, state, self._dial)
+        return self.is_usable(connection, state)
 
     def _dial(self, login: dict[str, str]) -> DBAPIConnection:
         args, params = self._arguments
         return self._engine.dialect.connect(*args, **{**params, **login})
+
+    def _query_user(self, connection: DBAPIConnection) -> None:
+        if self.is_postgres:
+            super()._query_user(connection)
+        elif not self._engine.dialect.do_ping(connection):
+            raise DisconnectionError
+
+    def _run_probe(self, probe: Callable[[], None]) -> None:
+        if self._loop is None:
+            super()._run_probe(probe)
+        else:
+            wait_for(self._run_with_timeout(probe))
+
+    def _start_ownership_check(self, check: Callable[[], None]) -> None:
+        if self._loop is None:
+            super()._start_ownership_check(check)
+        elif self._loop.is_running():
+            asyncio.run_coroutine_threadsafe(self._run_with_timeout(check), self._loop)
+
+    async def _run_with_timeout(self, task: Callable[[], None]) -> None:
+        with suppress(asyncio.TimeoutError):
+            await asyncio.wait_for(util.greenlet_spawn(task), self._credential.probe_timeout)
 
     def _recover(self, attempts: _Attempts, rejected: _Login | None, timeout: float) -> bool:
         if not isinstance(self.kept, AsyncKept):

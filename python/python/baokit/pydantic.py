@@ -176,7 +176,7 @@ def _is_complete(value: dict[str, Any], kind: object) -> bool:
 
 
 def _is_null(result: object) -> bool:
-    return isinstance(result, BaokitError) and "the key's value is null" in str(result)
+    return isinstance(result, BaokitError) and hasattr(result, "_is_null_value")
 
 
 def _takes_none(model: type[BaseModel], name: str) -> bool:

@@ -1,4 +1,4 @@
-"""Connects a SQLAlchemy engine to PostgreSQL with a credential that stays valid.
+"""Connects a SQLAlchemy engine to PostgreSQL, MySQL or MariaDB with a credential that stays valid.
 
     engine = create_engine("postgresql+psycopg://db.internal/app")
     use_credential(engine, client, "openbao+database://database/app")
@@ -51,7 +51,7 @@ def use_credential(engine: Engine | AsyncEngine, kept: Kept | AsyncKept | Client
     so the engine survives a fork, and `engine.dispose()` revokes it. An `AsyncEngine` needs an `AsyncKept` or an
     `AsyncClient`. Calling it again replaces the credential and empties the pool.
 
-    A replaced user serves until the new one can log in. If PostgreSQL rejects a login, the credential is refreshed. If
+    A replaced user serves until the new one can log in. If the database rejects a login, the credential is refreshed. If
     there is no usable one within `pool_timeout`, connecting raises `OperationalError`.
     """
     sync_engine = engine if isinstance(engine, Engine) else engine.sync_engine
@@ -112,6 +112,8 @@ class _Binding:
         self._source = source
         self._requester = Requester(self.engine.dialect.loaded_dbapi.OperationalError)
         self._connector = None if isinstance(source, tuple) else EngineConnector(self.engine, source)
+        if self._connector:
+            self._connector.start()
 
     def _connect(self, _dialect: Dialect, entry: ConnectionPoolEntry, args: list[Any], params: dict[str, Any]) -> object:
         # SQLAlchemy doesn't expose `connect_args` any earlier.
@@ -127,9 +129,12 @@ class _Binding:
     def _start(self, timeout: float) -> EngineConnector:
         kept = self._keep(*self._source, timeout) if isinstance(self._source, tuple) else self._source
         # Concurrent callers get handles of one credential, so the surplus ones can be dropped.
+        created = EngineConnector(self.engine, kept)
         with self._lock:
-            self._connector = self._connector or EngineConnector(self.engine, kept)
-            return self._connector
+            connector = self._connector = self._connector or created
+        if connector is created:
+            connector.start()
+        return connector
 
     def _keep(self, client: Client | AsyncClient, uri: str, timeout: float) -> Kept | AsyncKept:
         if isinstance(client, Client):
@@ -148,8 +153,11 @@ class _Binding:
 
     def _checkin(self, connection: DBAPIConnection | None, entry: ConnectionPoolEntry) -> None:
         state = entry.info.get(STATE)
-        if connection is not None and state and state.connector.process == os.getpid():
-            state.connector.check_in(connection, state)
+        if connection is None or not state or state.connector.process != os.getpid():
+            return
+        # A failed check leaves an aborted transaction, which `pool_pre_ping` would meet before our check at checkout.
+        if not state.connector.check_in(connection, state):
+            entry.invalidate()
 
     def _handle_error(self, context: ExceptionContext) -> None:
         connection = context.connection

@@ -27,6 +27,8 @@ class AliasConnector(Connector):
 
     def __init__(self, kept: Kept, error: type[Exception], pool: Callable[[], ConnectionPool | None]) -> None:
         self._pool = pool
+        # Logs in outside the pool. The backend sets it before its first connection.
+        self.log_in: LogIn
         # The generations that have logged in since the last eviction.
         self._generations: set[int] = set()
         super().__init__(kept, error)
@@ -36,6 +38,9 @@ class AliasConnector(Connector):
         with self._lock:
             self._generations.add(state.login.generation)
         return connection, state
+
+    def _dial(self, login: dict[str, str]) -> Connection:
+        return self.log_in(login)
 
     def _evict_before(self, generation: int) -> None:
         with self._lock:
@@ -64,9 +69,9 @@ class Process:
             requester = self._requesters.setdefault(uri, Requester(error))
             kept = requester.request(lambda: self._client(create).keep(uri, timeout=timeout))
             # Concurrent callers get handles of one credential, so the surplus ones can be dropped.
-            with self.lock:
-                if (alias, uri) not in self._connectors:
-                    self._connectors[alias, uri] = AliasConnector(kept, error, lambda: self.pools.get(alias))
+            created = AliasConnector(kept, error, lambda: self.pools.get(alias))
+            if self._connectors.setdefault((alias, uri), created) is created:
+                created.start()
         return self._connectors[alias, uri]
 
     def _client(self, create: Callable[[], object]) -> Client:

@@ -21,7 +21,7 @@ from . import _owner, _process
 
 if TYPE_CHECKING:
     from collections.abc import Callable
-    from types import TracebackType
+    from types import ModuleType, TracebackType
 
     from psycopg_pool import ConnectionPool
 
@@ -112,6 +112,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
         deadline = time.monotonic() + self._timeout
         # Also with a pool, whose threads would only log why there is no credential.
         connector = self.connector()
+        connector.log_in = partial(_log_in, self.Database, conn_params)
         connect = super().get_new_connection
         if pool := self.pool:
             return self._check_out(pool, partial(connect, conn_params))
@@ -138,10 +139,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
     def _has_valid_user(self, connection: Connection) -> bool:
         if self.state is None or self.state.connector.is_stopped:
             return False
-        return self.state.connector.is_usable(connection, self.state, self._probe)
-
-    def _probe(self, login: dict[str, str]) -> Connection:
-        return self.Database.connect(**self.get_connection_params(), **login)
+        return self.state.connector.is_usable(connection, self.state)
 
     def close_if_unusable_or_obsolete(self) -> None:
         """Also closes the connection of a retired user, or of a migration. Django calls it before and after each request."""
@@ -165,7 +163,19 @@ class DatabaseWrapper(base.DatabaseWrapper):
 
     @property
     def _knows_owner(self) -> bool:
-        return "OWNER_ROLE" in self.settings_dict or bool(self.settings_dict["OPTIONS"].get("assume_role"))
+        if "OWNER_ROLE" in self.settings_dict or self.settings_dict["OPTIONS"].get("assume_role"):
+            return True
+        return self._starts_as_another_role
+
+    @cached_property
+    def _starts_as_another_role(self) -> bool:
+        """Whether the user was created with `ALTER ROLE … SET ROLE`, so that another role owns what it creates."""
+        # A new connection, since the application may have switched roles on this one, or have aborted its transaction.
+        log_in = partial(_log_in, self.Database, self.get_connection_params())
+        with self.wrap_database_errors:
+            connection, _ = self.connector().connect(log_in, time.monotonic() + self._timeout)
+            with connection:
+                return connection.execute("SELECT 1 WHERE current_user <> session_user").fetchone() is not None
 
     def warn_if_owner_is_unknown(self) -> None:
         if not self._knows_owner:
@@ -194,6 +204,10 @@ class _PoolDriver:
         connection, state = self._connector().connect(lambda login: self._driver.connect(conninfo, **params, **login), deadline)
         connection.baokit_state = state
         return connection
+
+
+def _log_in(driver: ModuleType, params: dict[str, Any], login: dict[str, str]) -> Connection:
+    return driver.connect(**params, **login)
 
 
 def _create_as_owner(execute: Callable[..., object], sql: object, params: object, many: bool, context: dict[str, Any]) -> object:
