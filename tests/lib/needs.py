@@ -32,6 +32,12 @@ def _has_postgres() -> bool:
     return bool(shutil.which("initdb")) or any(Path("/usr/lib/postgresql").glob("*/bin/initdb"))
 
 
+def _mariadb() -> None:
+    """Unlike mariadb-server, these packages start no service."""
+    tools.system_package("mariadb-install-db", "mariadb-server-core")
+    tools.system_package("my_print_defaults", "mariadb-client-core")
+
+
 def _node() -> None:
     found = shutil.which("node") and re.match(r"v(\d+)", run(["node", "--version"], timeout=60, quiet=True)[1])
     _require(found and int(found[1]) >= 20 and shutil.which("npm"), "install Node 20 or later with npm, then run the tests again")
@@ -53,6 +59,7 @@ INSTALL: dict[str, Callable[[], object]] = {
     "OpenBao-2.6.1": partial(_openbao, "2.6.1"),
     "HAProxy": tools.haproxy,
     "PostgreSQL": partial(tools.system_package, "PostgreSQL's initdb", "postgresql", _has_postgres),
+    "MariaDB": _mariadb,
     "slapd": partial(tools.system_package, "slapd", "slapd", lambda: shutil.which("slapd", path="/usr/sbin")),
     "bubblewrap": partial(tools.system_package, "bwrap", "bubblewrap"),
     "systemd": partial(tools.system_package, "systemd-analyze", "systemd"),

@@ -32,8 +32,7 @@ def postgres(part: Part) -> None:
 def pools(part: Part, form: str = "short") -> None:
     """connection pools in four languages: on a lagging replica, in an outage, and while three leaders are killed"""
     env = {"PROGRAMS": str(built.programs("ha-cluster", "baokit-openbao"))}
-    packages = tools.python_packages(ROOT / "python" / "tests" / "requirements-pools.txt")
-    python = ["env", f"PYTHONPATH={part_flow.debug_package()}{os.pathsep}{packages}", sys.executable, "-B"]
+    python = _python()
     drivers = {
         "deadpool": [str(built.example("deadpool-driver"))],
         "sqlx": [str(built.example("sqlx-driver"))],
@@ -50,6 +49,8 @@ def pools(part: Part, form: str = "short") -> None:
     options = [*_options("--pool", drivers), *_options("--migration", migrations), *_options("--script", scripts)]
     scenario = [sys.executable, "-B", "tests/pools/harness/behaviour.py", *options]
     part.check("all pools behave as the guide says", scenario, expect=says("behaviour: ok"), env=env)
+    ownership = [*_python(POOLS / "harness"), "tests/pools/sqlalchemy_ownership.py"]
+    part.check("SQLAlchemy's create_all, and pool_pre_ping", ownership, expect=says("sqlalchemy: ok"), env=env)
     harness = [sys.executable, "-B", "tests/pools/harness", form, *_options("--pool", drivers)]
     part.check("no query fails, and no user is left", harness, expect=says("pools: ok"), env=env)
 
@@ -57,6 +58,21 @@ def pools(part: Part, form: str = "short") -> None:
 def pools_long(part: Part) -> None:
     """like pools, with Flyway, twelve kills, and a time limit for recovering from a revocation"""
     pools(part, "long")
+
+
+def mariadb(part: Part) -> None:
+    """HikariCP and SQLAlchemy on MariaDB: across replacements, after a revocation, and in an outage"""
+    hikari = shlex.join([*_java(part, "hikari"), "tests/pools/hikari/Driver.java"])
+    sqlalchemy = shlex.join([*_python(), "tests/pools/sqlalchemy_sync.py"])
+    options = ["--pool", "HikariCP", "jdbc:mariadb", hikari, "--pool", "SQLAlchemy", "mysql+pymysql", sqlalchemy]
+    scenario = [sys.executable, "-B", "tests/pools/harness/mariadb.py", *options]
+    part.check("both pools work", scenario, expect=says("mariadb: ok"), env={"PROGRAMS": str(built.programs("baokit-openbao"))})
+
+
+def _python(*more: Path) -> list[str]:
+    packages = tools.python_packages(ROOT / "python" / "tests" / "requirements-pools.txt")
+    path = os.pathsep.join(map(str, [part_flow.debug_package(), packages, *more]))
+    return ["env", f"PYTHONPATH={path}", sys.executable, "-B"]
 
 
 def _pg_driver(part: Part) -> Path:

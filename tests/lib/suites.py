@@ -165,6 +165,7 @@ NIGHTLY = {
     "manual": Suite(part_site.manual, "site", "Python-3.11 Node chromium", "*.md docs python tests/site"),
     "site": Suite(part_site.site, "site", "Python-3.11 Maven Node", EVERY_LANGUAGE + "*.md tests/site"),
     "pools-long": Suite(part_pools.pools_long, "pools", "OpenBao HAProxy PostgreSQL Maven Node", POOLS + EVERY_LANGUAGE),
+    "mariadb": Suite(part_pools.mariadb, "pools", "Linux OpenBao MariaDB Maven", POOLS + PYTHON + FFI),
     "django-pool": Suite(part_django.django_pool, "pools", "OpenBao PostgreSQL", DJANGO),
     "cli-wheel": Suite(part_cli.wheel, "pools", "OpenBao HAProxy PostgreSQL", PYTHON + POOLS),
     "jvms": Suite(part_uniffi.jvms, "jvm", "Maven conda", FFI),

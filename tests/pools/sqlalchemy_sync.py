@@ -9,8 +9,8 @@ from sqlalchemy.exc import OperationalError
 from baokit import Client
 from baokit.sqlalchemy import use_credential
 
-QUERY = text("SELECT session_user::text FROM items")
-URL = "postgresql+{}://{PGHOST}:{PGPORT}/{PGDATABASE}".format(sys.argv[1], **os.environ)
+QUERY = text(os.environ.get("POOL_QUERY", "SELECT session_user::text FROM items"))
+URL = os.environ.get("POOL_URL") or "postgresql+{}://{PGHOST}:{PGPORT}/{PGDATABASE}".format(sys.argv[1], **os.environ)
 
 with Client.from_env() as client, client.keep(os.environ["POOL_URI"]) as kept:
     engine = create_engine(URL, pool_size=4, max_overflow=0, pool_timeout=int(os.environ["POOL_TIMEOUT"]))

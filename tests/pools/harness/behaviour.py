@@ -7,11 +7,13 @@ import os
 import shlex
 import subprocess
 import sys
+import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from database_roles import configure, create_role
@@ -92,6 +94,24 @@ def denials(servers: Servers, driver: Driver) -> None:
         require("row-level security" in str(error), f"expected a denial, but got {error}")
     logins = servers.primary.count_logins(rf"v-\S*-{driver.role}-") - before
     require(logins <= MAX_LOGINS, f"{DENIALS} denials caused {logins} logins")
+
+
+def owned_table(servers: Servers, role: str, command: list[str]) -> None:
+    """A user that owns a table causes a warning."""
+    env = os.environ | servers.primary.environment() | create_role(servers.openbao, role, HOUR, HOUR, HOUR)
+    with tempfile.NamedTemporaryFile("a") as log, ExitStack() as stack:
+        driver = Driver(role, role, command, env, POOL_TIMEOUT, log)
+        stack.callback(driver.kill)
+        warm_up(driver)
+        (user,) = driver.users
+        servers.primary.sql(f'CREATE TABLE {role} (); ALTER TABLE {role} OWNER TO "{user}"')
+
+        def has_warned() -> bool:
+            # An event loop may only run during a batch.
+            succeed(driver, "query")
+            return f'REASSIGN OWNED BY "{user}"' in Path(log.name).read_text()
+
+        wait_until(has_warned, 2 * TIMEOUT, "it didn't warn")
 
 
 def idle_pool(servers: Servers, driver: Driver) -> None:
@@ -191,6 +211,8 @@ class Scenario:
                 check(f"{first.name}, lagging replica", lagging_replica, servers, first)
                 check(f"{second.name}, denials, idle pool and freeze", on_primary, second)
                 check(f"{third.name}, first query", warm_up, third)
+            for number, (name, command) in enumerate(pools.items()):
+                check(f"{name}, owned table", owned_table, servers, f"owner{number}", command)
             for name, command in (migrations | scripts).items():
                 check(name, run_script, servers, name, command, is_migration=name in migrations)
         if not pools:

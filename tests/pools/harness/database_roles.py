@@ -15,6 +15,16 @@ ALTER TABLE items ENABLE ROW LEVEL SECURITY; CREATE POLICY readable ON items FOR
 """
 CREATION = """CREATE ROLE "{{name}}" LOGIN PASSWORD '{{password}}' VALID UNTIL '{{expiration}}' IN ROLE app"""
 REVOCATION = 'DROP ROLE IF EXISTS "{{name}}"'
+# The optional role of the guide, whose sessions start as `app`.
+SWITCHING_ROLE = {
+    "creation_statements": [CREATION, 'ALTER ROLE "{{name}}" SET ROLE app'],
+    "revocation_statements": [
+        'ALTER ROLE "{{name}}" NOLOGIN',
+        "COMMIT",
+        "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE usename = '{{name}}'",
+        REVOCATION,
+    ],
+}
 POLICY = """
 path "database/creds/ROLE" { capabilities = ["read"] }
 path "database/static-creds/*" { capabilities = ["read"] }

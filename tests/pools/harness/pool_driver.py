@@ -8,7 +8,7 @@ import subprocess
 import sys
 import time
 from contextlib import suppress
-from typing import TYPE_CHECKING, NamedTuple
+from typing import IO, TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:
     from threading import Event
@@ -29,14 +29,16 @@ class Recovery(NamedTuple):
 class Driver:
     """A running driver, which has the database role `role` to itself."""
 
-    def __init__(self, name: str, role: str, command: list[str], env: dict[str, str], pool_timeout: int = 30) -> None:
+    def __init__(
+        self, name: str, role: str, command: list[str], env: dict[str, str], pool_timeout: int = 30, log: IO[str] | None = None
+    ) -> None:
         self.name, self.role = name, role
         self.users: set[str] = set()
         self.batches = self.failures = 0
         self.longest = 0.0
         self.recoveries: list[Recovery] = []
         env = env | {"POOL_TIMEOUT": str(pool_timeout)}
-        self._process = subprocess.Popen(command, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
+        self._process = subprocess.Popen(command, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, bufsize=0)
 
     def batch(self, line: str) -> str | None:
         """Runs one batch, and returns its error."""

@@ -13,11 +13,14 @@ import org.baokit.KeptDataSource;
 
 class Driver {
     // It has no rows if the pool ignored the property.
-    private static final String QUERY = "SELECT session_user::text FROM items WHERE current_setting('application_name') = 'driver'";
+    private static final String POSTGRES_QUERY =
+        "SELECT session_user::text FROM items WHERE current_setting('application_name') = 'driver'";
+    private static final String QUERY = System.getenv().getOrDefault("POOL_QUERY", POSTGRES_QUERY);
 
     public static void main(String[] arguments) throws Exception {
-        String url = "jdbc:postgresql://%s:%s/%s"
+        String postgres = "jdbc:postgresql://%s:%s/%s"
             .formatted(System.getenv("PGHOST"), System.getenv("PGPORT"), System.getenv("PGDATABASE"));
+        String url = System.getenv().getOrDefault("POOL_URL", postgres);
         // Like Spring's binding, this applies the settings after the constructor.
         try (BlockingClient client = BlockingClient.fromEnv();
             BlockingKept kept = client.keep(System.getenv("POOL_URI"));
