@@ -143,7 +143,8 @@ class OwnershipTest extends ApplicationFixture {
     for (int replacement = 0; replacement < 2; replacement++) {
       // A credential that is younger than a second isn't replaced.
       Thread.sleep(1100);
-      String user = context.getBean(BlockingKept.class).refresh().getValue().exposeField("username");
+      String user =
+          context.getBean(BlockingKept.class).refresh().getValue().exposeField("username");
       assertThat(sql.queryForObject("SELECT session_user", String.class)).isEqualTo(user);
       read.accept(context);
     }
