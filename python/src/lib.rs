@@ -87,6 +87,12 @@ mod _baokit {
 
     #[pymodule_init]
     fn set_up(py: Python<'_>) -> PyResult<()> {
+        Py::new(py, crate::FirstObject)?;
         crate::run::set_up(py)
     }
 }
+
+/// Created at import. For the first object with a `__dict__`, pyo3 0.30 releases the GIL between allocating and
+/// initialising it. If that were a client, a garbage collection on another thread would crash in its `__traverse__`.
+#[pyo3::pyclass(frozen, dict)]
+struct FirstObject;

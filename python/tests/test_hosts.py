@@ -270,6 +270,23 @@ def test_windows_event_loop_is_supported(baokit_server: DevServer, monkeypatch: 
         loop.run_until_complete(AsyncClient.from_env(baokit_server.env).lookup_self())
 
 
+def test_first_client_survives_a_garbage_collection_on_another_thread() -> None:
+    program = """
+import gc, sys, threading
+from baokit import Client
+
+def collect():
+    while True:
+        gc.collect(0)
+
+sys.setswitchinterval(1e-6)
+threading.Thread(target=collect, daemon=True).start()
+Client(url="http://127.0.0.1:1", token="unused")
+"""
+    for _ in range(20):
+        subprocess.run([sys.executable, "-c", program], check=True, timeout=LIMIT)
+
+
 def test_package_can_be_reloaded() -> None:
     """IPython reloads modules this way with `autoreload`."""
     program = "import importlib, baokit; importlib.reload(baokit); print(baokit.Names.__name__, hasattr(baokit, 'DevServer'))"
