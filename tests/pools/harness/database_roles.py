@@ -19,7 +19,7 @@ REVOCATION = 'DROP ROLE IF EXISTS "{{name}}"'
 SWITCHING_ROLE = {
     "creation_statements": [CREATION, 'ALTER ROLE "{{name}}" SET ROLE app'],
     "revocation_statements": [
-        'ALTER ROLE "{{name}}" NOLOGIN',
+        'DO $$ BEGIN ALTER ROLE "{{name}}" NOLOGIN; EXCEPTION WHEN undefined_object THEN NULL; END $$',
         "COMMIT",
         "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE usename = '{{name}}'",
         REVOCATION,

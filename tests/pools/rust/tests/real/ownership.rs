@@ -9,7 +9,7 @@ use crate::support::{CREATION, MAY_LEASE, MAY_REVOKE, REVOCATION, Servers, URI};
 /// Makes every session start as `app`, like the optional role of the guide.
 async fn use_switching_role(servers: &Servers) {
     let revocation = [
-        r#"ALTER ROLE "{{name}}" NOLOGIN"#,
+        r#"DO $$ BEGIN ALTER ROLE "{{name}}" NOLOGIN; EXCEPTION WHEN undefined_object THEN NULL; END $$"#,
         "COMMIT",
         "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE usename = '{{name}}'",
         REVOCATION,
@@ -55,6 +55,15 @@ async fn switching_role_owns_nothing_and_its_revocation_ends_its_sessions() {
 
     assert_eq!(servers.users().await, 0);
     connection.batch_execute("SELECT FROM orders").await.unwrap_err();
+
+    tokio::time::sleep(std::time::Duration::from_millis(1100)).await;
+    let dropped = kept.refresh().await.unwrap();
+    servers
+        .sql
+        .batch_execute(&REVOCATION.replace("{{name}}", dropped.expose_field("username").unwrap()))
+        .await
+        .unwrap();
+    servers.post(REVOKE_ALL, json!({})).await;
 }
 
 #[cfg(feature = "sqlx")]

@@ -92,7 +92,8 @@ final class Servers {
             "ALTER ROLE \"{{name}}\" SET ROLE app");
     List<String> revocation =
         List.of(
-            "ALTER ROLE \"{{name}}\" NOLOGIN",
+            "DO $$ BEGIN ALTER ROLE \"{{name}}\" NOLOGIN;"
+                + " EXCEPTION WHEN undefined_object THEN NULL; END $$",
             "COMMIT",
             "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity"
                 + " WHERE usename = '{{name}}'",
