@@ -19,7 +19,7 @@ const RECOVERY: Duration = Duration::from_secs(20);
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Lifetime {
     pub(super) ttl: u64,
-    max_ttl: u64,
+    pub(super) max_ttl: u64,
 }
 
 impl Lifetime {
