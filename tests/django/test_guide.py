@@ -134,6 +134,11 @@ def test_uwsgi_workers_revoke_their_users_on_sigterm(openbao: OpenBao, postgres:
     try:
         for _ in range(8):
             visit(port)
+        # uWSGI skips `atexit` in a worker that is still in a request, which ends just after it is logged.
+        deadline = time.monotonic() + LIMIT
+        while log.read_text().count("(HTTP/1.1 200)") < 8 and time.monotonic() < deadline:
+            time.sleep(0.1)
+        time.sleep(1)
     finally:
         server.terminate()
         with suppress(subprocess.TimeoutExpired):
