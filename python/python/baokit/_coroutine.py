@@ -3,6 +3,7 @@
 import asyncio
 import os
 import sys
+from types import ModuleType
 from weakref import WeakKeyDictionary, ref
 
 # Of event loops. The loop itself keeps its inbox until it is closed.
@@ -28,11 +29,16 @@ def _inbox(loop, call):
     return inbox
 
 
-async def run(call):
-    """The coroutine behind every method of AsyncClient: begins the call when it is awaited, and ends it when nobody waits any more."""
+def running_trio() -> ModuleType | None:
+    """Returns trio's module if the caller is one of its tasks."""
     trio = sys.modules.get("trio")
     # Versions before 0.23 can't tell, and bool() is False.
-    if trio and getattr(trio.lowlevel, "in_trio_task", bool)():
+    return trio if trio and getattr(trio.lowlevel, "in_trio_task", bool)() else None
+
+
+async def run(call):
+    """The coroutine behind every method of AsyncClient: begins the call when it is awaited, and ends it when nobody waits any more."""
+    if trio := running_trio():
         done, loop, soon = trio.Event(), None, trio.lowlevel.current_trio_token().run_sync_soon
     else:
         done, loop = asyncio.Event(), asyncio.get_running_loop()
