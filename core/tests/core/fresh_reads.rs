@@ -15,7 +15,7 @@ use baokit_core::uri::Provider;
 use baokit_core::{Client, Code, Host, MetadataChange, ReadOptions};
 use serde_json::json;
 
-use crate::scenario::{SECOND, World};
+use crate::scenario::{SECOND, World, errors};
 use cluster::{Cluster, Leader, Server};
 
 const URI: &str = "openbao+kv2://secret/app";
@@ -346,6 +346,21 @@ fn change_proceeds_with_one_warning_if_wrapping_is_denied() {
         cluster.replicate();
     }
     assert_eq!(codes(&cluster), ["WRAPPING_UNAVAILABLE"]);
+}
+
+#[test]
+fn election_during_one_change_does_not_disable_strong_reads() {
+    let cluster = Cluster::with_secret(Server::V2_6);
+    let client = cluster.client(1, Consistency::Leader);
+    cluster.proxy(|seen, _| seen.is_wrapped().then(|| errors(500, "internal error")));
+    // This change writes no keys back, so it settles for a standby's version.
+    cluster.world.run(client.patch(URI, json!({"b": "2"}))).unwrap();
+    cluster.replicate();
+
+    cluster.proxy(|_, _| None);
+    cluster.change("POST", "secret/destroy/app", json!({"versions": [2]}));
+    cluster.world.run(client.write(format!("{URI}#new"), "1")).unwrap();
+    assert_eq!((cluster.stored(), codes(&cluster)), (json!({"new": "1"}), vec![]));
 }
 
 #[test]

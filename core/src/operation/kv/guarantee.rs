@@ -127,6 +127,11 @@ impl<H: Host> Operation<'_, H> {
             Err(error) if blocks_wrapping(&error) => (plain, WRAPPING_RETRY),
             confirmed => {
                 self.update_cache(read, confirmed.as_ref().map(|(response, _)| response));
+                // If these standbys couldn't wrap the read, there is an election. Later changes must not skip their
+                // strong reads because of that: it is when a deposed leader is most likely to respond.
+                if standbys_wrap {
+                    return confirmed;
+                }
                 (confirmed?, WRAPPING_RETRY)
             }
         };
