@@ -152,8 +152,12 @@ impl HealthSearch {
     }
 }
 
-/// After this many rounds, nodes that respond but can't write are treated as standbys cut off from the leader.
-const STANDBY_ROUNDS: u32 = 30;
+/// After this many pauses, nodes that respond but can't write are treated as standbys cut off from the leader.
+const STANDBY_PAUSES: u32 = 30;
+
+/// How many rounds behind one address may reconnect without a pause. A load balancer can need several connections to
+/// reach the leader of a healthy cluster, and a pause after each would use up a short timeout.
+const QUICK_ROUNDS: u32 = 8;
 
 /// After this many rounds behind one address, a host that can't reconnect settles for a plain read.
 const PLAIN_READ_ROUNDS: u32 = 10;
@@ -166,7 +170,8 @@ const ROUND_PAUSE: Duration = Duration::from_millis(100);
 #[derive(Debug, Default)]
 pub(crate) struct ProbeSearch {
     pub rounds: u32,
-    /// When to stop searching among nodes that can't write, even before [`STANDBY_ROUNDS`].
+    pauses: u32,
+    /// When to stop searching among nodes that can't write, even before [`STANDBY_PAUSES`].
     standby_deadline: Option<Duration>,
     /// The number of nodes, and how many of them denied this round's probe or were silent.
     nodes: usize,
@@ -174,8 +179,8 @@ pub(crate) struct ProbeSearch {
     silent: usize,
     /// The longest time limit of a read that has expired at a node that passed the probe.
     expired_read: Duration,
-    /// The pause after this round.
-    pub pause: Duration,
+    /// The pause that this round's failures call for.
+    pause: Duration,
 }
 
 /// What follows a round that found no leader.
@@ -222,8 +227,18 @@ impl ProbeSearch {
         }
     }
 
+    /// Ends a round that found no leader, and returns the pause before the next one.
+    pub fn end_round(&mut self, can_reconnect: bool) -> Duration {
+        let met_standby = self.nodes == 1 && self.silent == 0;
+        if met_standby && can_reconnect && self.rounds <= QUICK_ROUNDS {
+            return Duration::ZERO;
+        }
+        self.pauses += 1;
+        self.pause
+    }
+
     pub fn next_round(&self, now: Duration, can_reconnect: bool) -> NextRound {
-        let is_over = self.rounds >= STANDBY_ROUNDS || self.standby_deadline.is_some_and(|deadline| now >= deadline);
+        let is_over = self.pauses >= STANDBY_PAUSES || self.standby_deadline.is_some_and(|deadline| now >= deadline);
         match self.nodes {
             _ if self.silent == 0 && is_over => NextRound::StandbysOnly,
             1 if can_reconnect => NextRound::Reconnect,

@@ -76,6 +76,22 @@ fn strong_read_doubts_not_found_after_a_node_failed_to_wrap() {
     assert_eq!(world.run(client.kv2_read("secret", "app", None, ReadOptions::new().strong())).unwrap().version(), 4);
 }
 
+#[test]
+fn search_behind_load_balancer_tries_five_nodes_without_a_pause() {
+    let mut probes = 0;
+    let world = World::of_closing_connections(move |seen| match seen.target.as_str() {
+        "/v1/sys/wrapping/wrap" => {
+            probes += 1;
+            if probes < 5 { errors(500, "internal error") } else { json(200, scenario::wrap_info("nothing")) }
+        }
+        _ => nothing(),
+    });
+    let client = world.client(World::settings(1));
+    let error = world.run(client.kv2_read("secret", "app", None, ReadOptions::new().strong())).unwrap_err();
+    assert_eq!(error.code(), Code::SecretNotFound, "{error}");
+    assert!(world.elapsed() < SECOND / 10, "{:?}", world.elapsed());
+}
+
 /// A load balancer in front of a standby older than OpenBao 2.6.2, which forwards writes but can't wrap responses.
 fn old_standby(mut changed: impl FnMut(&Seen) -> Reply + 'static, held: fn() -> Reply) -> World {
     World::new(move |seen| match seen.method {

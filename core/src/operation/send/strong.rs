@@ -223,7 +223,9 @@ impl<'a, H: Host> StrongRead<'a, H> {
                     Ok(read) => return Ok(SearchOutcome::Read(read)),
                 }
             }
-            if self.probes.denials == nodes.len() || !operation.pause_for(self.probes.pause).await {
+            let can_reconnect = operation.client.host.closes_connections();
+            let pause = self.probes.end_round(can_reconnect);
+            if self.probes.denials == nodes.len() || !operation.pause_for(pause).await {
                 return Err(last.clone());
             }
             if self.probes.rounds == 1 {
@@ -231,7 +233,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
                 drop(operation.survey().await);
             }
             let now = operation.now();
-            match self.probes.next_round(now, operation.client.host.closes_connections()) {
+            match self.probes.next_round(now, can_reconnect) {
                 NextRound::Probe => {}
                 NextRound::Reconnect => drop(operation.send(&wrapping::closing(), Route::Any).await),
                 NextRound::PlainRead => {
