@@ -67,6 +67,7 @@ SETUPS = {
     "instance": Setup("EC2", {}),
     "instance disabled": Setup(None, {"AWS_EC2_METADATA_DISABLED": "true"}, error="AWS_EC2_METADATA_DISABLED"),
     "container": Setup("ECS", ECS),
+    "container without a session": Setup("PERMANENT", {"AWS_CONTAINER_CREDENTIALS_FULL_URI": "{url}/permanent"}),
     "container's token file wins": Setup("ECS", ECS | ECS_TOKENS),
     "empty paths": Setup("ECS", ECS | {"AWS_CONFIG_FILE": "", "AWS_SHARED_CREDENTIALS_FILE": ""}, A, B),
     "variables win": Setup("VARIABLE", KEYS | WEB | ECS | {"AWS_PROFILE": "b"}, "", PROFILES),
@@ -150,6 +151,7 @@ class Cloud(HTTPServer):
             "/latest/meta-data/iam/security-credentials/": "node",
             "/latest/meta-data/iam/security-credentials/node": key | {"AccessKeyId": "EC2"},
             "/ecs": key | {"AccessKeyId": "ECS"},
+            "/permanent": key | {"AccessKeyId": "PERMANENT", "Token": None},
             "/federation/credentials": {"roleCredentials": sso | {"accessKeyId": form.get("role_name")}},
         }[path]
 
@@ -224,6 +226,7 @@ class Sources(unittest.TestCase):
                 self.assertEqual(cloud.identity, None if setup.error else setup.identity, result.stderr)
                 self.assertLessEqual(cloud.paths, allowed)
                 self.assertIn(setup.error, result.stderr)
+                self.assertEqual("AWS_PROFILE" in result.stderr and "is ignored" in result.stderr, name == "both profile variables")
                 self.assertNotIn("canary", result.stdout + result.stderr)
 
 

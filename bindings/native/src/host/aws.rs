@@ -2,6 +2,7 @@
 //! would log in with another identity.
 
 mod config;
+mod container;
 mod ini;
 mod io;
 mod process;
@@ -45,6 +46,7 @@ pub(super) fn credentials(metadata_url: Option<&str>) -> BoxFuture<'_, Result<Aw
 
 async fn find(metadata_url: Option<&str>) -> Result<Keys, Failure> {
     let config = blocking(Config::read).await?;
+    config.warn_of_two_profiles();
     let (Source { name, kind }, roles) = source::choose(&config)?;
     let remote = Remote::new(&config, metadata_url)?;
     let keys = match kind {
@@ -52,7 +54,7 @@ async fn find(metadata_url: Option<&str>) -> Result<Keys, Failure> {
         Kind::Process(command) => process::keys(command).await,
         Kind::WebIdentity { role, token_file, session } => remote.web_identity(role, token_file, session).await,
         Kind::SingleSignOn(profile) => remote.single_sign_on(&profile).await,
-        Kind::Container(url) => remote.container(&url).await,
+        Kind::Container(url) => container::keys(&config, &url).await,
         Kind::Instance => remote.instance().await,
     };
     let mut keys = keys.map_err(|failure| about(&name, &failure))?;

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::path::PathBuf;
+use std::sync::Once;
 
 use baokit_core::http::Failure;
 use reqsign_core::{Env, OsEnv};
@@ -39,6 +40,23 @@ impl Config {
     pub fn selected_profile(&self) -> Result<Profile<'_>, Failure> {
         let named = ["AWS_DEFAULT_PROFILE", "AWS_PROFILE"].into_iter().find_map(|it| Some((it, self.variable(it)?)));
         named.map_or_else(|| Ok(self.profile("default")), |(variable, name)| self.existing_profile(variable, name))
+    }
+
+    /// Warns once if the two variables name different profiles. botocore prefers one, and AWS CLI v2 the other.
+    pub fn warn_of_two_profiles(&self) {
+        static WARNING: Once = Once::new();
+        if let (Some(used), Some(other)) = (self.variable("AWS_DEFAULT_PROFILE"), self.variable("AWS_PROFILE"))
+            && used != other
+        {
+            WARNING.call_once(|| {
+                tracing::warn!(
+                    "AWS_PROFILE ({}) is ignored: AWS_DEFAULT_PROFILE ({}) selects the profile, as in boto3 but unlike \
+                     AWS CLI v2; unset one of them",
+                    quoted(other),
+                    quoted(used)
+                );
+            });
+        }
     }
 
     pub fn existing_profile<'a>(&'a self, setting: &str, name: &'a str) -> Result<Profile<'a>, Failure> {

@@ -48,7 +48,7 @@ impl HttpSend for Http {
     }
 }
 
-async fn send(request: http::Request<Bytes>) -> Result<Zeroizing<Vec<u8>>, Failure> {
+pub(super) async fn send(request: http::Request<Bytes>) -> Result<Zeroizing<Vec<u8>>, Failure> {
     let host = request.uri().host().unwrap_or_default().to_owned();
     let request = reqwest::Request::try_from(request).map_err(|_| permanent("the URL is invalid"))?;
     let limit = if request.url().scheme() == "https" { REMOTE_TIMEOUT } else { LOCAL_TIMEOUT };

@@ -1,12 +1,12 @@
-//! Gets credentials from STS, single sign-on, ECS, EKS or EC2, each with a single provider of reqsign.
+//! Gets credentials from STS, single sign-on or EC2, each with a single provider of reqsign.
 
 use std::time::Duration;
 
 use baokit_core::http::Failure;
 use reqsign_aws_core::signing::{SigV4SigningOptions, sign_request_parts};
 use reqsign_aws_core::{
-    AssumeRoleCredentialProvider, AssumeRoleWithWebIdentityCredentialProvider, Credential, ECSCredentialProvider,
-    IMDSv2CredentialProvider, PercentEncodingMode, SSOCredentialProvider, StaticCredentialProvider,
+    AssumeRoleCredentialProvider, AssumeRoleWithWebIdentityCredentialProvider, Credential, IMDSv2CredentialProvider,
+    PercentEncodingMode, SSOCredentialProvider, StaticCredentialProvider,
 };
 use reqsign_core::time::Timestamp;
 use reqsign_core::{Context, Env, Error, ErrorKind, OsEnv, ProvideCredential, SignRequest, Signer, StaticEnv};
@@ -52,16 +52,6 @@ impl<'a> Remote<'a> {
 
     pub async fn instance(&self) -> Result<Keys, Failure> {
         call(IMDSv2CredentialProvider::new(), self.context()).await
-    }
-
-    pub async fn container(&self, url: &str) -> Result<Keys, Failure> {
-        let mut provider = ECSCredentialProvider::new().with_endpoint(url);
-        if let Some(path) = self.config.variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE") {
-            provider = provider.with_auth_token(read_file(path).await?.trim());
-        } else if let Some(token) = self.config.variable("AWS_CONTAINER_AUTHORIZATION_TOKEN") {
-            provider = provider.with_auth_token(token);
-        }
-        call(provider, self.context()).await
     }
 
     pub async fn web_identity(&self, role: &str, token_file: &str, session: Option<&str>) -> Result<Keys, Failure> {
