@@ -119,7 +119,7 @@ impl Options {
     /// Falls back to what `bao login` stored if the environment has no credential, and to `bao`'s default address.
     fn with_bao_login(&self, environment: &Environment, provider: Provider) -> Result<Connection> {
         // An invalid configuration is reported only if its token is needed.
-        let login = BaoLogin::configured(environment);
+        let login = BaoLogin::configured(environment, provider);
         // As in `bao`, a token helper takes the place of the token file.
         let is_replaced =
             |name: &str| bao_login::store::TOKEN_PATHS.contains(&name) && !matches!(login, Ok(BaoLogin::File(_)));

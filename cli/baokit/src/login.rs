@@ -93,6 +93,7 @@ async fn log_in(arguments: &Arguments, options: &Options, environment: &Environm
     let method = arguments.method()?;
     let server = Server::configured(options, environment)?;
     let store = Store::configured(environment, server.settings())?;
+    store.check_unambiguous()?;
     let grant = match (method, arguments.username.as_deref()) {
         (Method::Token, _) => with_token(&server).await?,
         (_, Some(name)) => grant(&server, with_password(&server, &arguments.path(method), name).await?).await?,
@@ -152,7 +153,9 @@ impl Arguments {
 
 async fn with_token(server: &Server) -> Result<Grant> {
     let token = SecretValue::from(input::secret("token")?.trim());
-    let rejected = |_| "the server rejected the token, or it may not look itself up: check the token".to_owned();
+    let rejected = |_| {
+        "the server rejected the token: check that it is valid, may look itself up, and isn't a wrapping token".into()
+    };
     let found = server.look_up(token.expose_str()?).await.map_err(|failure| failure.explain(rejected))?;
     Ok(Grant { token, ttl: found.expose().pointer("/data/ttl").and_then(Value::as_u64).unwrap_or_default() })
 }

@@ -6,7 +6,7 @@ use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 
-use baokit::MAX_CREDENTIAL;
+use baokit::{MAX_CREDENTIAL, Provider, SettingsBuilder};
 use zeroize::Zeroizing;
 
 use crate::environment::Environment;
@@ -18,24 +18,36 @@ const MAX_TOKEN: usize = MAX_CREDENTIAL + "\r\n".len();
 pub enum BaoLogin {
     /// `None` without a home directory.
     File(Option<PathBuf>),
-    /// The helper's path, and the shell that runs it.
-    Helper(PathBuf, Option<PathBuf>),
+    Helper(Helper),
+}
+
+pub struct Helper {
+    path: PathBuf,
+    /// The shell that runs it.
+    shell: Option<PathBuf>,
+    /// If only Vault's configuration names the helper: the file in which `bao` stores its token instead.
+    file_of_bao: Option<PathBuf>,
 }
 
 impl BaoLogin {
-    /// Reads `bao`'s configuration, from `BAO_CONFIG_PATH` or `~/.bao`, or else `vault`'s from `~/.vault`.
-    pub fn configured(environment: &Environment) -> Result<Self> {
+    /// Reads `bao`'s configuration, from `BAO_CONFIG_PATH` or `~/.bao`, or else `vault`'s from `~/.vault` if the
+    /// address is meant for `vault`.
+    pub fn configured(environment: &Environment, provider: Provider) -> Result<Self> {
         let home = environment.path("HOME").or_else(|| environment.path("USERPROFILE"));
         let named = environment.path("BAO_CONFIG_PATH").or_else(|| environment.path("VAULT_CONFIG_PATH"));
         let in_home = |name| Some(home.as_ref()?.join(name)).filter(|path| path.is_file());
-        let path = named.or_else(|| in_home(".bao")).or_else(|| in_home(".vault"));
-        if let Some(path) = path
-            && let Some(config) = read(&path, MAX_CONFIG)?
-            && let Some(helper) = token_helper(&config).map_err(|error| error.context(path.display()))?
+        let file = home.as_ref().map(|home| home.join(".vault-token"));
+        let (config, file_of_bao) = match named.or_else(|| in_home(".bao")) {
+            Some(config) => (Some(config), None),
+            None => (in_home(".vault").filter(|_| is_meant_for_vault(environment, provider)), file.clone()),
+        };
+        if let Some(config) = config
+            && let Some(text) = read(&config, MAX_CONFIG)?
+            && let Some(path) = token_helper(&text).map_err(|error| error.context(config.display()))?
         {
-            return Ok(Self::Helper(helper, environment.path("SHELL")));
+            return Ok(Self::Helper(Helper { path, shell: environment.path("SHELL"), file_of_bao }));
         }
-        Ok(Self::File(home.map(|home| home.join(".vault-token"))))
+        Ok(Self::File(file))
     }
 
     /// Returns `false` if it is certain that nobody has logged in.
@@ -48,14 +60,75 @@ impl BaoLogin {
 
     /// Returns the token that is stored for `address`, or `None` if nobody has logged in.
     pub fn token(&self, address: &str) -> Result<Option<Zeroizing<String>>> {
-        let text = match self {
-            Self::File(None) => None,
-            Self::File(Some(path)) => read(path, MAX_TOKEN)?,
-            Self::Helper(helper, shell) => Some(run(helper, command(helper, shell.as_deref(), "get", address))?),
-        };
-        let token = text.map(|text| Zeroizing::new(text.trim_start_matches('\u{feff}').trim().to_owned()));
-        Ok(token.filter(|token| !token.is_empty()))
+        match self {
+            Self::File(path) => token_in(path.as_deref()),
+            Self::Helper(helper) => {
+                let token = trimmed(&run(&helper.path, helper.command("get", address))?);
+                helper.check_no_other(token.as_ref())?;
+                Ok(token)
+            }
+        }
     }
+}
+
+impl Helper {
+    /// Fails if `bao` has stored another token than `own`. `bao` reads `VAULT_ADDR` too, so either token may be the
+    /// one for this server, and the other must not reach it.
+    fn check_no_other(&self, own: Option<&Zeroizing<String>>) -> Result<()> {
+        let Some(file) = &self.file_of_bao else { return Ok(()) };
+        if token_in(Some(file))?.is_none_or(|other| Some(&other) == own) {
+            return Ok(());
+        }
+        Err(Error::usage(format!(
+            "it is unclear which login is for this server: `vault` uses the token helper {}, and `bao` has a token in \
+             {}. For OpenBao, set BAO_ADDR. For Vault, set VAULT_CONFIG_PATH=$HOME/.vault, or remove that file",
+            self.path.display(),
+            file.display()
+        )))
+    }
+
+    /// Builds the command as `bao` does. A helper may have no `#!` line, and may store a token for each address.
+    fn command(&self, operation: &str, address: &str) -> Command {
+        let mut command;
+        if cfg!(windows) {
+            // The standard library runs batch files through cmd.
+            command = Command::new(&self.path);
+            command.arg(operation);
+        } else {
+            let mut script = String::new();
+            crate::shell::quote(&mut script, &self.path.to_string_lossy());
+            command = Command::new(self.shell.as_deref().unwrap_or(Path::new("/bin/sh")));
+            command.arg("-c").arg(format!("{script} {operation}"));
+        }
+        command.envs([("BAO_ADDR", address), ("VAULT_ADDR", address)]);
+        command
+    }
+}
+
+/// Returns `true` if the address comes from one of Vault's variables, and no variable names a token file for `bao`.
+fn is_meant_for_vault(environment: &Environment, provider: Provider) -> bool {
+    let address = |is_read: &dyn Fn(&str) -> bool| {
+        let lookup = |name: &str| environment.text(name).filter(|_| is_read(name));
+        let settings = SettingsBuilder::from_lookup(provider, lookup).without_credential().build().ok()?;
+        settings.nodes().first().cloned()
+    };
+    let is_vaults = |name: &str| name.starts_with("VAULT_") || name.starts_with("HASHICORP_");
+    let Some(used) = address(&|_| true) else { return false };
+    // People often set BAO_ADDR and VAULT_ADDR to the same OpenBao server.
+    let is_openbao = provider != Provider::HashiCorp && address(&|name| !is_vaults(name)).as_ref() == Some(&used);
+    let has_token_path = store::TOKEN_PATHS.iter().any(|name| environment.text(name).is_some());
+    address(&is_vaults) == Some(used) && !is_openbao && !has_token_path
+}
+
+fn token_in(path: Option<&Path>) -> Result<Option<Zeroizing<String>>> {
+    let Some(path) = path else { return Ok(None) };
+    Ok(read(path, MAX_TOKEN)?.and_then(|text| trimmed(&text)))
+}
+
+/// Returns the token in `text`, or `None` if it is blank.
+fn trimmed(text: &str) -> Option<Zeroizing<String>> {
+    let token = text.trim_start_matches('\u{feff}').trim();
+    (!token.is_empty()).then(|| Zeroizing::new(token.to_owned()))
 }
 
 /// Returns the file's content, or `None` if it doesn't exist.
@@ -88,23 +161,6 @@ fn token_helper(config: &str) -> Result<Option<PathBuf>> {
         Some(Some(path)) if Path::new(path).is_absolute() => Ok(Some(path.into())),
         Some(_) => Err(Error::usage("token_helper must be an absolute path in double quotes")),
     }
-}
-
-/// Builds the command as `bao` does. A helper may have no `#!` line, and may store a token for each address.
-fn command(helper: &Path, shell: Option<&Path>, operation: &str, address: &str) -> Command {
-    let mut command;
-    if cfg!(windows) {
-        // The standard library runs batch files through cmd.
-        command = Command::new(helper);
-        command.arg(operation);
-    } else {
-        let mut script = String::new();
-        crate::shell::quote(&mut script, &helper.to_string_lossy());
-        command = Command::new(shell.unwrap_or(Path::new("/bin/sh")));
-        command.arg("-c").arg(format!("{script} {operation}"));
-    }
-    command.envs([("BAO_ADDR", address), ("VAULT_ADDR", address)]);
-    command
 }
 
 fn run(helper: &Path, command: Command) -> Result<Zeroizing<String>> {

@@ -8,9 +8,9 @@ use crate::output;
 
 pub async fn execute(revokes: bool, options: &Options, environment: &Environment) -> Result<()> {
     let mut environment = environment.clone();
-    // Erasing the token needs no server. The other variables take precedence over this one.
-    if !revokes && environment.text("VAULT_ADDR").is_none() {
-        environment.set("VAULT_ADDR", DEFAULT_ADDRESS);
+    // Erasing the token needs no server.
+    if !revokes && Server::configured(options, &environment).is_err() {
+        environment.set("BAO_ADDR", DEFAULT_ADDRESS);
     }
     let environment = &environment;
     let server = Server::configured(options, environment)?;

@@ -2,19 +2,63 @@
 
 use serde_json::json;
 
-use crate::support::{Fixture, Launch, mock};
+use crate::support::{Fixture, Launch, Outcome, mock};
+
+/// Gives `vault` a token helper that has the root token, and records each operation in a file of that name.
+fn with_vaults_helper() -> Fixture {
+    let fixture = Fixture::new();
+    fixture.file(".vault", format!("token_helper = {:?}", fixture.script("helper", "touch $1; echo root")));
+    fixture
+}
+
+/// Runs the command with the server's address in each of `variables`, and without a token.
+fn run_at(fixture: &Fixture, variables: &[&str], arguments: &[&str]) -> Outcome {
+    let mut command = fixture.command(arguments);
+    command.env_remove("BAO_TOKEN").env_remove("BAO_ADDR");
+    command.envs(variables.iter().map(|name| (name, fixture.server.url()))).finish()
+}
 
 #[test]
 fn vaults_token_helper_applies_if_bao_has_no_configuration() {
-    let fixture = Fixture::new();
-    let run = |arguments: &[&str]| fixture.command(arguments).env_remove("BAO_TOKEN").finish();
-    fixture.file(".vault-token", "expired-token");
-    fixture.file(".vault", format!("token_helper = {:?}", fixture.script("helper", "touch $1; echo root")));
+    let fixture = with_vaults_helper();
+    let run = |arguments: &[&str]| run_at(&fixture, &["VAULT_ADDR"], arguments);
     run(&["whoami"]).success();
+    fixture.file(".vault-token", "root\n");
     run(&["logout", "--no-revoke"]).success();
     assert!(fixture.home().join("erase").exists());
     fixture.file(".bao", "");
+    fixture.file(".vault-token", "expired-token");
     run(&["whoami"]).failure(4, "rejected the token");
+}
+
+#[test]
+fn vaults_token_helper_is_ignored_for_openbaos_address() {
+    let fixture = with_vaults_helper();
+    for variables in [&["BAO_ADDR"][..], &["OPENBAO_URL"], &["BAO_ADDR", "VAULT_ADDR"]] {
+        run_at(&fixture, variables, &["whoami"]).failure(2, "there is no credential");
+        let stored = fixture.file(".vault-token", "root");
+        assert!(run_at(&fixture, variables, &["whoami"]).success().contains(".vault-token"));
+        run_at(&fixture, variables, &["logout", "--no-revoke"]).success();
+        assert!(!stored.exists());
+    }
+    run_at(&fixture, &[], &["logout", "--no-revoke"]).success();
+    assert!(!fixture.home().join("get").exists() && !fixture.home().join("erase").exists());
+}
+
+#[test]
+fn two_logins_for_vault_addr_are_neither_sent_nor_erased() {
+    let fixture = with_vaults_helper();
+    let stored = fixture.file(".vault-token", "canary");
+    for arguments in [&["read", "secret/app"][..], &["logout"], &["logout", "--no-revoke"], &["login"]] {
+        let message = run_at(&fixture, &["VAULT_ADDR"], arguments).failure(2, "which login");
+        assert!(message.contains("/helper") && message.contains(".vault-token") && !message.contains("canary"));
+    }
+    assert!(stored.exists() && !fixture.home().join("erase").exists());
+    assert_eq!(fixture.server.requests(), []);
+
+    let mut chosen = fixture.command(&["whoami"]);
+    chosen.env_remove("BAO_TOKEN").env_remove("BAO_ADDR").env("VAULT_ADDR", fixture.server.url());
+    chosen.env("VAULT_CONFIG_PATH", fixture.home().join(".vault")).finish().success();
 }
 
 #[test]

@@ -10,7 +10,7 @@ use baokit::{Provider, Settings};
 use tempfile::NamedTempFile;
 use zeroize::Zeroizing;
 
-use super::{BaoLogin, command};
+use super::BaoLogin;
 use crate::connection::{SECRETS_API, as_written};
 use crate::environment::Environment;
 use crate::error::{Error, Result};
@@ -27,7 +27,7 @@ impl Store {
     pub fn configured(environment: &Environment, settings: &Settings) -> Result<Self> {
         // As in `bao`, an empty BAO_TOKEN_PATH masks VAULT_TOKEN_PATH.
         let named = TOKEN_PATHS.into_iter().find(|name| environment.get(name).is_some());
-        let login = match BaoLogin::configured(environment)? {
+        let login = match BaoLogin::configured(environment, settings.provider())? {
             BaoLogin::File(default) => {
                 let path = named.and_then(|name| environment.path(name)).or(default);
                 let missing = || Error::usage("there is no place for the token: set HOME or BAO_TOKEN_PATH");
@@ -44,6 +44,14 @@ impl Store {
         self.login.token(&self.address)
     }
 
+    /// Fails if later commands couldn't tell a new login from the one that `bao` has stored.
+    pub fn check_unambiguous(&self) -> Result<()> {
+        match &self.login {
+            BaoLogin::File(_) => Ok(()),
+            BaoLogin::Helper(helper) => helper.check_no_other(None),
+        }
+    }
+
     pub fn save(&self, token: &str) -> Result<()> {
         self.change("store", token, |path| replace(path, token))
     }
@@ -58,7 +66,7 @@ impl Store {
     fn change(&self, operation: &str, input: &str, on_file: impl FnOnce(&Path) -> io::Result<()>) -> Result<()> {
         let result = match &self.login {
             BaoLogin::File(path) => path.as_deref().map_or(Ok(()), on_file),
-            BaoLogin::Helper(helper, shell) => feed(command(helper, shell.as_deref(), operation, &self.address), input),
+            BaoLogin::Helper(helper) => feed(helper.command(operation, &self.address), input),
         };
         result.map_err(|error| Error::io(format_args!("can't {operation} the token in {self}"), error))
     }
@@ -68,7 +76,7 @@ impl fmt::Display for Store {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.login {
             BaoLogin::File(path) => path.iter().try_for_each(|path| path.display().fmt(f)),
-            BaoLogin::Helper(helper, _) => write!(f, "the token helper {}", helper.display()),
+            BaoLogin::Helper(helper) => write!(f, "the token helper {}", helper.path.display()),
         }
     }
 }
