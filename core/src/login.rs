@@ -102,7 +102,7 @@ impl From<&Credential> for Login {
             Credential::Certificate { mount, name, .. } => {
                 at(mount, Method::Certificate { name: name.clone() }, Source::None)
             }
-            Credential::Computed { mount, login } => at(mount, login.0.clone(), Source::Loaded(login.1.clone())),
+            Credential::Computed { mount, login } => at(mount, login.0.clone(), login.1.clone()),
             Credential::Inline(inner, _) => Self { is_inline: true, ..Self::from(&**inner) },
             Credential::Elsewhere(inner, namespace) => {
                 Self { namespace: Some(namespace.clone()), ..Self::from(&**inner) }
@@ -123,7 +123,10 @@ impl Login {
     }
 
     pub fn loader(&self) -> Option<&Loader> {
-        if let Source::Loaded(loader) = &self.source { Some(loader) } else { None }
+        match &self.source {
+            Source::Loaded(loader) | Source::WrappedInFile { file: loader, .. } => Some(loader),
+            Source::None | Source::Value(_) | Source::Wrapped { .. } => None,
+        }
     }
 
     /// Returns the name that debug output and `describe` show.
@@ -135,7 +138,7 @@ impl Login {
             (Method::Token, Source::Loaded(Loader::File(_))) => "token_file",
             (Method::Token, Source::Loaded(_)) => "token_from",
             (Method::Token, _) => "token",
-            (Method::AppRole { .. }, Source::Wrapped { .. }) => "wrapped_app_role",
+            (Method::AppRole { .. }, Source::Wrapped { .. } | Source::WrappedInFile { .. }) => "wrapped_app_role",
             (Method::AppRole { .. }, _) => "app_role",
             (Method::Password { .. }, _) => "user_pass",
             (Method::Jwt { .. }, _) => "jwt",

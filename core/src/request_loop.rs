@@ -436,8 +436,10 @@ impl CallRun {
                 }
                 let is_authenticated = self.generation.is_some() && !self.request.spec.is_node_status;
                 session.tokens.failure.take_if(|_| is_authenticated && result.is_ok());
+                // The lookups of mounts need no policy, so they also accept a wrapping token.
+                let needs_policy = is_authenticated && !self.request.spec.path().starts_with("sys/internal/ui/");
                 session.tokens.was_accepted |=
-                    is_authenticated && result.as_ref().is_ok_and(|response| response.response.status() != 403);
+                    needs_policy && result.as_ref().is_ok_and(|response| response.response.status() != 403);
                 self.done(session, result)
             }
             Progress::TokenDead(error) => {

@@ -112,11 +112,14 @@ fn rejected_token(error: &baokit::Error) -> Option<String> {
         return None;
     }
     let (code, server) = (error.code(), error.node().unwrap_or("the server"));
-    let (place, remedy) = match TOKEN_VARIABLE.get() {
-        Some(name) => (format!(" in {name}"), "replace it, or unset it and run `baokit login` or `bao login`"),
-        None => (String::new(), "run `baokit login` or `bao login`, or set a new token"),
-    };
-    Some(format!("{code}: {server} rejected the token{place}, which may have expired: {remedy}"))
+    let log_in = "run `baokit login` or `bao login`";
+    Some(match TOKEN_VARIABLE.get() {
+        Some(name) => format!(
+            "{code}: {server} rejected the token in {name} (expired or wrapping token?): replace it, or unset it and \
+             {log_in}"
+        ),
+        None => format!("{code}: {server} rejected the token, which may have expired: {log_in}, or set a new token"),
+    })
 }
 
 /// Returns `true` if the error means that a secret, key or version doesn't exist.

@@ -65,12 +65,14 @@ pub(crate) struct LeasedProof {
     pub renewable: bool,
     /// How many requests the token allows; `None` if unlimited or unknown.
     pub num_uses: Option<u64>,
+    /// The token's accessor, if a login reported one.
+    pub accessor: Option<String>,
 }
 
 impl LeasedProof {
     /// Wraps a credential without a lease. It is used until a server rejects it.
     pub fn lasting(proof: Proof) -> Self {
-        Self { proof, lease_duration: 0, whole_lease: 0, renewable: false, num_uses: None }
+        Self { proof, lease_duration: 0, whole_lease: 0, renewable: false, num_uses: None, accessor: None }
     }
 }
 
@@ -235,6 +237,7 @@ pub(crate) fn look_up_lease(token: Arc<SecretString>) -> Call<LoginResponse> {
             whole_lease: lease.creation_ttl.max(lease.period),
             renewable: lease.renewable && lease.num_uses == 0,
             num_uses: None,
+            accessor: None,
         }))
     });
     call.with_token(token)
@@ -274,7 +277,7 @@ impl Renewal {
     /// Pairs `proof` with the renewed lease.
     pub(crate) fn of(&self, proof: Proof) -> LeasedProof {
         let (lease_duration, renewable) = (self.lease_duration, self.renewable);
-        LeasedProof { proof, lease_duration, whole_lease: lease_duration, renewable, num_uses: None }
+        LeasedProof { proof, lease_duration, whole_lease: lease_duration, renewable, num_uses: None, accessor: None }
     }
 }
 
@@ -310,11 +313,4 @@ const REVOKE_SELF: &str = "/v1/auth/token/revoke-self";
 /// `POST auth/token/revoke-self`. Safe to retry: a second attempt finds the token already revoked.
 pub(crate) fn revoke_self() -> Call<()> {
     Call::new(Method::Post, REVOKE_SELF.to_owned(), Replay::Harmless, ServerResponse::nothing)
-}
-
-/// Like [`revoke_self`], but succeeds for a batch token, which can only expire.
-pub(crate) fn log_out() -> Call<()> {
-    Call::new(Method::Post, REVOKE_SELF.to_owned(), Replay::Harmless, |spec, response| {
-        if response.is_about_batch_token() { Ok(()) } else { ServerResponse::nothing(spec, response) }
-    })
 }

@@ -13,9 +13,7 @@ use super::{Bearer, RequestSpec, approval};
 use crate::error::{Code, Error, Reason, Result};
 use crate::http::{Method, Response};
 use crate::secret::{JsonError, SecretValue, from_json, read_json};
-use phrases::{
-    BATCH_ITEMS, BATCH_TOKEN, INLINE, INLINE_MFA, INLINE_REFUSED, NO_SUCH_PATH, NO_TRANSACTION, PHRASES, Phrase,
-};
+use phrases::{BATCH_ITEMS, INLINE, INLINE_MFA, INLINE_REFUSED, NO_SUCH_PATH, NO_TRANSACTION, PHRASES, Phrase};
 
 /// A body larger than this isn't treated as an OpenBao error.
 const MAX_ERROR_BYTES: usize = 64 * 1024;
@@ -272,11 +270,6 @@ impl ServerResponse {
             rejection.into_error(spec, self.response.status()).code(),
             Code::PermissionDenied | Code::NotSupported | Code::RequestRejected | Code::MalformedAnswer
         )
-    }
-
-    /// Returns `true` if a revocation was rejected because the token is a batch token.
-    pub fn is_about_batch_token(&self) -> bool {
-        matches!(self.error_response, Some(ErrorResponse::Phrase { phrase, .. }) if *phrase == BATCH_TOKEN)
     }
 
     /// Returns `true` if this response could be the content of a wrapping token. OpenBao wraps only successes and 404s

@@ -17,6 +17,9 @@ use crate::uri::path::ApiPath;
 const UNKNOWN_METHOD: &str =
     "it must be approle, aws, cert, jwt, kubernetes, token, none, or userpass or ldap with a username and a password";
 
+/// The settings that supply an AppRole's secret ID in another way than `secret_id`.
+pub(super) const SECRET_ID_SOURCES: [&str; 3] = ["secret_id_file", "wrapped_secret_id", "wrapped_secret_id_file"];
+
 /// The login settings from the environment and from code.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LoginSettings {
@@ -60,7 +63,7 @@ impl LoginSettings {
     /// `setting` needs to be complete.
     pub fn override_variables(&mut self, setting: &str) {
         let (keeps_method, partner) = match setting {
-            "wrapped_secret_id" | "secret_id_file" => (true, "role_id"),
+            _ if SECRET_ID_SOURCES.contains(&setting) => (true, "role_id"),
             "password_file" => (true, "username"),
             "username" | "password" => (self.method() == "ldap", ""),
             _ => (matches!(setting, "token_file" | "id_token" | "identity"), ""),
@@ -74,7 +77,8 @@ impl LoginSettings {
     /// Returns `true` if both AppRole IDs are set, or if a token is set and neither ID is.
     pub fn has_credential(&self) -> bool {
         let has_role_id = self.has("role_id");
-        has_role_id == (self.has("secret_id") || self.has("secret_id_file")) && (has_role_id || self.has("token"))
+        let has_secret_id = self.has("secret_id") || SECRET_ID_SOURCES.iter().any(|name| self.has(name));
+        has_role_id == has_secret_id && (has_role_id || self.has("token"))
     }
 
     /// Removes and returns the CLI's token file if the login has a JWT from another source. That file contains an

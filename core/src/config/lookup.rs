@@ -188,8 +188,10 @@ pub(super) fn read_first(draft: &mut Draft, variables: &Variables<'_>, setting: 
 pub(super) fn read_own(draft: &mut Draft, variables: &Variables<'_>, setting: &Setting) -> Result<()> {
     let name = setting.variables.first().map(|name| name.replacen('*', variables.prefixes[0], 1));
     let Some(found) = name.and_then(|name| variables.non_empty(&name)) else { return Ok(()) };
-    // An entry point may have read the file into the variable.
-    if let Some(value) = draft.login.get("secret_id").filter(|_| setting.name == "secret_id_file") {
+    // An entry point may have read the file into the variable, or unwrapped the secret ID itself.
+    if let Some(value) =
+        draft.login.get("secret_id").filter(|_| super::login::SECRET_ID_SOURCES.contains(&setting.name))
+    {
         let reason = format!("{} is used instead", value.key);
         draft.ignore(&found.key, &reason);
         return Ok(());

@@ -58,6 +58,18 @@ pub const SETTINGS: &[Setting] = &[
         .own_prefix_only()
         .credential()
         .set(|draft, raw| draft.login.put("secret_id_file", raw)),
+    Setting::new("wrapped_secret_id", Login, Text)
+        .doc("The token that wraps an AppRole secret ID. Requires `role_id`. Only one client can unwrap it")
+        .variables(&["*_WRAPPED_SECRET_ID"])
+        .own_prefix_only()
+        .credential()
+        .set(|draft, raw| draft.login.put("wrapped_secret_id", raw)),
+    Setting::new("wrapped_secret_id_file", Login, Path)
+        .doc("A file with the token that wraps an AppRole secret ID, which is read for the first login")
+        .variables(&["*_WRAPPED_SECRET_ID_FILE"])
+        .own_prefix_only()
+        .credential()
+        .set(|draft, raw| draft.login.put("wrapped_secret_id_file", raw)),
     Setting::new("auth_method", Login, Choice(AUTH_METHODS))
         .doc("The login method: `approle` (secret ID optional), `aws`, `cert`, `jwt`, `kubernetes`, `ldap`, `token`, \
               `userpass`, or `none` for an agent that adds its own token")
@@ -147,16 +159,13 @@ pub const SETTINGS: &[Setting] = &[
         .own_prefix_only()
         .credential()
         .set(|draft, raw| draft.login.put("password_file", raw)),
-    Setting::new("wrapped_secret_id", Login, Text)
-        .doc("The token that wraps an AppRole secret ID. Requires `role_id`")
-        .credential()
-        .set(|draft, raw| draft.login.put("wrapped_secret_id", raw)),
     Setting::new("inline", Login, Bool)
         .doc("Sends the credential with every request, so the server stores no token")
         .default(Words("false"))
         .set(|draft, raw| store(&mut draft.login.inline, raw.parse(parse::boolean)?)),
     Setting::new("revoke_on_close", Login, Bool)
-        .doc("Revokes the login's token when the client is closed. A token that you supply stays valid")
+        .doc("Revokes the login's token when the client is closed. A token that you supply stays valid, and so does \
+              that of an Agent or Proxy that replaces the client's")
         .note("In Rust and Swift: `log_out`, `logOut`")
         .default(Words("false")),
     Setting::new("keep_token_alive", Login, Bool)

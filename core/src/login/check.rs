@@ -31,6 +31,7 @@ impl Login {
         match &self.source {
             Source::Value(value) => self.check_value(self.method.parameter(), value),
             Source::Wrapped { token, .. } => check_token("wrapping_token", token),
+            Source::WrappedInFile { file, .. } => check_path("wrapped_secret_id_file", file.name()),
             Source::Loaded(Loader::File(path)) => check_path(&format!("{}_file", self.method.parameter()), path),
             Source::Loaded(_) | Source::None => Ok(()),
         }

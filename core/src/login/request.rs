@@ -40,12 +40,17 @@ impl Login {
             Source::Value(value) => self.request(Some(value)),
             Source::Wrapped { token, role: Some(_) } => lookup_creation_path(token).map(LoginStep::Send),
             Source::Wrapped { token, role: None } => unwrap_secret_id(token.clone()).map(LoginStep::Send),
-            Source::Loaded(loader) => Ok(LoginStep::Load(loader.clone())),
+            Source::Loaded(loader) | Source::WrappedInFile { file: loader, .. } => Ok(LoginStep::Load(loader.clone())),
         }
     }
 
     /// Returns the step after [`LoginStep::Load`].
-    pub fn on_loaded(&self, value: SecretString) -> Result<LoginStep> {
+    pub fn on_loaded(&mut self, value: SecretString) -> Result<LoginStep> {
+        if let Source::WrappedInFile { file, role } = &mut self.source {
+            check_token(file.name(), &value)?;
+            self.source = Source::Wrapped { token: Arc::new(value), role: role.take() };
+            return self.begin();
+        }
         self.check_value(self.loader().map_or("", Loader::name), &value)?;
         match self.method {
             Method::Token => Ok(LoginStep::Done(LeasedProof::lasting(Proof::Token(Arc::new(value))))),
@@ -134,16 +139,18 @@ fn parse(spec: &RequestSpec, response: ServerResponse) -> Result<LoginResponse> 
         Some(refusal) => return Err(refusal.error.with_response(response.response)),
         None => {}
     }
-    let (token, lease, num_uses) = response.auth_as(spec, |mut auth| {
-        let (lease, num_uses): (Renewal, _) = (auth.parse()?, auth.get("num_uses").filter(|uses| *uses > 0));
+    let (token, lease, num_uses, accessor) = response.auth_as(spec, |mut auth| {
+        let lease: Renewal = auth.parse()?;
+        let num_uses = auth.get("num_uses").filter(|uses| *uses > 0);
+        let accessor = auth.get::<String>("accessor").filter(|accessor| !accessor.is_empty());
         let Value::String(token) = auth.take("client_token").take() else { return None };
-        Some((SecretString::from(token), lease, num_uses))
+        Some((SecretString::from(token), lease, num_uses, accessor))
     })?;
     // The token will be sent in headers, so it must be a valid header value.
     check_token("client_token", &token).map_err(|_| {
         Error::new(Code::MalformedAnswer).about(spec.path().to_owned()).because("the token contains illegal characters")
     })?;
-    Ok(LoginResponse::Proof(LeasedProof { num_uses, ..lease.of(Proof::Token(Arc::new(token))) }))
+    Ok(LoginResponse::Proof(LeasedProof { num_uses, accessor, ..lease.of(Proof::Token(Arc::new(token))) }))
 }
 
 /// Checks that a wrapping token's creation path is the role's `secret-id` endpoint. If not, the token may have been

@@ -53,7 +53,7 @@ impl fmt::Debug for TokenFunction {
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) enum Source {
     #[default]
     None,
@@ -61,6 +61,11 @@ pub(crate) enum Source {
     /// A token that wraps the value, and the role that it must be checked against. The first login unwraps it.
     Wrapped {
         token: Arc<SecretString>,
+        role: Option<Mount>,
+    },
+    /// A file with such a token. The first login reads it.
+    WrappedInFile {
+        file: Loader,
         role: Option<Mount>,
     },
     /// The value is loaded for each login.

@@ -1,8 +1,11 @@
 //! Operations on the client's own token: look it up, renew it, revoke it, and check the login.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use super::Client;
+use secrecy::SecretString;
+
+use super::{Client, Operation};
 use crate::call::auth::{Renewal, TokenInfo};
 use crate::call::{self, Call};
 use crate::error::{Code, Error, Result};
@@ -10,6 +13,15 @@ use crate::host::Host;
 
 /// How long a failure is reported if the check can't test the login itself. After that, a request must get its chance.
 const MAX_FAILURE_AGE: Duration = Duration::from_secs(30);
+
+/// Why a token is revoked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Revocation {
+    /// The application asked for it, whichever token the server sees.
+    Requested,
+    /// The client cleans up after its login, and must not affect any other token.
+    OwnLogin,
+}
 
 impl<H: Host> Client<H> {
     /// Looks up the client's own token. If the token has limited uses, this consumes one.
@@ -87,15 +99,14 @@ impl<H: Host> Client<H> {
     /// Network errors, and [`RequestRejected`](crate::Code::RequestRejected) for a batch token. The client is closed
     /// anyway, and the token stays valid until it expires.
     pub async fn revoke_self(&self) -> Result<()> {
-        self.revoke_and_close("revoke_self", call::auth::revoke_self()).await
+        self.revoke_and_close("revoke_self", Revocation::Requested).await
     }
 
-    async fn revoke_and_close(&self, name: &'static str, call: Call<()>) -> Result<()> {
+    async fn revoke_and_close(&self, name: &'static str, kind: Revocation) -> Result<()> {
         let revocation = async {
             // Prevent further logins: their tokens would never be revoked.
             let Some(token) = self.shared.with(|session| session.tokens.retire()) else { return Ok(()) };
-            let call = self.about_token(call).with_token(token);
-            match self.begin().run(call).await {
+            match self.begin().revoke_token(token, kind).await {
                 // Already revoked, perhaps by an earlier attempt whose response was lost.
                 Err(error) if error.code() == Code::AuthenticationFailed => Ok(()),
                 result => result,
@@ -113,6 +124,8 @@ impl<H: Host> Client<H> {
     /// Closes the client like [`Client::close`], and first revokes the token if it came from a login. A token supplied
     /// by the application stays valid, because it may be shared. So does a batch token, which can't be revoked.
     ///
+    /// It looks the token up first, because an Agent or Proxy may replace it with its own, which other applications use.
+    ///
     /// Endpoint: `POST auth/token/revoke-self`.
     ///
     /// ```
@@ -126,10 +139,11 @@ impl<H: Host> Client<H> {
     /// ```
     ///
     /// # Errors
-    /// Network errors. The client is closed anyway.
+    /// Network errors, and [`NotSupported`](crate::Code::NotSupported) if a proxy replaces the token. The client is
+    /// closed anyway, and the token stays valid until it expires.
     pub async fn log_out(&self) -> Result<()> {
         if self.shared.with(|session| session.tokens.logs_in()) {
-            return self.revoke_and_close("log_out", call::auth::log_out()).await;
+            return self.revoke_and_close("log_out", Revocation::OwnLogin).await;
         }
         self.close();
         Ok(())
@@ -171,4 +185,29 @@ impl<H: Host> Client<H> {
         }
         if now < time.saturating_add(MAX_FAILURE_AGE) { Err(error) } else { Ok(()) }
     }
+}
+
+impl<H: Host> Operation<'_, H> {
+    async fn revoke_token(&self, token: Arc<SecretString>, kind: Revocation) -> Result<()> {
+        if kind == Revocation::OwnLogin {
+            let lookup = self.client.about_token(call::auth::lookup_self()).with_token(token.clone());
+            let seen = self.run(lookup).await?;
+            let is_other = self.session(|session| session.tokens.accessor().is_some_and(|own| own != seen.accessor()));
+            if seen.is_batch && !is_other {
+                return Ok(());
+            }
+            // An Agent that forces its token removes the accessor from the response. Other proxies show their own.
+            if is_other || seen.accessor().is_empty() {
+                return Err(replaced_token());
+            }
+        }
+        self.run(self.client.about_token(call::auth::revoke_self()).with_token(token)).await
+    }
+}
+
+fn replaced_token() -> Error {
+    Error::new(Code::NotSupported)
+        .about("auth/token/revoke-self")
+        .because("an Agent or proxy replaces the client's token with its own, which would be revoked instead")
+        .with_advice("connect to OpenBao directly, or remove the client's credential and use the proxy's token")
 }

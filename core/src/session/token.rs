@@ -37,6 +37,8 @@ pub(crate) struct Generation(u64);
 #[derive(Clone, Debug)]
 struct Token {
     proof: Proof,
+    /// The accessor that its login reported.
+    accessor: Option<String>,
     generation: Generation,
     /// `None` if the token doesn't expire or its lease is unknown.
     lease: Option<Lease>,
@@ -153,18 +155,19 @@ impl Tokens {
             failure: None,
         };
         if let Some(token) = given {
-            tokens.put(Proof::Token(token), None, None);
+            tokens.put(LeasedProof::lasting(Proof::Token(token)), None);
         }
         tokens
     }
 
-    fn put(&mut self, proof: Proof, lease: Option<Lease>, uses_left: Option<u64>) {
+    fn put(&mut self, grant: LeasedProof, lease: Option<Lease>) {
         self.generations += 1;
         self.token = Some(Token {
-            proof,
+            proof: grant.proof,
+            accessor: grant.accessor,
             generation: Generation(self.generations),
             lease,
-            uses_left,
+            uses_left: grant.num_uses,
             uses: 0,
             is_due: false,
             reported_expiry: None,
@@ -316,8 +319,8 @@ impl Tokens {
 
     /// Returns the next step after loading the credential.
     pub fn loaded(&mut self, value: SecretString) -> Result<LoginStep> {
-        let Some(loader) = self.login.loader() else { return self.login.begin() };
-        self.backoff.loaded(loader, value.expose_secret());
+        let Some(loader) = self.login.loader().cloned() else { return self.login.begin() };
+        self.backoff.loaded(&loader, value.expose_secret());
         match (self.login.on_loaded(value)?, self.dead.take()) {
             (LoginStep::Done(grant), Some(dead)) if grant.proof.is(&dead) => {
                 let error = Error::new(Code::AuthenticationFailed).about(loader.name().to_owned());
@@ -352,7 +355,7 @@ impl Tokens {
         // If another call took over, its token is the one in use.
         if self.request.finish(requester, None) {
             let lease = self.lease(&grant, sent);
-            self.put(grant.proof, lease, grant.num_uses);
+            self.put(grant, lease);
         }
     }
 
@@ -436,7 +439,7 @@ impl Tokens {
     /// password unnoticed, a wrapped secret ID could be lost, and an inline login has no token to look up.
     pub fn may_cancel_login(&self) -> bool {
         let is_fragile = matches!(self.login.method, Method::Password { .. } | Method::Request)
-            || matches!(self.login.source, Source::Wrapped { .. });
+            || matches!(self.login.source, Source::Wrapped { .. } | Source::WrappedInFile { .. });
         !is_fragile && !self.is_inline() && !self.backoff.risks_lockout()
     }
 
@@ -467,6 +470,11 @@ impl Tokens {
             }
         }
         replaceable
+    }
+
+    /// Returns the accessor of the current token, if its login reported one.
+    pub fn accessor(&self) -> Option<&str> {
+        self.token.as_ref()?.accessor.as_deref()
     }
 
     /// Drops the credential, so that no new token can be obtained, and returns the current token.

@@ -341,6 +341,7 @@ fn log_out_revokes_only_tokens_obtained_by_login() {
     for (settings, revoked) in [(World::app_role(1), 1), (World::settings(1), 0), (from_file, 0)] {
         let world = World::new(|seen| match seen.target.as_str() {
             LOGIN => logged_in(1, 300),
+            "/v1/auth/token/lookup-self" => json(200, r#"{"data":{"accessor":"own","policies":[],"ttl":300}}"#),
             REVOKE => json(204, ""),
             _ => secret(1),
         });
@@ -349,6 +350,29 @@ fn log_out_revokes_only_tokens_obtained_by_login() {
         world.run(client.read(URI)).unwrap();
         world.run(client.log_out()).unwrap();
         assert_eq!(count(&world, REVOKE), revoked);
+        assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::ClientClosed);
+    }
+}
+
+#[test]
+fn log_out_revokes_nothing_if_a_proxy_replaces_the_token() {
+    let replaced = Err(Code::NotSupported);
+    for (lookup, result) in [
+        (r#""accessor":"own","#, Ok(())),
+        (r#""accessor":"other","#, replaced),
+        (r#""type":"batch","#, replaced),
+        ("", replaced),
+    ] {
+        let world = World::new(move |seen| match seen.target.as_str() {
+            LOGIN => json(200, r#"{"auth":{"client_token":"hvs.own","accessor":"own","lease_duration":300}}"#),
+            "/v1/auth/token/lookup-self" => json(200, format!(r#"{{"data":{{{lookup}"policies":[],"ttl":300}}}}"#)),
+            REVOKE => json(204, ""),
+            _ => secret(1),
+        });
+        let client = world.client(World::app_role(1));
+        world.run(client.read(URI)).unwrap();
+        assert_eq!(world.run(client.log_out()).map_err(|error| error.code()), result, "{lookup}");
+        assert_eq!(count(&world, REVOKE), usize::from(result.is_ok()), "{lookup}");
         assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::ClientClosed);
     }
 }

@@ -98,6 +98,7 @@ fn token_with_limited_uses_is_replaced_instead_of_renewed() {
 fn log_out_accepts_batch_token_and_revoke_self_rejects_it() {
     let world = World::new(|seen| match seen.target.as_str() {
         "/v1/auth/approle/login" => logged_in(1, 60),
+        "/v1/auth/token/lookup-self" => json(200, r#"{"data":{"accessor":"","type":"batch","policies":[],"ttl":60}}"#),
         "/v1/auth/token/revoke-self" => errors(400, "batch tokens cannot be revoked"),
         _ => secret(1),
     });

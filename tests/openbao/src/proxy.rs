@@ -23,6 +23,21 @@ impl Proxy {
     /// Starts a `bao proxy` that adds its token to requests without one, and waits for its AppRole login. `settings`
     /// override its configuration, for example with `"cache": {}`.
     pub fn start(server: &Server, role_id: &str, secret_id: &str, settings: &Settings) -> io::Result<Self> {
+        Self::with_auto_auth("proxy", server, role_id, secret_id, settings)
+    }
+
+    /// Like [`Self::start`], for `bao agent`.
+    pub fn agent(server: &Server, role_id: &str, secret_id: &str, settings: &Settings) -> io::Result<Self> {
+        Self::with_auto_auth("agent", server, role_id, secret_id, settings)
+    }
+
+    fn with_auto_auth(
+        command: &str,
+        server: &Server,
+        role_id: &str,
+        secret_id: &str,
+        settings: &Settings,
+    ) -> io::Result<Self> {
         retry(|| {
             let (address, folder) = allocate(server.version())?;
             fs::write(folder.0.join("role-id"), role_id)?;
@@ -39,7 +54,7 @@ impl Proxy {
             });
             config.as_object_mut().into_iter().for_each(|config| config.extend(settings.clone()));
             fs::write(folder.0.join("config.json"), config.to_string())?;
-            let child = spawn(server.version(), &folder, &["proxy".to_owned(), "-config=config.json".to_owned()])?;
+            let child = spawn(server.version(), &folder, &[command.to_owned(), "-config=config.json".to_owned()])?;
             Self { address, child, folder }.wait_until_ready("token")
         })
     }

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::connection::Options;
 use crate::environment::Environment;
-use crate::error::{DENIED, Error, Result};
+use crate::error::{DENIED, Error, FAILURE, Result};
 
 /// The number of characters that an error shows of another party's message.
 const MAX_MESSAGE: usize = 400;
@@ -50,6 +50,12 @@ impl Server {
     }
 
     pub async fn revoke(&self, token: &str) -> Result<(), Failure> {
+        // An Agent that forces its own token removes the accessor from the response.
+        if self.look_up(token).await?.expose().pointer("/data/accessor").is_none() {
+            let message = "an Agent or proxy replaces the token with its own, which would be revoked instead: set \
+                           the address of OpenBao itself";
+            return Err(Failure::Other(Error::new(FAILURE, message)));
+        }
         send(self.0.send("POST", "auth/token/revoke-self").token(token)).await.map(drop)
     }
 }

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use baokit_openbao::{Proxy, Settings};
 use rustix::process::Signal;
 use serde_json::json;
 
-use crate::support::{Fixture, Launch, mock};
+use crate::support::{Fixture, Launch, Real, mock};
 use crate::tokens::approle;
 
 /// Returns the number of revoked tokens since the last call.
@@ -60,10 +61,35 @@ fn own_login_is_revoked_unless_a_lease_outlives_the_command() {
 }
 
 #[test]
+fn token_that_an_agent_forces_is_never_revoked() {
+    let real = Real::new();
+    real.write("secret/app", json!({"key": "one"}));
+    let [role_id, secret_id] = approle(real.server.address());
+    let forced = Settings::from_iter([("api_proxy".to_owned(), json!({"use_auto_auth_token": "force"}))]);
+    let agent = Proxy::agent(&real.server, &role_id, &secret_id, &forced).unwrap();
+    let through_agent = |line: &str| {
+        let mut command = real.command(&line.split(' ').collect::<Vec<_>>());
+        command.env_remove("BAO_TOKEN").env("BAO_ADDR", agent.url());
+        command
+    };
+    for line in ["read secret/app#key", "run --from=secret/app printenv KEY"] {
+        let outcome = through_agent(line).env("BAO_ROLE_ID", &role_id).env("BAO_SECRET_ID", &secret_id).finish();
+        assert_eq!(outcome.warning("replaces the client's token").trim_end(), "one");
+    }
+    let stored = real.fixture.file(".vault-token", "root");
+    through_agent("logout").finish().failure(1, "replaces the token");
+    assert!(stored.exists());
+    assert_eq!(through_agent("read secret/app#key").finish().quiet(), "one");
+}
+
+#[test]
 fn revocation_without_response_only_causes_a_warning() {
     let url = mock(|request| {
         if request.contains("/revoke-self") {
             std::thread::sleep(Duration::from_secs(100));
+        }
+        if request.contains("/lookup-self") {
+            return Some((200, json!({"data": {"accessor": "a", "policies": [], "ttl": 600}})));
         }
         let data = json!({"data": {"key": "one"}, "metadata": {"version": 1, "created_time": "2026-01-01T00:00:00Z"}});
         Some((200, json!({"auth": {"client_token": "t", "lease_duration": 600, "renewable": true}, "data": data})))

@@ -207,6 +207,32 @@ fn message_for_an_expired_token_is_short() {
 }
 
 #[test]
+fn wrapping_token_is_named_as_a_cause_and_works_as_a_wrapped_secret_id() {
+    let real = Real::new();
+    real.write("secret/app", json!({"key": "one"}));
+    let [role_id, _] = approle(real.server.address());
+    let wrap = || {
+        let mut bao = real.fixture.program(Version::V2_7_2.binary().unwrap());
+        bao.args(["write", "-f", "-wrap-ttl=5m", "-field=wrapping_token", "auth/approle/role/app/secret-id"]);
+        bao.env("BAO_ADDR", real.server.url()).finish().success()
+    };
+    for arguments in [&["read", KEY][..], &["list", "secret/"], &["run", "--from=secret/app", "true"], &["whoami"]] {
+        real.command(arguments).env("BAO_TOKEN", wrap()).finish().failure(4, "wrapping token");
+    }
+
+    let file = real.fixture.file("wrapped", format!("\u{feff}{}\r\n", wrap()));
+    for (name, value) in
+        [("OPENBAO_WRAPPED_SECRET_ID", wrap()), ("OPENBAO_WRAPPED_SECRET_ID_FILE", file.display().to_string())]
+    {
+        let mut run = without_token(real.command(&["run", "--from=secret/app", "env"]));
+        run.env("OPENBAO_ROLE_ID", &role_id).env("OPENBAO_AUTH_ROLE", "app").env(name, value);
+        let environment = run.finish().quiet();
+        assert!(environment.contains("KEY=one") && !environment.contains("WRAPPED"), "{environment}");
+        assert!(run.finish().stderr.contains("WRAPPING_TOKEN_SPENT"));
+    }
+}
+
+#[test]
 fn remaining_user_is_reported_only_if_no_logout_revokes_it() {
     let fixture = fixture();
     fixture.add_database("1h");

@@ -38,12 +38,6 @@ pub(super) const INLINE_REFUSED: &str = "failed to perform inline authentication
 
 pub(super) static INLINE: Phrase = phrase(INLINE_REFUSED, Code::AuthenticationFailed);
 
-pub(super) const BATCH_TOKEN: Phrase = explained(
-    "batch tokens cannot be revoked",
-    Code::RequestRejected,
-    "a batch token can't be revoked; it stays valid until it expires",
-);
-
 /// The database engine couldn't reach its database, so it created no user.
 pub(super) const NO_TRANSACTION: Phrase = explained("unable to start transaction", Code::ServerError, NO_DATABASE);
 
@@ -149,7 +143,11 @@ pub(super) static PHRASES: &[Phrase] = &[
         Code::RequestRejected,
         "custom_metadata would have more than 64 keys, including those already stored",
     ),
-    BATCH_TOKEN,
+    explained(
+        "batch tokens cannot be revoked",
+        Code::RequestRejected,
+        "a batch token can't be revoked; it stays valid until it expires",
+    ),
     phrase("no data provided", Code::RequestRejected),
     phrase("error parsing check-and-set parameter", Code::RequestRejected),
     phrase("wrapping token is not valid or does not exist", Code::WrappingTokenSpent),

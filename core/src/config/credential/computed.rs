@@ -9,7 +9,7 @@ use super::Credential;
 #[cfg(doc)]
 use crate::error::Code;
 use crate::error::Result;
-use crate::login::{JWT_FUNCTION, LOGIN_FUNCTION, Loader, Method, TokenFunction};
+use crate::login::{JWT_FUNCTION, LOGIN_FUNCTION, Loader, Method, Source, TokenFunction};
 use crate::secret::{SecretValue, json_object, to_json};
 use crate::uri::path::ApiPath;
 
@@ -35,12 +35,16 @@ impl LoginRequest {
 
 /// How a [`Credential::Computed`] builds its request.
 #[derive(Clone)]
-pub struct ComputedLogin(pub(crate) Method, pub(crate) Loader);
+pub struct ComputedLogin(pub(crate) Method, pub(crate) Source);
 
 impl Credential {
     /// Logs in at `mount` with the value that `loader` returns for each login.
     pub(in crate::config) fn computed(mount: &str, method: Method, loader: Loader) -> Result<Self> {
-        Ok(Self::Computed { mount: ApiPath::parse(mount)?, login: ComputedLogin(method, loader) })
+        Self::with_source(mount, method, Source::Loaded(loader))
+    }
+
+    pub(in crate::config) fn with_source(mount: &str, method: Method, source: Source) -> Result<Self> {
+        Ok(Self::Computed { mount: ApiPath::parse(mount)?, login: ComputedLogin(method, source) })
     }
 
     /// Logs in with the request that `function` returns, which suits any auth method or plugin. The function is called

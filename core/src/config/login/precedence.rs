@@ -7,7 +7,7 @@ use crate::config::draft::invalid;
 use crate::config::{Credential, SERVICE_ACCOUNT_TOKEN};
 use crate::error::{Code, Error, Result};
 use crate::identity::{self, AwsLogin, IdentityToken};
-use crate::login::{Loader, Method, check_secret, check_token};
+use crate::login::{Loader, Method, Source, check_secret, check_token};
 use crate::uri::path::Mount;
 
 /// The names of the two inputs that aren't text.
@@ -37,6 +37,8 @@ pub(super) const ROWS: &[Row] = &[
     row(JWT_FUNCTION, &["jwt", "kubernetes"], "Its JWT", jwt_function).only_with(&[]),
     row("auth_method", &["aws"], "AWS IAM", aws).named().only_with(&[]),
     row("wrapped_secret_id", &["approle"], "AppRole, with `role_id`", wrapped_secret_id).only_with(&["role_id"]),
+    row("wrapped_secret_id_file", &["approle"], "AppRole, with `role_id`", wrapped_secret_id_file)
+        .only_with(&["role_id"]),
     row("username", &["userpass", "ldap"], "In code: with `password`", password).only_with(&["password", "role_id"]),
     row("password", &["userpass", "ldap"], "An error without `username`", password).only_with(&[]),
     row(CREDENTIAL, &["token", "approle"], "That credential", credential),
@@ -117,6 +119,13 @@ fn secret_id_file(settings: &LoginSettings, mount: &str) -> Result<Credential> {
 fn wrapped_secret_id(settings: &LoginSettings, _: &str) -> Result<Credential> {
     let role_id = settings.partner("role_id", "wrapped_secret_id")?.secret();
     Credential::wrapped_app_role(role_id, settings.secret("wrapped_secret_id", check_token)?, role(settings).ok())
+}
+
+fn wrapped_secret_id_file(settings: &LoginSettings, mount: &str) -> Result<Credential> {
+    let method = Method::AppRole { role_id: settings.partner("role_id", "wrapped_secret_id_file")?.secret() };
+    let file = Loader::File(path(settings, "wrapped_secret_id_file")?);
+    let role = role(settings).ok().map(Mount::one_name).transpose()?;
+    Credential::with_source(mount, method, Source::WrappedInFile { file, role })
 }
 
 fn username(settings: &LoginSettings) -> Result<Mount> {

@@ -6,7 +6,14 @@ const SECOND: Duration = Duration::from_secs(1);
 
 fn grant(name: &str, seconds: u64) -> LeasedProof {
     let proof = Proof::Token(Arc::new(name.to_owned().into()));
-    LeasedProof { proof, lease_duration: seconds, whole_lease: seconds, renewable: true, num_uses: None }
+    LeasedProof {
+        proof,
+        lease_duration: seconds,
+        whole_lease: seconds,
+        renewable: true,
+        num_uses: None,
+        accessor: None,
+    }
 }
 
 /// Returns the state after an AppRole login at time 0, with a 300 s lease and a 60 s renewal threshold.

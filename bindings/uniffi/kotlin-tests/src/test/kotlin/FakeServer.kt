@@ -7,7 +7,10 @@ import com.sun.net.httpserver.HttpServer
 import java.net.InetSocketAddress
 import java.util.concurrent.CopyOnWriteArrayList
 
-private const val GRANT = """{"auth": {"client_token": "granted", "lease_duration": 3600, "renewable": false}, "data": {}}"""
+private const val GRANT = """{
+    "auth": {"client_token": "granted", "lease_duration": 3600, "renewable": false},
+    "data": {"accessor": "own", "policies": [], "ttl": 3600}
+}"""
 
 /** Responds to every request with [response], which by default grants a login. */
 class FakeServer(private val response: () -> String = { GRANT }) : AutoCloseable {
