@@ -16,6 +16,7 @@ mod program;
 mod reference;
 mod sources;
 mod supervisor;
+mod surprises;
 mod template;
 mod waiting;
 
@@ -35,7 +36,6 @@ use process::Process;
 use program::Program;
 use sources::{References, Sources, Values};
 use supervisor::{Policy, Reload, Supervisor};
-use template::Content;
 use waiting::Waiting;
 
 const INTERVAL: Duration = Duration::from_secs(30);
@@ -45,18 +45,19 @@ const MAX_DURATION: Duration = Duration::from_secs(24 * 60 * 60);
 const AFTER_HELP: &str = "\
 A variable that holds a URI gets the secret's value:
 
-  DB_PASSWORD=openbao+kv2://secret/db#password
-  SENTRY_DSN=optional:openbao+kv2://secret/sentry#dsn    (unset if the secret is missing)
-  PGUSER=openbao+database://database/app#username        (one lease for both)
-  PGPASSWORD=openbao+database://database/app#password
-  AMQP_USER=openbao+lease://rabbitmq/app#username        (any other engine with leases)
-  API_KEY=openbao+kv1://legacy/api#key
-  TLS_KEY=openbao+pki://pki/web?common_name=app.example.com#private_key
+  DB_PASSWORD='openbao+kv2://secret/db#password'
+  DB_JSON='openbao+kv2://secret/db | json'               (all keys)
+  SENTRY_DSN='optional:openbao+kv2://secret/sentry#dsn'  (unset if missing)
+  PGUSER='openbao+database://database/app#username'      (one lease for both)
+  PGPASSWORD='openbao+database://database/app#password'
+  AMQP_USER='openbao+lease://rabbitmq/app#username'      (any other engine)
+  API_KEY='openbao+kv1://legacy/api#key'
+  TLS_KEY='openbao+pki://pki/web?common_name=app.example.com#private_key'
 
 Env files, templates and the variables of --render may have placeholders, with the filters url, json, shell, base64 \
 and base64-decode:
 
-  REDIS_URL=redis://:{{ openbao+kv2://secret/redis#password | url }}@cache
+  REDIS_URL='redis://:{{ openbao+kv2://secret/redis#password | url }}@cache'
 
 With leases, certificates, files or --watch, baokit stays as a supervisor and restarts the command if a variable changes.
 
@@ -143,6 +144,7 @@ pub async fn execute(arguments: Arguments, options: &mut Options, mut environmen
     let layout = Layout {
         outputs: &outputs,
         expanded: &expanded,
+        literal: arguments.layers.literal(),
         naming: &arguments.naming,
         directory: directory.as_ref().map_or(Path::new(""), |directory| directory.path()),
     };
@@ -173,8 +175,13 @@ pub async fn execute(arguments: Arguments, options: &mut Options, mut environmen
 /// Supervises a command that has no secrets, and returns its exit code.
 pub async fn supervise(command: Vec<OsString>, environment: Environment) -> Result<u8> {
     let process = Process::new().map_err(|error| Error::io("the supervisor", error))?;
-    let layout =
-        Layout { outputs: &[], expanded: &BTreeSet::new(), naming: &Naming::default(), directory: Path::new("") };
+    let layout = Layout {
+        outputs: &[],
+        expanded: &BTreeSet::new(),
+        literal: &[],
+        naming: &Naming::default(),
+        directory: Path::new(""),
+    };
     let program = Program::new(command, environment);
     let policy = Policy {
         reload: Reload::Nothing,

@@ -10,6 +10,8 @@ use zeroize::Zeroizing;
 use super::outputs::Output;
 use super::reference::{Bytes, Reference};
 use super::sources::Values;
+use super::surprises;
+use super::template::Content;
 use crate::environment::identity;
 use crate::error::{Error, Result};
 use crate::transfer::{members, qualified, text};
@@ -44,6 +46,8 @@ pub struct Layout<'a> {
     pub outputs: &'a [Output],
     /// The names that `--expand` replaced before any secret was read.
     pub expanded: &'a BTreeSet<String>,
+    /// The names that are meant to hold a reference.
+    pub literal: &'a [String],
     pub naming: &'a Naming,
     /// The directory for temporary files.
     pub directory: &'a Path,
@@ -58,7 +62,7 @@ impl Layout<'_> {
             }
             let origin = output.to_string();
             let render =
-                |content: &super::Content| content.render(values, output.is_file()).map_err(|it| it.context(output));
+                |content: &Content| content.render(values, output.is_file()).map_err(|it| it.context(output));
             match output {
                 Output::Assigned(name, _) => {
                     names.claim(name, &origin)?;
@@ -72,14 +76,26 @@ impl Layout<'_> {
                         |_| Error::usage(format!("{origin} isn't UTF-8, which a variable must be: use --file"));
                     names.claim(name, &origin)?;
                     delivery.set(name, str::from_utf8(&bytes).map_err(binary)?.to_owned().into(), &origin)?;
+                    if let Content::Whole(placeholder) = content {
+                        surprises::warn_if_whole_secret(name, placeholder, values);
+                    }
                 }
                 Output::Keys(prefix, reference) => {
                     let Some(Some(value)) = values.get(reference) else { continue };
-                    for (key, value) in keys(reference, value.expose())? {
+                    let keys = keys(reference, value.expose())?;
+                    if !self.naming.keep_case {
+                        let prefixed = keys.iter().map(|(key, _)| format!("{prefix}{key}"));
+                        surprises::warn_if_case_matters(prefixed, &reference.uri);
+                    }
+                    for (key, value) in keys {
                         let origin = format!("key {key:?} of {}", reference.uri);
                         let name = names.assign(&format!("{prefix}{key}"), &origin)?;
                         self.check_allowed(&name, &origin)?;
-                        delivery.set(&name, text(value), &origin)?;
+                        let value = text(value);
+                        if !self.literal.iter().any(|literal| identity(literal) == identity(&name)) {
+                            surprises::warn_if_reference(&name, &value, &origin);
+                        }
+                        delivery.set(&name, value, &origin)?;
                     }
                 }
                 Output::TemporaryFile(name, content) => {

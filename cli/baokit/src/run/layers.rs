@@ -65,6 +65,11 @@ impl Layers {
         outputs.sort_by_key(|(position, _)| *position);
         Ok((outputs.into_iter().map(|(_, output)| output).collect(), expanded))
     }
+
+    /// Returns the names of `--literal`.
+    pub fn literal(&self) -> &[String] {
+        &self.flags.literal
+    }
 }
 
 // The derive macro can't provide positions.

@@ -7,6 +7,7 @@ use percent_encoding::percent_encode;
 use serde_json::Value;
 use zeroize::Zeroizing;
 
+use super::sources::Values;
 use crate::error::{Error, Result};
 use crate::transfer::{inline_json, text};
 use crate::{shell, uri};
@@ -98,6 +99,15 @@ impl Placeholder {
             return Err(Error::usage(format!("there are more than {MAX_FILTERS} filters: remove some")));
         }
         Ok(Self { reference, filters: names().map(|name| Filter::parse(name.trim())).collect::<Result<_>>()? })
+    }
+
+    pub fn has_filters(&self) -> bool {
+        !self.filters.is_empty()
+    }
+
+    /// Returns the value before any filter, or `None` if it is optional and missing.
+    pub fn value<'a>(&self, values: &'a Values) -> Option<&'a Value> {
+        Some(values.get(&self.reference)?.as_ref()?.expose())
     }
 
     /// Returns the filtered value. In a file, a certificate's PEM ends in a newline, which many parsers require.

@@ -100,16 +100,15 @@ impl Content {
     }
 
     pub fn render(&self, values: &Values, is_file: bool) -> Result<Option<Bytes>> {
-        let value = |placeholder: &Placeholder| Some(values.get(&placeholder.reference)?.as_ref()?.expose());
         let (parts, last) = match self {
             Self::Whole(placeholder) => {
-                return value(placeholder).map(|it| placeholder.render(it, is_file)).transpose();
+                return placeholder.value(values).map(|it| placeholder.render(it, is_file)).transpose();
             }
             Self::Template(parts, last) => (parts, last),
         };
         let (mut rendered, mut size, empty) = (Vec::new(), last.len(), Value::from(""));
         for (before, placeholder) in parts {
-            let bytes = placeholder.render(value(placeholder).unwrap_or(&empty), is_file)?;
+            let bytes = placeholder.render(placeholder.value(values).unwrap_or(&empty), is_file)?;
             size += before.len() + bytes.len();
             if size > MAX_OUTPUT {
                 return Err(Error::usage(format!("the result is longer than {} MiB: split it", MAX_OUTPUT >> 20)));

@@ -27,6 +27,7 @@ mod signals;
 mod streams;
 mod supervisor;
 mod support;
+mod surprises;
 mod tokens;
 mod tools;
 mod transfer;

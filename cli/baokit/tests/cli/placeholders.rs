@@ -155,7 +155,7 @@ fn value_is_never_expanded_again() {
     fixture.file(".env", "A={{ openbao+kv2://secret/app#text }}\nB={{ openbao+kv2://secret/app#uri }}");
     let output =
         fixture.run(&["run", "--env-file=.env", "--expand", "--from=secret/app", "printenv", "A", "TEXT", "B"]);
-    assert_eq!(output.quiet(), format!("{nested}\n{nested}\nopenbao+kv2://secret/db#password\n"));
+    assert_eq!(output.warning("holds a reference"), format!("{nested}\n{nested}\nopenbao+kv2://secret/db#password\n"));
 }
 
 #[test]
