@@ -2,22 +2,46 @@
 
 use std::collections::BTreeSet;
 
+use baokit::Code;
+
 use crate::error::Error;
 
-/// The messages of the last attempt. An outage is `None`, because its message varies.
+/// The causes of the last attempt's failures.
 #[derive(Default)]
-pub struct Failures(BTreeSet<Option<String>>);
+pub struct Failures(BTreeSet<Cause>);
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Cause {
+    /// Its message varies between attempts.
+    Outage,
+    /// It fails every reference, and its message counts down to the next login attempt.
+    RejectedLogin,
+    Other(String),
+}
 
 impl Failures {
     /// Takes all failures of an attempt, and prints those that the previous attempt didn't have.
     pub fn report(&mut self, errors: &[Error]) {
         let previous = std::mem::take(&mut self.0);
         for error in errors {
-            // The node and the number of attempts vary too.
-            let key = error.to_string().split(" (node ").next().filter(|_| !error.is_outage()).map(str::to_owned);
-            if self.0.insert(key.clone()) && !previous.contains(&key) {
+            let cause = Cause::of(error);
+            if self.0.insert(cause.clone()) && !previous.contains(&cause) {
                 log::warn!("the command keeps its previous values: {error}");
             }
         }
+    }
+}
+
+impl Cause {
+    fn of(error: &Error) -> Self {
+        if error.is_outage() {
+            return Self::Outage;
+        }
+        let message = error.to_string();
+        if message.contains(&format!("{}: ", Code::AuthenticationFailed)) {
+            return Self::RejectedLogin;
+        }
+        // The node and the number of attempts vary too.
+        Self::Other(message.split(" (node ").next().unwrap_or_default().to_owned())
     }
 }

@@ -8,7 +8,8 @@ use baokit_devserver::model::Model;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::support::{Fixture, Launch, Process, mock, wait_until};
+use crate::support::{Fixture, Launch, Process, Real, mock, wait_until};
+use crate::tokens::approle;
 
 const WATCH: [&str; 3] = ["run", "--watch", "--interval=1s"];
 
@@ -103,4 +104,25 @@ fn outage_causes_one_warning() {
     let outcome = process.wait();
     assert_eq!(outcome.stderr.matches("previous values").count(), 1, "{outcome:?}");
     outcome.success();
+}
+
+#[test]
+fn rejected_login_causes_one_warning() {
+    let real = Real::new();
+    real.write("secret/app", json!({"key": "one"}));
+    real.write("secret/other", json!({"key": "one"}));
+    let [role_id, secret_id] = approle(real.server.address());
+    let mut command = real.command(&WATCH);
+    command.args(["--from=A_=secret/app", "sh", "-c", "echo ready; exec sleep 120"]);
+    command.env("B", "openbao+kv2://secret/other#key").env_remove("BAO_TOKEN");
+    let mut process = command.env("BAO_ROLE_ID", role_id).env("BAO_SECRET_ID", &secret_id).start();
+    process.wait_for("ready");
+    real.post("auth/approle/role/app/secret-id/destroy", json!({"secret_id": secret_id}));
+    real.post("sys/leases/revoke-prefix/auth/approle", json!({}));
+    process.wait_for("AUTHENTICATION_FAILED");
+    // Let more reads fail. Each has another time until the next login attempt.
+    std::thread::sleep(Duration::from_secs(5));
+    process.signal(Signal::TERM);
+    let warnings = process.wait().stderr;
+    assert_eq!(warnings.matches("previous values").count(), 1, "{warnings}");
 }
