@@ -5,6 +5,7 @@
 mod credentials;
 mod current;
 mod delivery;
+mod early_exit;
 mod env_files;
 mod failures;
 mod files;
@@ -29,6 +30,7 @@ use crate::connection::{Connection, Inherited, Options};
 use crate::environment::Environment;
 use crate::error::{Error, Result};
 use delivery::{Layout, Naming};
+use early_exit::EarlyExit;
 use files::{Access, Files};
 use layers::Layers;
 use outputs::Output;
@@ -96,6 +98,7 @@ pub struct Arguments {
 }
 
 pub async fn execute(arguments: Arguments, options: &mut Options, mut environment: Environment) -> Result<u8> {
+    let early_exit = EarlyExit::enable()?;
     options.inherited = Some(Inherited::of(&environment));
     let (outputs, expanded) = arguments.layers.load(&mut environment)?;
     let mut wanted = References::new();
@@ -139,6 +142,9 @@ pub async fn execute(arguments: Arguments, options: &mut Options, mut environmen
 
     // Take over the signals before there is anything to clean up.
     let process = supervises.then(Process::new).transpose().map_err(|error| Error::io("the supervisor", error))?;
+    if supervises {
+        drop(early_exit);
+    }
     let needs_directory = outputs.iter().any(|output| matches!(output, Output::TemporaryFile(..)));
     let directory = needs_directory.then(|| files::private_directory(&environment, arguments.access)).transpose()?;
     let layout = Layout {

@@ -3,6 +3,7 @@
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
+use super::early_exit::EarlyExit;
 use super::files::Access;
 use super::sources::{References, Sources, Values};
 use super::template::Content;
@@ -35,6 +36,7 @@ pub struct Arguments {
 }
 
 pub async fn execute(arguments: Arguments, options: &Options, environment: &Environment) -> Result<()> {
+    let _early_exit = EarlyExit::enable()?;
     let template = arguments.template.as_deref().and_then(streams::file);
     if template.is_none() && io::stdin().is_terminal() {
         return Err(Error::usage("there is no template: name a file, or use a pipe"));

@@ -16,6 +16,8 @@ const NOT_EXECUTABLE: u8 = 126;
 const NOT_FOUND: u8 = 127;
 /// The kinds of file that Windows can start without a file association.
 const EXTENSIONS: &str = ".com;.exe;.bat;.cmd";
+/// The variables in which systemd names the process that owns its sockets, and the one that its watchdog monitors.
+const OWNER_VARIABLES: [&str; 2] = ["LISTEN_PID", "WATCHDOG_PID"];
 
 pub struct Program {
     pub name: OsString,
@@ -37,19 +39,26 @@ impl Program {
         self.with_environment(command, delivery)
     }
 
-    /// Like [`Self::command`], for a child process. If systemd passed sockets to baokit, they become the child's.
+    /// Like [`Self::command`], for a child process. The sockets and the watchdog that systemd gave baokit become the
+    /// child's.
     pub fn child(&self, delivery: &Delivery) -> Command {
-        if !cfg!(unix) || self.environment.text("LISTEN_PID") != Some(std::process::id().to_string()) {
+        let is_own = |name: &&str| self.environment.text(name) == Some(std::process::id().to_string());
+        let assignments: Vec<_> = OWNER_VARIABLES.into_iter().filter(is_own).map(|name| format!("{name}=$$")).collect();
+        if !cfg!(unix) || assignments.is_empty() {
             return self.command(delivery);
         }
         let inherited = self.environment.iter().filter_map(|(name, _)| name.to_str());
         let mut names = inherited.chain(delivery.variables.values().map(|(name, _)| name.as_str()));
         if let Some(name) = names.find(|name| !dotenv::is_name(name)) {
-            log::warn!("systemd's sockets are passed through /bin/sh, which may drop {name}: use only A-Z, 0-9 and _");
+            log::warn!(
+                "systemd's sockets and watchdog are passed through /bin/sh, which may drop {name}: \
+                 use only A-Z, 0-9 and _"
+            );
         }
         // The child's ID is known only after the fork.
         let mut command = Command::new("/bin/sh");
-        command.args(["-c", r#"LISTEN_PID=$$; exec "$@""#, "baokit"]).arg(&self.name).args(&self.arguments);
+        let script = format!(r#"{}; exec "$@""#, assignments.join(" "));
+        command.args(["-c", &script, "baokit"]).arg(&self.name).args(&self.arguments);
         self.with_environment(command, delivery)
     }
 

@@ -165,3 +165,52 @@ fn forwarded_sigterm_has_no_time_limit() {
     let outcome = fixture().run(&["run", FILE, "sh", "-c", script]);
     assert_eq!((outcome.status.code(), outcome.stderr.as_str()), (Some(7), ""));
 }
+
+#[test]
+fn watchdog_becomes_the_commands() {
+    let fixture = fixture();
+    let run = |owner: &str| {
+        let script = format!(r#"WATCHDOG_PID={owner} WATCHDOG_USEC=5 LISTEN_PID=1 exec "$0" run "$1" sh -c "$2""#);
+        let command = r#"test "$WATCHDOG_PID" = $$ && echo "$WATCHDOG_USEC $LISTEN_PID" || echo "$WATCHDOG_PID""#;
+        fixture.program("sh").args(["-c", &script, BINARY, FILE, command]).finish().quiet()
+    };
+    assert_eq!(run("$$"), "5 1\n");
+    assert_eq!(run("1"), "1\n");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn sigterm_ends_pid_1_while_it_waits_for_the_server() {
+    use std::net::TcpListener;
+
+    use rustix::process::{Pid, kill_process};
+
+    use crate::support::wait_until;
+
+    let fixture = fixture();
+    let unshare = || with_default_signals(&fixture, &["unshare", "--map-root-user", "--pid", "--kill-child"]);
+    if !unshare().arg("true").finish().status.success() {
+        return eprintln!("skipped: this system doesn't allow PID namespaces");
+    }
+    fixture.file("template", "{{ openbao+kv2://secret/app#key }}");
+    // /proc belongs to the outer namespace, so it has the ID that the test can signal.
+    let script = r#"read -r id _ </proc/self/stat; echo $id >pid; exec "$@""#;
+    for arguments in [&["run", "--from=secret/app", "true"][..], &["run", FILE, "true"], &["inject", "template"]] {
+        for mounts in ["", "secret"] {
+            let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+            silent.set_nonblocking(true).unwrap();
+            let mut command = unshare();
+            command.args(["sh", "-c", script, "sh", BINARY]).args(arguments).env("TENANT_ALLOWED_MOUNTS", mounts);
+            let mut process = command.env("BAO_ADDR", format!("http://{}", silent.local_addr().unwrap())).start();
+            let mut connection = None;
+            wait_until("it connects", || {
+                connection = silent.accept().ok();
+                connection.is_some()
+            });
+            let id = std::fs::read_to_string(fixture.home().join("pid")).unwrap();
+            kill_process(Pid::from_raw(id.trim().parse().unwrap()).unwrap(), Signal::TERM).unwrap();
+            let outcome = process.wait();
+            assert_eq!(outcome.status.code(), Some(143), "{arguments:?}: {outcome:?}");
+        }
+    }
+}
