@@ -12,6 +12,7 @@ mod files;
 pub mod inject;
 mod layers;
 mod outputs;
+mod passed_token;
 mod process;
 mod program;
 mod reference;
@@ -34,6 +35,7 @@ use early_exit::EarlyExit;
 use files::{Access, Files};
 use layers::Layers;
 use outputs::Output;
+use passed_token::PassedToken;
 use process::Process;
 use program::Program;
 use sources::{References, Sources, Values};
@@ -77,6 +79,9 @@ pub struct Arguments {
     /// Passes baokit's own credentials to the command. With --dev, lets it use the in-memory server
     #[arg(long)]
     keep_credentials: bool,
+    /// Gives the command baokit's token and address, as BAO_TOKEN, VAULT_TOKEN, BAO_ADDR and VAULT_ADDR
+    #[arg(long)]
+    pass_token: bool,
     /// Reads the secrets again periodically, and restarts or signals the command if they changed
     #[arg(long)]
     watch: bool,
@@ -115,14 +120,12 @@ pub async fn execute(arguments: Arguments, options: &mut Options, mut environmen
     if arguments.exit_on_failure && !can_expire {
         return Err(Error::usage("--exit-on-failure has no effect, because only leases and certificates expire"));
     }
-    let serves_command = options.dev && arguments.keep_credentials;
-    let supervises =
-        can_change || serves_command || outputs.iter().any(Output::is_file) || arguments.stop_timeout.is_some();
+    let serves_command = options.dev && (arguments.keep_credentials || arguments.pass_token);
 
     options.follows_login = can_change;
     let uris: Vec<_> = wanted.keys().map(|reference| reference.as_given()).collect();
     let mut waiting = None;
-    let connection = match uris.is_empty() && !options.dev {
+    let connection = match uris.is_empty() && !options.dev && !arguments.pass_token {
         true => None,
         false => {
             let connection = options.open_for(&environment, &uris)?;
@@ -130,6 +133,7 @@ pub async fn execute(arguments: Arguments, options: &mut Options, mut environmen
             Some(options.prepare(connection, &uris).await?)
         }
     };
+    let token = connection.as_ref().filter(|_| arguments.pass_token).map(|it| PassedToken::of(&it.client)).transpose()?;
     match &connection {
         Some(Connection { server: Some(server), .. }) if serves_command => {
             credentials::point_at(server, &mut environment);
@@ -137,6 +141,17 @@ pub async fn execute(arguments: Arguments, options: &mut Options, mut environmen
         _ if arguments.keep_credentials => {}
         _ => credentials::remove(&mut environment),
     }
+    if let Some(token) = &token {
+        if !arguments.keep_credentials {
+            credentials::remove_login_method(&mut environment);
+        }
+        token.point_at_server(&mut environment);
+    }
+    let supervises = can_change
+        || serves_command
+        || outputs.iter().any(Output::is_file)
+        || arguments.stop_timeout.is_some()
+        || token.as_ref().is_some_and(PassedToken::needs_supervisor);
     let interval = arguments.watch.then(|| arguments.interval.unwrap_or(INTERVAL));
     let sources = connection.as_ref().map(|it| Sources::new(it.client.clone(), &wanted, interval, waiting));
 
@@ -153,14 +168,16 @@ pub async fn execute(arguments: Arguments, options: &mut Options, mut environmen
         literal: arguments.layers.literal(),
         naming: &arguments.naming,
         directory: directory.as_ref().map_or(Path::new(""), |directory| directory.path()),
+        token: token.as_ref(),
     };
-    let program = Program::new(arguments.command, environment);
+    let mut program = Program::new(arguments.command, environment);
 
     let Some(process) = process else {
         let values = match sources {
             Some(mut sources) => sources.open().await?,
             None => Values::new(),
         };
+        layout.pass_token(&mut program).await?;
         // A successful exec never returns to the caller.
         options.own_login.revoke().await;
         return process::exec(program.command(&layout.fill(&values)?)).await.map_err(|error| program.failure(&error));
@@ -187,6 +204,7 @@ pub async fn supervise(command: Vec<OsString>, environment: Environment) -> Resu
         literal: &[],
         naming: &Naming::default(),
         directory: Path::new(""),
+        token: None,
     };
     let program = Program::new(command, environment);
     let policy = Policy {

@@ -1,6 +1,6 @@
 //! Decides which of baokit's own credentials the command gets.
 
-use baokit::config::table::SETTINGS;
+use baokit::config::table::{Group, SETTINGS, Setting};
 use baokit_devserver::DevServer;
 
 use crate::connection::{ACCESS_TOKEN, PREFIXES, SECRETS_API};
@@ -11,7 +11,7 @@ pub fn remove(environment: &mut Environment) {
     environment.retain(|name, value| {
         let has_password = || value.as_encoded_bytes().contains(&b'@');
         let name = name.to_ascii_uppercase();
-        let is_credential = match setting(&name) {
+        let is_credential = match setting(&name).map(|setting| (setting.name, setting.is_credential)) {
             Some(("client_certificate_pem" | "client_key_pem" | "headers", _)) => true,
             Some(("proxy", _)) => has_password(),
             Some((_, is_credential)) => is_credential,
@@ -19,6 +19,13 @@ pub fn remove(environment: &mut Environment) {
         };
         !is_credential
     });
+}
+
+/// Removes the settings that select a login method, with which baokit's libraries would ignore a token.
+pub fn remove_login_method(environment: &mut Environment) {
+    let selects_method =
+        |setting: &Setting| matches!(setting.group, Group::Login) && setting.name != "keep_token_alive";
+    environment.retain(|name, _| !setting(name).is_some_and(selects_method));
 }
 
 /// Replaces all connection settings with those of the in-memory server.
@@ -33,11 +40,11 @@ pub fn point_at(server: &DevServer, environment: &mut Environment) {
     }
 }
 
-/// Returns the name of the setting that a provider's variable configures, and whether it is a credential.
-fn setting(variable: &str) -> Option<(&'static str, bool)> {
+/// Returns the setting that a provider's variable configures.
+fn setting(variable: &str) -> Option<&'static Setting> {
     let pattern = format!("*{}", PREFIXES.iter().find_map(|prefix| variable.strip_prefix(prefix))?);
     let setting = SETTINGS.iter().find(|setting| setting.variables.contains(&pattern.as_str()))?;
     let is_of_another_tool =
         setting.has_own_prefix_only && (variable.starts_with("BAO_") || variable.starts_with("VAULT_"));
-    (!is_of_another_tool).then_some((setting.name, setting.is_credential))
+    (!is_of_another_tool).then_some(setting)
 }

@@ -8,6 +8,8 @@ use serde_json::Value;
 use zeroize::Zeroizing;
 
 use super::outputs::Output;
+use super::passed_token::{self, PassedToken};
+use super::program::Program;
 use super::reference::{Bytes, Reference};
 use super::sources::Values;
 use super::surprises;
@@ -51,6 +53,7 @@ pub struct Layout<'a> {
     pub naming: &'a Naming,
     /// The directory for temporary files.
     pub directory: &'a Path,
+    pub token: Option<&'a PassedToken>,
 }
 
 impl Layout<'_> {
@@ -112,12 +115,23 @@ impl Layout<'_> {
                 }
             }
         }
-        match self.expanded.iter().find(|name| delivery.variables.contains_key(&identity(name))) {
-            Some(name) => Err(Error::usage(format!(
+        if let Some(name) = self.expanded.iter().find(|name| delivery.variables.contains_key(&identity(name))) {
+            return Err(Error::usage(format!(
                 "${{{name}}} refers to a secret, which is read after the env files: write {{{{ URI }}}} instead"
-            ))),
-            None => Ok(delivery),
+            )));
         }
+        if self.token.is_some() {
+            passed_token::check_collisions(&delivery)?;
+        }
+        Ok(delivery)
+    }
+
+    /// With `--pass-token`, gives `program` the current token.
+    pub async fn pass_token(&self, program: &mut Program) -> Result<()> {
+        let Some(token) = self.token else { return Ok(()) };
+        let token = token.look_up().await?;
+        passed_token::set(&mut program.environment, &token);
+        Ok(())
     }
 
     fn check_allowed(&self, name: &str, origin: &str) -> Result<()> {

@@ -23,7 +23,7 @@ pub struct Program {
     pub name: OsString,
     arguments: Vec<OsString>,
     /// The variables that don't come from a secret.
-    environment: Environment,
+    pub environment: Environment,
 }
 
 impl Program {

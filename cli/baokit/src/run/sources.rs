@@ -87,9 +87,10 @@ impl<'a> Sources<'a> {
         }
     }
 
-    /// Returns the task that keeps the token valid, if it is needed later.
-    pub fn token_upkeep(&self) -> Option<impl Future<Output = ()> + use<>> {
-        (self.interval.is_some() || !self.leases.is_empty()).then(|| token::keep_alive(self.client.clone()))
+    /// Returns the task that keeps the token valid, if it is needed later or `is_passed` to the command.
+    pub fn token_upkeep(&self, is_passed: bool) -> Option<impl Future<Output = ()> + use<>> {
+        let is_needed = is_passed || self.interval.is_some() || !self.leases.is_empty();
+        is_needed.then(|| token::keep_alive(self.client.clone()))
     }
 
     /// Waits until a credential is replaced or expires, or until the next read of `--watch`.

@@ -63,11 +63,16 @@ impl Supervisor<'_> {
         // Dropping the set stops its task.
         let (mut current, mut values, mut upkeep) = (Current::default(), Values::new(), JoinSet::new());
         if let Some(sources) = &mut self.sources {
+            let open = async {
+                let values = sources.open().await?;
+                // Issuing a lease may have replaced the token.
+                self.layout.pass_token(&mut self.program).await.map(|()| values)
+            };
             values = tokio::select! {
-                values = sources.open() => values?,
+                values = open => values?,
                 exit = self.process.interruption() => return Ok(exit),
             };
-            sources.token_upkeep().map(|task| upkeep.spawn(task));
+            sources.token_upkeep(self.layout.token.is_some()).map(|task| upkeep.spawn(task));
         }
         current.apply(values, &self.layout)?;
         loop {
@@ -82,6 +87,15 @@ impl Supervisor<'_> {
             let stopped = self.process.stop(self.policy.stop_timeout, limits_command).await;
             if !needs_restart || stopped.was_interrupted {
                 return Ok(stopped.exit);
+            }
+            // The client may have logged in again since the last start.
+            let passed = tokio::select! {
+                biased;
+                passed = self.layout.pass_token(&mut self.program) => passed,
+                exit = self.process.interruption() => return Ok(exit),
+            };
+            if let Err(error) = passed {
+                log::warn!("the command keeps its previous token: {error}");
             }
             // Leases with the same TTL are replaced together, and need only one restart.
             if let Some(sources) = &mut self.sources {

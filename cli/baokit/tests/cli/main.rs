@@ -18,6 +18,7 @@ mod login;
 mod logout;
 mod oidc;
 mod operations;
+mod passed_token;
 mod paths;
 mod placeholders;
 mod recovery;
