@@ -11,6 +11,7 @@ mod failures;
 mod files;
 pub mod inject;
 mod layers;
+mod masks;
 mod outputs;
 mod passed_token;
 mod process;
@@ -34,6 +35,7 @@ use delivery::{Layout, Naming};
 use early_exit::EarlyExit;
 use files::{Access, Files};
 use layers::Layers;
+use masks::Masks;
 use outputs::Output;
 use passed_token::PassedToken;
 use process::Process;
@@ -82,6 +84,9 @@ pub struct Arguments {
     /// Gives the command baokit's token and address, as BAO_TOKEN, VAULT_TOKEN, BAO_ADDR and VAULT_ADDR
     #[arg(long)]
     pass_token: bool,
+    /// Hides the secrets in the log of GitHub Actions, by printing them to standard error for its runner
+    #[arg(long)]
+    mask: bool,
     /// Reads the secrets again periodically, and restarts or signals the command if they changed
     #[arg(long)]
     watch: bool,
@@ -104,6 +109,8 @@ pub struct Arguments {
 
 pub async fn execute(arguments: Arguments, options: &mut Options, mut environment: Environment) -> Result<u8> {
     let early_exit = EarlyExit::enable()?;
+    // An env file doesn't get to claim that this is GitHub Actions.
+    let masks = arguments.mask.then(|| Masks::new(&environment)).transpose()?;
     options.inherited = Some(Inherited::of(&environment));
     let (outputs, expanded) = arguments.layers.load(&mut environment)?;
     let mut wanted = References::new();
@@ -133,7 +140,8 @@ pub async fn execute(arguments: Arguments, options: &mut Options, mut environmen
             Some(options.prepare(connection, &uris).await?)
         }
     };
-    let token = connection.as_ref().filter(|_| arguments.pass_token).map(|it| PassedToken::of(&it.client)).transpose()?;
+    let token =
+        connection.as_ref().filter(|_| arguments.pass_token).map(|it| PassedToken::of(&it.client)).transpose()?;
     match &connection {
         Some(Connection { server: Some(server), .. }) if serves_command => {
             credentials::point_at(server, &mut environment);
@@ -169,6 +177,7 @@ pub async fn execute(arguments: Arguments, options: &mut Options, mut environmen
         naming: &arguments.naming,
         directory: directory.as_ref().map_or(Path::new(""), |directory| directory.path()),
         token: token.as_ref(),
+        masks: masks.as_ref(),
     };
     let mut program = Program::new(arguments.command, environment);
 
@@ -205,6 +214,7 @@ pub async fn supervise(command: Vec<OsString>, environment: Environment) -> Resu
         naming: &Naming::default(),
         directory: Path::new(""),
         token: None,
+        masks: None,
     };
     let program = Program::new(command, environment);
     let policy = Policy {

@@ -6,7 +6,7 @@ mod destination;
 mod encode;
 mod export;
 mod format;
-mod github;
+pub mod github;
 mod import;
 pub mod interruption;
 mod location;

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 use zeroize::Zeroizing;
 
+use super::masks::Masks;
 use super::outputs::Output;
 use super::passed_token::{self, PassedToken};
 use super::program::Program;
@@ -54,9 +55,11 @@ pub struct Layout<'a> {
     /// The directory for temporary files.
     pub directory: &'a Path,
     pub token: Option<&'a PassedToken>,
+    pub masks: Option<&'a Masks>,
 }
 
 impl Layout<'_> {
+    /// With `--mask`, it registers the values first, so that the command can't get one that isn't masked.
     pub fn fill(&self, values: &Values) -> Result<Delivery> {
         let (mut delivery, mut names) = (Delivery::default(), Names::new(self.naming.keep_case, ", or add --override"));
         for output in self.outputs {
@@ -64,8 +67,7 @@ impl Layout<'_> {
                 names = Names::new(self.naming.keep_case, "");
             }
             let origin = output.to_string();
-            let render =
-                |content: &Content| content.render(values, output.is_file()).map_err(|it| it.context(output));
+            let render = |content: &Content| content.render(values, output.is_file()).map_err(|it| it.context(output));
             match output {
                 Output::Assigned(name, _) => {
                     names.claim(name, &origin)?;
@@ -123,6 +125,9 @@ impl Layout<'_> {
         if self.token.is_some() {
             passed_token::check_collisions(&delivery)?;
         }
+        if let Some(masks) = self.masks {
+            masks.add_outputs(self.outputs, values)?;
+        }
         Ok(delivery)
     }
 
@@ -130,6 +135,9 @@ impl Layout<'_> {
     pub async fn pass_token(&self, program: &mut Program) -> Result<()> {
         let Some(token) = self.token else { return Ok(()) };
         let token = token.look_up().await?;
+        if let Some(masks) = self.masks {
+            masks.add(&token)?;
+        }
         passed_token::set(&mut program.environment, &token);
         Ok(())
     }
@@ -156,7 +164,7 @@ impl Delivery {
 }
 
 /// Returns the keys of a secret, or those of a folder's secrets after their paths.
-fn keys<'a>(reference: &Reference, value: &'a Value) -> Result<Vec<(String, &'a Value)>> {
+pub fn keys<'a>(reference: &Reference, value: &'a Value) -> Result<Vec<(String, &'a Value)>> {
     if !value.is_object() {
         return Err(Error::usage(format!("--from {}: the value has no keys; remove the #key", reference.uri)));
     }

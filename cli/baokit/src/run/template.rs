@@ -92,11 +92,15 @@ impl Content {
         }
     }
 
-    pub fn references(&self) -> Vec<&Reference> {
+    pub fn placeholders(&self) -> Vec<&Placeholder> {
         match self {
-            Self::Whole(placeholder) => vec![&placeholder.reference],
-            Self::Template(parts, _) => parts.iter().map(|(_, placeholder)| &placeholder.reference).collect(),
+            Self::Whole(placeholder) => vec![placeholder],
+            Self::Template(parts, _) => parts.iter().map(|(_, placeholder)| placeholder).collect(),
         }
+    }
+
+    pub fn references(&self) -> Vec<&Reference> {
+        self.placeholders().into_iter().map(|placeholder| &placeholder.reference).collect()
     }
 
     pub fn render(&self, values: &Values, is_file: bool) -> Result<Option<Bytes>> {

@@ -12,7 +12,7 @@ const RESERVED_PREFIXES: [&str; 4] = ["ACTIONS_", "GITHUB_", "INPUT_", "RUNNER_"
 pub fn open(environment: &Environment) -> Result<File> {
     let missing = || Error::usage("GITHUB_ENV isn't set: --format github only works in a step of GitHub Actions");
     let path = environment.path("GITHUB_ENV").ok_or_else(missing)?;
-    if is_output_diverted() {
+    if is_diverted(io::stdout()) {
         return Err(Error::usage(
             "the masks must reach the job's log, and baokit writes $GITHUB_ENV itself: remove the redirection",
         ));
@@ -21,23 +21,21 @@ pub fn open(environment: &Environment) -> Result<File> {
     file.and_then(end_last_line).map_err(|error| Error::io(path.display(), error))
 }
 
-/// Returns `true` if standard output is a file or `/dev/null`, as after `>> "$GITHUB_ENV"`.
+/// Returns `true` if `stream` is a file or `/dev/null`, as after `>> "$GITHUB_ENV"`.
 #[cfg(unix)]
-fn is_output_diverted() -> bool {
-    use std::io::IsTerminal;
-
+pub fn is_diverted(stream: impl std::os::fd::AsFd + io::IsTerminal) -> bool {
     use rustix::fs::{FileType, fstat};
 
-    match fstat(io::stdout()).map(|status| FileType::from_raw_mode(status.st_mode)) {
+    match fstat(&stream).map(|status| FileType::from_raw_mode(status.st_mode)) {
         Ok(FileType::RegularFile) => true,
-        Ok(FileType::CharacterDevice) => !io::stdout().is_terminal(),
+        Ok(FileType::CharacterDevice) => !stream.is_terminal(),
         _ => false,
     }
 }
 
 /// Returns `false`, because the standard library can't tell a file from a pipe here.
 #[cfg(not(unix))]
-fn is_output_diverted() -> bool {
+pub fn is_diverted(_stream: impl io::IsTerminal) -> bool {
     false
 }
 

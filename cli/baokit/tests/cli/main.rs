@@ -16,6 +16,7 @@ mod kv1;
 mod layers;
 mod login;
 mod logout;
+mod masks;
 mod oidc;
 mod operations;
 mod passed_token;
