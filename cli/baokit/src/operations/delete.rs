@@ -2,10 +2,12 @@
 
 use std::io::{self, IsTerminal};
 
-use baokit::{Client, Code, Family, ReadOptions, Version};
+use baokit::{Client, Code, Family, ReadOptions, SecretUri, Version};
+use serde_json::json;
 
 use super::{parse, prompt};
 use crate::error::{Error, FAILURE, Result};
+use crate::shell;
 
 #[derive(Debug, clap::Args)]
 pub struct Selection {
@@ -31,6 +33,7 @@ impl Selection {
 
 pub async fn delete(client: &Client, uri: &str) -> Result<()> {
     let parsed = parse(uri)?;
+    reject_key(&parsed, "delete")?;
     find(client, parsed.with_version(None)?.as_str(), parsed.version().map(u64::from).as_slice()).await?;
     Ok(client.delete(uri).await?)
 }
@@ -44,6 +47,7 @@ pub async fn undelete(client: &Client, selection: &Selection) -> Result<()> {
 }
 
 pub async fn destroy(client: &Client, selection: &Selection, is_confirmed: bool) -> Result<()> {
+    reject_key(&parse(&selection.uri)?, "destroy")?;
     let (uri, versions) = &selection.split()?;
     find(client, uri, versions).await?;
     if !is_confirmed && io::stdin().is_terminal() {
@@ -53,6 +57,20 @@ pub async fn destroy(client: &Client, selection: &Selection, is_confirmed: bool)
         }
     }
     Ok(client.destroy(uri, versions).await?)
+}
+
+/// Fails for a `#key`. The client would advise removing it from the URI, which deletes all the other keys too.
+fn reject_key(uri: &SecretUri, command: &str) -> Result<()> {
+    let Some(key) = uri.fragment() else { return Ok(()) };
+    let mut patch = String::from("printf %s ");
+    shell::quote(&mut patch, &json!({key: null}).to_string());
+    patch.push_str(" | baokit patch ");
+    shell::quote(&mut patch, uri.whole().with_version(None)?.as_str());
+    let code = Code::FragmentNotAllowed;
+    Err(Error::usage(format!(
+        "{code}: `{command}` applies to all keys of a version. To write a new version without this key, use \
+         `baokit edit`, or:\n  {patch}"
+    )))
 }
 
 /// Fails if the secret or a version doesn't exist, which OpenBao would report as a success.

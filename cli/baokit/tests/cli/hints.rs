@@ -1,8 +1,10 @@
 //! Habits from `bao`, and messages that name their cause.
 
+use std::path::Path;
+
 use serde_json::{Value, json};
 
-use crate::support::{Fixture, Launch};
+use crate::support::{BINARY, Fixture, Launch};
 
 #[test]
 fn stale_token_names_its_variable() {
@@ -36,4 +38,20 @@ fn syntax_of_bao_gets_a_hint() {
         let outcome = fixture.command(&[]).args(line.split(' ')).finish();
         assert!(!outcome.failure(2, "baokit read MOUNT/PATH#KEY").contains("hunter2"));
     }
+}
+
+#[test]
+fn deleting_a_key_names_a_command_that_removes_only_that_key() {
+    let fixture = Fixture::new();
+    let path = format!("{}:/usr/bin:/bin", Path::new(BINARY).parent().unwrap().display());
+    for (key, fragment) in [("PORT", "PORT"), ("it's \"$x\" \\n", "it's%20%22$x%22%20%5Cn")] {
+        fixture.put("app", json!({key: 1, "HOST": "db"}));
+        let message = fixture.run(&["delete", &format!("secret/app#{fragment}")]).failure(2, "baokit patch");
+        assert!(message.contains("FRAGMENT_NOT_ALLOWED") && !message.contains("remove the fragment"), "{message}");
+        let advice = message.lines().last().unwrap();
+        fixture.program("sh").args(["-c", advice]).env("PATH", &path).finish().success();
+        assert_eq!(fixture.get("app"), json!({"HOST": "db"}));
+    }
+    fixture.run(&["destroy", "secret/app#HOST", "4"]).failure(2, "baokit patch");
+    assert_eq!(fixture.get("app"), json!({"HOST": "db"}));
 }
