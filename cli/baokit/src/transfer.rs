@@ -22,7 +22,7 @@ pub use self::destination::{Replacement, require_folder};
 pub use self::encode::{inline as inline_json, members, qualified, text};
 pub use self::import::seed;
 pub use self::location::{Entry, Location};
-pub use self::misread::{require_exact_integers, without_envelope};
+pub use self::misread::{is_own_envelope, require_exact_integers, without_envelope, without_own_envelope};
 use crate::connection;
 use crate::environment::Environment;
 use crate::error::Result;

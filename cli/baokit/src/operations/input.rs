@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 use super::{parse, prompt};
 use crate::error::{Error, Result};
 use crate::streams;
-use crate::transfer::{require_exact_integers, without_envelope};
+use crate::transfer::{is_own_envelope, require_exact_integers, without_envelope, without_own_envelope};
 
 const BOM: char = '\u{feff}';
 
@@ -32,10 +32,19 @@ pub struct Input {
 }
 
 impl Input {
-    /// Like [`Self::value`], but a whole secret may be the output of `bao kv get -format=json`.
+    /// Like [`Self::value`], but JSON may be the output of `read --json`, and a whole secret that of
+    /// `bao kv get -format=json`.
     pub fn replacement(&self, uri: &str) -> Result<SecretValue> {
         let value = self.value(uri)?;
-        if parse(uri)?.fragment().is_none() { without_envelope(value) } else { Ok(value) }
+        if parse(uri)?.fragment().is_none() {
+            return without_envelope(value);
+        }
+        // A key's text is stored exactly, whatever it looks like.
+        let json = value.expose().as_str().and_then(|text| baokit_core::from_json(text.as_bytes()).ok());
+        if !self.parse_json && json.is_some_and(|json| is_own_envelope(json.expose())) {
+            log::warn!("this stores the output of `read --json` as text; for only its value, add --parse-json");
+        }
+        Ok(without_own_envelope(value))
     }
 
     /// Reads the value for `uri`: a string for a key, or JSON for a whole secret.

@@ -48,10 +48,39 @@ pub fn require_exact_integers(json: &str) -> Result<()> {
     Err(Error::usage(format!("line {line}: OpenBao can't store an integer beyond 2^53 exactly; write it as a string")))
 }
 
-/// Returns the secret in the output of `bao kv get -format=json`. Any other value is returned unchanged.
+/// Returns `true` if `document` is the output of `baokit read --json`.
+pub fn is_own_envelope(document: &Value) -> bool {
+    // KVv1 and a Secrets API report no time.
+    let is_time = |time: &str| time.is_empty() || time.get(..19).is_some_and(is_date_and_time);
+    document.as_object().is_some_and(|fields| fields.len() == 3 && fields.contains_key("value"))
+        && document.get("version").is_some_and(Value::is_u64)
+        && document.get("created_time").and_then(Value::as_str).is_some_and(is_time)
+}
+
+fn is_date_and_time(text: &str) -> bool {
+    humantime::parse_rfc3339_weak(text).is_ok()
+}
+
+/// Returns the value in the output of `baokit read --json`. Any other value is returned unchanged.
+pub fn without_own_envelope(mut document: SecretValue) -> SecretValue {
+    if !is_own_envelope(document.expose()) {
+        return document;
+    }
+    document.expose_mut().get_mut("value").map(Value::take).unwrap_or_default().into()
+}
+
+/// Returns the secret in the output of `baokit read --json` or `bao kv get -format=json`. Any other value is returned
+/// unchanged.
 pub fn without_envelope(mut document: SecretValue) -> Result<SecretValue> {
     const RESPONSE: [&str; 4] = ["/request_id", "/lease_duration", "/renewable", "/data"];
     const KV2: [&str; 4] = ["/data", "/metadata/created_time", "/metadata/destroyed", "/metadata/version"];
+    if is_own_envelope(document.expose()) {
+        let value = without_own_envelope(document);
+        if !value.expose().is_object() {
+            return Err(Error::usage("this is the output of `read --json` for one key: read the whole secret instead"));
+        }
+        return Ok(value);
+    }
     for fields in [RESPONSE, KV2] {
         let has_data = document.expose().get("data").is_some_and(|data| data.is_object() || data.is_null());
         if has_data && fields.iter().all(|field| document.expose().pointer(field).is_some()) {

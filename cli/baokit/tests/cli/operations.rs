@@ -328,3 +328,31 @@ fn integer_beyond_64_bits_is_rejected() {
     fixture.command(&["write", SECRET]).feed(r#"{"a": 123456789012345678901234567890}"#).failure(2, "2^53");
     assert_eq!(fixture.get("app/db"), Value::Null);
 }
+
+#[test]
+fn envelope_of_read_json_is_not_stored() {
+    let fixture = with_secret();
+    for (number, command) in ["write", "rotate --create", "import --format json"].into_iter().enumerate() {
+        shell(&fixture, &format!("$0 read --json {SECRET} | $0 {command} secret/copy{number}")).success();
+        assert_eq!(fixture.get(&format!("copy{number}")), fixture.get("app/db"), "{command}");
+    }
+    let message = shell(&fixture, &format!("$0 read --json {KEY} | $0 write {OTHER}")).failure(2, "one key");
+    assert!(!message.contains(MARKER));
+
+    shell(&fixture, &format!("$0 read --json {SECRET}#port | $0 write {OTHER}#port --parse-json")).quiet();
+    assert_eq!(fixture.get("app/other"), json!({"port": 5432}));
+    shell(&fixture, &format!("$0 read --json {KEY} | $0 write {OTHER}#text")).warning("add --parse-json");
+}
+
+#[test]
+fn secret_that_only_resembles_the_envelope_is_stored() {
+    let fixture = Fixture::new();
+    for data in [
+        json!({"version": 1, "created_time": "2026-01-01T00:00:00Z", "value": {}, "more": 1}),
+        json!({"version": "1", "created_time": "2026-01-01T00:00:00Z", "value": {}}),
+        json!({"version": 1, "created_time": "today", "value": "text"}),
+    ] {
+        fixture.command(&["write", SECRET]).feed(data.to_string()).success();
+        assert_eq!(fixture.get("app/db"), data);
+    }
+}
