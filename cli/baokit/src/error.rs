@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 
 use baokit::{Code, Family};
 
-use crate::output::printable_lines;
+use crate::output::{printable_lines, red};
 
 pub const FAILURE: u8 = 1;
 pub const USAGE: u8 = 2;
@@ -14,7 +14,11 @@ pub const NOT_FOUND: u8 = 3;
 pub const DENIED: u8 = 4;
 pub const UNAVAILABLE: u8 = 5;
 const INDETERMINATE: u8 = 6;
+/// The result of `diff --exit-code`. The usual 1 would be mistaken for a failure.
+pub const DIFFERENT: u8 = 7;
 pub const INTERRUPTED: u8 = 130;
+/// The status that shells report for SIGQUIT.
+pub const QUIT: u8 = 131;
 
 /// The variable that supplied the token, if any. It is named when the server rejects the token.
 pub static TOKEN_VARIABLE: OnceLock<&str> = OnceLock::new();
@@ -63,13 +67,23 @@ impl Error {
         self.exit_code == UNAVAILABLE
     }
 
+    pub fn is_interruption(&self) -> bool {
+        self.exit_code == INTERRUPTED
+    }
+
+    pub fn is_silent(&self) -> bool {
+        self.message.is_empty()
+    }
+
     /// Prints the message, and returns the exit code.
     pub fn report(&self) -> u8 {
-        if !self.message.is_empty() {
+        if !self.is_silent() {
+            let label = red("baokit:");
+            let message = printable_lines(&self.message).replace("\nbaokit:", &format!("\n{label}"));
             // A failure to print has nowhere to be reported.
-            let _ = writeln!(io::stderr(), "baokit: {}", printable_lines(&self.message));
+            let _ = writeln!(io::stderr(), "{label} {message}");
         }
-        if self.exit_code == INTERRUPTED { interrupted() } else { self.exit_code }
+        if self.is_interruption() { interrupted() } else { self.exit_code }
     }
 }
 

@@ -1,6 +1,8 @@
 //! The `baokit` command: runs any application with its secrets, and reads and writes them from a shell.
 
+mod base;
 mod connection;
+mod difference;
 mod environment;
 mod error;
 mod kv1;
@@ -70,8 +72,7 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> u8 {
         Err(mut error) => {
             usage::add_hint(&mut error, &arguments);
             usage::redact(&mut error, &arguments);
-            // A failure to print has nowhere to be reported.
-            let _ = error.print();
+            usage::print(&error);
             return if error.use_stderr() { error::USAGE } else { 0 };
         }
     };
@@ -81,6 +82,8 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> u8 {
 fn execute(Cli { command, mut connection }: Cli) -> Result<u8> {
     warnings::print_to_stderr();
     connection.seeder = Some(|client, file| Box::pin(transfer::seed(client, file)));
+    // If the token expires during an edit, a login in another terminal saves the work.
+    connection.follows_login = matches!(command, Command::Operation(operations::Command::Edit { .. }));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| error::Error::io("the async runtime", error))?;
     let environment = Environment::of_process();

@@ -1,15 +1,19 @@
 //! The client's operations on KV secrets, as subcommands.
 
 mod delete;
+mod diff;
+mod edit;
 mod input;
 mod list;
 pub mod prompt;
 mod read;
+mod rollback;
+mod tree;
 mod write;
 
 use std::time::Duration;
 
-use baokit::{ParseOptions, SecretUri};
+use baokit::{Client, Code, ParseOptions, SecretUri};
 use serde_json::Value;
 
 use crate::connection::token::Source;
@@ -27,6 +31,13 @@ pub enum Command {
     /// Sets a key, or replaces a secret with JSON, from standard input, a file or a prompt
     #[command(after_help = "Example: baokit write secret/tls#key --file key.pem")]
     Write(write::Arguments),
+    /// Opens a secret in your editor, and saves it unless it has changed meanwhile
+    #[command(after_help = edit::AFTER_HELP)]
+    Edit {
+        /// A secret, which is created if it doesn't exist
+        #[arg(value_parser = crate::uri::argument)]
+        uri: String,
+    },
     /// Merges JSON into an existing secret; null removes a key
     #[command(after_help = r#"Example: echo '{"port": 5433, "old": null}' | baokit patch secret/db"#)]
     Patch(write::Arguments),
@@ -58,10 +69,19 @@ pub enum Command {
         #[command(flatten)]
         format: Format,
     },
+    /// Compares two secrets, versions or folders by key, without showing values
+    #[command(after_help = diff::AFTER_HELP)]
+    Diff(diff::Arguments),
+    /// Restores an earlier version, by writing it as a new one
+    #[command(after_help = "Example: baokit rollback secret/db 3")]
+    Rollback(rollback::Arguments),
     /// Lists the names in a folder, or the mounts
     List {
         /// A folder, such as secret/app/. Without it, the mounts are listed
         folder: Option<String>,
+        /// Includes all subfolders, as a tree
+        #[arg(long, requires = "folder", conflicts_with = "json")]
+        tree: bool,
         #[command(flatten)]
         format: Format,
     },
@@ -113,6 +133,9 @@ pub async fn execute(mut command: Command, options: &Options, environment: &Envi
     match &command.resolve(client)? {
         Command::Read(arguments) => read::execute(client, arguments).await,
         Command::Write(arguments) => write::write(client, arguments).await,
+        Command::Edit { uri } => edit::execute(client, uri, environment).await,
+        Command::Diff(arguments) => diff::execute(client, arguments).await,
+        Command::Rollback(arguments) => rollback::execute(client, arguments).await,
         Command::Patch(arguments) => write::patch(client, arguments).await,
         Command::Rotate(arguments) => write::rotate(client, arguments).await,
         Command::Copy(arguments) => write::copy(client, arguments).await,
@@ -121,8 +144,9 @@ pub async fn execute(mut command: Command, options: &Options, environment: &Envi
         Command::Undelete(selection) => delete::undelete(client, selection).await,
         Command::Destroy { selection, yes } => delete::destroy(client, selection, *yes).await,
         Command::Versions { uri, format } => list::versions(client, uri, *format).await,
-        Command::List { folder: None, format } => list::mounts(client, *format).await,
-        Command::List { folder: Some(folder), format } => list::list(client, folder, *format).await,
+        Command::List { folder: None, format, .. } => list::mounts(client, *format).await,
+        Command::List { folder: Some(folder), tree: true, .. } => tree::print(client, folder).await,
+        Command::List { folder: Some(folder), format, .. } => list::list(client, folder, *format).await,
         Command::Search { folder, text, format } => {
             list::search(client, folder, text.as_deref().unwrap_or_default(), *format).await
         }
@@ -137,7 +161,11 @@ pub async fn execute(mut command: Command, options: &Options, environment: &Envi
 
 impl Command {
     /// Gives the short paths that may be in KVv1 their scheme, and rejects any other use of KVv1.
-    fn resolve(mut self, client: &baokit::Client) -> Result<Self> {
+    fn resolve(mut self, client: &Client) -> Result<Self> {
+        if let Self::Diff(diff::Arguments { old, new, .. }) = &mut self {
+            std::iter::once(old).chain(new).for_each(|uri| *uri = kv1::resolve(client, uri));
+            return Ok(self);
+        }
         if let Self::Read(read::Arguments { uri, .. })
         | Self::List { folder: Some(uri), .. }
         | Self::Copy(write::Transfer { from: uri, .. })
@@ -156,12 +184,15 @@ impl Command {
             | Self::Write(write::Arguments { uri, .. })
             | Self::Patch(write::Arguments { uri, .. })
             | Self::Rotate(write::Rotate { target: write::Arguments { uri, .. }, .. })
+            | Self::Edit { uri }
+            | Self::Rollback(rollback::Arguments { uri, .. })
             | Self::Delete { uri }
             | Self::Undelete(delete::Selection { uri, .. })
             | Self::Destroy { selection: delete::Selection { uri, .. }, .. }
             | Self::Versions { uri, .. }
             | Self::Watch { uri, .. } => vec![uri],
             Self::List { folder, .. } => folder.iter().collect(),
+            Self::Diff(diff::Arguments { old, new, .. }) => std::iter::once(old).chain(new).collect(),
             Self::Search { folder, .. } => vec![folder],
             Self::Copy(transfer) | Self::Move(transfer) => vec![&transfer.from, &transfer.to],
         }
@@ -172,6 +203,16 @@ impl Format {
     fn print(self, json: &Value, text: &str) -> Result<()> {
         if self.json { output::print_json(json) } else { output::print_line(text) }
     }
+}
+
+/// Parses the URI of a command that applies to a whole secret.
+fn parse_whole(client: &Client, uri: &str, command: &str) -> Result<SecretUri> {
+    let uri = ParseOptions::new().accept_legacy(client.settings().accept_legacy()).parse(uri)?;
+    if uri.fragment().is_some() {
+        let advice = "remove the #key, or set that key with `baokit write`";
+        return Err(Error::usage(format!("{}: `{command}` applies to all keys: {advice}", Code::FragmentNotAllowed)));
+    }
+    Ok(uri)
 }
 
 /// Parses a URI to inspect it. The client decides whether it accepts the legacy form.

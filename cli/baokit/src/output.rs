@@ -1,5 +1,6 @@
-//! Writes to standard output, and escapes text from the server so that it can't control a terminal.
+//! Writes results and notes, and escapes text from the server so that it can't control a terminal.
 
+use std::fmt::Display;
 use std::io::{self, ErrorKind, Write};
 
 use zeroize::Zeroizing;
@@ -19,6 +20,18 @@ pub fn print(text: impl AsRef<[u8]>) -> Result<()> {
 pub fn print_line(text: &str) -> Result<()> {
     print(Zeroizing::new(printable(text)))?;
     print("\n")
+}
+
+/// Writes a remark to standard error, so that it doesn't mix with the result.
+pub fn note(message: impl Display) {
+    // A failure to print has nowhere to be reported.
+    let _ = writeln!(io::stderr(), "baokit: {}", printable(&message.to_string()));
+}
+
+/// Colours a label for standard error, if that is a terminal with colours and `NO_COLOR` isn't set.
+pub fn red(label: &str) -> impl Display {
+    let has_colour = console::Term::stderr().features().colors_supported();
+    console::style(label).red().bold().force_styling(has_colour)
 }
 
 /// Writes one line of JSON.

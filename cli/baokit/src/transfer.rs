@@ -13,13 +13,11 @@ mod location;
 mod misread;
 mod plan;
 
-use std::fmt::Display;
-use std::io::{self, Write};
-
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
+pub use self::decode::parse_json;
 pub use self::destination::{Replacement, require_folder};
-pub use self::encode::{inline as inline_json, members, qualified, text};
+pub use self::encode::{inline as inline_json, json_map, members, qualified, text};
 pub use self::import::seed;
 pub use self::location::{Entry, Location};
 pub use self::misread::{is_own_envelope, require_exact_integers, without_envelope, without_own_envelope};
@@ -30,7 +28,7 @@ use crate::error::Result;
 /// The number of requests in flight.
 const CONCURRENCY: usize = 16;
 /// The limit in bytes for a document that is held in memory.
-const MAX_DOCUMENT: usize = 64 * 1024 * 1024;
+pub const MAX_DOCUMENT: usize = 64 * 1024 * 1024;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
@@ -48,13 +46,8 @@ pub async fn execute(command: Command, options: &connection::Options, environmen
 }
 
 /// Returns a bar that is drawn if standard error is a terminal, and cleared when it is dropped.
-fn progress_bar(action: &'static str, length: usize) -> ProgressBar {
+pub fn progress_bar(action: &'static str, length: usize) -> ProgressBar {
     let style = ProgressStyle::with_template("{msg} {wide_bar} {pos}/{len}");
     let style = style.unwrap_or_else(|_| ProgressStyle::default_bar());
     ProgressBar::new(length as u64).with_style(style).with_message(action).with_finish(ProgressFinish::AndClear)
-}
-
-fn note(message: impl Display) {
-    // A failure to print has nowhere to be reported.
-    let _ = writeln!(io::stderr(), "baokit: {message}");
 }

@@ -10,6 +10,13 @@ use crate::connection::mounts;
 use crate::error::{Error, FAILURE, Result};
 use crate::output;
 
+pub const INCOMPLETE: &str = "the list may be incomplete: a policy hides names and limits the page size";
+
+/// Escapes the characters of a name that would start a key or a version in a path.
+pub fn as_argument(name: &str) -> String {
+    name.replace('#', "%23").replace('?', "%3F")
+}
+
 /// Prints the mounts that the token has access to and the tenant may use.
 pub async fn mounts(client: &Client, format: Format) -> Result<()> {
     let blocked = || Error::new(FAILURE, "the mounts can't be listed here: name one, as in `baokit list secret/`");
@@ -43,14 +50,13 @@ pub async fn list(client: &Client, folder: &str, format: Format) -> Result<()> {
                 page.push(separator);
                 page += &output::printable(&json!(name).to_string());
             } else {
-                // In a path, they would start a key or a version.
-                page += &(output::printable(&name).replace('#', "%23").replace('?', "%3F") + "\n");
+                page += &(output::printable(&as_argument(&name)) + "\n");
             }
         }
         output::print(&page)?;
     }
     if !pages.is_complete() {
-        return Err(Error::new(FAILURE, "the list may be incomplete: a policy hides names and limits the page size"));
+        return Err(Error::new(FAILURE, INCOMPLETE));
     }
     if is_first && !format.json {
         log::warn!("{folder} is empty, or isn't a folder");

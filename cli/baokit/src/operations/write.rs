@@ -1,11 +1,20 @@
 //! `write`, `patch`, `rotate`, `copy` and `move`: the commands that create a version.
 
-use baokit::{Client, CopyOptions, Generator};
+use std::collections::BTreeSet;
+use std::num::NonZeroU64;
+use std::time::Duration;
+
+use baokit::{Change, Client, CopyOptions, Generator, ReadOptions, SecretUri};
 use serde_json::json;
 
-use super::Format;
 use super::input::Input;
+use super::{Format, parse};
 use crate::error::{Error, Result};
+use crate::transfer::members;
+use crate::{difference, output};
+
+/// The limit for reading the replaced version, which only serves a note.
+const NOTE_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
@@ -53,8 +62,43 @@ pub struct Transfer {
 }
 
 pub async fn write(client: &Client, Arguments { uri, input, format }: &Arguments) -> Result<()> {
-    let change = client.write(uri, input.replacement(uri)?).await?;
-    format.print(&json!(change), &wrote(change.new_version))
+    let value = input.replacement(uri)?;
+    let keys = members(value.expose()).map(|(key, _)| key.clone()).collect();
+    let change = client.write(uri, value).await?;
+    format.print(&json!(change), &wrote(change.new_version))?;
+    if let Some(note) = describe_removed(client, &parse(uri)?, &change, &keys).await {
+        output::note(note);
+    }
+    Ok(())
+}
+
+/// Names the keys of the replaced version that aren't among the `written` ones.
+///
+/// Returns `None` if that version can't be read, since the write has succeeded anyway. Reading it before the write
+/// could spend a token's last use.
+async fn describe_removed(
+    client: &Client,
+    uri: &SecretUri,
+    change: &Change,
+    written: &BTreeSet<String>,
+) -> Option<String> {
+    if uri.fragment().is_some() || change.created.is_some() {
+        return None;
+    }
+    let version = NonZeroU64::new(change.old_version)?;
+    let replaced = uri.with_version(Some(version)).ok()?;
+    let replaced = client.timeout(NOTE_TIMEOUT).read_uri(&replaced, ReadOptions::new()).await.ok()?;
+    let removed: Vec<_> =
+        members(replaced.expose()).map(|(key, _)| key).filter(|key| !written.contains(*key)).collect();
+    let count = match removed.len() {
+        0 => return None,
+        1 => "1 key".to_owned(),
+        count => format!("{count} keys"),
+    };
+    Some(format!(
+        "removed {count} ({}); to undo the write: baokit rollback {uri} {version}",
+        difference::names(&removed)
+    ))
 }
 
 pub async fn patch(client: &Client, Arguments { uri, input, format }: &Arguments) -> Result<()> {
@@ -106,6 +150,6 @@ impl Transfer {
     }
 }
 
-fn wrote(version: u64) -> String {
+pub fn wrote(version: u64) -> String {
     format!("Wrote version {version}.")
 }

@@ -36,19 +36,22 @@ fn parse(text: &str, format: Format) -> Result<Input> {
         }
         Format::Docker | Format::Github => return Err(Error::usage("this format can't be imported")),
         Format::Shell => return variables(text, shell::parse(text)),
-        // Both types accept any JSON, so serde_json has no reason to quote a value.
-        Format::Json => serde_json::from_str::<UniqueKeys>(text)
-            .and_then(|_| serde_json::from_str(text))
-            .map_err(|error| Error::usage(format!("invalid JSON: {error}")))?,
+        Format::Json => parse_json(text)?,
         Format::Yaml => baokit::service::parse_yaml(text).map_err(|reason| Error::usage(format!("it {reason}")))?,
     };
-    if matches!(format, Format::Json) {
-        misread::require_exact_integers(text)?;
-    }
     if !document.expose().is_object() {
         return Err(Error::usage("it must be a map of a secret's keys, or of a folder's paths"));
     }
     misread::without_envelope(document).map(Input::Document)
+}
+
+/// Parses JSON. Rejects a repeated key, and an integer that would be rounded.
+pub fn parse_json(text: &str) -> Result<SecretValue> {
+    // Both types accept any JSON, so serde_json has no reason to quote a value.
+    let document = serde_json::from_str::<UniqueKeys>(text).and_then(|_| serde_json::from_str(text));
+    let document = document.map_err(|error| Error::usage(format!("invalid JSON: {error}")))?;
+    misread::require_exact_integers(text)?;
+    Ok(document)
 }
 
 fn variable(line: Line) -> Result<Variable, Problem> {

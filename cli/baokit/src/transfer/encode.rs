@@ -165,7 +165,8 @@ fn dotenv(out: &mut String, name: &str, value: &str) {
     }
 }
 
-fn json_map(out: &mut String, data: &Value, indent: &str) -> Result<()> {
+/// Writes a secret as a JSON object with one key per line.
+pub fn json_map(out: &mut String, data: &Value, indent: &str) -> Result<()> {
     out.push('{');
     for (index, (key, value)) in members(data).enumerate() {
         out.extend([if index == 0 { "\n  " } else { ",\n  " }, indent]);

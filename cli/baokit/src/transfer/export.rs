@@ -12,10 +12,11 @@ use super::destination::{Destination, Replacement};
 use super::encode::Encoder;
 use super::format::{self, Format};
 use super::location::{Entry, Location};
-use super::{github, interruption, note, progress_bar};
+use super::{github, interruption, progress_bar};
 use crate::connection;
 use crate::environment::Environment;
 use crate::error::{Error, Result};
+use crate::output::note;
 use crate::streams::{self, Target};
 
 #[derive(Debug, clap::Args)]

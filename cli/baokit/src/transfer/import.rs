@@ -10,10 +10,12 @@ use serde_json::{Value, json};
 
 use super::format::{self, Format};
 use super::location::Location;
-use super::plan::{Difference, Step};
-use super::{CONCURRENCY, assign, decode, note, progress_bar};
+use super::plan::Step;
+use super::{CONCURRENCY, assign, decode, progress_bar};
+use crate::difference::{self, Difference};
 use crate::environment::Environment;
 use crate::error::{Error, Result};
+use crate::output::note;
 use crate::{connection, output, streams};
 
 const SEED_MOUNT: &str = "secret";
@@ -59,10 +61,8 @@ pub async fn execute(arguments: Arguments, options: &connection::Options, enviro
     let total = secrets.len();
     let steps = plan(client, secrets, arguments.replace).await?;
 
-    let count = |wanted| steps.iter().flat_map(|step| &step.keys).filter(|(it, _)| *it == wanted).count();
-    let [added, changed, removed] = [Difference::Added, Difference::Changed, Difference::Removed].map(count);
-    let summary =
-        format!("{} of {total} secrets (keys: {added} added, {changed} changed, {removed} removed)", steps.len());
+    let keys = difference::summary(steps.iter().flat_map(|step| &step.keys));
+    let summary = format!("{} of {total} secrets ({keys})", steps.len());
     let report = arguments.json.then(|| steps.iter().map(to_json).collect::<Value>());
     if arguments.dry_run {
         if report.is_none() {
@@ -123,8 +123,7 @@ async fn apply(client: &Client, steps: Vec<Step>) -> Result<()> {
 }
 
 fn to_json(Step { uri, keys, .. }: &Step) -> Value {
-    let names = |wanted| keys.iter().filter(|(it, _)| *it == wanted).map(|(_, key)| key).collect::<Vec<_>>();
-    let [added, changed, removed] = [Difference::Added, Difference::Changed, Difference::Removed].map(names);
+    let [added, changed, removed] = Difference::ALL.map(|difference| difference.select(keys));
     json!({"uri": uri.as_str(), "added": added, "changed": changed, "removed": removed})
 }
 
@@ -132,13 +131,7 @@ fn describe(Step { uri, keys, .. }: &Step) -> String {
     if keys.is_empty() {
         return format!("+ {uri}\n");
     }
-    let line = |(difference, key): &(Difference, String)| {
-        let sign = match difference {
-            Difference::Added => '+',
-            Difference::Changed => '~',
-            Difference::Removed => '-',
-        };
-        format!("{sign} {uri}#{}\n", output::printable(key))
-    };
+    let line =
+        |(difference, key): &(Difference, String)| format!("{} {uri}#{}\n", difference.sign(), output::printable(key));
     keys.iter().map(line).collect()
 }

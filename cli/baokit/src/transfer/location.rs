@@ -89,7 +89,7 @@ impl Location {
                 }
                 _ => {
                     let uri = self.uri(&path)?;
-                    (uri.to_string(), read(client, &uri, ReadOptions::new()).await?)
+                    (uri.to_string(), read(client, &uri).await?)
                 }
             };
             bar.inc(1);
@@ -100,8 +100,8 @@ impl Location {
 }
 
 /// Reads a secret, bypassing the cache. The inner error means that it is missing or deleted.
-pub async fn read(client: &Client, uri: &SecretUri, options: ReadOptions) -> Result<baokit::Result<Secret>> {
-    unless_missing(client.read_uri(uri, options.max_age(Duration::ZERO)).await)
+async fn read(client: &Client, uri: &SecretUri) -> Result<baokit::Result<Secret>> {
+    unless_missing(client.read_uri(uri, ReadOptions::new().max_age(Duration::ZERO)).await)
 }
 
 fn unless_missing(result: baokit::Result<Secret>) -> Result<baokit::Result<Secret>> {

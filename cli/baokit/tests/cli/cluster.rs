@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::support::{Fixture, Launch, Real, api, wait_until};
 
 /// Starts a server that accepts the token `root`, and has KVv2 at `secret/`.
-fn raft_server() -> Real {
+pub fn raft_server() -> Real {
     let server = Server::start_uninitialized(Version::V2_7_2).unwrap();
     let unsealing = server.initialize().unwrap();
     server.unseal(&unsealing).unwrap();

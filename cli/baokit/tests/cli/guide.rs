@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::Path;
 
+use serde_json::json;
+
 use crate::support::{BINARY, Fixture, Launch};
 
 /// Runs each line of the `sh` blocks, and checks its `# prints` comment.
@@ -11,7 +13,9 @@ fn documented_commands_print_documented_output() {
     let (fixture, root) = (Fixture::new(), Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."));
     let path = format!("{}:/usr/bin:/bin", Path::new(BINARY).parent().unwrap().display());
     let text = fs::read_to_string(root.join("docs/guide/command.md")).unwrap();
-    let blocks = text.split("```sh\n").skip(1).map(|block| block.split_once("```").unwrap().0);
+    let parts: Vec<_> = text.split("```sh\n").collect();
+    let is_skipped = |before: &str| before.lines().last().is_some_and(|line| line.starts_with("<!-- not run: "));
+    let blocks = parts.windows(2).filter(|pair| !is_skipped(pair[0])).map(|pair| pair[1].split_once("```").unwrap().0);
     let lines: Vec<_> = blocks.flat_map(str::lines).collect();
     assert!(lines.len() >= 10);
     for line in &lines {
@@ -20,4 +24,26 @@ fn documented_commands_print_documented_output() {
         let expected = line.split_once("# prints ").map_or("", |(_, expected)| expected);
         assert!(output.contains(expected), "{line}\n{output}");
     }
+}
+
+/// Runs the block that is marked as not run, with a token for the browser and a script for the editor.
+#[test]
+fn days_work_runs_and_fits_one_screen() {
+    let (fixture, root) = (Fixture::new(), Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."));
+    let text = fs::read_to_string(root.join("docs/guide/command.md")).unwrap();
+    let block = text.split("```sh\n").nth(1).unwrap().split_once("```").unwrap().0;
+    assert!(block.lines().count() <= 24 && block.lines().all(|line| line.len() <= 80));
+
+    for path in ["staging/db", "staging/db", "staging/db", "prod/db"] {
+        fixture.put(path, json!({"user": path}));
+    }
+    fixture.script("server", "echo started as $DB_USER");
+    let editor = fixture.script("editor", r#"echo '{"user": "staging/db", "port": 1}' >"$1""#);
+    let script = block.replace("https://bao.example.com:8200", fixture.server.url());
+    let script = script.replace("baokit login", "echo root | baokit login --method token");
+    let path = format!("{}:/usr/bin:/bin", Path::new(BINARY).parent().unwrap().display());
+    let mut shell = fixture.program("/bin/sh");
+    shell.args(["-ec", &script]).env("PATH", path).env("EDITOR", editor).env_remove("BAO_TOKEN");
+    let output = shell.finish().success();
+    assert!(output.ends_with("+ port\nWrote version 5.\n~ db#user\nstarted as staging/db\n"), "{output}");
 }

@@ -41,6 +41,20 @@ fn syntax_of_bao_gets_a_hint() {
 }
 
 #[test]
+fn commands_of_other_tools_get_a_hint() {
+    let fixture = Fixture::new();
+    for (line, hint) in [
+        ("set secret/db password=hunter2", "baokit write"),
+        ("rm secret/db", "baokit delete"),
+        ("exec -- env", "baokit run"),
+        ("tree secret/", "baokit list --tree"),
+    ] {
+        let message = fixture.command(&[]).args(line.split(' ')).finish().failure(2, hint);
+        assert!(!message.contains("hunter2") && !message.contains("similar"), "{message}");
+    }
+}
+
+#[test]
 fn deleting_a_key_names_a_command_that_removes_only_that_key() {
     let fixture = Fixture::new();
     let path = format!("{}:/usr/bin:/bin", Path::new(BINARY).parent().unwrap().display());
@@ -54,4 +68,31 @@ fn deleting_a_key_names_a_command_that_removes_only_that_key() {
     }
     fixture.run(&["destroy", "secret/app#HOST", "4"]).failure(2, "baokit patch");
     assert_eq!(fixture.get("app"), json!({"HOST": "db"}));
+}
+
+#[test]
+fn help_fits_the_terminal() {
+    let fixture = Fixture::new();
+    for command in ["", "read", "write", "edit", "diff", "rollback", "list", "export", "import", "run", "login"] {
+        let script = format!("stty cols 80 rows 24 && $0 {command} --help");
+        let help = fixture.program("sh").args(["-c", &script, BINARY]).on_terminal().wait().success();
+        let mut lines = help.lines().filter(|line| !line.starts_with("Usage:"));
+        assert!(lines.all(|line| line.trim_end().chars().count() <= 80), "{help}");
+    }
+}
+
+#[test]
+fn errors_have_colour_only_on_a_terminal_that_wants_it() {
+    let fixture = Fixture::new();
+    for arguments in [["read", "secret/missing"], ["rm", "secret/missing"]] {
+        let command = |name: &str, value: &str| {
+            let mut command = fixture.command(&arguments);
+            command.env("TERM", "xterm").env(name, value);
+            command
+        };
+        assert!(command("TERM", "xterm").on_terminal().wait().stdout.starts_with("\x1b[31m"));
+        assert!(!command("NO_COLOR", "1").on_terminal().wait().stdout.contains('\x1b'));
+        assert!(!command("TERM", "dumb").on_terminal().wait().stdout.contains('\x1b'));
+        assert!(!command("TERM", "xterm").finish().stderr.contains('\x1b'));
+    }
 }

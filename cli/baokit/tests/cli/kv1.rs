@@ -139,3 +139,22 @@ fn other_leases_are_shared_revoked_and_never_read() {
     assert!(outcome.stderr.contains("expires at") && !outcome.success().is_empty());
     assert_eq!(leases(), [2, 1]);
 }
+
+#[test]
+fn kv1_is_compared_and_shown_as_a_tree_but_not_edited() {
+    let legacy = Legacy::new();
+    legacy.post("team/legacy/x", json!({"id": 9_007_199_254_740_992_u64}));
+    legacy.post("team/legacy/y", json!({"id": 9_007_199_254_740_993_u64}));
+    for mounts in ["", LISTED] {
+        let run = |arguments: &[&str]| legacy.command(mounts, arguments).env("EDITOR", "false").finish();
+        assert_eq!(run(&["diff", "team/legacy/app", "secret/new"]).success(), "~ key\n");
+        assert_eq!(run(&["diff", "team/legacy/x", "team/legacy/y"]).success(), "~ id\n");
+        assert_eq!(run(&["diff", "secret/", "team/legacy/sub/"]).success(), "+ a b#port\n- new#key\n");
+        assert!(run(&["list", "--tree", "team/legacy"]).success().contains("├── sub/\n│   └── a b\n"));
+        for arguments in
+            [&["diff", "team/legacy/app"][..], &["edit", "team/legacy/app"], &["rollback", "team/legacy/app", "1"]]
+        {
+            run(arguments).failure(2, "KVv2");
+        }
+    }
+}

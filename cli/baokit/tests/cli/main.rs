@@ -7,6 +7,8 @@
 
 mod cluster;
 mod connection;
+mod diff;
+mod edit;
 mod env_files;
 mod files;
 mod formats;
@@ -24,6 +26,7 @@ mod paths;
 mod placeholders;
 mod recovery;
 mod references;
+mod rollback;
 mod run;
 mod signals;
 mod streams;

@@ -356,3 +356,22 @@ fn secret_that_only_resembles_the_envelope_is_stored() {
         assert_eq!(fixture.get("app/db"), data);
     }
 }
+
+#[test]
+fn write_reports_removed_keys_on_standard_error() {
+    let fixture = with_secret();
+    let outcome = fixture.command(&["write", SECRET]).feed(r#"{"user": "app"}"#);
+    assert!(!outcome.stderr.contains(MARKER) && outcome.stderr.contains(&format!("baokit rollback {SECRET} 1")));
+    assert_eq!(outcome.warning("removed 2 keys (password, port)"), "Wrote version 2.\n");
+
+    fixture.command(&["write", SECRET]).feed(r#"{"user": "new", "port": 1}"#).quiet();
+    fixture.command(&["write", KEY]).feed("value").quiet();
+    fixture.command(&["write", SECRET]).feed(r#"{"user": "new", "port": 1}"#).warning("removed 1 key (password)");
+}
+
+#[test]
+fn write_succeeds_if_the_replaced_version_is_unreadable() {
+    let fixture = with_secret();
+    fixture.api("POST", "secret/metadata/app/db", json!({"max_versions": 1}));
+    assert_eq!(fixture.command(&["write", SECRET]).feed(r#"{"user": "app"}"#).quiet(), "Wrote version 2.\n");
+}

@@ -343,3 +343,16 @@ fn import_reports_keys_as_json() {
     assert_eq!(import().finish().json(), report);
     assert_eq!(import().finish().json(), json!([]));
 }
+
+#[test]
+fn export_resets_the_mode_of_a_file_and_inject_keeps_it() {
+    let fixture = Fixture::new();
+    fixture.put("app", json!({"key": "value"}));
+    fixture.file("template", "{{ openbao+kv2://secret/app#key }}");
+    for (arguments, mode) in [(["export", APP], 0o600), (["inject", "template"], 0o640)] {
+        let file = fixture.file("out.json", "old");
+        fs::set_permissions(&file, fs::Permissions::from_mode(0o640)).unwrap();
+        fixture.command(&arguments).args(["-o", "out.json"]).finish().quiet();
+        assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, mode);
+    }
+}

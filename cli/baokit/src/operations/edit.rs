@@ -1,0 +1,241 @@
+//! `edit`: opens a secret in the user's editor, and saves it with check-and-set.
+//!
+//! ```text
+//! read ─► editor ─► parse ─► confirm the base ─► write with `cas`
+//!           ▲         │            │                   │
+//!           └─────────┴────────────┴───────────────────┘
+//!             an error or a conflict, with a note in the file
+//! ```
+
+mod draft;
+mod editor;
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::pin::pin;
+
+use baokit::{Client, SecretUri, SecretValue};
+use futures_util::FutureExt;
+use serde_json::{Map, Value};
+
+use self::draft::{Content, Draft};
+use self::editor::Editor;
+use super::parse_whole;
+use super::write::wrote;
+use crate::base::{Base, Outcome};
+use crate::difference;
+use crate::environment::Environment;
+use crate::error::{Error, FAILURE, INTERRUPTED, QUIT, Result};
+use crate::output;
+use crate::transfer::{interruption, members};
+
+pub const AFTER_HELP: &str = "\
+The editor is $VISUAL or $EDITOR. One that opens a window must wait:
+
+  EDITOR='code --wait' baokit edit secret/db
+
+An error reopens the editor. An unchanged or empty file cancels.";
+
+/// The limit for a script that acts as the editor, and keeps producing errors.
+const MAX_ROUNDS: usize = 50;
+
+const DISCARDED: &str = "the edit was discarded";
+
+/// One edit, across its rounds in the editor.
+struct Session<'a> {
+    client: &'a Client,
+    uri: &'a SecretUri,
+    /// The version that the file's content is based on.
+    base: Base,
+    draft: &'a Draft,
+    editor: &'a mut Editor,
+    is_saving: &'a Cell<bool>,
+}
+
+/// The result of an attempt to save, unless it is an error that the user may be able to correct.
+enum Attempt {
+    Unchanged,
+    Written { version: u64, summary: String },
+    Overwrote { replaced: u64 },
+    Conflict { edited: SecretValue, current: Base },
+}
+
+pub async fn execute(client: &Client, uri: &str, environment: &Environment) -> Result<()> {
+    let uri = &parse_whole(client, uri, "edit")?;
+    if uri.version().is_some() {
+        return Err(Error::usage(
+            "only the newest version can be edited: remove ?version=, or run `baokit rollback` first",
+        ));
+    }
+    let mut editor = Editor::from_environment(environment)?;
+    let base = Base::read(client, uri).await?;
+
+    // A terminal sends Ctrl-C to the editor too, and the editor decides what it means. Emacs sends it for Ctrl-G.
+    let is_saving = Cell::new(false);
+    let has_terminal = editor.has_terminal();
+    let is_for_editor = |code| has_terminal && !is_saving.get() && matches!(code, INTERRUPTED | QUIT);
+    let mut signal = pin!(interruption::wait_except(is_for_editor));
+    // The first poll installs the handlers. They must exist before the file does, so that it is always removed.
+    if let Some(code) = signal.as_mut().now_or_never() {
+        return Err(Error::silent(code));
+    }
+
+    let draft = Draft::new(environment)?;
+    let session = Session { client, uri, base, draft: &draft, editor: &mut editor, is_saving: &is_saving };
+    let result = tokio::select! {
+        biased;
+        code = signal => Err(interrupted(code, is_saving.get())),
+        result = session.run() => result,
+    };
+    // An editor may write a recovery file as it exits, so it must end before the folder is removed.
+    editor.stop().await;
+    draft.remove();
+    result
+}
+
+fn interrupted(code: u8, was_saving: bool) -> Error {
+    if was_saving {
+        return Error::new(code, "interrupted: the edit may have been saved; check with `baokit versions`");
+    }
+    Error::new(code, format!("interrupted: {DISCARDED}"))
+}
+
+impl Session<'_> {
+    async fn run(mut self) -> Result<()> {
+        let mut content = self.first_content()?;
+        // The error that the file's note describes. Cancelling doesn't turn it into a success.
+        let mut failure: Option<Error> = None;
+        for round in 1..=MAX_ROUNDS {
+            let saved = match self.open_editor(round, &content).await {
+                Ok(saved) => saved,
+                Err(error) => return Err(discarded(failure, error)),
+            };
+            if saved.is_empty() || saved.is_same_as(&content) {
+                let Some(failure) = failure else { return self.cancel() };
+                return Err(failure.and(Error::new(FAILURE, DISCARDED)));
+            }
+            self.is_saving.set(true);
+            let attempt = self.save(&saved).await;
+            self.is_saving.set(false);
+
+            let (error, next) = match attempt {
+                Ok(Attempt::Unchanged) => return self.cancel(),
+                Ok(Attempt::Written { version, summary }) => {
+                    output::print_line(&wrote(version))?;
+                    output::note(format_args!("saved the edit ({summary})"));
+                    return Ok(());
+                }
+                Ok(Attempt::Overwrote { replaced }) => {
+                    let reason = format!("the edit overwrote a concurrent write: compare it with ?version={replaced}");
+                    return Err(Error::new(FAILURE, reason).context(self.uri));
+                }
+                Ok(Attempt::Conflict { edited, current }) => self.rebase(&edited, current)?,
+                Err(error) => {
+                    let next = saved.with_error(&error);
+                    (error, next)
+                }
+            };
+            content = next;
+            failure = Some(error);
+        }
+        Err(discarded(failure, Error::new(FAILURE, format!("{DISCARDED} after {MAX_ROUNDS} attempts"))))
+    }
+
+    fn first_content(&self) -> Result<Content> {
+        let content = Content::of(self.base.data())?;
+        let state = match (&self.base.secret, self.base.version) {
+            (Some(_), _) => return Ok(content),
+            (None, 0) => format!("{} doesn't exist.", self.uri),
+            (None, version) => format!("Version {version} of {} is deleted or destroyed.", self.uri),
+        };
+        Ok(content.with_note(&[&state, r#"Add keys, such as "user": "app", to create it. An unchanged file cancels."#]))
+    }
+
+    async fn open_editor(&mut self, round: usize, content: &Content) -> Result<Content> {
+        let path = self.draft.write(round, content)?;
+        self.editor.open(&path).await.map_err(|error| error.and(Error::new(FAILURE, DISCARDED)))?;
+        Content::read(&path)
+    }
+
+    fn cancel(&self) -> Result<()> {
+        output::note("cancelled: there are no changes to save");
+        if self.editor.has_returned_immediately() {
+            output::note("if the editor opens a window, make it wait, as in EDITOR='code --wait'");
+        }
+        Ok(())
+    }
+
+    async fn save(&self, saved: &Content) -> Result<Attempt> {
+        let Self { client, uri, base, .. } = self;
+        let edited = saved.parse()?;
+        client.check_value(uri, &edited)?;
+        let keys = difference::between(base.data(), edited.expose());
+        if keys.is_empty() {
+            return Ok(Attempt::Unchanged);
+        }
+        // `cas` alone would pass after a destroy, and bring the destroyed values back.
+        let current = Base::read(client, uri).await?;
+        if !current.is_same_as(base) {
+            return Ok(Attempt::Conflict { edited, current });
+        }
+        Ok(match Base::replace(client, uri, base.version, edited.clone()).await? {
+            Outcome::Written { version } => Attempt::Written { version, summary: difference::summary(keys.iter()) },
+            Outcome::Overwrote { replaced } => Attempt::Overwrote { replaced },
+            Outcome::Conflict => Attempt::Conflict { edited, current: Base::read(client, uri).await? },
+        })
+    }
+
+    /// Applies the user's changes to `current`, which becomes the base. Returns the conflict, and the file to review.
+    fn rebase(&mut self, edited: &SecretValue, current: Base) -> Result<(Error, Content)> {
+        let event = if current.secret.is_some() { "changed" } else { "deleted or destroyed" };
+        let reason = format!("{} was {event} during the edit, and wasn't overwritten: edit it again", self.uri);
+        let conflict = Error::new(FAILURE, reason);
+        // A script wouldn't read the note, and could overwrite the other change in its next round.
+        if !self.editor.has_terminal() {
+            return Err(conflict.and(Error::new(FAILURE, DISCARDED)));
+        }
+        let ours = changed_keys(self.base.data(), edited.expose());
+        let theirs = changed_keys(self.base.data(), current.data());
+        let both: Vec<_> = ours.intersection(&theirs).collect();
+        let effect = if current.secret.is_none() {
+            "Below are only the keys that you changed.".to_owned()
+        } else if both.is_empty() {
+            format!("Below is version {} with your changes, which concern other keys.", current.version)
+        } else {
+            format!(
+                "Below is version {} with your changes, which REPLACE: {}",
+                current.version,
+                difference::names(&both)
+            )
+        };
+        let note = [
+            &format!("Conflict: the secret was {event} while you edited it."),
+            &effect,
+            "To save this, delete this comment. An unchanged file cancels.",
+        ];
+        let content = Content::of(merge(current.data(), edited.expose(), &ours).expose())?.with_note(&note);
+        self.base = current;
+        Ok((conflict, content))
+    }
+}
+
+/// Adds the error of an earlier round, if any. It comes first, because its exit code may mean that a write was applied.
+fn discarded(earlier: Option<Error>, error: Error) -> Error {
+    match earlier {
+        Some(earlier) if !error.is_interruption() => earlier.and(error),
+        _ => error,
+    }
+}
+
+/// Returns the keys that were added, changed or removed.
+fn changed_keys(old: &Value, new: &Value) -> BTreeSet<String> {
+    difference::between(old, new).into_iter().map(|(_, key)| key).collect()
+}
+
+/// Returns `current`, with the keys in `ours` as `edited` has or lacks them.
+fn merge(current: &Value, edited: &Value, ours: &BTreeSet<String>) -> SecretValue {
+    let kept = members(current).filter(|(key, _)| !ours.contains(*key));
+    let changed = members(edited).filter(|(key, _)| ours.contains(*key));
+    let merged: Map<_, _> = kept.chain(changed).map(|(key, value)| (key.clone(), value.clone())).collect();
+    Value::Object(merged).into()
+}

@@ -1,0 +1,131 @@
+//! The file that is edited: a secret as JSON, in a private folder.
+
+use std::fs::File;
+use std::io::{self, Read, Write};
+use std::path::{Path, PathBuf};
+
+use baokit::SecretValue;
+use baokit::doctor::dotenv;
+use baokit::http::MAX_ANSWER_BYTES;
+use serde_json::Value;
+use tempfile::{Builder, TempDir};
+use zeroize::Zeroizing;
+
+use crate::environment::Environment;
+use crate::error::{Error, Result};
+use crate::output::printable;
+use crate::transfer::{json_map, parse_json};
+
+/// JSON with comments, so that editors accept the note.
+const EXTENSION: &str = "jsonc";
+const COMMENT: &str = "//";
+/// The length of the note that [`Content::with_error`] adds.
+const ERROR_LINES: usize = 2;
+
+/// The folder of the file, where editors also put their swap and backup files. Dropping it removes the folder.
+pub struct Draft {
+    folder: TempDir,
+}
+
+impl Draft {
+    /// Creates a folder that only its owner can enter, preferably in memory.
+    pub fn new(environment: &Environment) -> Result<Self> {
+        let mut builder = Builder::new();
+        builder.prefix("baokit-edit-");
+        #[cfg(unix)]
+        builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700));
+        // After `su`, the variable may name another user's folder.
+        let in_memory = environment.path("XDG_RUNTIME_DIR").and_then(|parent| builder.tempdir_in(parent).ok());
+        let folder = in_memory.map_or_else(|| builder.tempdir(), Ok);
+        let folder = folder.map_err(|error| Error::io("the folder for the editor (set TMPDIR to move it)", error))?;
+        Ok(Self { folder })
+    }
+
+    /// Writes the file of a round, and returns its path.
+    pub fn write(&self, round: usize, content: &Content) -> Result<PathBuf> {
+        // With the same name, an editor would return to its last position, where the note may be out of sight.
+        let path = self.folder.path().join(format!("secret-{round}.{EXTENSION}"));
+        let mut options = File::options();
+        options.write(true).create(true).truncate(true);
+        #[cfg(unix)]
+        std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+        let written = options.open(&path).and_then(|mut file| file.write_all(&content.0));
+        written.map_err(|error| Error::io(path.display(), error))?;
+        Ok(path)
+    }
+
+    /// Removes the folder, and warns if that fails.
+    pub fn remove(self) {
+        let path = self.folder.path().to_owned();
+        if let Err(error) = self.folder.close()
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            log::warn!("{} may still hold the secret; remove it: {error}", path.display());
+        }
+    }
+}
+
+fn read_limited(file: File) -> io::Result<Zeroizing<Vec<u8>>> {
+    let size = usize::try_from(file.metadata()?.len()).ok().filter(|size| *size <= MAX_ANSWER_BYTES);
+    let too_long = || io::Error::other(format!("it is longer than {} MiB", MAX_ANSWER_BYTES >> 20));
+    let size = size.ok_or_else(too_long)?;
+    // A reallocation would leave a copy behind.
+    let mut bytes = Zeroizing::new(Vec::with_capacity(size + 1));
+    file.take(size as u64).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+/// The file's bytes: an optional note in comments, and then JSON.
+pub struct Content(Zeroizing<Vec<u8>>);
+
+impl Content {
+    /// Writes one key per line. Null becomes an empty object.
+    pub fn of(data: &Value) -> Result<Self> {
+        let mut text = Zeroizing::new(String::new());
+        json_map(&mut text, data, "")?;
+        Ok(Self(Zeroizing::new([text.as_bytes(), b"\n"].concat())))
+    }
+
+    /// Reads the file by its path, because many editors replace it instead of writing to it.
+    pub fn read(path: &Path) -> Result<Self> {
+        let bytes = File::open(path).and_then(read_limited).map_err(|error| Error::io(path.display(), error))?;
+        // Keep bytes that can't be decoded, so that the user gets them back with the error.
+        Ok(Self(match dotenv::read_from(bytes.as_slice(), MAX_ANSWER_BYTES) {
+            Ok(text) => Zeroizing::new(text.bytes().filter(|byte| *byte != b'\r').collect()),
+            Err(_) => bytes,
+        }))
+    }
+
+    pub fn with_error(&self, error: &Error) -> Self {
+        let advice = "Correct it, or delete this comment to try again. An unchanged file cancels.";
+        let lines: [&str; ERROR_LINES] = [&format!("Error: {error}"), advice];
+        self.with_note(&lines)
+    }
+
+    /// Replaces the note at the top.
+    pub fn with_note(&self, lines: &[&str]) -> Self {
+        let note: String = lines.iter().map(|line| format!("{COMMENT} {}\n", printable(line))).collect();
+        Self(Zeroizing::new([note.as_bytes(), self.json()].concat()))
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.json().trim_ascii().is_empty()
+    }
+
+    /// Compares the note too, so that deleting it confirms the content. Editors may add or remove the final newline.
+    pub fn is_same_as(&self, other: &Self) -> bool {
+        self.0.trim_ascii() == other.0.trim_ascii()
+    }
+
+    /// Parses the JSON. An error counts lines as they will be below its own note.
+    pub fn parse(&self) -> Result<SecretValue> {
+        let padded = [b'\n'; ERROR_LINES].as_slice().chain(self.json());
+        parse_json(&dotenv::read_from(padded, MAX_ANSWER_BYTES).map_err(Error::usage)?)
+    }
+
+    fn json(&self) -> &[u8] {
+        let lines = self.0.split_inclusive(|byte| *byte == b'\n');
+        let note = lines.take_while(|line| line.trim_ascii_start().starts_with(COMMENT.as_bytes()));
+        self.0.get(note.map(<[u8]>::len).sum::<usize>()..).unwrap_or_default()
+    }
+}
