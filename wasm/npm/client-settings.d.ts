@@ -18,6 +18,10 @@ export interface SharedOptions {
   secretId?: string | null | undefined;
   /** A file with the AppRole secret ID, which is read for each login. */
   secretIdFile?: string | null | undefined;
+  /** The token that wraps an AppRole secret ID. Requires `roleId`. Only one client can unwrap it. */
+  wrappedSecretId?: string | null | undefined;
+  /** A file with the token that wraps an AppRole secret ID, which is read for the first login. */
+  wrappedSecretIdFile?: string | null | undefined;
   /** The login method: `approle` (secret ID optional), `aws`, `cert`, `jwt`, `kubernetes`, `ldap`, `token`, `userpass`, or `none` for an agent that adds its own token. Default: inferred from the other settings. */
   authMethod?: "approle" | "aws" | "cert" | "jwt" | "kubernetes" | "ldap" | "token" | "userpass" | "none" | null | undefined;
   /** The role for `aws`, `cert`, `jwt` and `kubernetes`, or the role that `wrappedSecretId` must belong to. */
@@ -48,11 +52,9 @@ export interface SharedOptions {
   password?: string | null | undefined;
   /** A file with the password, which is read for each login. */
   passwordFile?: string | null | undefined;
-  /** The token that wraps an AppRole secret ID. Requires `roleId`. */
-  wrappedSecretId?: string | null | undefined;
   /** Sends the credential with every request, so the server stores no token. Default: false. */
   inline?: boolean | null | undefined;
-  /** Revokes the login's token when the client is closed. A token that you supply stays valid. Default: false. It applies to `close`, `using` and `await using`. */
+  /** Revokes the login's token when the client is closed. A token that you supply stays valid, and so does that of an Agent or Proxy that replaces the client's. Default: false. It applies to `close`, `using` and `await using`. */
   revokeOnClose?: boolean | null | undefined;
   /** Logs in immediately, and renews the token in the background even if the client is idle. Default: false. */
   keepTokenAlive?: boolean | null | undefined;
@@ -111,6 +113,10 @@ export interface Variables {
   OPENBAO_SECRET_ID?: Variable | undefined;
   /** A file with the AppRole secret ID, which is read for each login. */
   OPENBAO_SECRET_ID_FILE?: Variable | undefined;
+  /** The token that wraps an AppRole secret ID. Requires `role_id`. Only one client can unwrap it. */
+  OPENBAO_WRAPPED_SECRET_ID?: Variable | undefined;
+  /** A file with the token that wraps an AppRole secret ID, which is read for the first login. */
+  OPENBAO_WRAPPED_SECRET_ID_FILE?: Variable | undefined;
   /** The login method: `approle` (secret ID optional), `aws`, `cert`, `jwt`, `kubernetes`, `ldap`, `token`, `userpass`, or `none` for an agent that adds its own token. */
   OPENBAO_AUTH_METHOD?: Variable | undefined;
   /** The role for `aws`, `cert`, `jwt` and `kubernetes`, or the role that `wrapped_secret_id` must belong to. */

@@ -48,6 +48,10 @@ class Settings(TypedDict, total=False):
     """The AppRole secret ID."""
     secret_id_file: str | PathLike[str] | None
     """A file with the AppRole secret ID, which is read for each login."""
+    wrapped_secret_id: str | None
+    """The token that wraps an AppRole secret ID. Requires `role_id`. Only one client can unwrap it."""
+    wrapped_secret_id_file: str | PathLike[str] | None
+    """A file with the token that wraps an AppRole secret ID, which is read for the first login."""
     auth_method: str | None
     """The login method: `approle` (secret ID optional), `aws`, `cert`, `jwt`, `kubernetes`, `ldap`, `token`, `userpass`, or
     `none` for an agent that adds its own token. Default: inferred from the other settings."""
@@ -83,12 +87,11 @@ class Settings(TypedDict, total=False):
     """The password for `userpass` and `ldap`."""
     password_file: str | PathLike[str] | None
     """A file with the password, which is read for each login."""
-    wrapped_secret_id: str | None
-    """The token that wraps an AppRole secret ID. Requires `role_id`."""
     inline: bool | None
     """Sends the credential with every request, so the server stores no token. Default: false."""
     revoke_on_close: bool | None
-    """Revokes the login's token when the client is closed. A token that you supply stays valid. Default: false."""
+    """Revokes the login's token when the client is closed. A token that you supply stays valid, and so does that of an Agent or
+    Proxy that replaces the client's. Default: false."""
     keep_token_alive: bool | None
     """Logs in immediately, and renews the token in the background even if the client is idle. Default: false."""
     namespace: str | None
