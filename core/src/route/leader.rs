@@ -62,6 +62,8 @@ pub(crate) struct Leader {
     unwraps_in_body: bool,
     /// Until when changes don't attempt a wrapped read. It is `None` until the host is warned of that.
     wrapping_blocked_until: Option<Duration>,
+    /// When a search last finished closing its connection, or when the one that is doing so should have finished.
+    reconnecting_until: Duration,
 }
 
 impl Leader {
@@ -80,6 +82,7 @@ impl Leader {
             is_reported_missed: false,
             unwraps_in_body: false,
             wrapping_blocked_until: None,
+            reconnecting_until: Duration::ZERO,
         }
     }
 
@@ -134,6 +137,22 @@ impl Leader {
     /// Makes changes skip wrapped reads `until` then. Returns `true` the first time, when the host must be warned.
     pub fn block_wrapping(&mut self, until: Duration) -> bool {
         self.wrapping_blocked_until.replace(until).is_none()
+    }
+
+    /// Returns `true` if a search whose probe was sent at `probed` may close its connection, and records that it does.
+    ///
+    /// If another search has reconnected since then, the new connection may lead to the leader. Closing it could send
+    /// that search's read to a standby, right after its probe has succeeded.
+    pub fn begin_reconnect(&mut self, probed: Duration, now: Duration) -> bool {
+        if probed < self.reconnecting_until {
+            return false;
+        }
+        self.reconnecting_until = now.saturating_add(LEADER_WAIT);
+        true
+    }
+
+    pub fn end_reconnect(&mut self, now: Duration) {
+        self.reconnecting_until = now;
     }
 
     /// Records a response of `sys/health`, which is `None` if it was unusable.

@@ -92,6 +92,22 @@ fn search_behind_load_balancer_tries_five_nodes_without_a_pause() {
     assert!(world.elapsed() < SECOND / 10, "{:?}", world.elapsed());
 }
 
+#[test]
+fn concurrent_searches_close_a_standbys_connection_once() {
+    let mut closed = 0;
+    let world = World::of_closing_connections(move |seen| match seen.target.as_str() {
+        "/v1/sys/wrapping/wrap" if closed == 0 => errors(500, "internal error"),
+        "/v1/sys/wrapping/wrap" => json(200, scenario::wrap_info("nothing")),
+        _ => {
+            closed += usize::from(seen.closes);
+            nothing()
+        }
+    });
+    let client = world.client(World::settings(1));
+    world.run_all(["a", "b", "c"].map(|path| client.kv2_read("secret", path, None, ReadOptions::new().strong())));
+    assert_eq!(world.seen().iter().filter(|seen| seen.closes).count(), 1);
+}
+
 /// A load balancer in front of a standby older than OpenBao 2.6.2, which forwards writes but can't wrap responses.
 fn old_standby(mut changed: impl FnMut(&Seen) -> Reply + 'static, held: fn() -> Reply) -> World {
     World::new(move |seen| match seen.method {

@@ -180,6 +180,17 @@ impl<'a, H: Host> StrongRead<'a, H> {
         Ok(())
     }
 
+    /// Closes the connection on which the probe that was sent at `probed` has failed.
+    async fn reconnect(&self, probed: Duration) {
+        let operation = self.operation;
+        let now = operation.now();
+        if operation.session(|session| session.leader.begin_reconnect(probed, now)) {
+            drop(operation.send(&wrapping::closing(), Route::Any).await);
+            let now = operation.now();
+            operation.session(|session| session.leader.end_reconnect(now));
+        }
+    }
+
     /// Reads from the node that passes a probe. Stores each failure in `last`.
     async fn search(&mut self, last: &mut Error) -> Result<SearchOutcome> {
         let (operation, spec, to_leader) = (self.operation, self.spec, Routing::new(Route::Leader));
@@ -187,6 +198,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             let nodes = operation.session(|session| session.nodes.in_order());
             let allowance = operation.session(|session| session.timeouts.allowance(RequestKind::Other));
             let limit = self.probes.begin_round(nodes.len(), allowance);
+            let probed = operation.now();
             for &node in &nodes {
                 let probe = wrapping::probe(WRAP_SECONDS)?.spec;
                 let read = match operation.limited(Some(node), limit).send_request(probe, to_leader).await {
@@ -235,7 +247,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             let now = operation.now();
             match self.probes.next_round(now, can_reconnect) {
                 NextRound::Probe => {}
-                NextRound::Reconnect => drop(operation.send(&wrapping::closing(), Route::Any).await),
+                NextRound::Reconnect => self.reconnect(probed).await,
                 NextRound::PlainRead => {
                     let read = operation.send_request(spec.clone(), to_leader).await?;
                     // Accept only a 404 here. For other responses, the caller checks a standby's result for staleness.
