@@ -31,11 +31,13 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 pub struct Error {
     message: String,
     exit_code: u8,
+    /// The code of the client's error that caused it, if any.
+    code: Option<Code>,
 }
 
 impl Error {
     pub fn new(exit_code: u8, message: impl Display) -> Self {
-        Self { message: message.to_string(), exit_code }
+        Self { message: message.to_string(), exit_code, code: None }
     }
 
     /// An invalid argument or input.
@@ -55,16 +57,24 @@ impl Error {
 
     /// Prefixes the message with what it concerns, such as a variable's name.
     pub fn context(self, subject: impl Display) -> Self {
-        Self::new(self.exit_code, format!("{subject}: {}", self.message))
+        Self { message: format!("{subject}: {}", self.message), ..self }
     }
 
     /// Appends another failure on a new line, and keeps the exit code of this one.
     pub fn and(self, other: Self) -> Self {
-        Self::new(self.exit_code, format!("{self}\nbaokit: {other}"))
+        Self { message: format!("{self}\nbaokit: {other}"), ..self }
+    }
+
+    pub fn is_usage(&self) -> bool {
+        self.exit_code == USAGE
     }
 
     pub fn is_outage(&self) -> bool {
         self.exit_code == UNAVAILABLE
+    }
+
+    pub fn is_rejected_login(&self) -> bool {
+        self.code == Some(Code::AuthenticationFailed)
     }
 
     pub fn is_interruption(&self) -> bool {
@@ -99,8 +109,9 @@ const SEND_WITH_BAO: &str = "send this request with bao, which prints the token 
 
 impl From<baokit::Error> for Error {
     fn from(error: baokit::Error) -> Self {
+        let code = Some(error.code());
         if let Some(message) = rejected_token(&error) {
-            return Self::new(DENIED, message);
+            return Self { message, exit_code: DENIED, code };
         }
         // The command never prints a token, so the usual advice for an approval can't be followed.
         let message = error.to_string().replace(Code::ApprovalRequired.advice(), SEND_WITH_BAO);
@@ -108,7 +119,7 @@ impl From<baokit::Error> for Error {
             Some("auth/token/lookup-self") => message.replace(Code::PermissionDenied.advice(), NEEDS_DEFAULT_POLICY),
             _ => message,
         };
-        Self::new(exit_code(error.code()), reword(&message))
+        Self { message: reword(&message), exit_code: exit_code(error.code()), code }
     }
 }
 

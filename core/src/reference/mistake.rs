@@ -40,7 +40,13 @@ fn in_text(text: &str, end: usize) -> Option<(usize, String)> {
 fn in_word(text: &str) -> Option<String> {
     let unquoted = text.trim_start_matches(QUOTES);
     if Reference::parse(unquoted).is_some() {
-        return (unquoted.len() < text.len()).then(|| "write the reference without the quotes".to_owned());
+        if unquoted.len() == text.len() {
+            return None;
+        }
+        // make's `include` turns `"openbao+kv2://secret/db#user"` into `"openbao+kv2://secret/db`.
+        let was_cut = !unquoted.contains('#') && !unquoted.contains(QUOTES) && !unquoted.contains(['”', '’']);
+        let advice = if was_cut { ", and for make, with \\# instead of #" } else { "" };
+        return Some(format!("write the reference without the quotes{advice}"));
     }
     let Reference { uri, is_optional } = Reference::split(unquoted);
     if is_optional && is_short_path(uri) {

@@ -29,6 +29,7 @@ fn mistake_has_advice_that_quotes_no_value() {
         ("vault+kv2://canary/app", 0, "write openbao+kv2://… instead of vault+kv2://…"),
         ("optional:bao-pki://canary/web", 0, "openbao+pki://"),
         ("\"URI\"", 0, "without the quotes"),
+        ("\"openbao+kv2://canary/app", 0, "for make, with \\# instead of #"),
         ("op://canary/item/field", 0, "MOUNT/PATH#KEY"),
         ("vault:canary/data/app#key", 0, "without data/"),
         ("ref+vault://canary/app#/key", 0, "MOUNT/PATH#KEY"),

@@ -4,14 +4,13 @@ use std::io::{self, Write};
 use std::time::Duration;
 
 use baokit::SecretValue;
-use base64ct::{Base64UrlUnpadded, Encoding};
 use percent_encoding::percent_decode_str;
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 use url::Url;
 
 use super::callback::{Listener, Redirect};
-use super::server::{self, Failure, Server, denied, excerpt};
+use super::server::{self, Failure, Server, denied, excerpt, nonce};
 use super::{browser, span};
 use crate::environment::Environment;
 use crate::error::{Error, FAILURE, Result, UNAVAILABLE};
@@ -175,10 +174,4 @@ fn web_address(text: Option<&str>, redirect_uri: &str) -> Result<Url> {
     };
     let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
     url.ok_or_else(|| Error::new(FAILURE, "the login's address isn't an http or https URL: check the OIDC provider"))
-}
-
-fn nonce() -> Result<String> {
-    let mut bytes = [0; 24];
-    baokit_os::random(&mut bytes).map_err(|failure| Error::new(FAILURE, failure.reason()).context("random numbers"))?;
-    Ok(Base64UrlUnpadded::encode_string(&bytes))
 }

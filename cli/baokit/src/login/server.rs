@@ -1,6 +1,7 @@
 //! The requests of a login. They never carry a credential from the environment.
 
 use baokit::{Builder, Client, Code, Provider, Request, SecretValue, Settings};
+use base64ct::{Base64UrlUnpadded, Encoding};
 use serde_json::Value;
 
 use crate::connection::Options;
@@ -37,7 +38,9 @@ impl Server {
     }
 
     pub async fn post(&self, path: &str, body: impl Into<SecretValue>) -> Result<SecretValue, Failure> {
-        send(self.0.send("POST", path).without_token().json(body)).await
+        let request = self.0.send("POST", path).without_token().json(body);
+        // An Agent's cache would give equal logins the same token, and a logout would then end all of them.
+        send(request.header("x-requested-with", nonce().map_err(Failure::Other)?)).await
     }
 
     pub async fn get(&self, path: &str, query: &[(&str, &str)]) -> Result<SecretValue, Failure> {
@@ -50,8 +53,8 @@ impl Server {
     }
 
     pub async fn revoke(&self, token: &str) -> Result<(), Failure> {
-        // An Agent that forces its own token removes the accessor from the response.
-        if self.look_up(token).await?.expose().pointer("/data/accessor").is_none() {
+        // A proxy that forces its own token shows that one, and an Agent removes the field.
+        if self.look_up(token).await?.expose().pointer("/data/id").is_none_or(|seen| seen != token) {
             let message = "an Agent or proxy replaces the token with its own, which would be revoked instead: set \
                            the address of OpenBao itself";
             return Err(Failure::Other(Error::new(FAILURE, message)));
@@ -68,6 +71,12 @@ impl Failure {
             Self::Other(error) => error,
         }
     }
+}
+
+pub fn nonce() -> Result<String> {
+    let mut bytes = [0; 24];
+    baokit_os::random(&mut bytes).map_err(|failure| Error::new(FAILURE, failure.reason()).context("random numbers"))?;
+    Ok(Base64UrlUnpadded::encode_string(&bytes))
 }
 
 pub fn denied(reason: &str) -> Error {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
 use std::pin::pin;
 
-use baokit::{Client, Code, Secret, SecretValue};
+use baokit::{Client, Code, ReadOptions, Secret, SecretValue};
 use futures_util::TryStreamExt;
 use indicatif::ProgressBar;
 use serde_json::{Value, json};
@@ -53,6 +53,10 @@ struct Changed<'a> {
 }
 
 pub async fn execute(client: &Client, arguments: &Arguments) -> Result<()> {
+    // `rollback` takes a version there.
+    if arguments.new.as_ref().is_some_and(|new| new.parse::<u64>().is_ok()) {
+        return Err(Error::usage("the second argument must be a path: to compare a version, write 'PATH?version=N'"));
+    }
     let old = Location::parse(client, &arguments.old)?;
     let (old, new) = match &arguments.new {
         Some(new) => read_both(client, &old, &Location::parse(client, new)?).await?,
@@ -87,12 +91,31 @@ async fn read_versions(client: &Client, location: &Location) -> Result<(Secrets,
     let Location::Secret(uri) = location else {
         return Err(Error::usage("only a KVv2 secret has versions to compare: add a second path"));
     };
-    let newest = read(client, &Location::Secret(uri.with_version(None)?)).await?;
-    let previous = newest.values().find_map(|secret| NonZeroU64::new(secret.version().saturating_sub(1)));
+    // A deleted version has no keys. Comparing with it shows what a rollback would restore.
+    let (newest, number) = match client.read_uri(&uri.with_version(None)?, ReadOptions::new()).await {
+        Ok(secret) => (Secrets::from([(String::new(), secret.clone())]), secret.version()),
+        Err(error) if matches!(error.code(), Code::SecretDeleted | Code::SecretDestroyed) => {
+            let number = client.versions(uri.with_version(None)?.as_str()).await?.current_version();
+            log::warn!("the newest version ({number}) is deleted or destroyed");
+            (Secrets::new(), number)
+        }
+        Err(error) => return Err(with_folder_hint(error)),
+    };
+    let previous = NonZeroU64::new(number.saturating_sub(1));
     let Some(version) = uri.version().or(previous) else {
         return Err(Error::new(NOT_FOUND, format!("{uri} has only one version: add a second path to compare it with")));
     };
-    Ok((read(client, &Location::Secret(uri.with_version(Some(version))?)).await?, newest))
+    match client.read_uri(&uri.with_version(Some(version))?, ReadOptions::new()).await {
+        Ok(secret) => Ok((Secrets::from([(String::new(), secret)]), newest)),
+        // The user didn't name this version, and may just have replaced it because it was deleted.
+        Err(error)
+            if uri.version().is_none() && matches!(error.code(), Code::VersionDeleted | Code::VersionDestroyed) =>
+        {
+            log::warn!("the previous version ({version}) is deleted or destroyed");
+            Ok((Secrets::new(), newest))
+        }
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// Reads a secret, or those of a folder that aren't deleted.
@@ -105,10 +128,7 @@ async fn read(client: &Client, location: &Location) -> Result<Secrets> {
         let secret = match secret {
             Ok(secret) => secret,
             Err(_) if location.is_folder() => continue,
-            Err(error) if error.code() == Code::SecretNotFound => {
-                return Err(error.because("if it is a folder, end the URI with a slash").into());
-            }
-            Err(error) => return Err(error.into()),
+            Err(error) => return Err(with_folder_hint(error)),
         };
         size += path.len() + baokit::to_json(secret.expose())?.len();
         if size > MAX_DOCUMENT {
@@ -122,6 +142,13 @@ async fn read(client: &Client, location: &Location) -> Result<Secrets> {
             Err(baokit::Error::new(Code::SecretNotFound).about(folder).because("the folder has no secrets").into())
         }
         _ => Ok(secrets),
+    }
+}
+
+fn with_folder_hint(error: baokit::Error) -> Error {
+    match error.code() {
+        Code::SecretNotFound => error.because("if it is a folder, end the URI with a slash").into(),
+        _ => error.into(),
     }
 }
 

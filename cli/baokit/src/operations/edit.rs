@@ -13,6 +13,7 @@ mod editor;
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::pin::pin;
+use std::time::{Duration, SystemTime};
 
 use baokit::{Client, SecretUri, SecretValue};
 use futures_util::FutureExt;
@@ -39,6 +40,9 @@ An error reopens the editor. An unchanged or empty file cancels.";
 /// The limit for a script that acts as the editor, and keeps producing errors.
 const MAX_ROUNDS: usize = 50;
 
+/// How long saving may take before the user is told why the terminal stays blank.
+const QUIET_TIME: Duration = Duration::from_secs(2);
+
 const DISCARDED: &str = "the edit was discarded";
 
 /// One edit, across its rounds in the editor.
@@ -50,6 +54,12 @@ struct Session<'a> {
     draft: &'a Draft,
     editor: &'a mut Editor,
     is_saving: &'a Cell<bool>,
+}
+
+/// The file after a round in the editor.
+struct Edited {
+    content: Content,
+    was_saved: bool,
 }
 
 /// The result of an attempt to save, unless it is an error that the user may be able to correct.
@@ -93,6 +103,15 @@ pub async fn execute(client: &Client, uri: &str, environment: &Environment) -> R
     result
 }
 
+async fn noting_delay<T>(saving: impl Future<Output = T>) -> T {
+    let mut saving = pin!(saving);
+    if let Ok(result) = tokio::time::timeout(QUIET_TIME, &mut saving).await {
+        return result;
+    }
+    output::note("still saving; if that fails, the editor reopens with your text");
+    saving.await
+}
+
 fn interrupted(code: u8, was_saving: bool) -> Error {
     if was_saving {
         return Error::new(code, "interrupted: the edit may have been saved; check with `baokit versions`");
@@ -106,16 +125,19 @@ impl Session<'_> {
         // The error that the file's note describes. Cancelling doesn't turn it into a success.
         let mut failure: Option<Error> = None;
         for round in 1..=MAX_ROUNDS {
-            let saved = match self.open_editor(round, &content).await {
-                Ok(saved) => saved,
+            let Edited { content: saved, was_saved } = match self.open_editor(round, &content).await {
+                Ok(edited) => edited,
                 Err(error) => return Err(discarded(failure, error)),
             };
-            if saved.is_empty() || saved.is_same_as(&content) {
+            // After an outage or a conflict, there is nothing to correct. A user who saves again means to retry.
+            let is_retry =
+                was_saved && self.editor.has_terminal() && failure.as_ref().is_some_and(|error| !error.is_usage());
+            if saved.is_empty() || (saved.is_same_as(&content) && !is_retry) {
                 let Some(failure) = failure else { return self.cancel() };
                 return Err(failure.and(Error::new(FAILURE, DISCARDED)));
             }
             self.is_saving.set(true);
-            let attempt = self.save(&saved).await;
+            let attempt = noting_delay(self.save(&saved)).await;
             self.is_saving.set(false);
 
             let (error, next) = match attempt {
@@ -145,16 +167,17 @@ impl Session<'_> {
         let content = Content::of(self.base.data())?;
         let state = match (&self.base.secret, self.base.version) {
             (Some(_), _) => return Ok(content),
-            (None, 0) => format!("{} doesn't exist.", self.uri),
+            (None, 0) => format!("{} doesn't exist. Its path needs no data/, and can't be a folder.", self.uri),
             (None, version) => format!("Version {version} of {} is deleted or destroyed.", self.uri),
         };
         Ok(content.with_note(&[&state, r#"Add keys, such as "user": "app", to create it. An unchanged file cancels."#]))
     }
 
-    async fn open_editor(&mut self, round: usize, content: &Content) -> Result<Content> {
+    async fn open_editor(&mut self, round: usize, content: &Content) -> Result<Edited> {
         let path = self.draft.write(round, content)?;
+        let opened = SystemTime::now();
         self.editor.open(&path).await.map_err(|error| error.and(Error::new(FAILURE, DISCARDED)))?;
-        Content::read(&path)
+        Ok(Edited { content: Content::read(&path)?, was_saved: Draft::was_saved(&path, opened) })
     }
 
     fn cancel(&self) -> Result<()> {
@@ -211,7 +234,7 @@ impl Session<'_> {
         let note = [
             &format!("Conflict: the secret was {event} while you edited it."),
             &effect,
-            "To save this, delete this comment. An unchanged file cancels.",
+            "To accept this, save the file. To discard the edit, quit without saving.",
         ];
         let content = Content::of(merge(current.data(), edited.expose(), &ours).expose())?.with_note(&note);
         self.base = current;

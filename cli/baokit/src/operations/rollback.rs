@@ -17,17 +17,15 @@ pub struct Arguments {
     #[arg(value_parser = crate::uri::argument)]
     pub uri: String,
     /// The version to restore, as `versions` lists it
-    #[arg(value_parser = clap::value_parser!(u64).range(1..))]
-    version: Option<u64>,
+    #[arg(value_parser = |text: &str| text.parse::<NonZeroU64>().map_err(|_| "versions are numbered from 1"))]
+    version: Option<NonZeroU64>,
     #[command(flatten)]
     format: Format,
 }
 
 pub async fn execute(client: &Client, arguments: &Arguments) -> Result<()> {
     let given = parse_whole(client, &arguments.uri, "rollback")?;
-    let ((Some(version), None) | (None, Some(version))) =
-        (given.version(), arguments.version.and_then(NonZeroU64::new))
-    else {
+    let ((Some(version), None) | (None, Some(version))) = (given.version(), arguments.version) else {
         return Err(Error::usage(
             "name the version either with ?version=N, or as a number after the path; `baokit versions` lists them",
         ));

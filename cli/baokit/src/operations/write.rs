@@ -10,8 +10,8 @@ use serde_json::json;
 use super::input::Input;
 use super::{Format, parse};
 use crate::error::{Error, Result};
-use crate::transfer::members;
-use crate::{difference, output};
+use crate::transfer::{members, without_own_envelope};
+use crate::{difference, output, shell};
 
 /// The limit for reading the replaced version, which only serves a note.
 const NOTE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -95,14 +95,14 @@ async fn describe_removed(
         1 => "1 key".to_owned(),
         count => format!("{count} keys"),
     };
-    Some(format!(
-        "removed {count} ({}); to undo the write: baokit rollback {uri} {version}",
-        difference::names(&removed)
-    ))
+    let mut undo = "baokit rollback ".to_owned();
+    shell::quote(&mut undo, uri.as_str());
+    Some(format!("removed {count} ({}); to undo the write: {undo} {version}", difference::names(&removed)))
 }
 
 pub async fn patch(client: &Client, Arguments { uri, input, format }: &Arguments) -> Result<()> {
-    let change = client.patch(uri, input.value(uri)?).await?;
+    // A response of OpenBao isn't unwrapped here, so that there is a way to store data of that shape.
+    let change = client.patch(uri, without_own_envelope(input.value(uri)?)).await?;
     format.print(&json!(change), &wrote(change.new_version))
 }
 

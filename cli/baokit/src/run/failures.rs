@@ -2,8 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use baokit::Code;
-
 use crate::error::Error;
 
 /// The causes of the last attempt's failures.
@@ -37,11 +35,10 @@ impl Cause {
         if error.is_outage() {
             return Self::Outage;
         }
-        let message = error.to_string();
-        if message.contains(&format!("{}: ", Code::AuthenticationFailed)) {
+        if error.is_rejected_login() {
             return Self::RejectedLogin;
         }
         // The node and the number of attempts vary too.
-        Self::Other(message.split(" (node ").next().unwrap_or_default().to_owned())
+        Self::Other(error.to_string().split(" (node ").next().unwrap_or_default().to_owned())
     }
 }

@@ -5,6 +5,7 @@ use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Write};
 
+use baokit::SecretValue;
 use serde_json::Value;
 use zeroize::Zeroizing;
 
@@ -76,7 +77,9 @@ impl Masks {
 
     fn push_value(&self, commands: &mut String, value: &Value) {
         self.push(commands, &text(value));
-        self.push_strings(commands, value);
+        // A key file, such as that of a service account, is often stored as one string.
+        let parsed = value.as_str().and_then(|text| baokit_core::from_json(text.as_bytes()).ok());
+        self.push_strings(commands, parsed.as_ref().map_or(value, SecretValue::expose));
     }
 
     /// Adds the strings inside a JSON value, which the command may print on their own.

@@ -11,7 +11,8 @@ use crate::error::{Error, Result};
 
 const TOOL_PREFIXES: [&str; 2] = ["BAO", "VAULT"];
 /// The settings that a tool needs to reach and verify the server, besides its address.
-const CONNECTION_SETTINGS: [&str; 5] = ["CACERT", "CACERT_BYTES", "CAPATH", "TLS_SERVER_NAME", "PROXY_ADDR"];
+const CONNECTION_SETTINGS: [&str; 6] =
+    ["CACERT", "CACERT_BYTES", "CAPATH", "TLS_SERVER_NAME", "PROXY_ADDR", "HTTP_PROXY"];
 const AGENT_HAS_TOKEN: &str = "--pass-token has no token to pass, because an agent adds its own: \
     remove the flag and point the command at the agent, or connect to OpenBao directly";
 
@@ -55,6 +56,7 @@ impl PassedToken {
         }
         assign(environment, "ADDR", settings.nodes().first().map(|node| node.as_str()));
         assign(environment, "NAMESPACE", settings.namespace());
+        assign(environment, "SKIP_VERIFY", (!settings.tls().verify()).then_some("true"));
         // It would override the address.
         assign(environment, "AGENT_ADDR", None);
     }
@@ -63,6 +65,10 @@ impl PassedToken {
     pub async fn look_up(&self) -> Result<Zeroizing<String>> {
         let response = self.0.request("GET", "auth/token/lookup-self", None).await;
         let response = response.map_err(|error| Error::from(error).context("--pass-token"))?;
+        // The number is negative if this lookup has taken the last use.
+        if response.expose().pointer("/data/num_uses").and_then(Value::as_i64).is_some_and(|uses| uses < 0) {
+            return Err(Error::usage("--pass-token: the token has no uses left for the command: raise its num_uses"));
+        }
         // An agent that replaces the client's token removes it from the response.
         let token = response.expose().pointer("/data/id").and_then(Value::as_str).filter(|token| !token.is_empty());
         token.map(|token| token.to_owned().into()).ok_or_else(|| Error::usage(AGENT_HAS_TOKEN))

@@ -155,7 +155,8 @@ impl<'a> Sources<'a> {
         match timeout(REVOKE_TIMEOUT, revoke).await {
             Ok(Ok(true)) => held.discard(),
             Ok(Ok(false)) => {}
-            _ => log::warn!("the revocation failed or timed out, so baokit's leases and token are left to expire"),
+            Ok(Err(error)) => log::warn!("baokit's leases and token are left to expire: {}", Error::from(error)),
+            Err(_) => log::warn!("the revocation timed out, so baokit's leases and token are left to expire"),
         }
     }
 }

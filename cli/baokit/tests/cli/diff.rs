@@ -112,6 +112,18 @@ secret/app/
 }
 
 #[test]
+fn tree_keeps_the_order_of_folders_that_are_listed_together() {
+    let fixture = Fixture::new();
+    for number in 10..50 {
+        fixture.put(&format!("{number}/only-{number}"), json!({"key": "one"}));
+    }
+    let tree = fixture.run(&["list", "--tree", "secret/"]).quiet();
+    let names: Vec<_> = tree.lines().skip(1).map(|line| line.rsplit(' ').next().unwrap()).collect();
+    let expected: Vec<_> = (10..50).flat_map(|number| [format!("{number}/"), format!("only-{number}")]).collect();
+    assert_eq!(names, expected);
+}
+
+#[test]
 fn tree_continues_after_a_denied_folder() {
     let fixture = with_folders();
     let policy = r#"path "secret/*" { capabilities = ["list"] }
@@ -119,4 +131,18 @@ fn tree_continues_after_a_denied_folder() {
     let outcome = fixture.command(&["list", "--tree", "secret/app/"]).env("BAO_TOKEN", fixture.token(policy)).finish();
     assert!(outcome.stdout.ends_with("├── db/ (denied)\n└── z/\n    └── last\n"), "{outcome:?}");
     outcome.failure(4, "1 of its folders");
+}
+
+#[test]
+fn deleted_newest_or_previous_version_counts_as_empty() {
+    let fixture = Fixture::new();
+    fixture.put("app", json!({"key": "one"}));
+    fixture.put("app", json!({"key": "two"}));
+    fixture.run(&["delete", "secret/app"]).success();
+    for uri in ["secret/app", "secret/app?version=1"] {
+        assert_eq!(fixture.run(&["diff", uri]).warning("(2) is deleted"), "- key\n");
+    }
+    fixture.put("app", json!({"key": "three"}));
+    assert_eq!(fixture.run(&["diff", "secret/app"]).warning("(2) is deleted"), "+ key\n");
+    fixture.run(&["diff", "secret/app", "1"]).failure(2, "?version=N");
 }

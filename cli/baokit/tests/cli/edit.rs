@@ -172,6 +172,10 @@ fn conflict_reopens_the_editor_with_both_changes() {
     assert_eq!(fixture.get("app"), json!({"password": MARKER, "host": "db", "port": 5433}));
 
     let fixture = with_secret();
+    edit(&fixture, &[concurrent, r#"touch "$file""#]).on_terminal().wait().success();
+    assert_eq!(fixture.get("app")["port"], 5433);
+
+    let fixture = with_secret();
     let outcome = edit(&fixture, &[concurrent, "true"]).on_terminal().wait();
     assert!(outcome.status.code() == Some(1) && outcome.stdout.contains("the edit was discarded"), "{outcome:?}");
     assert_eq!(fixture.get("app")["port"], 1);

@@ -12,7 +12,7 @@ fn stale_token_names_its_variable() {
     for name in ["OPENBAO_TOKEN", "BAO_TOKEN", "VAULT_TOKEN"] {
         let mut command = fixture.command(&["read", "secret/app"]);
         command.env_remove("BAO_TOKEN").env("VAULT_TOKEN", "hunter2").env(name, "hunter2");
-        assert!(!command.finish().failure(4, &format!("the token in {name},")).contains("hunter2"));
+        assert!(!command.finish().failure(4, &format!("the token in {name} ")).contains("hunter2"));
     }
 }
 

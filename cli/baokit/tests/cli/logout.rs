@@ -83,6 +83,32 @@ fn token_that_an_agent_forces_is_never_revoked() {
 }
 
 #[test]
+fn logout_leaves_the_token_of_any_other_proxy_alone() {
+    let url = mock(|request| {
+        assert!(request.contains("/lookup-self"), "{request}");
+        Some((200, json!({"data": {"id": "the-proxys", "accessor": "other", "policies": [], "ttl": 600}})))
+    });
+    let fixture = Fixture::new();
+    fixture.file(".vault-token", "own");
+    fixture.command(&["logout"]).env("BAO_ADDR", url).finish().failure(1, "replaces the token");
+}
+
+#[test]
+fn logins_through_a_caching_agent_get_their_own_tokens() {
+    let real = Real::new();
+    let [role_id, secret_id] = approle(real.server.address());
+    real.post("sys/auth/userpass", json!({"type": "userpass"}));
+    real.post("auth/userpass/users/ann", json!({"password": "password"}));
+    let cache = Settings::from_iter([("cache".to_owned(), json!({}))]);
+    let agent = Proxy::agent(&real.server, &role_id, &secret_id, &cache).unwrap();
+    let tokens = [(); 2].map(|()| {
+        real.command(&["login", "--username=ann"]).env("BAO_ADDR", agent.url()).feed("password\n").success();
+        std::fs::read_to_string(real.fixture.home().join(".vault-token")).unwrap()
+    });
+    assert_ne!(tokens[0], tokens[1]);
+}
+
+#[test]
 fn revocation_without_response_only_causes_a_warning() {
     let url = mock(|request| {
         if request.contains("/revoke-self") {

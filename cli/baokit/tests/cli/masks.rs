@@ -39,6 +39,14 @@ fn every_line_and_encoding_is_masked_on_standard_error() {
 }
 
 #[test]
+fn strings_inside_stored_json_text_are_masked() {
+    let fixture = Fixture::new();
+    fixture.put("app", json!({"key": r#"{"secret":"inner"}"#}));
+    let outcome = masked(&fixture, &["--from=secret/app", "true"]).finish();
+    assert_eq!(masks(&outcome.stderr), ["inner", r#"{"secret":"inner"}"#]);
+}
+
+#[test]
 fn masks_precede_the_command_and_are_never_the_default() {
     let fixture = Fixture::new();
     fixture.put("app", json!({"key": "one"}));

@@ -336,6 +336,8 @@ fn envelope_of_read_json_is_not_stored() {
         shell(&fixture, &format!("$0 read --json {SECRET} | $0 {command} secret/copy{number}")).success();
         assert_eq!(fixture.get(&format!("copy{number}")), fixture.get("app/db"), "{command}");
     }
+    shell(&fixture, &format!("$0 read --json {SECRET} | $0 patch secret/copy0")).success();
+    assert_eq!(fixture.get("copy0"), fixture.get("app/db"));
     let message = shell(&fixture, &format!("$0 read --json {KEY} | $0 write {OTHER}")).failure(2, "one key");
     assert!(!message.contains(MARKER));
 
@@ -361,7 +363,7 @@ fn secret_that_only_resembles_the_envelope_is_stored() {
 fn write_reports_removed_keys_on_standard_error() {
     let fixture = with_secret();
     let outcome = fixture.command(&["write", SECRET]).feed(r#"{"user": "app"}"#);
-    assert!(!outcome.stderr.contains(MARKER) && outcome.stderr.contains(&format!("baokit rollback {SECRET} 1")));
+    assert!(!outcome.stderr.contains(MARKER) && outcome.stderr.contains(&format!("baokit rollback '{SECRET}' 1")));
     assert_eq!(outcome.warning("removed 2 keys (password, port)"), "Wrote version 2.\n");
 
     fixture.command(&["write", SECRET]).feed(r#"{"user": "new", "port": 1}"#).quiet();

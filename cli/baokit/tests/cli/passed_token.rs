@@ -44,13 +44,14 @@ fn stored_login_is_passed_with_its_server_and_stays_valid() {
     let mut command = fixture.command(&["run", "--pass-token", "env"]);
     command.env_remove("BAO_TOKEN").env("OPENBAO_URL", url).env("OPENBAO_TLS_SERVER_NAME", "bao.test");
     command.env("VAULT_ADDR", "http://127.0.0.1:1").env("VAULT_AGENT_ADDR", "http://127.0.0.1:1");
+    command.env("OPENBAO_VERIFY_SSL", "true").env("VAULT_SKIP_VERIFY", "true");
     let output = command.finish().success();
     for prefix in ["BAO", "VAULT"] {
         for line in [format!("TOKEN={token}"), format!("ADDR={url}"), "TLS_SERVER_NAME=bao.test".to_owned()] {
             assert!(output.lines().any(|it| it == format!("{prefix}_{line}")), "{prefix}_{line}: {output}");
         }
     }
-    assert!(!output.contains("127.0.0.1:1\n"), "{output}");
+    assert!(!output.contains("127.0.0.1:1\n") && !output.contains("SKIP_VERIFY"), "{output}");
     fixture.command(&["whoami"]).env("BAO_TOKEN", token).finish().success();
 }
 
@@ -94,6 +95,14 @@ fn missing_token_is_an_error() {
     lookup["data"].as_object_mut().unwrap().retain(|name, _| name != "id" && name != "accessor");
     run().env("BAO_ADDR", mock(move |_| Some((200, lookup.clone())))).finish().failure(2, "agent");
     assert!(!fixture.home().join("started").exists());
+}
+
+#[test]
+fn spent_token_is_not_passed() {
+    let real = Real::new();
+    let created = real.post("auth/token/create", json!({"policies": ["default"], "num_uses": 1}));
+    let mut command = real.command(&["run", "--pass-token", "true"]);
+    command.env("BAO_TOKEN", created["auth"]["client_token"].as_str().unwrap()).finish().failure(2, "no uses left");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
 
 use baokit::SecretValue;
 use baokit::doctor::dotenv;
@@ -21,6 +22,9 @@ const EXTENSION: &str = "jsonc";
 const COMMENT: &str = "//";
 /// The length of the note that [`Content::with_error`] adds.
 const ERROR_LINES: usize = 2;
+
+/// How old a new file appears, so that saving it changes its time even on a file system with coarse timestamps.
+const BACKDATING: Duration = Duration::from_secs(10);
 
 /// The folder of the file, where editors also put their swap and backup files. Dropping it removes the folder.
 pub struct Draft {
@@ -49,9 +53,17 @@ impl Draft {
         options.write(true).create(true).truncate(true);
         #[cfg(unix)]
         std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-        let written = options.open(&path).and_then(|mut file| file.write_all(&content.0));
+        let written = options.open(&path).and_then(|mut file| {
+            file.write_all(&content.0)?;
+            file.set_modified(SystemTime::now() - BACKDATING)
+        });
         written.map_err(|error| Error::io(path.display(), error))?;
         Ok(path)
+    }
+
+    /// Returns `true` if the editor has saved the file since `opened`, even with the same content.
+    pub fn was_saved(path: &Path, opened: SystemTime) -> bool {
+        path.metadata().and_then(|metadata| metadata.modified()).is_ok_and(|time| time > opened - BACKDATING / 2)
     }
 
     /// Removes the folder, and warns if that fails.
@@ -97,7 +109,11 @@ impl Content {
     }
 
     pub fn with_error(&self, error: &Error) -> Self {
-        let advice = "Correct it, or delete this comment to try again. An unchanged file cancels.";
+        let advice = if error.is_usage() {
+            "Correct it and save. An unchanged file cancels."
+        } else {
+            "To try again, save the file. To discard the edit, quit without saving."
+        };
         let lines: [&str; ERROR_LINES] = [&format!("Error: {error}"), advice];
         self.with_note(&lines)
     }
