@@ -50,7 +50,10 @@ use serde_json::Value;
 pub use self::builder::{Builder, FromSettings, SettingsBuilder};
 pub use self::cache::CacheConfig;
 pub use self::consistency::Consistency;
-pub use self::credential::{ComputedLogin, Credential, Gate, JwtSource, LoginRequest, SERVICE_ACCOUNT_TOKEN};
+// Released code may use this name.
+#[doc(hidden)]
+pub use self::credential::NonExhaustive as Gate;
+pub use self::credential::{ComputedLogin, Credential, JwtSource, LoginRequest, SERVICE_ACCOUNT_TOKEN};
 pub use self::dpop_key::DpopKey;
 pub(crate) use self::draft::{DAY, invalid};
 #[doc(hidden)]

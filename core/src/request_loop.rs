@@ -234,7 +234,8 @@ impl CallRun {
 
     /// Completes the call. An error becomes `Indeterminate` if an earlier attempt at a change may have been applied.
     fn done(&self, session: &Session, result: Result<ServerResponse>) -> Step {
-        let is_change = self.request.spec.replay != Replay::Harmless && session.rules.is_active(Rule::DoubtIsTold);
+        let is_change =
+            self.request.spec.replay != Replay::Harmless && session.rules.is_active(Rule::UnknownOutcomeIsReported);
         let in_doubt = self.request.in_doubt && is_change;
         Step::Done(result.map_err(|error| error.indeterminate_if(in_doubt)))
     }

@@ -1,13 +1,13 @@
 //! Decides which node serves a request. It performs no I/O: `operation/send/read.rs` sends the requests.
 //!
-//! An operation chooses a [`Route`]. If that leads to the leader, [`Way::of`] says how to get there:
+//! An operation chooses a [`Route`]. If that leads to the leader, [`LeaderAccess::of`] says how to get there:
 //!
 //! ```text
 //! Route::Any ──────────────────────────────────────────────────────────────► any node that has the client's index
 //! Route::Read ──┬─ consistency `session` ──────────────────────────────────► the same; each client prefers another
 //!               ├─ the leader is unavailable, and no attempt is due ───────► the same, as a fallback ◄───────────┐
 //!               ▼                                                                                                │
-//! Route::Leader ─► Way ─┬─ Forwarded ────► the listed leader, or a standby that forwards ─┬─ a Read gets no ─────┘
+//! Route::Leader ─► LeaderAccess ─┬─ Forwarded ────► the listed leader, or a standby that forwards ─┬─ a Read gets no ─────┘
 //!                       ├─ Listed ───────► the node that has just reported being leader ──┘  response in time
 //!                       ├─ AnyNode ──────► any node, since it leads or forwards
 //!                       ├─ WrappedOnly ──► any node; a Read warns, and a change follows up with a strong read
@@ -48,7 +48,7 @@ pub(crate) enum Route {
 
 /// How a request reaches the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Way {
+pub(crate) enum LeaderAccess {
     /// A standby forwards a request that requires an [unreachable index](crate::session::index): OpenBao 2.7.
     Forwarded,
     /// It must be sent to the leader's own address: OpenBao 2.5 and 2.6 with a list of nodes.
@@ -61,7 +61,7 @@ pub(crate) enum Way {
     Unknown,
 }
 
-impl Way {
+impl LeaderAccess {
     /// Returns the way, given what the session knows.
     pub fn of(session: &Session) -> Self {
         match session.leader.standbys() {

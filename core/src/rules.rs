@@ -30,13 +30,13 @@ rules! {
     /// A non-idempotent write without check-and-set doesn't follow redirects.
     NoRedirectForPlainWrites = "no-redirect-for-plain-writes",
     /// A response that is behind the requested index is rejected as stale.
-    IndexIsJudged = "index-is-judged",
+    StaleIndexIsRejected = "stale-index-is-rejected",
     /// A response that is older than the last seen version of the secret is rejected as stale.
-    FloorIsJudged = "floor-is-judged",
+    OlderVersionIsRejected = "older-version-is-rejected",
     /// If a strong read returns an older version, the secret was recreated, and the last seen version is lowered.
-    FloorsFall = "floors-fall",
+    RecreationLowersVersion = "recreation-lowers-version",
     /// Only the leader can serve a strong read.
-    StrongReadsAreStrong = "strong-reads-are-strong",
+    StrongReadsNeedLeader = "strong-reads-need-leader",
     /// With the consistency `leader`, the leader serves reads while it responds.
     ReadsGoToLeader = "reads-go-to-leader",
     /// A change that carries over stored data reads it from the leader.
@@ -46,29 +46,29 @@ rules! {
     /// Behind one address, a read makes several attempts before it gives up on the leader.
     SilentNodeIsRetried = "silent-node-is-retried",
     /// A read shares only a request that was sent after it began.
-    SharedReadIsNew = "shared-read-is-new",
+    SharedReadIsFresh = "shared-read-is-fresh",
     /// A check-and-set mismatch is reported as a conflict only after a strong read confirms it.
     MismatchIsConfirmed = "mismatch-is-confirmed",
     /// After a check-and-set mismatch, a write that may have been applied is compared with the stored value.
     MismatchIsResolved = "mismatch-is-resolved",
     /// A rejection evicts only the rejected token, never a newer one.
-    OnlyItsGeneration = "only-its-generation",
+    OnlyRejectedTokenIsEvicted = "only-rejected-token-is-evicted",
     /// A call that needs a token waits for the login in progress instead of starting another.
-    OneLogIn = "one-log-in",
+    LoginIsShared = "login-is-shared",
     /// A change that may have been applied is reported as indeterminate, not as failed.
-    DoubtIsTold = "doubt-is-told",
+    UnknownOutcomeIsReported = "unknown-outcome-is-reported",
     /// A rotation records its intent before acting.
-    IntentIsFirst = "intent-is-first",
+    IntentIsRecordedFirst = "intent-is-recorded-first",
     /// An entry cached for one partition is never served to another.
     CacheIsPartitioned = "cache-is-partitioned",
     /// Changing a secret invalidates its cache entries.
     CacheIsPurged = "cache-is-purged",
     /// A move deletes exactly the version that it copied, even if a newer one exists by then.
-    MoveNamesItsVersion = "move-names-its-version",
+    MoveDeletesCopiedVersion = "move-deletes-copied-version",
     /// A watcher is never notified of an older version than its client has seen.
-    WatchIsJudged = "watch-is-judged",
+    WatchIsMonotonic = "watch-is-monotonic",
     /// A lease's reported duration is capped at the lifetime of the token that created it.
-    LeaseEndsWithToken = "lease-ends-with-token",
+    LeaseExpiresWithToken = "lease-expires-with-token",
     /// A kept credential is never returned after it has expired.
     ExpiryIsChecked = "expiry-is-checked",
     /// Attempts to create a credential are rate-limited while their responses are lost.

@@ -151,7 +151,7 @@ impl Session {
         pin: Option<u64>,
         revision: u64,
     ) -> Option<u64> {
-        if !self.rules.is_active(Rule::FloorsFall) {
+        if !self.rules.is_active(Rule::RecreationLowersVersion) {
             self.seen.note(key, observation, revision);
             return None;
         }

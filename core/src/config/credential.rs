@@ -52,7 +52,7 @@ pub enum Credential {
     Token(SecretString),
     /// A token file that another process, such as OpenBao's agent, keeps up to date. It is read when a token is first
     /// needed, and again when the server rejects that token.
-    TokenFile(Arc<str>, Gate),
+    TokenFile(Arc<str>, NonExhaustive),
     /// AppRole: the client logs in with a role ID and a secret ID, and again when its token expires.
     AppRole {
         /// The mount path under `auth/`; `approle` by default.
@@ -84,7 +84,7 @@ pub enum Credential {
         /// The role name. If set, the client checks before unwrapping that the token wraps a secret ID of this role.
         role: Option<Mount>,
         #[doc(hidden)]
-        gate: Gate,
+        gate: NonExhaustive,
     },
     /// A username and password.
     UserPass {
@@ -95,7 +95,7 @@ pub enum Credential {
         /// The password.
         password: SecretString,
         #[doc(hidden)]
-        gate: Gate,
+        gate: NonExhaustive,
     },
     /// A JWT for the `jwt` or `kubernetes` auth method.
     Jwt {
@@ -106,7 +106,7 @@ pub enum Credential {
         /// The JWT, or a file to read it from on each login.
         jwt: JwtSource,
         #[doc(hidden)]
-        gate: Gate,
+        gate: NonExhaustive,
     },
     /// The TLS certificate of [`SettingsBuilder::client_certificate`](super::SettingsBuilder::client_certificate).
     Certificate {
@@ -115,11 +115,11 @@ pub enum Credential {
         /// The role, or `None` for any role that matches the certificate.
         name: Option<String>,
         #[doc(hidden)]
-        gate: Gate,
+        gate: NonExhaustive,
     },
     /// A credential that is sent with every request instead of a token. The server authenticates that one request and
     /// stores nothing. See [`Credential::inline`].
-    Inline(Box<Credential>, Gate),
+    Inline(Box<Credential>, NonExhaustive),
     /// A token returned by an application callback. See [`Credential::token_from`].
     TokenFrom(TokenFunction),
     /// Like `TokenFrom`, but the host owns the callback and calls it in [`Host::load`](crate::Host::load). For hosts
@@ -137,7 +137,7 @@ pub enum Credential {
 /// A marker that only this crate can create. Other crates can match the [`Credential`] variants that contain it, but
 /// must use the constructors to build them.
 #[derive(Clone, Copy, Debug)]
-pub struct Gate(());
+pub struct NonExhaustive(());
 
 /// Where a JWT comes from.
 ///
@@ -241,7 +241,7 @@ impl Credential {
     /// fails with [`Code::AuthenticationFailed`].
     #[must_use]
     pub fn token_file(path: impl Into<Arc<str>>) -> Self {
-        Self::TokenFile(path.into(), Gate(()))
+        Self::TokenFile(path.into(), NonExhaustive(()))
     }
 
     /// Gets the token from `function`, which might query another secret store. It is called when a token is first
@@ -294,7 +294,7 @@ impl Credential {
             role_id: role_id.into(),
             wrapping_token: Arc::new(wrapping_token.into()),
             role: role.map(Mount::one_name).transpose()?,
-            gate: Gate(()),
+            gate: NonExhaustive(()),
         })
     }
 
@@ -307,7 +307,7 @@ impl Credential {
             mount: ApiPath::parse("userpass")?,
             name: Mount::one_name(name)?,
             password: password.into(),
-            gate: Gate(()),
+            gate: NonExhaustive(()),
         })
     }
 
@@ -325,7 +325,7 @@ impl Credential {
     /// Never fails in practice: the default mount is a valid path.
     pub fn jwt(role: impl Into<String>, jwt: impl Into<SecretString>) -> Result<Self> {
         let mount = ApiPath::parse("jwt")?;
-        Ok(Self::Jwt { mount, role: Some(role.into()), jwt: JwtSource::Text(jwt.into()), gate: Gate(()) })
+        Ok(Self::Jwt { mount, role: Some(role.into()), jwt: JwtSource::Text(jwt.into()), gate: NonExhaustive(()) })
     }
 
     /// Logs in with a JWT that is read from a file on each login. One trailing newline is ignored. Endpoint:
@@ -335,7 +335,7 @@ impl Credential {
     /// Never fails in practice: the default mount is a valid path.
     pub fn jwt_file(role: impl Into<String>, path: impl Into<Arc<str>>) -> Result<Self> {
         let mount = ApiPath::parse("jwt")?;
-        Ok(Self::Jwt { mount, role: Some(role.into()), jwt: JwtSource::File(path.into()), gate: Gate(()) })
+        Ok(Self::Jwt { mount, role: Some(role.into()), jwt: JwtSource::File(path.into()), gate: NonExhaustive(()) })
     }
 
     /// Logs in with a Kubernetes pod's service account token, which is read from [`SERVICE_ACCOUNT_TOKEN`] on each
@@ -353,7 +353,7 @@ impl Credential {
     /// # Errors
     /// Never fails in practice: the default mount is a valid path.
     pub fn certificate(name: Option<String>) -> Result<Self> {
-        Ok(Self::Certificate { mount: ApiPath::parse("cert")?, name, gate: Gate(()) })
+        Ok(Self::Certificate { mount: ApiPath::parse("cert")?, name, gate: NonExhaustive(()) })
     }
 
     /// Sends the credential with every request (inline auth, OpenBao 2.4 and later). There is no separate login, and
@@ -364,7 +364,7 @@ impl Credential {
     /// retries, consumes one use of a limited-use secret ID. Response wrapping and strong reads work.
     #[must_use]
     pub fn inline(self) -> Self {
-        Self::Inline(Box::new(self), Gate(()))
+        Self::Inline(Box::new(self), NonExhaustive(()))
     }
 }
 

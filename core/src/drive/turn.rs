@@ -29,7 +29,7 @@ impl<'a> Turn<'a> {
 
     /// Joins a flight, queues, or starts a flight for the next step. Returns `true` if the step must [wait](Self::wait).
     pub fn claim(&mut self, session: &mut Session, run: &CallRun, step: &Step, now: Duration) -> bool {
-        let is_exact = session.rules.is_active(Rule::SharedReadIsNew);
+        let is_exact = session.rules.is_active(Rule::SharedReadIsFresh);
         let earlier = *self.earlier.get_or_insert(if is_exact { session.flights.count() } else { 0 });
         let Step::Send(request, limit) = step else { return false };
         let key = run.flight_key();

@@ -18,7 +18,7 @@ const MAX_SHORT_DELAY: u64 = 30;
 const TRUST: Duration = Duration::from_secs(5);
 
 /// What became of an attempt to log in.
-pub(crate) enum Outcome {
+pub(crate) enum LoginResult {
     Accepted,
     Refused(Refusal),
     /// It was sent but got no response, so the server may have counted it as a failed login.
@@ -108,8 +108,8 @@ impl LoginBackoff {
 
     /// Records the outcome of an attempt, which followed `lost` uncounted attempts of the same call. Returns the new
     /// value of `lost`.
-    pub fn finish(&mut self, now: Duration, attempt: Attempt, outcome: Outcome, lost: u32) -> u32 {
-        if attempt.is_counted && matches!(outcome, Outcome::Lost) {
+    pub fn finish(&mut self, now: Duration, attempt: Attempt, outcome: LoginResult, lost: u32) -> u32 {
+        if attempt.is_counted && matches!(outcome, LoginResult::Lost) {
             return lost;
         }
         self.counted = self.counted.saturating_sub(attempt.is_counted.into());
@@ -117,11 +117,11 @@ impl LoginBackoff {
         let is_newest = attempt.due.is_some() || self.refusal.is_none();
         self.until = attempt.due.unwrap_or(self.until);
         match outcome {
-            Outcome::Accepted if is_newest => {
+            LoginResult::Accepted if is_newest => {
                 (self.refusal, self.counted, self.uncounted, self.was_replaced) = (None, 0, 0, false);
                 self.trusted_until = now.saturating_add(TRUST);
             }
-            Outcome::Refused(refusal) if is_newest || refusal.is_counted => {
+            LoginResult::Refused(refusal) if is_newest || refusal.is_counted => {
                 match refusal.is_counted {
                     true => self.counted = self.counted.saturating_add(lost + 1),
                     false => self.uncounted = self.uncounted.saturating_add(1),
@@ -131,7 +131,7 @@ impl LoginBackoff {
                 self.schedule(now);
                 return 0;
             }
-            Outcome::Lost => return lost + 1,
+            LoginResult::Lost => return lost + 1,
             _ => {}
         }
         lost

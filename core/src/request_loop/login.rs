@@ -13,7 +13,7 @@ use crate::call::auth::{LeasedProof, LoginResponse};
 use crate::call::{Bearer, Call, status};
 use crate::error::{Code, Error, Result};
 use crate::login::{Loader, LoginStep, Method};
-use crate::route::{Route, Routing, Way};
+use crate::route::{LeaderAccess, Route, Routing};
 use crate::session::Session;
 use crate::session::token::Purpose;
 use crate::shared_request::Requester;
@@ -222,7 +222,7 @@ impl LoginRun {
 /// just before its application starts, and a standby that lacks it would count the login towards a lockout.
 fn needs_index(session: &Session) -> bool {
     matches!(session.tokens.login.method, Method::AppRole { .. })
-        && Way::of(session) == Way::Unknown
+        && LeaderAccess::of(session) == LeaderAccess::Unknown
         && session.index.can_be_learned()
 }
 

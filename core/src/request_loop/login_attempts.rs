@@ -9,7 +9,7 @@ use super::{Input, Step};
 use crate::call::auth::Proof;
 use crate::call::response::ErrorResponse;
 use crate::http::{FailureKind, Response};
-use crate::login::backoff::{Attempt, Outcome};
+use crate::login::backoff::{Attempt, LoginResult};
 use crate::login::refusal;
 use crate::session::Session;
 
@@ -35,10 +35,10 @@ impl LoginAttempts {
             let outcome = match &input {
                 Input::Response(response) => outcome(request, response),
                 Input::Failed(failure) => match failure.kind() {
-                    FailureKind::AfterSend | FailureKind::Body | FailureKind::Timeout => Outcome::Lost,
-                    _ => Outcome::Unchecked,
+                    FailureKind::AfterSend | FailureKind::Body | FailureKind::Timeout => LoginResult::Lost,
+                    _ => LoginResult::Unchecked,
                 },
-                _ => Outcome::Unchecked,
+                _ => LoginResult::Unchecked,
             };
             self.lost = session.tokens.backoff.finish(now, attempt, outcome, self.lost);
         }
@@ -71,17 +71,17 @@ impl RetriedRequest {
 }
 
 /// Returns what a response says about the credential.
-fn outcome(request: &RetriedRequest, response: &Response) -> Outcome {
+fn outcome(request: &RetriedRequest, response: &Response) -> LoginResult {
     let (spec, is_inline) = (&request.spec, request.proof.is_some());
-    let refused = |failure| refusal::of_login(spec, response, failure).map(Outcome::Refused);
+    let refused = |failure| refusal::of_login(spec, response, failure).map(LoginResult::Refused);
     match verdict::of_response(spec, response) {
-        Verdict::Success if is_inline => Outcome::Accepted,
-        Verdict::Success => refused(None).unwrap_or(Outcome::Accepted),
-        Verdict::Refused(ErrorResponse::Foreign) => Outcome::Unchecked,
+        Verdict::Success if is_inline => LoginResult::Accepted,
+        Verdict::Success => refused(None).unwrap_or(LoginResult::Accepted),
+        Verdict::Refused(ErrorResponse::Foreign) => LoginResult::Unchecked,
         // The inline login succeeded, and the request itself failed.
-        Verdict::Refused(failure) if is_inline && !failure.rejects_login() => Outcome::Accepted,
-        Verdict::Refused(failure) => refused(Some(failure)).unwrap_or(Outcome::Unchecked),
+        Verdict::Refused(failure) if is_inline && !failure.rejects_login() => LoginResult::Accepted,
+        Verdict::Refused(failure) => refused(Some(failure)).unwrap_or(LoginResult::Unchecked),
         // This includes a plain 403 for an inline request, which some endpoints return for a valid credential.
-        _ => Outcome::Unchecked,
+        _ => LoginResult::Unchecked,
     }
 }

@@ -446,7 +446,7 @@ impl RetriedRequest {
         self.is_current = matches!(freshness, Some(Freshness::Fresh));
         match freshness {
             // Only reads are retried for a stale index: a write has already been executed.
-            Some(Freshness::Behind) if self.spec.is_read() && session.rules.is_active(Rule::IndexIsJudged) => {
+            Some(Freshness::Behind) if self.spec.is_read() && session.rules.is_active(Rule::StaleIndexIsRejected) => {
                 return self.on_stale(session, now);
             }
             Some(Freshness::OtherCluster) => session.forget_cluster(),

@@ -21,7 +21,7 @@ pub(super) const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_FALLBACK: Duration = Duration::from_secs(3);
 
 /// How long reads have no known way before one finds it out. Short-lived clients are spared that request.
-const SURVEY_DELAY: Duration = Duration::from_secs(30);
+const DISCOVERY_DELAY: Duration = Duration::from_secs(30);
 
 /// How the cluster's standbys handle a plain read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +46,7 @@ pub(crate) struct Leader {
     version: Option<[u32; 3]>,
     pub(super) search: HealthSearch,
     /// When a read may query `sys/health` just to warn about stale reads.
-    survey_due: Option<Duration>,
+    discovery_due: Option<Duration>,
     /// When the leader last responded to a request.
     last_response: Duration,
     /// When a read last gave up on the leader, unless it has responded since.
@@ -73,7 +73,7 @@ impl Leader {
             standbys: if settings.provider() == Provider::HashiCorp { Standbys::Forward } else { Standbys::Unknown },
             version: None,
             search: HealthSearch::default(),
-            survey_due: None,
+            discovery_due: None,
             last_response: Duration::ZERO,
             gave_up: None,
             was_retried: false,
@@ -103,17 +103,17 @@ impl Leader {
     }
 
     /// Returns `true` if reads have had no known way for so long that one should find it out. Starts that period.
-    pub(super) fn is_survey_due(&mut self, now: Duration) -> bool {
-        now >= *self.survey_due.get_or_insert(now.saturating_add(SURVEY_DELAY))
+    pub(super) fn is_discovery_due(&mut self, now: Duration) -> bool {
+        now >= *self.discovery_due.get_or_insert(now.saturating_add(DISCOVERY_DELAY))
     }
 
     /// Makes the next read that has no known way find it out.
-    pub fn request_survey(&mut self) {
-        self.survey_due = Some(Duration::ZERO);
+    pub fn request_discovery(&mut self) {
+        self.discovery_due = Some(Duration::ZERO);
     }
 
-    pub(super) fn begin_survey(&mut self) {
-        self.survey_due = None;
+    pub(super) fn begin_discovery(&mut self) {
+        self.discovery_due = None;
     }
 
     /// Records that a standby has served a read although the leader is available.

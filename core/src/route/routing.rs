@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::leader::{LEADER_WAIT, Standbys};
-use super::{Route, ServedBy, Way};
+use super::{LeaderAccess, Route, ServedBy};
 use crate::call::{Needs, RequestSpec, ServerResponse};
 use crate::config::Consistency;
 use crate::error::Code;
@@ -17,10 +17,10 @@ use crate::timeouts::RequestKind;
 
 /// The most time and attempts that a read spends on the leader, given a list of nodes. One failed attempt may be that
 /// node's own problem.
-const LIST_PATIENCE: (Duration, u8) = (LEADER_WAIT, 2);
+const LIST_LIMITS: (Duration, u8) = (LEADER_WAIT, 2);
 
 /// The same behind one address, where any attempt may reach the one standby that is cut off from the leader.
-const BALANCER_PATIENCE: (Duration, u8) = (Duration::from_secs(4), 8);
+const BALANCER_LIMITS: (Duration, u8) = (Duration::from_secs(4), 8);
 
 /// A request's route, and its progress on it.
 #[derive(Clone, Copy, Debug, Default)]
@@ -51,10 +51,10 @@ enum Phase {
     Requires,
     /// The leader, for which a read may wait this long. Only an attempt starts that time, so that a login or a backoff
     /// doesn't use it up.
-    Prefers { patience: Duration },
+    Prefers { budget: Duration },
     /// The leader, `until` the read falls back.
     Waits {
-        patience: Duration,
+        budget: Duration,
         until: Duration,
         /// Whether the deadline left too little time to tell whether the leader responds.
         is_inconclusive: bool,
@@ -69,14 +69,14 @@ pub(crate) enum Review {
     /// Search for the leader, which an outage may have prevented, and review the response again.
     Search,
     /// Find out the way, and review the response again.
-    Survey,
+    Discover,
     /// Send the read again, now that there is a way.
     Repeat,
 }
 
 fn limits(session: &Session) -> (Duration, u8) {
     let is_balanced = session.nodes.len() == 1 && session.rules.is_active(Rule::SilentNodeIsRetried);
-    if is_balanced { BALANCER_PATIENCE } else { LIST_PATIENCE }
+    if is_balanced { BALANCER_LIMITS } else { LIST_LIMITS }
 }
 
 /// Returns the time that a read can spend on the leader. It keeps time for the fallback, even if a login or a queue has
@@ -104,7 +104,7 @@ impl Routing {
         if route != Route::Read || !leader || !session.rules.is_active(Rule::ReadsGoToLeader) {
             routing
         } else if session.leader.admits_read(now) {
-            Self { phase: Phase::Prefers { patience: limits(session).0.min(timeout / 2) }, ..routing }
+            Self { phase: Phase::Prefers { budget: limits(session).0.min(timeout / 2) }, ..routing }
         } else {
             Self { served_by: ServedBy::Fallback, ..routing }
         }
@@ -117,14 +117,14 @@ impl Routing {
 
     /// Deducts the `time` of a search for the leader from the time that a read waits for it.
     pub fn spend(&mut self, time: Duration) {
-        if let Phase::Prefers { patience } = &mut self.phase {
-            *patience = patience.saturating_sub(time);
+        if let Phase::Prefers { budget } = &mut self.phase {
+            *budget = budget.saturating_sub(time);
         }
     }
 
     /// Returns the kind of node that the request needs. A read with a fallback needs no leader.
     pub fn needs(&self, session: &Session, spec: &RequestSpec) -> Needs {
-        let is_forced = matches!(self.phase, Phase::Requires) && Way::of(session) == Way::Forwarded;
+        let is_forced = matches!(self.phase, Phase::Requires) && LeaderAccess::of(session) == LeaderAccess::Forwarded;
         if is_forced { Needs::Leader } else { spec.needs() }
     }
 
@@ -137,7 +137,7 @@ impl Routing {
 
     /// Begins an attempt. Returns the index that its response must have reached, and the index to send.
     pub fn begin_attempt(&mut self, session: &Session, spec: &RequestSpec) -> Option<(Arc<ClusterIndex>, Arc<str>)> {
-        self.is_forwarded = self.wants_leader() && Way::of(session) == Way::Forwarded;
+        self.is_forwarded = self.wants_leader() && LeaderAccess::of(session) == LeaderAccess::Forwarded;
         let required = match self.wants_leader() {
             true => session.index.furthest(),
             false => session.index.floor().filter(|_| spec.depends_on_storage()),
@@ -155,24 +155,24 @@ impl Routing {
         deadline: Duration,
         needed: Duration,
     ) -> Option<Duration> {
-        let (Phase::Prefers { patience } | Phase::Waits { patience, .. }) = self.phase else { return None };
+        let (Phase::Prefers { budget } | Phase::Waits { budget, .. }) = self.phase else { return None };
         if !self.is_forwarded && self.leader.is_none() {
             return None;
         }
-        let wanted = patience.max(needed);
-        let patience = wanted.min(available(session, now, deadline));
+        let wanted = budget.max(needed);
+        let budget = wanted.min(available(session, now, deadline));
         let (until, is_inconclusive) = if let Phase::Waits { until, is_inconclusive, .. } = self.phase {
             (until, is_inconclusive)
         } else {
             let expected = session.timeouts.expected(RequestKind::Read);
             let conclusive = (expected + expected / 2).max(wanted.min(LEADER_WAIT) / 2);
-            (now.saturating_add(patience), patience < conclusive)
+            (now.saturating_add(budget), budget < conclusive)
         };
-        self.phase = Phase::Waits { patience: wanted, until, is_inconclusive };
+        self.phase = Phase::Waits { budget: wanted, until, is_inconclusive };
         let left = until.saturating_sub(now);
         let share = match self.misses {
-            _ if limits(session) == LIST_PATIENCE || session.leader.is_unavailable(now) => LEADER_WAIT,
-            0 => LEADER_WAIT.min(patience / 2),
+            _ if limits(session) == LIST_LIMITS || session.leader.is_unavailable(now) => LEADER_WAIT,
+            0 => LEADER_WAIT.min(budget / 2),
             _ => LEADER_WAIT / 2,
         };
         Some(left.min(share.max(needed)))
@@ -185,9 +185,9 @@ impl Routing {
 
     /// Falls back if the read's time is up. It restarts whenever the leader responds to another request.
     pub fn check_time(&mut self, session: &mut Session, now: Duration, deadline: Duration) {
-        let Phase::Waits { patience, until, .. } = &mut self.phase else { return };
-        let patience = available(session, now, deadline).min(*patience);
-        *until = (*until).max(session.leader.last_response().saturating_add(patience));
+        let Phase::Waits { budget, until, .. } = &mut self.phase else { return };
+        let budget = available(session, now, deadline).min(*budget);
+        *until = (*until).max(session.leader.last_response().saturating_add(budget));
         if now >= *until {
             self.fall_back(session, now);
         }
@@ -195,8 +195,8 @@ impl Routing {
 
     /// Restarts the read's time at its next attempt, after a delay that isn't the leader's.
     pub fn restart(&mut self) {
-        if let Phase::Waits { patience, .. } = self.phase {
-            self.phase = Phase::Prefers { patience };
+        if let Phase::Waits { budget, .. } = self.phase {
+            self.phase = Phase::Prefers { budget };
         }
     }
 
@@ -247,7 +247,7 @@ impl Routing {
             Some(freshness) if self.is_forwarded => freshness == Freshness::Fresh,
             None if self.is_forwarded => !is_success,
             _ if self.leader.is_some() => self.leader == node,
-            _ => Way::of(session) == Way::AnyNode,
+            _ => LeaderAccess::of(session) == LeaderAccess::AnyNode,
         };
         self.served_by = match self.served_by {
             _ if has_written => ServedBy::ConfirmedLeader,
@@ -285,32 +285,34 @@ impl Routing {
         let is_read = self.route == Route::Read;
         let may_search = is_read && session.nodes.len() > 1 && self.last_review < Review::Search;
         let may_repeat = self.last_review < Review::Repeat;
-        match Way::of(session) {
-            Way::Listed | Way::Unknown if may_search => return Review::Search,
-            Way::Unknown if self.last_review < Review::Survey => {
-                let is_due = session.leader.is_survey_due(now);
+        match LeaderAccess::of(session) {
+            LeaderAccess::Listed | LeaderAccess::Unknown if may_search => return Review::Search,
+            LeaderAccess::Unknown if self.last_review < Review::Discover => {
+                let is_due = session.leader.is_discovery_due(now);
                 // A 404 without an index doesn't reveal whether standbys can forward reads.
                 if !is_read || is_due || (reply.response.status() == 404 && session.index.is_unknown()) {
-                    session.leader.begin_survey();
-                    return Review::Survey;
+                    session.leader.begin_discovery();
+                    return Review::Discover;
                 }
             }
             // A node that responds without an index would ignore the next request's index too.
-            Way::Forwarded
+            LeaderAccess::Forwarded
                 if may_repeat && (!reply.is_success() || reply.response.header_value("x-vault-index").is_some()) =>
             {
                 return Review::Repeat;
             }
-            Way::Forwarded if is_read => session.leader.note_bypass(),
-            Way::WrappedOnly if is_read && session.leader.standbys() == Standbys::Serve => session.leader.note_bypass(),
-            Way::Listed if is_read && self.leader.is_some() && may_repeat => {
-                self.phase = Phase::Prefers { patience: LEADER_WAIT };
+            LeaderAccess::Forwarded if is_read => session.leader.note_bypass(),
+            LeaderAccess::WrappedOnly if is_read && session.leader.standbys() == Standbys::Serve => {
+                session.leader.note_bypass()
+            }
+            LeaderAccess::Listed if is_read && self.leader.is_some() && may_repeat => {
+                self.phase = Phase::Prefers { budget: LEADER_WAIT };
                 return Review::Repeat;
             }
-            Way::Listed if is_read => self.fall_back(session, now),
-            Way::Unknown if is_read => self.served_by = ServedBy::Fallback,
-            Way::AnyNode => self.served_by = ServedBy::Leader,
-            Way::Forwarded | Way::WrappedOnly | Way::Listed | Way::Unknown => {}
+            LeaderAccess::Listed if is_read => self.fall_back(session, now),
+            LeaderAccess::Unknown if is_read => self.served_by = ServedBy::Fallback,
+            LeaderAccess::AnyNode => self.served_by = ServedBy::Leader,
+            LeaderAccess::Forwarded | LeaderAccess::WrappedOnly | LeaderAccess::Listed | LeaderAccess::Unknown => {}
         }
         Review::Accept
     }

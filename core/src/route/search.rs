@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::Way;
+use super::LeaderAccess;
 use super::leader::{LEADER_WAIT, RETRY_INTERVAL, Standbys};
 use crate::call::status::NodeStatus;
 use crate::error::{Code, Error, Result};
@@ -40,18 +40,18 @@ pub(crate) enum SearchReason {
     /// It is about to send its first request.
     BeforeRead,
     /// Its response has shown no other way to the leader.
-    NoOtherWay,
+    NoOtherAccess,
 }
 
 impl HealthSearch {
-    fn is_only_way(session: &Session, reason: SearchReason) -> bool {
-        reason == SearchReason::NoOtherWay || Way::of(session) == Way::Listed
+    fn is_only_access(session: &Session, reason: SearchReason) -> bool {
+        reason == SearchReason::NoOtherAccess || LeaderAccess::of(session) == LeaderAccess::Listed
     }
 
     /// Returns the time that a healthy `node` may take to respond, or the longest of any node.
     pub fn allowance(session: &Session, reason: SearchReason, node: Option<NodeId>) -> Duration {
         // A slow connection is only worth waiting for if reads can't reach the leader without it.
-        if Self::is_only_way(session, reason) && !node.is_some_and(|node| session.nodes.is_connected(node)) {
+        if Self::is_only_access(session, reason) && !node.is_some_and(|node| session.nodes.is_connected(node)) {
             return session.timeouts.allowance_to_connect();
         }
         session.timeouts.allowance(RequestKind::Read)
@@ -59,7 +59,7 @@ impl HealthSearch {
 
     /// Returns `false` if the search would cost more than it saves: on a slow link, a standby forwards a read sooner.
     pub fn is_worthwhile(session: &Session, reason: SearchReason) -> bool {
-        Self::is_only_way(session, reason) || Self::allowance(session, reason, None) <= LEADER_WAIT
+        Self::is_only_access(session, reason) || Self::allowance(session, reason, None) <= LEADER_WAIT
     }
 
     /// Returns the nodes to query, and how many of them concurrently.
@@ -85,15 +85,15 @@ impl HealthSearch {
         now: Duration,
         until: Duration,
     ) -> SearchStep {
-        let way = Way::of(session);
-        if way == Way::AnyNode || session.tokens.has_limited_uses() {
+        let way = LeaderAccess::of(session);
+        if way == LeaderAccess::AnyNode || session.tokens.has_limited_uses() {
             return SearchStep::Done(None);
         }
         if let Some((sent, leader)) = session.leader.search.last {
             let validity = match leader {
-                _ if way == Way::Forwarded && !session.leader.is_unavailable(now) => SEARCH_INTERVAL,
+                _ if way == LeaderAccess::Forwarded && !session.leader.is_unavailable(now) => SEARCH_INTERVAL,
                 // A proxy may have blocked `sys/health` only while it restarted.
-                _ if way == Way::WrappedOnly => SEARCH_INTERVAL,
+                _ if way == LeaderAccess::WrappedOnly => SEARCH_INTERVAL,
                 Some(_) => LEADER_LEASE,
                 None => RETRY_INTERVAL,
             };

@@ -1,4 +1,4 @@
-//! The table of [`Way::of`].
+//! The table of [`LeaderAccess::of`].
 
 use super::leader::Standbys::{Absent, Forward, Hidden, Serve, Unknown};
 use super::*;
@@ -16,7 +16,7 @@ enum Index {
     Opaque,
 }
 
-fn way(standbys: Standbys, index: Index, nodes: usize) -> Way {
+fn way(standbys: Standbys, index: Index, nodes: usize) -> LeaderAccess {
     let urls = (1..=nodes).map(|port| format!("http://127.0.0.1:{port}"));
     let settings = Settings::builder(Provider::OpenBao).urls(urls).credential(Credential::token("t")).build().unwrap();
     let mut session = Session::new(&settings, None);
@@ -27,20 +27,20 @@ fn way(standbys: Standbys, index: Index, nodes: usize) -> Way {
         Index::OpenBao => drop(session.index.note("eyJjbHVzdGVyIjoiYyIsInZhbHVlIjoiOCJ9", None, Evidence::Floor)),
         Index::Opaque => drop(session.index.note("opaque", None, Evidence::Floor)),
     }
-    Way::of(&session)
+    LeaderAccess::of(&session)
 }
 
 #[test]
 fn way_follows_from_standbys_index_and_addresses() {
     let any_index = &[Index::NotYet, Index::Missing, Index::Opaque][..];
-    let table: [(&[Standbys], &[Index], [Way; 2]); 6] = [
+    let table: [(&[Standbys], &[Index], [LeaderAccess; 2]); 6] = [
         // Standbys, index, and the way with one address and with a list.
-        (&[Unknown, Absent, Forward, Serve, Hidden], &[Index::OpenBao], [Way::Forwarded; 2]),
-        (&[Absent, Forward], any_index, [Way::AnyNode; 2]),
-        (&[Unknown], any_index, [Way::Unknown; 2]),
-        (&[Serve], &[Index::NotYet], [Way::Unknown; 2]),
-        (&[Serve], &[Index::Missing, Index::Opaque], [Way::WrappedOnly, Way::Listed]),
-        (&[Hidden], any_index, [Way::WrappedOnly; 2]),
+        (&[Unknown, Absent, Forward, Serve, Hidden], &[Index::OpenBao], [LeaderAccess::Forwarded; 2]),
+        (&[Absent, Forward], any_index, [LeaderAccess::AnyNode; 2]),
+        (&[Unknown], any_index, [LeaderAccess::Unknown; 2]),
+        (&[Serve], &[Index::NotYet], [LeaderAccess::Unknown; 2]),
+        (&[Serve], &[Index::Missing, Index::Opaque], [LeaderAccess::WrappedOnly, LeaderAccess::Listed]),
+        (&[Hidden], any_index, [LeaderAccess::WrappedOnly; 2]),
     ];
     for (all_standbys, indexes, expected) in table {
         for (standbys, index) in all_standbys.iter().flat_map(|it| indexes.iter().map(move |index| (*it, *index))) {

@@ -148,7 +148,7 @@ impl Cache {
         // A refresh needs time for the leader, and then for a standby.
         let refresh_limit = || timeouts.optional(RequestKind::Read, 2);
         // How long a read may take before its waiters take over. One that can fall back must get to do so.
-        let patience = |has_fallback| {
+        let stall_limit = |has_fallback| {
             let needed = match has_fallback {
                 true => refresh_limit().saturating_add(RETRY_DELAY),
                 false => timeouts.allowance(RequestKind::Read).saturating_mul(2),
@@ -165,7 +165,7 @@ impl Cache {
             timed_out = entry.timed_out;
             let is_refreshed_by_another = || {
                 record.read.is_in_flight(now)
-                    && (record.is_extended || (is_refresh && now < record.started.saturating_add(patience(true))))
+                    && (record.is_extended || (is_refresh && now < record.started.saturating_add(stall_limit(true))))
             };
             if has_fallback && (now < entry.refresh_from || is_refreshed_by_another()) {
                 record.is_used = true;
@@ -173,7 +173,7 @@ impl Cache {
                 return Some(Lookup::Hit(Hit { secret: entry.secret.clone(), is_stale: age >= ttl }));
             }
         }
-        let left = record.started.saturating_add(patience(has_fallback)).saturating_sub(now);
+        let left = record.started.saturating_add(stall_limit(has_fallback)).saturating_sub(now);
         let head_start = query.began.saturating_sub(record.started);
         if let Some((waiter, _)) = record.read.in_flight(now)
             && !left.is_zero()
@@ -198,7 +198,7 @@ impl Cache {
         record.started = now;
         record.is_extended = is_extended;
         let limit = if is_extended { Extension::limit(query.timeout) } else { refresh_limit() };
-        // Other readers decide by `patience` when a read that isn't extended has stalled.
+        // Other readers decide by `stall_limit` when a read that isn't extended has stalled.
         let requester = record.read.begin(now, if is_extended { limit } else { DAY });
         let fallback_after = has_fallback.then_some(limit);
         Some(Lookup::Read(SharedRead { record: number, requester, fallback_after, is_extended }))

@@ -211,7 +211,7 @@ impl Tokens {
             return Ok(Need::Get(self.request.begin(now, LEASE), step, purpose, Some((proof, generation))));
         }
         if let Some((waiter, left)) = self.request.in_flight(now)
-            && rules.is_active(Rule::OneLogIn)
+            && rules.is_active(Rule::LoginIsShared)
         {
             return Ok(Need::Wait(waiter, left));
         }
@@ -462,7 +462,8 @@ impl Tokens {
     /// login or a reload.
     pub fn evict(&mut self, generation: Generation, rules: Rules) -> bool {
         let replaceable = self.is_loaded() || self.logs_in();
-        let is_it = |token: &Token| token.generation == generation || !rules.is_active(Rule::OnlyItsGeneration);
+        let is_it =
+            |token: &Token| token.generation == generation || !rules.is_active(Rule::OnlyRejectedTokenIsEvicted);
         if replaceable && self.token.as_ref().is_some_and(is_it) {
             let dead = self.token.take();
             if !self.logs_in() {

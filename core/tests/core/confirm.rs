@@ -554,9 +554,9 @@ mod broken {
             })
         };
         assert_eq!(conflict(Rule::MismatchIsConfirmed, deposed()), Err(Code::CasConflict));
-        assert_eq!(conflict(Rule::DoubtIsTold, deposed()), Ok(4), "an unrelated rule has no effect");
+        assert_eq!(conflict(Rule::UnknownOutcomeIsReported, deposed()), Ok(4), "an unrelated rule has no effect");
         let lost = || after_lost_response(|_| holding(4, "new", EPOCH));
         assert_eq!(conflict(Rule::MismatchIsResolved, lost()), Err(Code::CasConflict));
-        assert_eq!(conflict(Rule::IndexIsJudged, lost()), Ok(4));
+        assert_eq!(conflict(Rule::StaleIndexIsRejected, lost()), Ok(4));
     }
 }

@@ -448,18 +448,18 @@ mod broken {
 
     #[test]
     fn reads_are_stale_or_repeated_without_consistency_rules() {
-        assert_eq!(read(Rule::DoubtIsTold, 5), (5, 5, 6), "an unrelated rule has no effect");
-        assert_eq!(read(Rule::FloorIsJudged, 5), (4, 4, 2));
-        assert_eq!(read(Rule::StrongReadsAreStrong, 5), (4, 4, 3), "the floor is lowered too");
-        assert_eq!(read(Rule::DoubtIsTold, 4), (4, 4, 4));
-        assert_eq!(read(Rule::FloorsFall, 4), (4, 4, 6), "every read needs a leader read");
+        assert_eq!(read(Rule::UnknownOutcomeIsReported, 5), (5, 5, 6), "an unrelated rule has no effect");
+        assert_eq!(read(Rule::OlderVersionIsRejected, 5), (4, 4, 2));
+        assert_eq!(read(Rule::StrongReadsNeedLeader, 5), (4, 4, 3), "the floor is lowered too");
+        assert_eq!(read(Rule::UnknownOutcomeIsReported, 4), (4, 4, 4));
+        assert_eq!(read(Rule::RecreationLowersVersion, 4), (4, 4, 6), "every read needs a leader read");
 
         let world = World::new(|seen| match is_write(seen) {
             true => at_index(written(1), "c", 9),
             false if seen.node_index() == 1 => at_index(secret(1), "c", 5),
             false => at_index(secret(2), "c", 9),
         });
-        let client = world.client(World::settings(2)).without(Rule::IndexIsJudged);
+        let client = world.client(World::settings(2)).without(Rule::StaleIndexIsRejected);
         world.run(client.kv2_write("secret", "app", &data(), Some(0))).unwrap();
         assert_eq!(version(&world.run(client.read("openbao+kv2://secret/other"))), 1);
     }

@@ -324,9 +324,9 @@ mod broken {
 
     #[test]
     fn client_logs_in_repeatedly_without_login_rules() {
-        assert!(first_operations(TASKS, 10, |client| client.without(Rule::OneLogIn)) > 1);
-        assert_eq!(first_operations(TASKS, 10, |client| client.without(Rule::OnlyItsGeneration)), 1);
-        assert!(dead_token(TASKS, SCHEDULES, |client| client.without(Rule::OnlyItsGeneration)) > 1);
-        assert!(dead_token(TASKS, 10, |client| client.without(Rule::OneLogIn)) > 1);
+        assert!(first_operations(TASKS, 10, |client| client.without(Rule::LoginIsShared)) > 1);
+        assert_eq!(first_operations(TASKS, 10, |client| client.without(Rule::OnlyRejectedTokenIsEvicted)), 1);
+        assert!(dead_token(TASKS, SCHEDULES, |client| client.without(Rule::OnlyRejectedTokenIsEvicted)) > 1);
+        assert!(dead_token(TASKS, 10, |client| client.without(Rule::LoginIsShared)) > 1);
     }
 }

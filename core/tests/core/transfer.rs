@@ -346,7 +346,7 @@ mod broken {
             let _ = world.run(client(&world).without(rule).move_to(FROM, TO, false));
             sent(&world)[1].clone()
         };
-        assert_eq!(deletions(Rule::WatchIsJudged), DELETION, "an unrelated rule has no effect");
-        assert_eq!(deletions(Rule::MoveNamesItsVersion), "data/from ");
+        assert_eq!(deletions(Rule::WatchIsMonotonic), DELETION, "an unrelated rule has no effect");
+        assert_eq!(deletions(Rule::MoveDeletesCopiedVersion), "data/from ");
     }
 }

@@ -488,7 +488,7 @@ mod broken {
             world.run(client.kv2_write("secret", "app", &data, Some(1))).unwrap();
             world.run(follow(&world, &client, 1))[0].0
         };
-        assert_eq!(first_event(Rule::MoveNamesItsVersion), 2, "an unrelated rule has no effect");
-        assert_eq!(first_event(Rule::WatchIsJudged), 1);
+        assert_eq!(first_event(Rule::MoveDeletesCopiedVersion), 2, "an unrelated rule has no effect");
+        assert_eq!(first_event(Rule::WatchIsMonotonic), 1);
     }
 }

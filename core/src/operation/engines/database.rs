@@ -143,7 +143,7 @@ impl<H: Host> Operation<'_, H> {
         let mut fields = action.flatten(self.run_on_engine(action, call).await?);
         let now = self.client.host.now().monotonic;
         self.session(|session| match action {
-            _ if !session.rules.is_active(Rule::LeaseEndsWithToken) => {}
+            _ if !session.rules.is_active(Rule::LeaseExpiresWithToken) => {}
             EngineAction::Lease => session.leases.created(&mut fields, token, now),
             _ => session.leases.renewed(&mut fields, token, now),
         });

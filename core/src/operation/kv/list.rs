@@ -14,7 +14,7 @@ use crate::call::kv2::list::{self, Entry, Folder, Item, Items, PageSize, Part};
 use crate::call::{Call, approval};
 use crate::error::{Code, Result};
 use crate::host::Host;
-use crate::route::{Route, Way};
+use crate::route::{LeaderAccess, Route};
 use crate::uri::{escape, unescape};
 
 /// The default and maximum number of names per page.
@@ -299,7 +299,7 @@ impl<H: Host> Operation<'_, H> {
     /// the page after the last possible name returns 200; see [`PageSize::Allowed`].
     async fn check_dropped(&self, folder: &Folder, part: Part) -> Result<()> {
         if folder.is_kv1
-            || (self.survey().await.ok() != Some(Way::Forwarded)
+            || (self.discover_leader_access().await.ok() != Some(LeaderAccess::Forwarded)
                 && self.session(|it| it.leader.version()) < Some([2, 7, 0]))
         {
             return Ok(());

@@ -144,7 +144,7 @@ impl<H: Host> Operation<'_, H> {
                 let outdated = outdated.and_then(Result::ok);
                 if outdated.is_some() {
                     // A standby may have responded, so let the next read find out whether to warn.
-                    self.session(|session| session.leader.request_survey());
+                    self.session(|session| session.leader.request_discovery());
                 }
                 let suspect = outdated.and_then(|(value, run)| Some((self.suspect(&run)?, value.observation())));
                 let accepts_standby = method.route.is_some() || method.accepts_caught_up;
@@ -245,7 +245,7 @@ impl<H: Host> Operation<'_, H> {
     /// Returns `true` if the response has the read's minimum version, and isn't older than what the client has seen.
     fn is_new_enough(&self, read: &Read<'_>, known: &LastSeen, (value, run): &ReadResult) -> bool {
         let seen = value.observation();
-        let is_checked = self.session(|session| session.rules.is_active(Rule::FloorIsJudged));
+        let is_checked = self.session(|session| session.rules.is_active(Rule::OlderVersionIsRejected));
         let is_monotonic = known.admits(&seen, read.pin) && !known.supersedes(&seen, run.position);
         (read.pin.is_some() || seen.version >= read.min_version) && (!is_checked || is_monotonic)
     }

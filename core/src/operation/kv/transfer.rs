@@ -274,7 +274,7 @@ impl<H: Host> Operation<'_, H> {
             // older versions were copied too: their numbers may belong to a recreated secret.
             held if (held.version() == 0 && copied.older.is_empty()) || held.observation().created == created => {
                 let mut versions = copied.older.clone();
-                if self.session(|session| session.rules.is_active(Rule::MoveNamesItsVersion)) {
+                if self.session(|session| session.rules.is_active(Rule::MoveDeletesCopiedVersion)) {
                     versions.push(version);
                 }
                 self.change_versions(at, VersionChange::Delete, &versions, created).await

@@ -162,7 +162,7 @@ impl<H: Host> Client<H> {
         loop {
             let now = self.host.now().monotonic;
             let (is_closed, next_action) = self.shared.with(|session| {
-                let is_checked = session.rules.is_active(Rule::WatchIsJudged);
+                let is_checked = session.rules.is_active(Rule::WatchIsMonotonic);
                 let seen = if is_checked { session.last_seen(&watch.key).0.newest_possible() } else { 0 };
                 let watcher = Watcher { awaits: watch.awaits, seen, interval: watch.interval, limit };
                 (session.closed, session.watches.next_action(&watch.key, watcher, now))

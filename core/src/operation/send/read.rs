@@ -14,7 +14,7 @@ use crate::host::Host;
 use crate::observe::count_fallback_read;
 use crate::route::leader::{LEADER_WAIT, Standbys};
 use crate::route::search::{HealthSearch, SearchReason, SearchStep};
-use crate::route::{Review, Route, Routing, ServedBy, Way};
+use crate::route::{LeaderAccess, Review, Route, Routing, ServedBy};
 use crate::session::cache::Partition;
 use crate::session::nodes::NodeId;
 use crate::timeouts::{ATTEMPT_TIMEOUT, RequestKind};
@@ -58,13 +58,13 @@ impl<H: Host> Operation<'_, H> {
             let now = self.now();
             match self.session(|session| routing.review(session, now, spec, &response)) {
                 Review::Accept => break,
-                Review::Survey => match Box::pin(self.survey()).await {
+                Review::Discover => match Box::pin(self.discover_leader_access()).await {
                     // A rate limit is no reason to accept a standby's response. A change confirms it anyway.
                     Err(error) if route == Route::Read => return Err(error),
                     _ => {}
                 },
                 Review::Search => {
-                    routing.leader = Box::pin(self.find_listed_leader(SearchReason::NoOtherWay, now)).await;
+                    routing.leader = Box::pin(self.find_listed_leader(SearchReason::NoOtherAccess, now)).await;
                     if routing.leader.is_none() && self.cuts_search_short(now) {
                         routing.served_by = ServedBy::Fallback;
                     }
@@ -104,13 +104,13 @@ impl<H: Host> Operation<'_, H> {
         spec: &Arc<RequestSpec>,
         rejected: CallResponse,
     ) -> Result<CallResponse> {
-        let way = self.survey().await.unwrap_or(Way::Unknown);
-        if way == Way::AnyNode {
+        let way = self.discover_leader_access().await.unwrap_or(LeaderAccess::Unknown);
+        if way == LeaderAccess::AnyNode {
             return Ok(rejected);
         }
-        if matches!(way, Way::Forwarded | Way::Listed) {
+        if matches!(way, LeaderAccess::Forwarded | LeaderAccess::Listed) {
             let repeated = self.send_read(spec, Route::LeaderIfFound, None).await?;
-            if way == Way::Forwarded || repeated.1.served_by >= ServedBy::Leader {
+            if way == LeaderAccess::Forwarded || repeated.1.served_by >= ServedBy::Leader {
                 return Ok(repeated);
             }
         }
@@ -125,22 +125,22 @@ impl<H: Host> Operation<'_, H> {
 
     /// Finds out the way, unless it is known. The requests have no token, so they don't spend a use of it. Fails
     /// only if a rate limit outlasts the deadline.
-    pub(crate) async fn survey(&self) -> Result<Way> {
-        let known = || self.session(|session| (Way::of(session), session.leader.standbys()));
-        if known() == (Way::Unknown, Standbys::Unknown) {
+    pub(crate) async fn discover_leader_access(&self) -> Result<LeaderAccess> {
+        let known = || self.session(|session| (LeaderAccess::of(session), session.leader.standbys()));
+        if known() == (LeaderAccess::Unknown, Standbys::Unknown) {
             let call = status::of_any_node();
-            if let Some(response) = self.send_survey(&call.spec).await?.filter(|response| !response.is_truncated()) {
+            if let Some(response) = self.send_discovery(&call.spec).await?.filter(|response| !response.is_truncated()) {
                 self.session(|session| session.leader.note_status(call.parse(response).ok().as_ref()));
             }
         }
-        if known() == (Way::Unknown, Standbys::Serve) {
-            self.send_survey(&status::with_index().spec).await?;
+        if known() == (LeaderAccess::Unknown, Standbys::Serve) {
+            self.send_discovery(&status::with_index().spec).await?;
         }
         Ok(known().0)
     }
 
-    /// Sends a request of the survey. Returns `None` if no node responds in time.
-    async fn send_survey(&self, spec: &Arc<RequestSpec>) -> Result<Option<ServerResponse>> {
+    /// Sends a request of the discovery. Returns `None` if no node responds in time.
+    async fn send_discovery(&self, spec: &Arc<RequestSpec>) -> Result<Option<ServerResponse>> {
         let is_throttled = |error: &Error| error.code() == Code::RateLimited || error.retry_after().is_some();
         let mut result = self.limited(None, self.leader_wait()).send_request(spec.clone(), Routing::default()).await;
         // Waiting for `Retry-After` doesn't count against the leader.
@@ -169,7 +169,7 @@ impl<H: Host> Operation<'_, H> {
     /// Returns when a search that started at `began` ends on a fast link.
     fn usual_search_deadline(&self, began: Duration) -> Duration {
         // If standbys forward reads, leave them half of the time.
-        let divisor = if self.session(|session| Way::of(session)) == Way::Forwarded { 2 } else { 1 };
+        let divisor = if self.session(|session| LeaderAccess::of(session)) == LeaderAccess::Forwarded { 2 } else { 1 };
         self.deadline.min(began.saturating_add(LEADER_WAIT.min(self.client.timeout / 2) / divisor))
     }
 

@@ -71,7 +71,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
     /// as before OpenBao 2.6.2.
     pub async fn attempt(&mut self) -> Result<Option<CallResponse>> {
         let (operation, spec) = (self.operation, self.spec);
-        if !operation.session(|session| session.rules.is_active(Rule::StrongReadsAreStrong)) {
+        if !operation.session(|session| session.rules.is_active(Rule::StrongReadsNeedLeader)) {
             return operation.send_request(spec.clone(), Routing::default()).await.map(Some);
         }
         let wrapped = Arc::new(spec.wrapped(WRAP_SECONDS));
@@ -242,7 +242,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             }
             if self.probes.rounds == 1 {
                 // With an index, a standby forwards the probe.
-                drop(operation.survey().await);
+                drop(operation.discover_leader_access().await);
             }
             let now = operation.now();
             match self.probes.next_round(now, can_reconnect) {

@@ -40,7 +40,7 @@ const BACKOFF: (Duration, Duration) = (Duration::from_millis(250), Duration::fro
 const APPROVAL_PAUSE: Duration = Duration::from_secs(3600);
 
 /// How many consecutive failures a caller waits for before it gets the error.
-const PATIENCE: u32 = 3;
+const MAX_AWAITED_FAILURES: u32 = 3;
 
 /// Limits the replacements that the application requests: at most 293 in a day.
 const REPLACEMENTS: TokenBucket = TokenBucket::new(5, Duration::from_secs(300));
@@ -57,7 +57,7 @@ pub(crate) enum Job {
 }
 
 /// The result of a successful job.
-pub(crate) enum Outcome {
+pub(crate) enum JobResult {
     /// A new credential that is valid for `ttl`.
     Created {
         value: SecretValue,
@@ -254,7 +254,7 @@ impl Upkeep {
     }
 
     fn gives_up<T>(&self, since: Duration, now: Duration) -> Option<Result<T>> {
-        let is_final = |failure: &&Failure| !is_transient(&failure.error) || failure.count >= PATIENCE;
+        let is_final = |failure: &&Failure| !is_transient(&failure.error) || failure.count >= MAX_AWAITED_FAILURES;
         let failure = self.failure.as_ref().filter(|failure| failure.at >= since).filter(is_final);
         failure.or(self.awaits_approval(now)).map(|failure| Err(failure.error.clone()))
     }
@@ -346,12 +346,12 @@ impl Upkeep {
     }
 
     /// Records the result of a job. `jitter` is random. Returns the error if it is the first of a series.
-    pub fn finish(&mut self, number: u64, result: Result<Outcome>, time: Now, jitter: u8) -> Option<Error> {
+    pub fn finish(&mut self, number: u64, result: Result<JobResult>, time: Now, jitter: u8) -> Option<Error> {
         let now = time.monotonic;
         self.has_changed = true;
         let Some(Attempt { job, started, .. }) = self.attempt.take_if(|_| number == self.attempts) else {
             // The task was suspended, and another has taken over.
-            if let Ok(Outcome::Created { lease, .. }) = result {
+            if let Ok(JobResult::Created { lease, .. }) = result {
                 self.remember(lease);
             }
             return None;
@@ -383,9 +383,9 @@ impl Upkeep {
         None
     }
 
-    fn apply(&mut self, outcome: Outcome, started: Duration, now: Duration, jitter: u8) -> Result<()> {
+    fn apply(&mut self, outcome: JobResult, started: Duration, now: Duration, jitter: u8) -> Result<()> {
         match outcome {
-            Outcome::Created { value, ttl, lease } => {
+            JobResult::Created { value, ttl, lease } => {
                 if ttl < MIN_TTL || now.saturating_sub(started) >= ttl.saturating_sub(expiry_margin(ttl)) {
                     self.remember(lease);
                     return Err(Error::new(Code::CredentialExpired).about(self.name.clone()).because(
@@ -394,7 +394,7 @@ impl Upkeep {
                 }
                 self.hold(value, ChangeReason::Expiring, now.saturating_add(SECOND), lease).grant(ttl, started, jitter);
             }
-            Outcome::Read { value, ttl, interval } => {
+            JobResult::Read { value, ttl, interval } => {
                 let previous = self.held.take_if(|held| held.value.value == value);
                 let held = match previous {
                     Some(held) => self.held.insert(Held { fresh_until: started, ..held }),
@@ -405,7 +405,7 @@ impl Upkeep {
                     (held.expires_at, now.saturating_add(interval - fraction(interval / 8, jitter)));
                 (self.wanted, self.not_before) = (None, started.saturating_add(SECOND));
             }
-            Outcome::Renewed { ttl, is_renewable } => {
+            JobResult::Renewed { ttl, is_renewable } => {
                 let Some(held) = &mut self.held else { return Ok(()) };
                 held.lease.iter_mut().for_each(|lease| lease.is_renewable = is_renewable);
                 // 0 means unknown: a Secrets API reports it for a lease that another instance created.
@@ -419,7 +419,7 @@ impl Upkeep {
                     self.want_replacement();
                 }
             }
-            Outcome::Revoked => {}
+            JobResult::Revoked => {}
         }
         Ok(())
     }

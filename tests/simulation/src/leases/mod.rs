@@ -26,7 +26,7 @@ use scenario::Scenario;
 
 /// The rules of core that only this workload depends on.
 pub(crate) const RULES: &[&str] = &[
-    "lease-ends-with-token",
+    "lease-expires-with-token",
     "expiry-is-checked",
     "orphans-are-limited",
     "previous-user-serves",

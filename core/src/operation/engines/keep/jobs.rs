@@ -9,7 +9,7 @@ use crate::observe::Caller;
 use crate::operation::{Certificate, Leased, ReadOptions};
 use crate::secret::{SecretValue, json_object};
 use crate::session::kept::Source;
-use crate::session::kept::upkeep::{Job, Lease, Outcome};
+use crate::session::kept::upkeep::{Job, JobResult, Lease};
 use crate::uri::EngineUri;
 
 /// How often a KVv2 secret is read again.
@@ -45,12 +45,12 @@ impl<H: Host + Clone> Task<H> {
         }
     }
 
-    async fn execute(&self, job: Job, deadline: Duration) -> Result<Outcome> {
+    async fn execute(&self, job: Job, deadline: Duration) -> Result<JobResult> {
         match (job, &self.entry.source) {
             (Job::Fetch, _) => self.fetch(deadline).await,
             (Job::Renew(id), Source::Database(uri)) => {
                 let lease = self.client.begin_by(deadline).renew_lease(uri, &id, None).await;
-                lease.map(|it| Outcome::Renewed {
+                lease.map(|it| JobResult::Renewed {
                     ttl: Duration::from_secs(it.lease_duration),
                     is_renewable: it.renewable,
                 })
@@ -60,13 +60,13 @@ impl<H: Host + Clone> Task<H> {
         }
     }
 
-    async fn fetch(&self, deadline: Duration) -> Result<Outcome> {
+    async fn fetch(&self, deadline: Duration) -> Result<JobResult> {
         let client = &self.client;
         match &self.entry.source {
             Source::Secret(uri) => {
                 let client = client.timeout(deadline.saturating_sub(self.now()));
                 let value = client.read_parsed(uri, ReadOptions::new().max_age(Duration::ZERO)).await?.into_value();
-                Ok(Outcome::Read { value, ttl: Duration::MAX, interval: SECRET_INTERVAL })
+                Ok(JobResult::Read { value, ttl: Duration::MAX, interval: SECRET_INTERVAL })
             }
             Source::Database(uri) => {
                 let leased = client.begin_by(deadline).lease(uri).await?;
@@ -78,12 +78,12 @@ impl<H: Host + Clone> Task<H> {
                 let ttl = Duration::from_secs(certificate.expiration).saturating_sub(started);
                 // The lease can't be renewed, and closing doesn't revoke it: a PEM file may outlive the handle.
                 let ttl = lease.map_or(ttl, |lease| lease.min(ttl));
-                Ok(Outcome::Created { value: certificate_value(certificate), ttl, lease: None })
+                Ok(JobResult::Created { value: certificate_value(certificate), ttl, lease: None })
             }
         }
     }
 
-    async fn revoke(&self, uri: &EngineUri, ids: Vec<String>, deadline: Duration) -> Outcome {
+    async fn revoke(&self, uri: &EngineUri, ids: Vec<String>, deadline: Duration) -> JobResult {
         for id in ids {
             // Stop at a failure: a denial or an outage would affect the older leases too.
             if let Err(error) = self.client.begin_by(deadline).revoke_lease(uri, &id).await {
@@ -91,7 +91,7 @@ impl<H: Host + Clone> Task<H> {
                 break;
             }
         }
-        Outcome::Revoked
+        JobResult::Revoked
     }
 
     /// Warns that a lease outlives its handle, unless that was already reported.
@@ -103,18 +103,18 @@ impl<H: Host + Clone> Task<H> {
     }
 }
 
-fn dynamic_role(Leased { value, lease_id, lease_duration, renewable }: Leased) -> Outcome {
+fn dynamic_role(Leased { value, lease_id, lease_duration, renewable }: Leased) -> JobResult {
     // A client certificate expires with the lease's first TTL, whatever a renewal grants.
     let is_renewable = renewable && value.expose().get("client_certificate").is_none();
     let lease = Some(Lease { id: lease_id, is_renewable });
-    Outcome::Created { value, ttl: Duration::from_secs(lease_duration), lease }
+    JobResult::Created { value, ttl: Duration::from_secs(lease_duration), lease }
 }
 
-fn static_role(Leased { mut value, lease_duration, .. }: Leased) -> Outcome {
+fn static_role(Leased { mut value, lease_duration, .. }: Leased) -> JobResult {
     // The TTL differs in each response, and would look like a new value.
     value.expose_mut().as_object_mut().map(|fields| fields.remove("ttl"));
     let ttl = Duration::from_secs(lease_duration);
-    Outcome::Read { value, ttl: ttl.saturating_add(ROTATION_DELAY), interval: ttl.min(STATIC_ROLE_INTERVAL) }
+    JobResult::Read { value, ttl: ttl.saturating_add(ROTATION_DELAY), interval: ttl.min(STATIC_ROLE_INTERVAL) }
 }
 
 fn certificate_value(mut certificate: Certificate) -> SecretValue {

@@ -15,7 +15,7 @@ use std::time::Duration;
 use super::apply::{Apply, Stage};
 use super::record::{KEY, Next, Phase, Record, Rotator, decide, key_of};
 use super::request::{Rotated, Rotation, random_id};
-use super::steps::{Outcome, readable};
+use super::steps::{StepsResult, readable};
 use crate::call::kv2::{Address, VersionState};
 use crate::call::metadata::{CustomMetadata, MetadataChange};
 use crate::error::{Code, Error, Result};
@@ -130,7 +130,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
                 },
             };
             let was_first = std::mem::take(&mut is_first);
-            let is_recorded = self.operation.session(|session| session.rules.is_active(Rule::IntentIsFirst));
+            let is_recorded = self.operation.session(|session| session.rules.is_active(Rule::IntentIsRecordedFirst));
             let written = if is_recorded { self.write_record(&found, &intent.record).await } else { Ok(()) };
             match written {
                 Ok(()) => {
@@ -269,13 +269,13 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         // The call that was interrupted may have sent a write that is yet to be applied.
         let may_be_written = !intent.is_new && intent.value.is_some();
         let (phase, result) = match self.run_steps(intent).await {
-            Outcome::Written => (Phase::Finished, Ok(())),
-            Outcome::Abandoned(error) if error.code() == Code::Indeterminate => (Phase::Unclear, Err(error)),
-            Outcome::Abandoned(error) if may_be_written && error.code() == Code::RotationFailed => {
+            StepsResult::Written => (Phase::Finished, Ok(())),
+            StepsResult::Abandoned(error) if error.code() == Code::Indeterminate => (Phase::Unclear, Err(error)),
+            StepsResult::Abandoned(error) if may_be_written && error.code() == Code::RotationFailed => {
                 (Phase::Unclear, Err(error))
             }
-            Outcome::Abandoned(error) => (Phase::Abandoned, Err(error)),
-            Outcome::Unfinished(error) => return Err(error),
+            StepsResult::Abandoned(error) => (Phase::Abandoned, Err(error)),
+            StepsResult::Unfinished(error) => return Err(error),
         };
         if let Some((stage, _)) = &self.outside
             && !self.is_lease_expired(&record)

@@ -16,7 +16,7 @@ use crate::operation::kv::change::new_data;
 use crate::secret::{Secret, SecretValue};
 
 /// The outcome of the steps.
-pub(super) enum Outcome {
+pub(super) enum StepsResult {
     /// The rotation's version exists.
     Written,
     /// The rotation will never write its version, and the external system has its old value.
@@ -40,7 +40,7 @@ enum Writer {
 
 impl<H: Host, A: Apply> Protocol<'_, H, A> {
     /// Writes the version after the base, unless it already exists.
-    pub async fn run_steps(&self, intent: Intent) -> Outcome {
+    pub async fn run_steps(&self, intent: Intent) -> StepsResult {
         let Intent { record, is_new, held, value } = intent;
         let Some(mut value) = value else { return self.resolve_existing_version(&record).await };
         if let Some((stage, _)) = &self.outside {
@@ -52,29 +52,31 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
                 Ok(Some(value)) => value,
                 // Nothing was staged, so the external system is unchanged.
                 Ok(None) => {
-                    return Outcome::Abandoned(self.error(Code::CasConflict, "it stopped before it changed anything"));
+                    return StepsResult::Abandoned(
+                        self.error(Code::CasConflict, "it stopped before it changed anything"),
+                    );
                 }
                 // Abandon a new rotation after a permanent error, since it hasn't changed anything yet.
                 Err(error) if is_new && is_final_refusal(&error) && error.code() != Code::RotationInProgress => {
-                    return Outcome::Abandoned(error);
+                    return StepsResult::Abandoned(error);
                 }
-                Err(error) => return Outcome::Unfinished(error),
+                Err(error) => return StepsResult::Unfinished(error),
             };
             // Another process may have resumed and finished the rotation in the meantime. It would have removed the
             // stage, so this value would be a new one that must not be applied.
             match self.operation.version_at_leader(self.at, None).await {
                 Ok(newest) if newest.version() == record.base => {}
                 Ok(_) => return self.resolve_existing_version(&record).await,
-                Err(error) => return Outcome::Unfinished(error),
+                Err(error) => return StepsResult::Unfinished(error),
             }
             if self.is_lease_expired(&record) {
-                return Outcome::Unfinished(self.lease_lost());
+                return StepsResult::Unfinished(self.lease_lost());
             }
         }
         let (base, old) = (held.observation(), readable(&held).cloned());
         let data = match new_data(self.uri, held, &value) {
             Ok(data) => data,
-            Err(error) => return Outcome::Abandoned(error),
+            Err(error) => return StepsResult::Abandoned(error),
         };
         let old = old.as_ref();
         if let Some((_, apply)) = &self.outside {
@@ -85,75 +87,75 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
                 return self.undo(&record, old, &data, self.failed("test", &error)).await;
             }
             if self.is_lease_expired(&record) {
-                return Outcome::Unfinished(self.lease_lost());
+                return StepsResult::Unfinished(self.lease_lost());
             }
         }
         match self.operation.write(self.at, &data, Some(Cas::new(base))).await {
-            Ok(_) => Outcome::Written,
-            Err(error) if error.code() == Code::Indeterminate => Outcome::Unfinished(error),
+            Ok(_) => StepsResult::Written,
+            Err(error) if error.code() == Code::Indeterminate => StepsResult::Unfinished(error),
             Err(error) if error.code() == Code::CasConflict => match self.writer_of_next(&record, Some(&value)).await {
-                Writer::Finished | Writer::ThisRotation(_) => Outcome::Written,
+                Writer::Finished | Writer::ThisRotation(_) => StepsResult::Written,
                 // This call's write was definitely rejected, regardless of who wrote the other version.
                 Writer::Another(error) | Writer::Unknown(error) => self.undo(&record, old, &data, error).await,
-                Writer::Unclear(error) => Outcome::Unfinished(error),
+                Writer::Unclear(error) => StepsResult::Unfinished(error),
             },
             // The interrupted call's write may still arrive, and this outage may keep an undo from being recorded.
-            Err(error) if !is_new && !is_final_refusal(&error) => Outcome::Unfinished(error),
+            Err(error) if !is_new && !is_final_refusal(&error) => StepsResult::Unfinished(error),
             // The value wasn't written, so the external system must not keep it.
             Err(error) if self.outside.is_some() => self.undo(&record, old, &data, error).await,
-            Err(error) if is_final_refusal(&error) => Outcome::Abandoned(error),
-            Err(error) => Outcome::Unfinished(error),
+            Err(error) if is_final_refusal(&error) => StepsResult::Abandoned(error),
+            Err(error) => StepsResult::Unfinished(error),
         }
     }
 
     /// Handles a base that is no longer the newest version: either the rotation was interrupted after its write, or
     /// another writer intervened.
-    async fn resolve_existing_version(&self, record: &Record) -> Outcome {
+    async fn resolve_existing_version(&self, record: &Record) -> StepsResult {
         let mut staged = None;
         if let Some((stage, _)) = &self.outside {
             staged = match stage.staged(self.operation, &record.op).await {
                 Ok(staged) => staged,
-                Err(error) => return Outcome::Unfinished(error),
+                Err(error) => return StepsResult::Unfinished(error),
             };
         }
         let (error, is_lost) = match self.writer_of_next(record, staged.as_ref()).await {
-            Writer::Finished => return Outcome::Written,
+            Writer::Finished => return StepsResult::Written,
             Writer::ThisRotation(written) => {
-                return self.verify_applied(record, &written).await.unwrap_or_else(Outcome::Unfinished);
+                return self.verify_applied(record, &written).await.unwrap_or_else(StepsResult::Unfinished);
             }
-            Writer::Unclear(error) => return Outcome::Unfinished(error),
+            Writer::Unclear(error) => return StepsResult::Unfinished(error),
             Writer::Another(error) => (error, false),
             Writer::Unknown(error) => (error, true),
         };
         // Without a staged value, nothing was applied. With one, the external change may have to be undone.
-        let Some(staged) = staged else { return Outcome::Abandoned(error) };
+        let Some(staged) = staged else { return StepsResult::Abandoned(error) };
         let base = match self.base(record).await {
             Ok(base) => base,
-            Err(error) => return Outcome::Unfinished(error),
+            Err(error) => return StepsResult::Unfinished(error),
         };
         let old = readable(&base).cloned();
         if is_lost && record.base > 0 && old.is_none() {
             // Keep the stage: it has the only copy of a value that may be in use, and the old value is gone.
-            return Outcome::Unfinished(error);
+            return StepsResult::Unfinished(error);
         }
         match new_data(self.uri, base, &staged) {
             Ok(data) => self.undo(record, old.as_ref(), &data, error).await,
-            Err(error) => Outcome::Abandoned(error),
+            Err(error) => StepsResult::Abandoned(error),
         }
     }
 
     /// Checks that the external system has the value that an earlier call has `written`, and applies it again if not.
     ///
     /// That call's write may have been delayed, and have arrived after another call had undone the external change.
-    async fn verify_applied(&self, record: &Record, written: &Secret) -> Result<Outcome, Error> {
-        let Some((_, apply)) = &self.outside else { return Ok(Outcome::Written) };
+    async fn verify_applied(&self, record: &Record, written: &Secret) -> Result<StepsResult, Error> {
+        let Some((_, apply)) = &self.outside else { return Ok(StepsResult::Written) };
         let newest = self.operation.version_at_leader(self.at, None).await?;
         // Another writer may have replaced the value since, and changed the external system too.
         let Some(newest) = readable(&newest).filter(|newest| self.value_in(newest) == self.value_in(written)) else {
-            return Ok(Outcome::Written);
+            return Ok(StepsResult::Written);
         };
         if apply.test(&newest.value).await.is_ok() {
-            return Ok(Outcome::Written);
+            return Ok(StepsResult::Written);
         }
         let base = self.base(record).await?;
         if !self.holds_lease(record).await {
@@ -163,10 +165,10 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
         if result.is_ok() {
             result = apply.test(&newest.value).await;
         }
-        let Err(error) = result else { return Ok(Outcome::Written) };
+        let Err(error) = result else { return Ok(StepsResult::Written) };
         // End the rotation: a value that can't be applied must not block the next one.
         let reason = format!("version {} is written, but its value couldn't be applied: {error}", written.version);
-        Ok(Outcome::Abandoned(self.error(Code::Indeterminate, reason).with_advice("rotate again")))
+        Ok(StepsResult::Abandoned(self.error(Code::Indeterminate, reason).with_advice("rotate again")))
     }
 
     /// Reads the version that the rotation replaces.
@@ -258,17 +260,17 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
     }
 
     /// Restores the old value in the external system after `error`. If that fails, the new value stays staged.
-    async fn undo(&self, record: &Record, old: Option<&Secret>, data: &SecretValue, error: Error) -> Outcome {
-        let Some((_, apply)) = &self.outside else { return Outcome::Abandoned(error) };
+    async fn undo(&self, record: &Record, old: Option<&Secret>, data: &SecretValue, error: Error) -> StepsResult {
+        let Some((_, apply)) = &self.outside else { return StepsResult::Abandoned(error) };
         // Don't undo if another process has taken over, since it needs the new value.
         if !self.holds_lease(record).await {
-            return Outcome::Unfinished(self.lease_lost());
+            return StepsResult::Unfinished(self.lease_lost());
         }
         match apply.undo(old, data).await {
-            Ok(()) => Outcome::Abandoned(error),
+            Ok(()) => StepsResult::Abandoned(error),
             Err(undo) => {
                 let reason = format!("{error}, and restoring the old value failed: {undo}");
-                Outcome::Unfinished(self.error(Code::RotationFailed, reason))
+                StepsResult::Unfinished(self.error(Code::RotationFailed, reason))
             }
         }
     }
