@@ -1,4 +1,7 @@
-//! Runs the request loop on a host. All protocol logic is in [`crate::request_loop`].
+//! Runs the [request loop](crate::request_loop) on a host, and holds the lock on the session.
+//!
+//! The loop decides what to send and when to retry. Two things happen here instead, around each send: [`turn`] shares
+//! and queues requests for the same secret, and [`dpop`] signs requests and resends one after correcting the clock.
 
 mod dpop;
 mod turn;
@@ -43,10 +46,10 @@ impl SharedSession {
         }
     }
 
-    /// Returns a new seed for backoff jitter. Only the first comes from the host, whose randomness needs a system call.
+    /// Returns a new seed for backoff jitter. Only the first comes from the host, to save a system call per request.
     pub fn next_seed(&self, host: &impl Host) -> u64 {
         let first = self.first_seed.get().unwrap_or_else(|| {
-            // Call the host before `get_or_init`, which blocks other threads.
+            // Call the host outside `get_or_init`, which would block other threads for the duration of the call.
             let mut seed = [0; 8];
             host.random(&mut seed);
             self.first_seed.get_or_init(|| u64::from_ne_bytes(seed))
@@ -66,16 +69,19 @@ impl SharedSession {
 
     /// Runs `change` under the lock.
     pub fn with<T>(&self, change: impl FnOnce(&mut Session) -> T) -> T {
-        // Poisoning is harmless: each update is a single assignment, so the data is still valid after a panic.
+        // Ignore poisoning, although a panic under the lock may have left an update half done. Propagating it would
+        // make every later call panic, including `close` and the destructors that take this lock.
         let mut session = self.session.lock().unwrap_or_else(PoisonError::into_inner);
         let result = change(&mut session);
         if session.finished.is_empty() && !session.cache.has_removed() {
             return result;
         }
-        let (finished, removed) = (std::mem::take(&mut session.finished), session.cache.take_removed());
+        let finished = std::mem::take(&mut session.finished);
+        let removed = session.cache.take_removed();
         // Unlock first: dropping `finished` wakes waiting tasks, and dropping `removed` wipes evicted secrets.
         drop(session);
-        drop((finished, removed));
+        drop(finished);
+        drop(removed);
         result
     }
 
@@ -91,20 +97,21 @@ impl SharedSession {
 pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut CallRun) -> Result<ServerResponse> {
     let mut input = Input::Start;
     let mut turn = Turn::new(shared);
-    // The span of a login or token renewal in progress.
-    let mut login = None;
+    let mut login_span = None;
     loop {
         let now = host.now();
         let (step, must_wait, disconnect) = shared.with(|session| {
             let step = run.step(session, now, input);
             // Don't queue or share on Workers, where a task may be cut off and never release its slot.
-            let must_wait = host.wakes_across_tasks() && turn.claim(session, run, &step, now.monotonic);
+            let must_wait =
+                if host.wakes_across_tasks() { turn.claim(session, run, &step, now.monotonic) } else { false };
             (step, must_wait, session.nodes.disconnect.take())
         });
         if let Some(node) = disconnect {
             host.close_idle_connections(&node);
         }
-        follow_login(host, shared, run, &mut login);
+        update_login_span(host, shared, run, &mut login_span);
+        // A call that sleeps or waits must not hold up other requests for the same secret.
         if !matches!(step, Step::Send(..)) {
             turn.leave_queue();
         }
@@ -112,6 +119,7 @@ pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut C
             Step::Done(result) => return result,
             Step::Sleep(duration) => {
                 if host.wakes_across_tasks() {
+                    // Closing the client ends the sleep early.
                     within(host, duration, shared.closed.wait_until_set()).await;
                 } else {
                     host.sleep(duration).await;
@@ -126,13 +134,14 @@ pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut C
                 waiter.wait(host, limit).await;
                 Input::Elapsed
             }
-            // Boxed, so that the rare case doesn't enlarge every operation.
+            // Boxed, so that loading a credential, which is rare, doesn't enlarge the future of every operation.
             Step::Load(loader, limit) => Input::Loaded(Box::pin(loader.load(host, limit)).await),
             Step::Send(..) if must_wait => turn.wait(host, run, now.monotonic).await,
             Step::Send(mut request, limit) => {
-                let (recorder, resends) = (&shared.recorder, run.resend_count());
+                let recorder = &shared.recorder;
+                let resends = run.resend_count();
                 let mut attempt =
-                    ActiveAttempt::start(host, recorder, login.as_deref(), &mut request, resends, now.monotonic);
+                    ActiveAttempt::start(host, recorder, login_span.as_deref(), &mut request, resends, now.monotonic);
                 let result = dpop::send(host, &shared.clock_skew, request, limit, run.request.deadline).await;
                 attempt.end(result.as_ref());
                 turn.end_flight(result.as_ref().and_then(|result| result.as_ref().ok()));
@@ -147,18 +156,21 @@ pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut C
 }
 
 /// Ends the span of a login or token renewal that the last step finished, and starts one for any that it began.
-fn follow_login<'a, H: Host>(
+fn update_login_span<'a, H: Host>(
     host: &'a H,
     shared: &'a SharedSession,
     run: &mut CallRun,
     span: &mut Option<Box<ActiveOperation<'a, H>>>,
 ) {
-    if let Some(result) = run.login_result.take()
-        && let Some(mut finished) = span.take()
-    {
-        finished.end(result.err());
+    if let Some(result) = run.login_result.take() {
+        let finished = span.take();
+        if let Some(mut finished) = finished {
+            finished.end(result.err());
+        }
     }
-    if let (Some(name), None) = (run.login_name(), &span) {
+    if span.is_none()
+        && let Some(name) = run.login_name()
+    {
         *span = Some(Box::new(ActiveOperation::start(host, &shared.recorder, name, "", Caller::Operation)));
     }
 }

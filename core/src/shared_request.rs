@@ -25,7 +25,7 @@ pub struct SharedRequest<T = ()> {
 struct Pending<T> {
     result: Mutex<Option<Result<T, (Error, Duration)>>>,
     /// Set when the request completes or is abandoned.
-    over: Signal,
+    ended: Signal,
 }
 
 /// The handle of the caller that sends the request. Dropping it wakes the waiters, so don't drop it under a lock.
@@ -54,7 +54,7 @@ impl<T> SharedRequest<T> {
 
     /// Returns `true` if the requester was dropped before it finished.
     pub fn is_abandoned(&self) -> bool {
-        self.pending.as_ref().is_some_and(|pending| pending.over.is_set())
+        self.pending.as_ref().is_some_and(|pending| pending.ended.is_set())
     }
 
     /// Returns `true` if no request is pending or awaited.
@@ -75,10 +75,14 @@ impl<T> SharedRequest<T> {
 
     /// Makes the caller the requester. Waiters wait for up to `lease`.
     pub fn begin(&mut self, now: Duration, lease: Duration) -> Requester<T> {
-        // Adopt the waiters of an abandoned request, or of one that hadn't started yet.
-        let (pending, replaced) = match self.pending.take() {
-            Some(pending) if pending.over.reset() || self.lease_end.is_zero() => (pending, None),
-            replaced => (Pending::new(), replaced),
+        let previous = self.pending.take();
+        let was_abandoned = previous.as_ref().is_some_and(|pending| pending.ended.reset());
+        let never_started = self.lease_end.is_zero();
+        let (pending, replaced) = match previous {
+            // No requester is working for these waiters, so the new one adopts them.
+            Some(pending) if was_abandoned || never_started => (pending, None),
+            // A stalled requester may still finish. A new `Pending` keeps it from completing the new request.
+            stalled => (Pending::new(), stalled),
         };
         self.pending = Some(pending.clone());
         self.lease_end = now.saturating_add(lease);
@@ -87,7 +91,7 @@ impl<T> SharedRequest<T> {
 
     /// Extends the lease to `lease_end`. Returns `false` if another caller has taken over.
     pub fn extend(&mut self, requester: &Requester<T>, lease_end: Duration) -> bool {
-        let is_current = self.is(&requester.pending);
+        let is_current = self.is_current(&requester.pending);
         if is_current {
             self.lease_end = lease_end;
         }
@@ -99,7 +103,7 @@ impl<T> SharedRequest<T> {
     ///
     /// Does nothing and returns `false` if another caller has taken over.
     pub fn finish(&mut self, requester: &Requester<T>, result: Option<Result<T, (Error, Duration)>>) -> bool {
-        let is_current = self.is(&requester.pending);
+        let is_current = self.is_current(&requester.pending);
         if is_current {
             *requester.pending.result() = result;
             self.end();
@@ -114,29 +118,29 @@ impl<T> SharedRequest<T> {
 
     /// Returns `true` unless another caller has taken over from `requester`.
     pub fn is_owned_by(&self, requester: &Requester<T>) -> bool {
-        self.is(&requester.pending)
+        self.is_current(&requester.pending)
     }
 
     /// Returns `true` if `waiter` is waiting for the current request.
     pub fn is_joined_by(&self, waiter: &Waiter<T>) -> bool {
-        self.is(&waiter.0)
+        self.is_current(&waiter.0)
     }
 
-    fn is(&self, pending: &Arc<Pending<T>>) -> bool {
+    fn is_current(&self, pending: &Arc<Pending<T>>) -> bool {
         self.pending.as_ref().is_some_and(|own| Arc::ptr_eq(own, pending))
     }
 
     fn end(&mut self) -> Option<Arc<Pending<T>>> {
         self.lease_end = Duration::ZERO;
         let pending = self.pending.take()?;
-        pending.over.set();
+        pending.ended.set();
         Some(pending)
     }
 }
 
 impl<T> Pending<T> {
     fn new() -> Arc<Self> {
-        Arc::new(Self { result: Mutex::default(), over: Signal::default() })
+        Arc::new(Self { result: Mutex::default(), ended: Signal::default() })
     }
 
     fn result(&self) -> MutexGuard<'_, Option<Result<T, (Error, Duration)>>> {
@@ -155,11 +159,11 @@ impl<T> Drop for Requester<T> {
     fn drop(&mut self) {
         // If the request completed, wake all waiters. If it was abandoned, wake one to take over: waking all of them
         // would make a series of cancellations quadratic.
-        let is_ended = self.pending.over.set();
-        self.pending.over.wake(if is_ended { usize::MAX } else { 1 });
+        let was_completed = self.pending.ended.set();
+        self.pending.ended.wake(if was_completed { usize::MAX } else { 1 });
         if let Some(replaced) = &self.replaced {
-            replaced.over.set();
-            replaced.over.wake(usize::MAX);
+            replaced.ended.set();
+            replaced.ended.wake(usize::MAX);
         }
     }
 }
@@ -168,7 +172,7 @@ impl<T: Clone> Waiter<T> {
     /// Waits until the request completes or is abandoned, for at most `limit`. Returns early on hosts that can't wake
     /// one task from another, so the caller must check again.
     pub async fn wait<H: Host>(&self, host: &H, limit: Duration) {
-        self.0.over.wait(host, limit).await;
+        self.0.ended.wait(host, limit).await;
     }
 
     /// Returns the result, if there is one and it applies to a waiter with this `deadline`.
@@ -187,8 +191,8 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    fn is_over<T>(waiter: &Waiter<T>) -> bool {
-        waiter.0.over.is_set()
+    fn has_ended<T>(waiter: &Waiter<T>) -> bool {
+        waiter.0.ended.is_set()
     }
 
     #[test]
@@ -197,9 +201,9 @@ mod tests {
         assert!(shared.in_flight(SECOND).is_none());
         let requester = shared.begin(SECOND, LEASE);
         let (waiter, left) = shared.in_flight(2 * SECOND).unwrap();
-        assert_eq!((left, is_over(&waiter), waiter.result(SECOND).is_none()), (5 * SECOND, false, true));
+        assert_eq!((left, has_ended(&waiter), waiter.result(SECOND).is_none()), (5 * SECOND, false, true));
         assert!(shared.finish(&requester, Some(Ok("result"))) && !shared.finish(&requester, None));
-        assert!(is_over(&waiter) && shared.is_idle());
+        assert!(has_ended(&waiter) && shared.is_idle());
         assert_eq!(waiter.result(Duration::MAX).unwrap().unwrap(), "result");
     }
 
@@ -218,9 +222,11 @@ mod tests {
         let early = shared.waiter();
         let requester = shared.begin(SECOND, LEASE);
         drop(requester);
-        assert!(is_over(&early) && shared.is_abandoned() && !shared.is_in_flight(SECOND));
+        assert!(has_ended(&early) && shared.is_abandoned() && !shared.is_in_flight(SECOND));
         let requester = shared.begin(SECOND, LEASE);
-        assert!(!is_over(&early) && shared.is_joined_by(&early) && shared.finish(&requester, None) && is_over(&early));
+        assert!(
+            !has_ended(&early) && shared.is_joined_by(&early) && shared.finish(&requester, None) && has_ended(&early)
+        );
     }
 
     #[test]
@@ -235,10 +241,10 @@ mod tests {
         let waiters = [late.waiter(), next.waiter()];
         assert!(shared.finish(&next, None));
         drop(next);
-        assert!(waiters.iter().all(is_over), "the stalled request's waiters are woken too");
+        assert!(waiters.iter().all(has_ended), "the stalled request's waiters are woken too");
         let next = shared.begin(10 * SECOND, LEASE);
         drop(late);
-        assert!(shared.is_in_flight(11 * SECOND) && !is_over(&next.waiter()));
-        assert!(shared.stop().is_some() && is_over(&next.waiter()));
+        assert!(shared.is_in_flight(11 * SECOND) && !has_ended(&next.waiter()));
+        assert!(shared.stop().is_some() && has_ended(&next.waiter()));
     }
 }

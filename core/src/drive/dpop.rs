@@ -11,7 +11,8 @@ use sha2::{Digest, Sha256};
 use crate::host::{Host, within};
 use crate::http::{Failure, FailureKind, Header, Request, Response};
 
-/// The least difference between the clocks that is corrected. `Date` has whole seconds, and responses take time.
+/// The smallest clock skew that is corrected, in seconds. A smaller one may be an error of measurement: `Date` has
+/// whole seconds, and responses take time.
 const MIN_SKEW: u64 = 5;
 
 /// How many seconds the server's clock is ahead of the host's. A Secrets API rejects proofs that are a minute off.
@@ -24,18 +25,28 @@ impl ClockSkew {
         host.now().wall.as_secs().saturating_add_signed(self.0.load(Ordering::Relaxed).into())
     }
 
-    /// Adopts the time of a response that rejects a proof, if it differs from `expected`, the time that the client
-    /// assumed when the response arrived. Returns `true` in that case.
+    /// Corrects the skew if `response` rejects a proof and its `Date` differs from `expected`, the client's estimate of
+    /// the server's time. Returns `true` if the skew was corrected.
     fn correct(&self, host: &impl Host, response: &Response, expected: u64) -> bool {
         let rejects_proof = response.status() == 401 && response.body_contains("invalid_dpop_proof");
-        let date = response.header_value("date").filter(|_| rejects_proof);
-        let time = date.and_then(|date| httpdate::parse_http_date(date).ok()?.duration_since(UNIX_EPOCH).ok());
-        let Some(time) = time.map(|time| time.as_secs()).filter(|time| time.abs_diff(expected) >= MIN_SKEW) else {
+        if !rejects_proof {
             return false;
-        };
-        let skew = i32::try_from(i128::from(time) - i128::from(host.now().wall.as_secs()));
-        skew.inspect(|skew| self.0.store(*skew, Ordering::Relaxed)).is_ok()
+        }
+        let Some(time) = date_of(response) else { return false };
+        if time.abs_diff(expected) < MIN_SKEW {
+            return false;
+        }
+        let skew = i128::from(time) - i128::from(host.now().wall.as_secs());
+        let Ok(skew) = i32::try_from(skew) else { return false };
+        self.0.store(skew, Ordering::Relaxed);
+        true
     }
+}
+
+/// Returns the response's `Date` header, in seconds since the Unix epoch.
+fn date_of(response: &Response) -> Option<u64> {
+    let date = httpdate::parse_http_date(response.header_value("date")?).ok()?;
+    Some(date.duration_since(UNIX_EPOCH).ok()?.as_secs())
 }
 
 /// Sends a request, adding a DPoP proof if it has an access token and the host has a key. Returns `None` on timeout.
@@ -54,8 +65,8 @@ pub(super) async fn send<H: Host>(
     }
 }
 
-/// Sends a request whose access token is in the header at `index`. If the proof is rejected because of the host's clock,
-/// nothing was executed, so it is sent once more with the server's time.
+/// Sends a request whose access token is in the header at `index`. If the proof is rejected because of the host's
+/// clock, nothing was executed, so it is sent once more with the server's time.
 ///
 /// Signing is bounded by `deadline`, not `limit`, because the key store may prompt the user for a fingerprint.
 async fn send_bound<H: Host>(
@@ -67,20 +78,29 @@ async fn send_bound<H: Host>(
     deadline: Duration,
 ) -> Option<Result<Response, Failure>> {
     let left = || deadline.saturating_sub(host.now().monotonic);
-    let late = || Err(Failure::new(FailureKind::NotSigned, "the signature took too long"));
+    let signing_timed_out = || Err(Failure::new(FailureKind::NotSigned, "the signature took too long"));
     let mut is_first = true;
     loop {
-        let (mut bound, issued_at, start) = (request.clone(), skew.server_time(host), host.now().monotonic);
-        let is_bound = match within(host, left(), bind(host, &mut bound, index, issued_at)).await.unwrap_or_else(late) {
+        let mut bound = request.clone();
+        let issued_at = skew.server_time(host);
+        let start = host.now().monotonic;
+        let is_bound = match within(host, left(), bind(host, &mut bound, index, issued_at))
+            .await
+            .unwrap_or_else(signing_timed_out)
+        {
             Ok(is_bound) => is_bound,
             Err(failure) => return Some(Err(failure)),
         };
         let result = within(host, limit.min(left()), pin!(host.send(bound))).await;
         let expected = issued_at.saturating_add(host.now().monotonic.saturating_sub(start).as_secs());
-        match &result {
-            Some(Ok(response)) if is_bound && is_first && skew.correct(host, response, expected) => is_first = false,
-            _ => return result,
+        let is_corrected = match &result {
+            Some(Ok(response)) if is_bound && is_first => skew.correct(host, response, expected),
+            _ => false,
+        };
+        if !is_corrected {
+            return result;
         }
+        is_first = false;
     }
 }
 
