@@ -1,6 +1,6 @@
 //! Sends an operation's calls through the [request loop](crate::request_loop).
 //!
-//! [`read`] brings a read to the leader, [`strong`] excludes a deposed one, and [`raw`] sends the application's own
+//! [`read`] routes a read to the leader, [`strong`] rules out a deposed leader, and [`raw`] sends the application's own
 //! requests.
 
 mod raw;
@@ -41,14 +41,16 @@ impl<H: Host> Operation<'_, H> {
     /// stale read is repeated at the leader.
     pub(super) async fn fetch(&self, spec: &Arc<RequestSpec>) -> Result<CallResponse> {
         // Arbitrary writes, such as disabling a mount, can affect any secret. Token operations can't.
-        let _changes = (!spec.method.is_read() && !spec.path().starts_with("auth/token/"))
-            .then(|| CacheInvalidation { shared: &self.client.shared, key: None });
-        let may_divert = self.node.is_none() && !spec.is_about_node() && !spec.is_for_secrets_api();
-        let result = if may_divert && spec.is_read() {
+        let may_change_secrets = !spec.method.is_read() && !spec.path().starts_with("auth/token/");
+        let _changes = may_change_secrets.then(|| CacheInvalidation { shared: &self.client.shared, key: None });
+        let may_route_to_leader = self.node.is_none() && !spec.is_about_node() && !spec.is_for_secrets_api();
+        let result = if may_route_to_leader && spec.is_read() {
             self.send_read(spec, Route::Read, None).await
         } else {
-            // See `send`. Other requests may be for an engine that standbys serve, such as transit.
-            let is_secret_change = may_divert && !spec.method.is_read() && call::secret_of(&spec.target).is_some();
+            // A standby would check a change of a secret against its own stale data, so that goes to the leader. Other
+            // requests may be for an engine that standbys serve, such as transit.
+            let is_secret_change =
+                may_route_to_leader && !spec.method.is_read() && call::secret_of(&spec.target).is_some();
             let route = if is_secret_change { Route::Leader } else { Route::Any };
             self.send_request(spec.clone(), Routing::new(route)).await
         };
@@ -60,8 +62,8 @@ impl<H: Host> Operation<'_, H> {
         result
     }
 
-    /// Replaces the `result` of a read with that of a strong read, if every node was behind the client's index. Either
-    /// they lag, or a disaster recovery has lowered the index, which only the leader can confirm.
+    /// Falls back to a strong read if `result` shows that every node was behind the client's index. Either the nodes
+    /// lag, or a disaster recovery has lowered the index. Only the leader can tell which.
     async fn or_read_strong(&self, spec: &Arc<RequestSpec>, result: Result<CallResponse>) -> Result<CallResponse> {
         let may_reach_leader = self.node.is_none() && spec.is_read() && !spec.is_for_secrets_api();
         match result {

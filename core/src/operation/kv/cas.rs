@@ -19,11 +19,13 @@ use crate::route::Route;
 use crate::rules::Rule;
 use crate::secret::SecretValue;
 
+const RECREATED: &str = "the secret was recreated in the meantime";
+
 /// The version that a write replaces. Several requests may carry its number as `cas`, and at most one can succeed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Cas {
     pub base: Observation,
-    /// Whether one of them got no response, and may have been applied or still may be.
+    /// Whether a request with this `cas` got no response. It may have been applied, or may still be.
     pub in_doubt: bool,
 }
 
@@ -33,7 +35,7 @@ impl Cas {
     }
 }
 
-/// The result of a request that writes a version, if another request can follow a rejection.
+/// The result of a write or patch with `cas`.
 pub(super) enum Sent {
     Written(Written),
     /// The `PATCH` didn't get through, but a `POST` may.
@@ -44,9 +46,10 @@ impl<H: Host> Operation<'_, H> {
     /// Writes the version that follows `cas`, or writes unconditionally without one. Falls back to a patch if the data
     /// has too many strings for one request.
     pub(super) async fn write(&self, at: Address<'_>, data: &SecretValue, cas: Option<Cas>) -> Result<Written> {
-        let keep_doubt = |error: Error| error.indeterminate_if(cas.is_some_and(|cas| cas.in_doubt));
-        let call = kv2::write_call(at, data, cas.map(|cas| cas.base.version)).map_err(keep_doubt)?;
-        self.check_mount(at).await.map_err(keep_doubt)?;
+        // If an earlier request may have been applied, no later error may claim that nothing was changed.
+        let mark_if_in_doubt = |error: Error| error.indeterminate_if(cas.is_some_and(|cas| cas.in_doubt));
+        let call = kv2::write_call(at, data, cas.map(|cas| cas.base.version)).map_err(mark_if_in_doubt)?;
+        self.check_mount(at).await.map_err(mark_if_in_doubt)?;
         match (self.write_version(at, &call, data, cas).await, cas) {
             (Err(error), Some(cas)) if cas.base.version > 0 && error.has_reason(&Reason::TooManyStrings) => {
                 self.write_as_patch(at, data, cas, error).await
@@ -63,7 +66,7 @@ impl<H: Host> Operation<'_, H> {
         data: &SecretValue,
         cas: Option<Cas>,
     ) -> Result<Written> {
-        let Some(mut cas) = cas else { return self.write_unguarded(at, call, data).await };
+        let Some(mut cas) = cas else { return self.write_without_cas(at, call, data).await };
         match self.write_guarded(at, call, data, &mut cas).await? {
             Sent::Written(written) => Ok(written),
             Sent::PatchRejected(error) => Err(error.indeterminate_if(cas.in_doubt)),
@@ -82,6 +85,7 @@ impl<H: Host> Operation<'_, H> {
         let key = &at.key();
         let _changes = self.changes(at);
         let previous = cas.base.version;
+        // If the response is lost, the creation time of the base version reveals whether the secret was recreated.
         cas.base.created = cas.base.created.or_else(|| self.session(|session| session.seen.created(key, previous)));
         loop {
             let seen_revision = self.session(|session| session.seen.revision());
@@ -103,6 +107,7 @@ impl<H: Host> Operation<'_, H> {
                 WriteResponse::PatchRejected(error) => return Ok(Sent::PatchRejected(self.with_node(&run, error))),
             };
             let Some(written) = written else {
+                // The leader still has the base version, so the mismatch came from a stale node.
                 self.avoid_lagging_node(&run, key, cas.in_doubt).await?;
                 continue;
             };
@@ -118,7 +123,7 @@ impl<H: Host> Operation<'_, H> {
 
     /// Sends a write without `cas`, and never retries it. If the response is lost, the write is considered applied if
     /// the leader has `data` in a version newer than any seen before.
-    async fn write_unguarded(
+    async fn write_without_cas(
         &self,
         at: Address<'_>,
         call: &Call<WriteResponse>,
@@ -128,7 +133,9 @@ impl<H: Host> Operation<'_, H> {
         let key = &at.key();
         let _changes = self.changes(at);
         let (before, seen_revision) = self.session(|session| session.last_seen(key));
-        let written = match self.send_once(call, before.version > 0).await {
+        // Only a version that was seen earlier lets a read show whether a lost write was applied.
+        let is_checkable = before.version > 0;
+        let written = match self.send_once(call, is_checkable).await {
             Ok((WriteResponse::Version(written), _)) => written,
             Ok((WriteResponse::Mismatch(error) | WriteResponse::PatchRejected(error), run)) => {
                 return Err(self.with_node(&run, error));
@@ -136,7 +143,7 @@ impl<H: Host> Operation<'_, H> {
             Err(error) if error.code() == Code::Indeterminate => match self.version_at_leader(at, None).await {
                 // An older version with equal data doesn't prove that this write was applied.
                 Ok(VersionState::Data(secret))
-                    if before.version > 0
+                    if is_checkable
                         && secret.version > before.version
                         && is_stored_as(data.expose(), secret.value.expose()) =>
                 {
@@ -154,7 +161,8 @@ impl<H: Host> Operation<'_, H> {
     /// no time left to retry.
     pub(super) async fn avoid_lagging_node(&self, run: &CallSummary, path: &str, in_doubt: bool) -> Result<()> {
         self.suspect(run);
-        if self.pause().await {
+        let may_retry = self.pause().await;
+        if may_retry {
             return Ok(());
         }
         let reason = "a lagging node rejected the change although the version is current";
@@ -196,53 +204,56 @@ impl<H: Host> Operation<'_, H> {
         if !in_doubt {
             return Err(mismatch.because(conflict(version)));
         }
-        let reason = 'unknown: {
-            let Some(follower) = self.follower(at, cas, newest).await? else {
-                break 'unknown "the secret was recreated in the meantime";
-            };
-            let VersionState::Data(secret) = follower else {
-                break 'unknown "the version that it may have written is deleted, destroyed or pruned";
-            };
-            if is_stored_as(data.expose(), secret.value.expose()) {
-                // A move would delete its source, although the destination has long had another value.
-                if base.is_assumed && secret.version < version {
-                    break 'unknown "an older version has this value, but may be an earlier copy";
-                }
-                return Ok(Some(Written::new(secret.version, secret.created_time.clone())));
-            }
-            // The version after `cas` has a different value. Compare the creation time of version `cas` to tell whether
-            // the secret was recreated. That is impossible if `cas` is 0 or the version has been pruned.
-            let mut created = None;
-            if base.created.is_some() {
-                let held = self.version_at_leader(at, Some(cas)).await.map_err(Error::into_indeterminate)?;
-                created = held.observation().created;
-            }
-            if created.is_none() {
-                return Err(mismatch.into_indeterminate().with_reason(Reason::OtherValueStored));
-            }
-            if created != base.created {
-                break 'unknown "the secret was recreated in the meantime";
-            }
-            // Read again: a snapshot restored since the first strong read can make `cas` the newest version, and the
-            // lost attempt can then succeed.
-            let newest = self.version_at_leader(at, None).await.map_err(Error::into_indeterminate)?;
-            let version = newest.version();
-            if version == cas {
-                return Ok(None);
-            }
-            match self.follower(at, cas, newest).await? {
-                None => "the secret was recreated in the meantime",
-                Some(VersionState::Data(secret)) if is_stored_as(data.expose(), secret.value.expose()) => {
-                    return Ok(Some(Written::new(secret.version, secret.created_time.clone())));
-                }
-                Some(_) => return Err(mismatch.because(conflict(version))),
-            }
+
+        // An attempt got no response. If it was applied, it created the version after `cas`.
+        let Some(successor) = self.successor(at, cas, newest).await? else {
+            return Err(indeterminate(mismatch, RECREATED));
         };
-        Err(mismatch.because(reason).into_indeterminate())
+        let VersionState::Data(secret) = successor else {
+            let reason = "the version that it may have written is deleted, destroyed or pruned";
+            return Err(indeterminate(mismatch, reason));
+        };
+        if is_stored_as(data.expose(), secret.value.expose()) {
+            // If the base was assumed instead of read, an old version with this value may come from an earlier copy.
+            // Reporting success would make a move delete its source, although the destination now has another value.
+            if base.is_assumed && secret.version < version {
+                return Err(indeterminate(mismatch, "an older version has this value, but may be an earlier copy"));
+            }
+            return Ok(Some(Written::new(secret.version, secret.created_time.clone())));
+        }
+
+        // The version after `cas` has a different value. Either another writer won, or the secret was recreated after
+        // this write. The creation time of version `cas` tells which, unless `cas` is 0 or that version was pruned.
+        let mut created = None;
+        if base.created.is_some() {
+            let stored_base = self.version_at_leader(at, Some(cas)).await.map_err(Error::into_indeterminate)?;
+            created = stored_base.observation().created;
+        }
+        if created.is_none() {
+            return Err(mismatch.into_indeterminate().with_reason(Reason::OtherValueStored));
+        }
+        if created != base.created {
+            return Err(indeterminate(mismatch, RECREATED));
+        }
+
+        // Read again before reporting a conflict. A snapshot restored since the first strong read can make `cas` the
+        // newest version, and the lost attempt can then succeed.
+        let newest = self.version_at_leader(at, None).await.map_err(Error::into_indeterminate)?;
+        let version = newest.version();
+        if version == cas {
+            return Ok(None);
+        }
+        match self.successor(at, cas, newest).await? {
+            None => Err(indeterminate(mismatch, RECREATED)),
+            Some(VersionState::Data(secret)) if is_stored_as(data.expose(), secret.value.expose()) => {
+                Ok(Some(Written::new(secret.version, secret.created_time.clone())))
+            }
+            Some(_) => Err(mismatch.because(conflict(version))),
+        }
     }
 
     /// Returns the version after `cas`, or `None` if the `newest` version is older than that.
-    async fn follower(&self, at: Address<'_>, cas: u64, newest: VersionState) -> Result<Option<VersionState>> {
+    async fn successor(&self, at: Address<'_>, cas: u64, newest: VersionState) -> Result<Option<VersionState>> {
         match newest.version().checked_sub(cas) {
             None | Some(0) => Ok(None),
             Some(1) => Ok(Some(newest)),
@@ -264,6 +275,11 @@ impl<H: Host> Operation<'_, H> {
         });
         self.report_regression(key, lowered_from, seen.version);
     }
+}
+
+/// Turns a version mismatch into an error that says why the outcome of the write is unknown.
+fn indeterminate(mismatch: Error, reason: &'static str) -> Error {
+    mismatch.because(reason).into_indeterminate()
 }
 
 /// Returns `true` if the token may not read the secret, or only with an approval.

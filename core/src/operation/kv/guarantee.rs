@@ -1,4 +1,4 @@
-//! What a read must prove about its result, and how it does.
+//! What a read must prove about its result, and the strategy that proves it.
 //!
 //! Deleting, undeleting or destroying a version doesn't change the number that `cas` compares. So the base of a change
 //! must be the leader's, and keys that the change writes back must come from a strong read: a deposed leader still
@@ -17,7 +17,7 @@ use crate::route::{Route, ServedBy};
 use crate::rules::Rule;
 
 /// How long changes don't attempt a wrapped read after a proxy or an old standby has prevented one.
-const WRAPPING_RETRY: Duration = Duration::from_secs(30);
+const WRAPPING_RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
 /// What a read must prove. No read returns older state than the client has seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub(super) enum Guarantee {
     Version,
     /// Like `Version`, but any node may report that the secret is missing, because the change then has `cas=0`.
     VersionOrMissing,
-    /// Like `Version`, and the keys that the change writes back aren't those of a deposed leader.
+    /// Like `Version`, and the keys that the change writes back don't come from a deposed leader.
     Keys,
     /// Like `Keys`, but any node may report that the secret is missing.
     KeysOrMissing,
@@ -43,7 +43,7 @@ pub(super) enum Guarantee {
 
 /// How a read meets its [`Guarantee`].
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Method {
+pub(super) struct ReadStrategy {
     /// The route of a plain read, or `None` to start with a strong read.
     pub route: Option<Route>,
     /// Whether a strong read follows if the secret has keys to write back.
@@ -53,22 +53,31 @@ pub(super) struct Method {
 }
 
 impl Guarantee {
-    pub const fn method(self) -> Method {
-        let (route, confirms_keys, accepts_caught_up) = match self {
-            Self::Configured => (Some(Route::Read), false, false),
-            Self::Version => (Some(Route::Leader), false, false),
-            Self::VersionOrMissing => (Some(Route::LeaderIfFound), false, false),
-            Self::Keys => (Some(Route::Leader), true, false),
-            Self::KeysOrMissing => (Some(Route::LeaderIfFound), true, false),
-            Self::KeysAfterConflict => (Some(Route::LeaderIfFound), true, true),
-            Self::Strong => (None, false, false),
-            Self::StrongOrCaughtUp => (None, false, true),
-        };
-        Method { route, confirms_keys, accepts_caught_up }
+    pub const fn strategy(self) -> ReadStrategy {
+        const STRONG: ReadStrategy = ReadStrategy { route: None, confirms_keys: false, accepts_caught_up: false };
+        match self {
+            Self::Configured => ReadStrategy::plain(Route::Read),
+            Self::Version => ReadStrategy::plain(Route::Leader),
+            Self::VersionOrMissing => ReadStrategy::plain(Route::LeaderIfFound),
+            Self::Keys => ReadStrategy { confirms_keys: true, ..ReadStrategy::plain(Route::Leader) },
+            Self::KeysOrMissing => ReadStrategy { confirms_keys: true, ..ReadStrategy::plain(Route::LeaderIfFound) },
+            Self::KeysAfterConflict => ReadStrategy {
+                confirms_keys: true,
+                accepts_caught_up: true,
+                ..ReadStrategy::plain(Route::LeaderIfFound)
+            },
+            Self::Strong => STRONG,
+            Self::StrongOrCaughtUp => ReadStrategy { accepts_caught_up: true, ..STRONG },
+        }
     }
 }
 
-impl Method {
+impl ReadStrategy {
+    /// Returns the strategy of a plain read along `route`.
+    const fn plain(route: Route) -> Self {
+        Self { route: Some(route), confirms_keys: false, accepts_caught_up: false }
+    }
+
     /// Returns `true` if a change builds on the plain read.
     pub const fn is_for_change(self) -> bool {
         matches!(self.route, Some(Route::Leader | Route::LeaderIfFound))
@@ -76,67 +85,74 @@ impl Method {
 }
 
 impl<H: Host> Operation<'_, H> {
-    /// Returns the method for `read` under the active rules.
-    pub(super) fn method_of(&self, read: &Read<'_>) -> Method {
-        let method = read.guarantee.method();
-        if method.is_for_change() && !self.session(|session| session.rules.is_active(Rule::ChangesStartAtLeader)) {
-            return Guarantee::Configured.method();
+    /// Returns the strategy for `read` under the active rules.
+    pub(super) fn strategy_for(&self, read: &Read<'_>) -> ReadStrategy {
+        let strategy = read.guarantee.strategy();
+        if strategy.is_for_change() && !self.session(|session| session.rules.is_active(Rule::ChangesStartAtLeader)) {
+            return Guarantee::Configured.strategy();
         }
-        method
+        strategy
     }
 
     /// Returns `true` if a deposed leader may have served the read.
-    fn may_be_outdated(&self, run: &CallSummary) -> bool {
-        run.served_by != ServedBy::ConfirmedLeader
-            && self.session(|it| {
-                it.leader.standbys() != Standbys::Absent && it.rules.is_active(Rule::CarriedKeysAreConfirmed)
-            })
+    fn may_be_from_deposed_leader(&self, run: &CallSummary) -> bool {
+        if run.served_by == ServedBy::ConfirmedLeader {
+            return false;
+        }
+        self.session(|session| {
+            // Without standbys, no other node can take over, so the leader can't be deposed.
+            session.leader.standbys() != Standbys::Absent && session.rules.is_active(Rule::CarriedKeysAreConfirmed)
+        })
     }
 
     /// Returns `true` if a change can build on `result` without a strong read.
     pub(super) fn meets_guarantee(&self, read: &Read<'_>, (response, run): &ReadResult) -> bool {
-        let method = self.method_of(read);
-        if !method.is_for_change() {
+        let strategy = self.strategy_for(read);
+        if !strategy.is_for_change() {
             return true;
         }
         if run.served_by < ServedBy::Leader {
-            return method.route == Some(Route::LeaderIfFound) && response.is_missing();
+            // A standby's "not found" is safe to build on: if the secret does exist, the write's `cas=0` fails.
+            return strategy.route == Some(Route::LeaderIfFound) && response.is_missing();
         }
-        let writes_keys_back = method.confirms_keys && has_other_keys(response, read.replaced);
-        !(writes_keys_back && self.may_be_outdated(run))
+        let writes_keys_back = strategy.confirms_keys && has_other_keys(response, read.replaced);
+        !(writes_keys_back && self.may_be_from_deposed_leader(run))
     }
 
     /// Replaces `plain` with a strong read, unless a change can safely build on it or strong reads are blocked.
     pub(super) async fn confirm_base(&self, read: &Read<'_>, plain: ReadResult) -> Result<ReadResult> {
-        let method = self.method_of(read);
+        let strategy = self.strategy_for(read);
         let now = self.now();
         let has_data = matches!(plain.0, ReadResponse::Version(VersionState::Data(_)));
         let is_blocked = self.session(|session| session.leader.is_wrapping_blocked(now));
-        if self.meets_guarantee(read, &plain) || (has_data && method.accepts_caught_up) || is_blocked {
+        if self.meets_guarantee(read, &plain) || (has_data && strategy.accepts_caught_up) || is_blocked {
             return Ok(plain);
         }
-        // A node that can't wrap the read is deposed, so wait for its successor. Before 2.6.2, it may be a standby.
+        // Since 2.6.2, standbys forward wrapped reads. A node that fails to wrap one is then deposed or has no leader,
+        // so wait for the next leader. Before 2.6.2 it may be a healthy standby, and waiting wouldn't help.
         let standbys_wrap = self.session(|session| session.leader.version()) >= Some([2, 6, 2]);
-        let needs_leader = plain.1.served_by == ServedBy::Leader || (standbys_wrap && has_data && method.confirms_keys);
-        let confirmed = self.read_confirmed(read, !needs_leader || method.accepts_caught_up, None).await;
-        let (result, pause) = match confirmed {
-            // A denial may concern only this secret, and is quick, so the next change tries again.
+        let needs_leader =
+            plain.1.served_by == ServedBy::Leader || (standbys_wrap && has_data && strategy.confirms_keys);
+        let accepts_standby = !needs_leader || strategy.accepts_caught_up;
+        let confirmed = self.read_confirmed(read, accepts_standby, None).await;
+        let (result, blocked_for) = match confirmed {
+            // A denial may concern only this secret, and costs little time, so later changes still try a strong read.
             Err(error) if error.code() == Code::PermissionDenied || error.has_reason(&Reason::ProbeDenied) => {
                 (plain, Duration::ZERO)
             }
-            Err(error) if blocks_wrapping(&error) => (plain, WRAPPING_RETRY),
+            Err(error) if blocks_wrapping(&error) => (plain, WRAPPING_RETRY_INTERVAL),
             confirmed => {
                 self.update_cache(read, confirmed.as_ref().map(|(response, _)| response));
-                // If these standbys couldn't wrap the read, there is an election. Later changes must not skip their
-                // strong reads because of that: it is when a deposed leader is most likely to respond.
+                // Standbys that forward wrapped reads fail to do so only during an election. That must not make later
+                // changes skip their strong reads, because a deposed leader is most likely to respond then.
                 if standbys_wrap {
                     return confirmed;
                 }
-                (confirmed?, WRAPPING_RETRY)
+                (confirmed?, WRAPPING_RETRY_INTERVAL)
             }
         };
         if !self.meets_guarantee(read, &result) && !result.0.is_missing() {
-            let is_first = self.session(|session| session.leader.block_wrapping(now.saturating_add(pause)));
+            let is_first = self.session(|session| session.leader.block_wrapping(now.saturating_add(blocked_for)));
             if is_first {
                 self.client.host.notice(&Notice::WrappingUnavailable);
             }
@@ -145,11 +161,13 @@ impl<H: Host> Operation<'_, H> {
     }
 }
 
+/// Returns `true` if the error shows that something, usually a proxy, prevents wrapping or unwrapping.
 fn blocks_wrapping(error: &Error) -> bool {
     error.has_reason(&Reason::NotWrapped) || error.has_reason(&Reason::UnwrapBlocked)
 }
 
-/// Returns `true` if the version may have other keys than `replaced`. A deleted one may have been undeleted.
+/// Returns `true` if the version may have keys other than `replaced`. That includes a deleted version, which a newer
+/// leader may have undeleted.
 fn has_other_keys(response: &ReadResponse, replaced: Option<&str>) -> bool {
     match response {
         ReadResponse::Version(VersionState::Data(secret)) => {

@@ -1,7 +1,8 @@
 //! Reads of a secret. Whichever node serves one, it never returns older state than the client has already seen.
 //!
 //! A plain read is one request, to the node that [`crate::route`] chooses. If its response is older than the last state
-//! seen of the secret ([`crate::session::last_seen`]), a [strong read](crate::operation::send::strong) fetches the current state.
+//! seen of the secret ([`crate::session::last_seen`]), a [strong read](crate::operation::send::strong) fetches the
+//! current state.
 
 use std::fmt::Display;
 
@@ -61,7 +62,8 @@ impl<'a> Read<'a> {
 impl<H: Host> Operation<'_, H> {
     /// Reads the whole secret that a URI names, ignoring its fragment.
     pub(super) async fn read_secret(&self, uri: &SecretUri, options: ReadOptions) -> Result<(Secret, CallSummary)> {
-        let (at, pin) = (Address::of(uri), uri.version().map(u64::from));
+        let at = Address::of(uri);
+        let pin = uri.version().map(u64::from);
         let (response, run) = self.read(&Read::with_options(at, pin, kv2::read_call(at, pin), options)).await?;
         self.name_node_on_error(require_data(response.version_state(), at, uri, pin), run)
     }
@@ -104,7 +106,7 @@ impl<H: Host> Operation<'_, H> {
     /// Sends a read, and returns a response that meets its guarantee.
     pub(super) async fn read(&self, read: &Read<'_>) -> Result<ReadResult> {
         let first = self.read_monotonic(read).await;
-        if read.guarantee.method().is_for_change() {
+        if read.guarantee.strategy().is_for_change() {
             // Boxed so that the path of changes doesn't enlarge the future of every read.
             return Box::pin(self.confirm_base(read, first?)).await;
         }
@@ -115,13 +117,16 @@ impl<H: Host> Operation<'_, H> {
     /// must [confirm](Self::confirm_base) the result before it writes any of it back.
     pub(super) async fn read_monotonic(&self, read: &Read<'_>) -> Result<ReadResult> {
         self.enter().await?;
-        let (key, may_be_another_mounts) = (&read.at.key(), read.at.is_ambiguous());
-        if may_be_another_mounts {
+        let key = &read.at.key();
+        // If the mount is missing, a path such as `data/x` can reach a secret in another mount. So check the mount
+        // first.
+        let is_ambiguous = read.at.is_ambiguous();
+        if is_ambiguous {
             self.require_kv2(read.at).await.inspect_err(|error| self.update_cache(read, Err(error)))?;
         }
         let (known, seen_revision) = self.session(|session| session.last_seen(key));
-        let method = self.method_of(read);
-        let plain = match method.route {
+        let strategy = self.strategy_for(read);
+        let plain = match strategy.route {
             Some(route) => Some(self.read_plain(read, route).await),
             None => None,
         };
@@ -133,7 +138,7 @@ impl<H: Host> Operation<'_, H> {
                     if let Some(position) = plain.1.position.filter(|_| seen.version > known.version) {
                         session.seen.record_position(key, seen.version, position);
                     }
-                    if seen.version > 0 && !may_be_another_mounts {
+                    if seen.version > 0 && !is_ambiguous {
                         session.mounts.saw_kv2(read.at.parts().0);
                     }
                 });
@@ -143,11 +148,15 @@ impl<H: Host> Operation<'_, H> {
             outdated => {
                 let outdated = outdated.and_then(Result::ok);
                 if outdated.is_some() {
-                    // A standby may have responded, so let the next read find out whether to warn.
+                    // The stale response suggests that standbys serve reads. Have the next read run discovery, which
+                    // warns if reads bypass the leader.
                     self.session(|session| session.leader.request_discovery());
                 }
-                let suspect = outdated.and_then(|(value, run)| Some((self.suspect(&run)?, value.observation())));
-                let accepts_standby = method.route.is_some() || method.accepts_caught_up;
+                let suspect = outdated.and_then(|(value, run)| {
+                    let node = self.suspect(&run)?;
+                    Some((node, value.observation()))
+                });
+                let accepts_standby = strategy.route.is_some() || strategy.accepts_caught_up;
                 // Boxed so that this rare path doesn't enlarge the future of every read.
                 Box::pin(self.read_confirmed(read, accepts_standby, suspect)).await
             }
@@ -158,7 +167,7 @@ impl<H: Host> Operation<'_, H> {
 
     /// Sends a read without wrapping it.
     async fn read_plain(&self, read: &Read<'_>, route: Route) -> Result<ReadResult> {
-        // The cache shares reads by its own rules.
+        // A read that refreshes the cache is already shared between callers, by the cache itself.
         let is_shared = route == Route::Read && self.shared_read.is_none();
         let (response, run) = self.send_read(&read.call.spec, route, is_shared.then_some(read.partition)).await?;
         self.name_node_on_error(read.call.parse(response), run)
@@ -195,15 +204,18 @@ impl<H: Host> Operation<'_, H> {
     ) -> Result<ReadResult> {
         let Read { at, pin, call, min_version, .. } = read;
         let key = &at.key();
-        // Leave time for the change.
-        let standby_limit = self.method_of(read).is_for_change().then(|| self.leader_wait());
+        // If a change follows this read, limit the search among standbys so that the change has time left.
+        let standby_limit = self.strategy_for(read).is_for_change().then(|| self.leader_wait());
         let mut strong_read = StrongRead::new(self, &call.spec, standby_limit);
         let (seen_revision, response, run) = loop {
             let seen_revision = self.session(|session| session.seen.revision());
             if let Some((response, run)) = strong_read.attempt().await? {
                 break (seen_revision, response, run);
             }
-            if accepts_standby && let Some(result) = self.read_at_standby(read, key).await? {
+            if !accepts_standby {
+                continue;
+            }
+            if let Some(result) = self.read_at_standby(read, key).await? {
                 return Ok(result);
             }
         };
@@ -215,6 +227,7 @@ impl<H: Host> Operation<'_, H> {
         let seen = value.observation();
         let lowered_from = self.session(|session| session.confirm(key, &seen, *pin, seen_revision, &self.shared_read));
         self.report_regression(key, lowered_from, seen.version);
+        // If the leader has the same state, the suspected node wasn't stale after all.
         if let Some((node, before)) = suspect
             && before == seen
         {
@@ -247,7 +260,8 @@ impl<H: Host> Operation<'_, H> {
         let seen = value.observation();
         let is_checked = self.session(|session| session.rules.is_active(Rule::OlderVersionIsRejected));
         let is_monotonic = known.admits(&seen, read.pin) && !known.supersedes(&seen, run.position);
-        (read.pin.is_some() || seen.version >= read.min_version) && (!is_checked || is_monotonic)
+        let has_min_version = read.pin.is_some() || seen.version >= read.min_version;
+        has_min_version && (!is_checked || is_monotonic)
     }
 
     /// Warns if `found` is lower than `lowered_from`, the version of the secret that was seen earlier.
@@ -260,14 +274,16 @@ impl<H: Host> Operation<'_, H> {
 
     /// Marks the responding node as suspect, so that later requests avoid it. Returns the node if it was newly marked.
     pub(super) fn suspect(&self, run: &CallSummary) -> Option<NodeId> {
-        run.node.filter(|node| self.session(|session| session.nodes.suspect(*node)))
+        let node = run.node?;
+        let is_newly_suspect = self.session(|session| session.nodes.suspect(node));
+        is_newly_suspect.then_some(node)
     }
 }
 
 /// Replaces the secret's value with the value of its key `fragment`. Fails if there is no such key.
 pub(super) fn pick(mut secret: Secret, fragment: &str, uri: &SecretUri) -> Result<Secret> {
     let value = secret.value.expose_mut().as_object_mut().and_then(|map| map.remove(fragment));
-    // The assignment wipes the other keys.
+    // Replacing the value drops the old one, which wipes the other keys.
     secret.value = value.ok_or_else(|| no_such_key(uri, secret.version))?.into();
     Ok(secret)
 }
@@ -279,13 +295,13 @@ pub(super) fn no_such_key(uri: &SecretUri, version: u64) -> Error {
 
 /// Returns the data, or an error that explains its absence. Pinned versions have their own error codes.
 pub(super) fn require_data(
-    held: VersionState,
+    state: VersionState,
     at: Address<'_>,
     name: &dyn Display,
     pin: Option<u64>,
 ) -> Result<Secret> {
     let pinned = pin.is_some();
-    let (code, reason) = match held {
+    let (code, reason) = match state {
         VersionState::Data(secret) if pin.is_none_or(|pin| pin == secret.version) => return Ok(secret),
         VersionState::Data(secret) => {
             (Code::MalformedAnswer, Some(format!("the server returned version {} instead", secret.version)))

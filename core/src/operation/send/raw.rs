@@ -90,7 +90,7 @@ impl<H: Host> Client<H> {
     pub async fn send(&self, request: &ApiRequest) -> Result<Response> {
         let work = async {
             let is_checked = !request.is_as_received();
-            let read = if is_checked {
+            let parse = if is_checked {
                 ServerResponse::checked
             } else {
                 |_: &RequestSpec, reply: ServerResponse| {
@@ -100,7 +100,7 @@ impl<H: Host> Client<H> {
                     Ok(reply.response)
                 }
             };
-            let call = request.call(read)?;
+            let call = request.call(parse)?;
             let path = call.spec.path().to_owned();
             let is_snapshot =
                 call.spec.method == Method::Get && call.spec.wrap_ttl.is_none() && path == "sys/storage/raft/snapshot";
@@ -122,21 +122,22 @@ impl<H: Host> Client<H> {
     async fn dispatch<T>(&self, mut call: Call<T>) -> Result<T> {
         let destination = Destination::of(call.spec.path());
         let is_read = call.spec.method.is_read();
-        // Skip the login, which a sealed node would reject.
+        // These endpoints need no token and must work on a sealed node, which would reject a login.
         if destination == Destination::FirstWithoutLogin
             && matches!(call.spec.bearer, Bearer::Client)
             && self.shared.with(|session| session.tokens.logs_in())
         {
             call = call.unauthenticated();
         }
-        // Snapshots and `sys/init` can outlast an attempt's time limit, and the response to `sys/init` has the only
-        // copy of the keys.
+        // Snapshots and `sys/init` can outlast an attempt's time limit, so let them run until the deadline. Cancelling
+        // `sys/init` would lose the only copy of the keys.
         if destination == Destination::Leader || (call.spec.path() == "sys/init" && !is_read) {
             call = call.expensive();
         }
         self.route(destination, is_read).await?.run(call).await
     }
 
+    /// Returns a handle that sends requests to `destination`.
     async fn route(&self, destination: Destination, is_read: bool) -> Result<Sys<'_, H>> {
         let any = self.sys();
         match (destination, self.settings.nodes()) {
