@@ -51,7 +51,8 @@ pub use kv::{
 /// How long an operation waits before it repeats a request.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// The longest timer of a background task. Timers stop while the system sleeps, so the task checks the clock this often.
+/// The longest timer of a background task. Timers stop while the system sleeps, so the task checks the clock this
+/// often.
 const MAX_SLEEP: Duration = Duration::from_secs(30);
 
 /// A client for one OpenBao cluster, which delegates I/O to a [`Host`].
@@ -156,7 +157,9 @@ impl<H: Host> Client<H> {
             let error = "the client was closed first; close the handle before its client";
             self.host.notice(&Notice::LeaseNotRevoked { uri: self.shared.name(&uri), error });
         }
-        self.shared.with(|session| std::mem::take(&mut session.queues)).open();
+        // Release every queued operation, so that it fails now instead of at its deadline.
+        let queues = self.shared.with(|session| std::mem::take(&mut session.queues));
+        queues.open();
         self.slots.open();
         self.searches.open();
     }
@@ -189,7 +192,8 @@ impl<H: Host> Client<H> {
     /// Waits until `slot` is acquired. Fails with `DeadlineExceeded` if `deadline` passes first.
     async fn take(&self, slot: Option<&Slot>, deadline: Duration) -> Result<()> {
         let Some(slot) = slot else { return Ok(()) };
-        if slot.take(&self.host, deadline).await {
+        let is_acquired = slot.take(&self.host, deadline).await;
+        if is_acquired {
             return Ok(());
         }
         let reason = "timed out waiting for one of the running operations to finish";
@@ -211,7 +215,8 @@ impl<H: Host> Client<H> {
 
     /// Stops the upkeep of all kept credentials. Returns the URIs whose leases weren't revoked.
     fn close_kept(&self) -> Vec<String> {
-        self.shared.with(|session| std::mem::take(&mut session.kept)).close()
+        let kept = self.shared.with(|session| std::mem::take(&mut session.kept));
+        kept.close()
     }
 
     /// Sleeps until `time` on the monotonic clock. Returns `false`, possibly earlier, if the client is closed.
@@ -293,29 +298,31 @@ struct Operation<'a, H> {
 }
 
 impl<H: Host> Operation<'_, H> {
-    /// Waits for the operation's slot. Sending a request does this implicitly. Call it explicitly before reading
-    /// session state that the response is validated against, because that state may change during the wait.
+    /// Waits for the operation's slot, as sending a request does implicitly. If a response will be validated against
+    /// session state, call this before reading that state, because it may change during the wait.
     async fn enter(&self) -> Result<()> {
         self.client.take(self.slot.as_ref(), self.deadline).await
     }
 
-    /// Returns a part of this operation, which takes at most `limit` and is pinned to `node`, if that is given. It runs
-    /// in this operation's slot.
+    /// Returns a sub-operation that takes at most `limit`, and is pinned to `node` if one is given. It runs in this
+    /// operation's slot.
     fn limited(&self, node: Option<NodeId>, limit: Duration) -> Self {
         let deadline = self.deadline.min(self.now().saturating_add(limit));
         Self { client: self.client, node, shared_read: ReadId::default(), deadline, attempt_limit: None, slot: None }
     }
 
-    /// Returns a part of this operation whose attempts get `limit`, even if they can't be repeated. It runs in this
+    /// Returns a sub-operation whose attempts time out after `limit`, even if they can't be repeated. It runs in this
     /// operation's slot, which must be [taken](Self::enter).
     fn with_attempt_limit(&self, limit: Duration) -> Self {
         Self { attempt_limit: Some(limit), ..self.limited(self.node, Duration::MAX) }
     }
 
-    /// Returns a part of this operation for a change that can't be repeated, and that a read checks if it times out.
+    /// Returns a sub-operation for a change that can't be repeated. Its attempt times out early enough for a read to
+    /// check whether the change was applied.
     async fn keeping_time_to_check(&self) -> Result<Self> {
         self.enter().await?;
-        Ok(self.with_attempt_limit(Timeouts::before_check(self.deadline.saturating_sub(self.now()))))
+        let left = self.deadline.saturating_sub(self.now());
+        Ok(self.with_attempt_limit(Timeouts::limit_before_check(left)))
     }
 
     fn now(&self) -> Duration {
@@ -327,10 +334,12 @@ impl<H: Host> Operation<'_, H> {
         self.pause_for(PAUSE).await
     }
 
+    /// Like [`Self::pause`], for `duration`.
     async fn pause_for(&self, duration: Duration) -> bool {
         loop {
             let now = self.now();
-            // Retries made by an operation also count against the retry budget.
+            // An operation's own retries count against the retry budget, like those of the request loop. If the budget
+            // is empty, sleep until it has refilled, and try again.
             let taken = self.session(|session| session.retry_budget.take(now));
             let wait = taken.err().unwrap_or(duration);
             if now.saturating_add(wait) >= self.deadline {
@@ -348,7 +357,8 @@ impl<H: Host> Operation<'_, H> {
         CacheInvalidation { shared: &self.client.shared, key: Some(at.key()) }
     }
 
-    fn session<T>(&self, look: impl FnOnce(&mut Session) -> T) -> T {
-        self.client.shared.with(look)
+    /// Runs `access` under the session's lock.
+    fn session<T>(&self, access: impl FnOnce(&mut Session) -> T) -> T {
+        self.client.shared.with(access)
     }
 }

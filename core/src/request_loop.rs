@@ -3,31 +3,34 @@
 //! It performs no I/O. [`crate::drive`] executes each [`Step`] and feeds back an [`Input`] until [`Step::Done`].
 //!
 //! ```text
-//! Fresh ──has a token──────────────────────► Calling ──response──► Done
+//! Start ──has a token──────────────────────► Calling ──response──► Done
 //!   │ ▲                                         │
-//!   │ └──────── server rejects it, once ────────┘
+//!   │ └──── server rejects the token, once ─────┘
 //!   ├──token expires soon─────────► GettingToken ──► Calling
-//!   ├──no token, no login running─► GettingToken ──► Fresh
-//!   └──no token, login running────► Waiting ───────► Fresh
+//!   ├──no token, no login running─► GettingToken ──► Start
+//!   └──no token, login running────► Waiting ───────► Start
 //! ```
 
+mod attempt;
 mod backoff;
+mod failure;
 mod login;
 mod login_attempts;
 mod redirect;
 mod refusal;
+mod response;
 mod retry;
 mod timing;
+mod token;
 mod verdict;
 
-use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
 use secrecy::SecretString;
 
 use crate::call::auth::Proof;
-use crate::call::{Bearer, Replay, RequestSpec, ServerResponse};
+use crate::call::{Replay, RequestSpec, ServerResponse};
 use crate::error::{Code, Error, Result};
 use crate::host::Now;
 use crate::http::{Failure, Request, Response};
@@ -37,10 +40,10 @@ use crate::rules::Rule;
 use crate::session::Session;
 use crate::session::flights::Key;
 use crate::session::nodes::NodeId;
-use crate::session::token::{Generation, Need, Purpose, Renewed};
+use crate::session::token::{Generation, Purpose};
 use crate::shared_request::{Requester, Waiter};
-use crate::timeouts::{ATTEMPT_TIMEOUT, RequestKind};
-use login::{LoginProgress, LoginRun};
+use crate::timeouts::ATTEMPT_TIMEOUT;
+use login::LoginRun;
 use login_attempts::LoginAttempts;
 use retry::{Progress, RetriedRequest};
 
@@ -107,7 +110,7 @@ pub(crate) struct CallRun {
     /// Set while this call tests an inline credential for all others.
     trial: Option<Requester>,
     inline_attempts: LoginAttempts,
-    /// How the last login or token renewal ended, until its span does.
+    /// The result of the last login or token renewal, kept until the driver has ended its span.
     pub login_result: Option<Result<(), Code>>,
     phase: Phase,
 }
@@ -118,13 +121,13 @@ pub(crate) struct CallSummary {
     /// The node that responded.
     pub node: Option<NodeId>,
     pub attempts: u32,
-    /// Whether the call sent nothing but one attempt, neither a retry nor a request about the token.
+    /// Whether the call sent exactly one request: no retry, and no login, renewal or lookup of the token.
     pub is_single_request: bool,
     /// Whether the responding node confirmed that it has reached the cluster index that the request required.
     pub is_current: bool,
     /// The responding node's position in the cluster's log, if it reported one.
     pub position: Option<u64>,
-    /// Whether that is the position that the request required, so that the request itself wrote nothing.
+    /// Whether `position` equals the position that the request required, which shows that the request wrote nothing.
     pub is_index_unchanged: bool,
     pub served_by: ServedBy,
     /// Whether an attempt got no response and may have been applied.
@@ -135,7 +138,8 @@ pub(crate) struct CallSummary {
 
 #[derive(Debug)]
 enum Phase {
-    Fresh,
+    Start,
+    /// Waiting for another call's login.
     Waiting(Waiter),
     GettingToken(Box<LoginRun>),
     Calling,
@@ -156,7 +160,7 @@ impl CallRun {
             trial: None,
             inline_attempts: LoginAttempts::default(),
             login_result: None,
-            phase: Phase::Fresh,
+            phase: Phase::Start,
         }
     }
 
@@ -178,12 +182,23 @@ impl CallRun {
 
     /// Identifies the request of the last [`Step::Send`], if other reads may share it.
     pub fn flight_key(&self) -> Option<Key> {
-        let RetriedRequest { spec, routing, node, attempts, is_probe, refused, .. } = &self.request;
-        let is_first = matches!(self.phase, Phase::Calling) && *attempts == 1 && !is_probe && refused.is_none();
-        // With inline authentication, each sharer would count the response as a login attempt.
-        let partition = routing.partition.filter(|_| is_first && !self.request.carries_credential())?;
-        let (target, token) = (spec.target.clone(), self.generation);
-        Some(Key { target, partition, token, node: *node, is_forwarded: routing.is_forwarded })
+        let request = &self.request;
+        let is_first_attempt = matches!(self.phase, Phase::Calling)
+            && request.attempts == 1
+            && !request.is_probe
+            && request.refused_redirect.is_none();
+        // With inline authentication, each read that shared the response would count it as a login attempt.
+        if !is_first_attempt || request.carries_credential() {
+            return None;
+        }
+        let partition = request.routing.partition?;
+        Some(Key {
+            target: request.spec.target.clone(),
+            partition,
+            token: self.generation,
+            node: request.node,
+            is_forwarded: request.routing.is_forwarded,
+        })
     }
 
     /// Returns the operation name of the login or token renewal in progress.
@@ -192,7 +207,7 @@ impl CallRun {
         Some(if login.purpose == Purpose::Renewal { "token.renew" } else { "login" })
     }
 
-    /// Returns the number of attempts that the request of the last [`Step::Send`] had before that one.
+    /// Returns how many attempts of the same request came before the last [`Step::Send`].
     pub fn resend_count(&self) -> u32 {
         let attempts =
             if let Phase::GettingToken(login) = &self.phase { login.attempts() } else { self.request.attempts };
@@ -205,14 +220,16 @@ impl CallRun {
         if session.closed {
             return self.close(session, now, input);
         }
-        match (std::mem::replace(&mut self.phase, Phase::Done), input) {
-            (Phase::Fresh, Input::Start) => self.get_token_then_send(session, now),
+        let phase = std::mem::replace(&mut self.phase, Phase::Done);
+        match (phase, input) {
+            (Phase::Start, Input::Start) => self.get_token_then_send(session, now),
             (Phase::Waiting(waiter), Input::Elapsed) => match waiter.result(self.request.deadline) {
                 Some(Err(error)) => self.done(session, Err(error)),
                 _ => self.get_token_then_send(session, now),
             },
             (Phase::GettingToken(mut login), input) => {
-                if !session.tokens.extend(&login.requester, now) {
+                let still_owns_login = session.tokens.extend(&login.requester, now);
+                if !still_owns_login {
                     // This login stalled and another call took over, so use that call's token.
                     login.keep_secret_id(session, now, input);
                     self.login_result = Some(Err(Code::DeadlineExceeded));
@@ -220,13 +237,13 @@ impl CallRun {
                     return self.get_token_then_send(session, now);
                 }
                 let progress = login.step(session, now, &mut self.request, input);
-                self.get_token(session, now, login, progress)
+                self.on_login_progress(session, now, login, progress)
             }
             (Phase::Calling, input) => {
                 let progress = self.step_request(session, now, input);
-                self.call(session, now, progress)
+                self.on_request_progress(session, now, progress)
             }
-            (Phase::Fresh | Phase::Waiting(_) | Phase::Done, _) => {
+            (Phase::Start | Phase::Waiting(_) | Phase::Done, _) => {
                 self.done(session, Err(Error::new(Code::Internal).because("a call received an unexpected input")))
             }
         }
@@ -245,78 +262,28 @@ impl CallRun {
         self.login_result = Some(Err(Code::ClientClosed));
         let has_outcome =
             matches!(self.phase, Phase::Calling) && matches!(input, Input::Response(_) | Input::Failed(_));
-        match has_outcome.then(|| self.request.step(session, now, input)) {
-            Some(Progress::Done(result)) => self.done(session, result),
-            _ => self.done(session, Err(self.error(Code::ClientClosed))),
+        if has_outcome {
+            let progress = self.request.step(session, now, input);
+            if let Progress::Done(result) = progress {
+                return self.done(session, result);
+            }
         }
+        self.done(session, Err(self.error(Code::ClientClosed)))
     }
 
     fn error(&self, code: Code) -> Error {
         Error::new(code).about(self.request.spec.path().to_owned())
     }
 
-    /// Gets a token if the call needs one, then sends the request.
-    fn get_token_then_send(&mut self, session: &mut Session, now: Duration) -> Step {
-        match &self.request.spec.bearer {
-            Bearer::None => {}
-            Bearer::Token(token) => {
-                let token = token.clone();
-                self.request.set_proof(token);
-            }
-            Bearer::Client => match session.tokens.token_for_request(now, session.rules) {
-                Ok(Need::Use(proof, generation)) => self.use_token(session, proof, generation),
-                Ok(Need::Trial(requester, proof, generation)) => {
-                    self.trial = Some(requester);
-                    self.use_token(session, proof, generation);
-                }
-                Ok(Need::Get(requester, step, purpose, token)) => {
-                    let mut until = self.request.deadline;
-                    if let Some((proof, generation)) = token {
-                        self.use_token(session, proof, generation);
-                        // The token is still valid, so leave time for the request that follows the renewal.
-                        let mut limit = until.saturating_sub(now) / 2;
-                        // More time wouldn't help while reads, too, find the leader silent.
-                        if session.leader.is_unavailable(now) || !session.tokens.extends_renewal(now) {
-                            limit = limit.min(session.timeouts.optional(RequestKind::Other, 1));
-                        }
-                        until = now.saturating_add(limit);
-                    }
-                    let mut login = Box::new(LoginRun::new(requester, purpose, now, until));
-                    let progress = login.begin(session, now, &mut self.request, Ok(step));
-                    return self.get_token(session, now, login, progress);
-                }
-                Ok(Need::Wait(waiter, limit)) => {
-                    let left = self.request.deadline.saturating_sub(now);
-                    if left.is_zero() {
-                        let error = self.error(Code::DeadlineExceeded);
-                        return self.done(session, Err(error.because("timed out waiting for a login")));
-                    }
-                    self.phase = Phase::Waiting(waiter.clone());
-                    return Step::Wait(waiter, limit.min(left));
-                }
-                Err(error) => {
-                    let path = self.request.spec.path().to_owned();
-                    return self.done(session, Err(error.about(path)));
-                }
-            },
-        }
-        self.start_request(session, now)
-    }
-
-    fn use_token(&mut self, session: &Session, proof: Proof, generation: Generation) {
-        self.generation = Some(generation);
-        self.reserved_attempt = session.tokens.has_limited_uses().then(|| self.request.attempts.saturating_add(1));
-        self.request.set_proof(proof);
-    }
-
     /// Starts or resumes the request, once its token is available.
     fn start_request(&mut self, session: &mut Session, now: Duration) -> Step {
-        let progress = if std::mem::take(&mut self.is_suspended) {
+        let progress = if self.is_suspended {
+            self.is_suspended = false;
             self.request.resume(session, now)
         } else {
             self.step_request(session, now, Input::Start)
         };
-        self.call(session, now, progress)
+        self.on_request_progress(session, now, progress)
     }
 
     /// Advances the request. With inline authentication, each attempt is also a login.
@@ -327,103 +294,17 @@ impl CallRun {
         } else {
             self.request.step(session, now, input)
         };
-        match (self.trial.take(), &progress) {
-            (None, _) => {}
-            // A request that waits for a leader must not hold up reads, unless the credential is known to be at risk.
-            (Some(trial), Progress::Next(step))
-                if matches!(step, Step::Send(..) | Step::Sleep(_)) || session.tokens.backoff.forbids_failover() =>
-            {
-                // Neither must an attempt that may last until the deadline.
-                let is_unlimited = matches!(step, Step::Send(..)) && !self.request.spec.is_ordinary();
-                let may_be_overtaken = is_unlimited && !session.tokens.backoff.forbids_failover();
-                let extra = if may_be_overtaken { Duration::ZERO } else { step.extra_time() };
-                session.tokens.extend(&trial, now.saturating_add(extra));
-                self.trial = Some(trial);
-            }
-            (Some(trial), _) => {
-                session.tokens.end_trial(&trial);
-                session.finished.push(trial);
-            }
-        }
+        self.update_trial(session, now, &progress);
         progress
     }
 
-    /// Continues or finishes the login or renewal that all calls share. This call keeps using the old token if it is
-    /// still valid. The exception is a request whose result is tied to its token, such as a lease, which switches to
-    /// the replacement token.
-    fn get_token(
-        &mut self,
-        session: &mut Session,
-        now: Duration,
-        login: Box<LoginRun>,
-        progress: LoginProgress,
-    ) -> Step {
-        self.has_managed_token = true;
-        let result = match progress {
-            ControlFlow::Continue(step) => {
-                session.tokens.extend(&login.requester, now.saturating_add(step.extra_time()));
-                self.phase = Phase::GettingToken(login);
-                return step;
-            }
-            ControlFlow::Break(result) => result,
-        };
-        self.login_result.get_or_insert(result.as_ref().map(drop).map_err(Error::code));
-        // Re-check the token after a login, or if its lease has only now become known and may be about to expire.
-        let mut must_recheck = login.purpose == Purpose::Login;
-        let mut failure = None;
-        if login.purpose != Purpose::Login {
-            session.tokens.note_renewal(result.as_ref().err().map(Error::code));
-        }
-        match (login.purpose, result) {
-            (Purpose::Login | Purpose::Replacement, Ok((grant, sent))) => {
-                session.tokens.obtained(&login.requester, grant, sent);
-                if login.purpose == Purpose::Replacement
-                    && self.request.spec.is_tied_to_token()
-                    && let Some((proof, generation)) = session.tokens.reserve_use()
-                {
-                    self.use_token(session, proof, generation);
-                }
-            }
-            (Purpose::Login, Err(error)) => {
-                let error = crate::login::refusal::explain_bare_denial(&session.tokens.login.method, error);
-                let error = session.tokens.backoff.explain(now, error);
-                // All waiters share a rejection. After a timeout, waiters with a later deadline may retry.
-                let grace = grace(now.saturating_sub(login.began));
-                let until =
-                    if login.has_expired(now) { self.request.deadline.saturating_add(grace) } else { Duration::MAX };
-                session.tokens.failed(&login.requester, error.clone(), until);
-                session.tokens.failure = Some((error.clone(), now));
-                failure = Some(error);
-            }
-            (purpose, result) => {
-                let renewed = match result {
-                    Ok((grant, sent)) => Renewed::Lease(grant, sent),
-                    Err(error) if error.is_retryable() || purpose == Purpose::Replacement => Renewed::NoResponse,
-                    // The application's own code or a proxy failed, which says nothing about the token.
-                    Err(error) if error.code() == Code::LocalIo || error.was_not_sent() => Renewed::NoResponse,
-                    Err(_) => Renewed::Refused,
-                };
-                must_recheck = self
-                    .generation
-                    .is_some_and(|generation| session.tokens.renewed(&login.requester, generation, renewed, now));
-            }
-        }
-        session.finished.push(login.requester);
-        match failure {
-            Some(error) => self.done(session, Err(error)),
-            None if must_recheck => self.get_token_then_send(session, now),
-            None => self.start_request(session, now),
-        }
-    }
-
     /// Handles the request's progress and returns the next step.
-    fn call(&mut self, session: &mut Session, now: Duration, progress: Progress) -> Step {
+    fn on_request_progress(&mut self, session: &mut Session, now: Duration, progress: Progress) -> Step {
+        let lacks_reserved_use = self.reserved_attempt.is_some_and(|last| self.request.attempts > last);
         match progress {
-            // Reserve another token use for the retry: each attempt may consume one, and other calls share the rest.
-            Progress::Next(Step::Send(..))
-                if self.reserved_attempt.is_some_and(|last| self.request.attempts > last) =>
-            {
-                self.request.take_back();
+            // Each attempt may spend a use of the token, and other calls share the rest. So a retry reserves its own.
+            Progress::Next(Step::Send(..)) if lacks_reserved_use => {
+                self.request.undo_attempt();
                 self.is_suspended = true;
                 self.get_token_then_send(session, now)
             }
@@ -432,33 +313,15 @@ impl CallRun {
                 step
             }
             Progress::Done(result) => {
-                if self.request.has_expired && self.request.met_silence {
-                    session.timeouts.note_silence();
+                if self.request.has_expired && self.request.has_unanswered_attempt {
+                    session.timeouts.record_unanswered_read();
                 }
-                let is_authenticated = self.generation.is_some() && !self.request.spec.is_node_status;
-                session.tokens.failure.take_if(|_| is_authenticated && result.is_ok());
-                // The lookups of mounts need no policy, so they also accept a wrapping token.
-                let needs_policy = is_authenticated && !self.request.spec.path().starts_with("sys/internal/ui/");
-                session.tokens.was_accepted |=
-                    needs_policy && result.as_ref().is_ok_and(|response| response.response.status() != 403);
+                if let Ok(response) = &result {
+                    self.record_token_accepted(session, response);
+                }
                 self.done(session, result)
             }
-            Progress::TokenDead(error) => {
-                let rules = session.rules;
-                let is_replaceable = self.generation.is_some_and(|generation| session.tokens.evict(generation, rules));
-                // Replace the token only once. If the new one is rejected too, return the error.
-                if !is_replaceable || std::mem::replace(&mut self.request.has_new_token, true) {
-                    // Some endpoints deny a valid inline login.
-                    if self.generation.is_some()
-                        && (!session.tokens.is_inline() || session.tokens.backoff.blocks(now).is_some())
-                    {
-                        session.tokens.failure = Some((error.clone(), now));
-                    }
-                    let error = session.tokens.backoff.explain(now, error);
-                    return self.done(session, Err(session.tokens.explain(error)));
-                }
-                self.get_token_then_send(session, now)
-            }
+            Progress::TokenRejected(error) => self.on_token_rejected(session, now, error),
         }
     }
 }

@@ -1,28 +1,37 @@
 //! Decides which node serves a request. It performs no I/O: `operation/send/read.rs` sends the requests.
 //!
-//! An operation chooses a [`Route`]. If that leads to the leader, [`LeaderAccess::of`] says how to get there:
+//! An operation chooses a [`Route`]:
 //!
 //! ```text
-//! Route::Any ──────────────────────────────────────────────────────────────► any node that has the client's index
-//! Route::Read ──┬─ consistency `session` ──────────────────────────────────► the same; each client prefers another
-//!               ├─ the leader is unavailable, and no attempt is due ───────► the same, as a fallback ◄───────────┐
-//!               ▼                                                                                                │
-//! Route::Leader ─► LeaderAccess ─┬─ Forwarded ────► the listed leader, or a standby that forwards ─┬─ a Read gets no ─────┘
-//!                       ├─ Listed ───────► the node that has just reported being leader ──┘  response in time
-//!                       ├─ AnyNode ──────► any node, since it leads or forwards
-//!                       ├─ WrappedOnly ──► any node; a Read warns, and a change follows up with a strong read
-//!                       └─ Unknown ──────► any node; if that may have been a standby, find the way and repeat
+//! Route::Any ──────────────────────────────────────────────► any node that has reached the client's index
+//! Route::Read ───┬─ consistency `session` ─────────────────► any such node; each client prefers a random one
+//!                ├─ leader unavailable, and no retry due ──► any such node, as a fallback
+//!                └─ otherwise ─────────────────────────────► the leader, with a fallback if it doesn't respond in time
+//! Route::Leader ───────────────────────────────────────────► the leader
 //! ```
 //!
-//! A read gives up after 1 s with a list of nodes, or 4 s behind one address, or later if the link is
-//! [slow](crate::timeouts). That makes the leader unavailable for all reads. Then one read per second tries it, until it
-//! responds to any request, or no read has given up for 3 s.
-//! [`leader`] has that state, [`routing`] follows one request's attempts, and [`search`] finds the leader among the nodes.
+//! If the route leads to the leader, [`LeaderAccess::of`] says how to reach it:
+//!
+//! ```text
+//! LeaderAccess ──┬─ Forwarded ────► the listed leader, or a standby that is told to forward the request
+//!                ├─ Listed ───────► the listed node that has just reported being the leader
+//!                ├─ AnyNode ──────► any node, since each one either leads or forwards
+//!                ├─ WrappedOnly ──► any node; a read logs a warning, and a change follows up with a strong read
+//!                └─ Unknown ──────► any node; if a standby may have responded, run discovery and repeat the request
+//! ```
+//!
+//! *Discovery* queries the status endpoints to learn which of these cases applies.
+//!
+//! A read gives up on the leader after 1 s with a list of nodes, or 4 s behind one address, or later if the link is
+//! [slow](crate::timeouts). All reads then treat the leader as unavailable, and only one read per second tries it. That
+//! ends when the leader responds to any request, or when no read has given up for 3 s.
+//! [`leader`] has that state, [`routing`] follows one request's attempts, and [`search`] finds the leader among the
+//! nodes.
 //!
 //! Behind one address, a client's first read is repeated if its response brings the first index, because a standby may
 //! have served it. Denials and requests about the client's own token are accepted from any node.
 //!
-//! No way excludes a deposed leader that still responds. Only a strong read does, because it writes to the log.
+//! No route excludes a deposed leader that still responds. Only a strong read does, because it writes to the log.
 
 pub(crate) mod leader;
 mod routing;
@@ -40,7 +49,7 @@ pub(crate) enum Route {
     Any,
     /// The nodes that the setting `consistency` allows.
     Read,
-    /// The leader, if there is a way to it. [`ServedBy`] tells whether there was.
+    /// The leader, if the client can reach it. [`ServedBy`] tells whether the leader served the request.
     Leader,
     /// Like `Leader`, but any node may report that the data doesn't exist.
     LeaderIfFound,
@@ -51,25 +60,31 @@ pub(crate) enum Route {
 pub(crate) enum LeaderAccess {
     /// A standby forwards a request that requires an [unreachable index](crate::session::index): OpenBao 2.7.
     Forwarded,
-    /// It must be sent to the leader's own address: OpenBao 2.5 and 2.6 with a list of nodes.
+    /// The request must be sent to the leader's own address: OpenBao 2.5 and 2.6 with a list of nodes.
     Listed,
-    /// Every request does.
+    /// Any node reaches the leader: the server is alone, or its standbys forward every request.
     AnyNode,
-    /// Only a wrapped request does: OpenBao 2.5 and 2.6 behind one address, or a proxy removes the index.
+    /// Standbys forward only wrapped reads: OpenBao 2.5 and 2.6 behind one address, or a proxy removes the index.
     WrappedOnly,
-    /// No response has shown it yet. Nothing is sent in advance, because a login or the first response usually does.
+    /// No response has shown yet how to reach the leader. The client doesn't query that in advance, because the login
+    /// or the first response usually shows it.
     Unknown,
 }
 
 impl LeaderAccess {
-    /// Returns the way, given what the session knows.
+    /// Returns how to reach the leader, given what the session knows.
     pub fn of(session: &Session) -> Self {
+        if session.index.unreachable().is_some() {
+            return Self::Forwarded;
+        }
+        // Counting a use of a token is a write, so standbys forward every request whose token has limited uses.
+        if session.tokens.has_limited_uses() {
+            return Self::AnyNode;
+        }
         match session.leader.standbys() {
-            _ if session.index.unreachable().is_some() => Self::Forwarded,
-            // Counting a token's use is a write, so a standby forwards the request.
-            _ if session.tokens.has_limited_uses() => Self::AnyNode,
             Standbys::Absent | Standbys::Forward => Self::AnyNode,
             Standbys::Unknown => Self::Unknown,
+            // The server may still turn out to have an index, with which standbys can be told to forward.
             Standbys::Serve if session.index.is_unknown() => Self::Unknown,
             Standbys::Serve if session.nodes.len() > 1 => Self::Listed,
             Standbys::Serve | Standbys::Hidden => Self::WrappedOnly,
@@ -82,6 +97,7 @@ impl LeaderAccess {
 pub(crate) enum ServedBy {
     /// Any node, because the leader is unavailable.
     Fallback,
+    /// Any node: the response doesn't show whether it was the leader.
     #[default]
     Unknown,
     /// The leader, or a deposed node that still acts as one.

@@ -11,7 +11,7 @@
 //! | any other attempt that can be repeated | 5 s | 10 s, 20 s… |
 //! | an attempt that can't be repeated, or is known to be slow | the deadline | |
 //! | connecting | 2 s, and less than its attempt | 6 s, 12 s… |
-//! | work that a call can do without | 2 s | an [`Extension`] |
+//! | optional work, such as a renewal | 2 s | an [`Extension`] |
 
 use std::time::Duration;
 
@@ -24,11 +24,11 @@ pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The first limit of an attempt that another node can take over. OpenBao usually responds within milliseconds.
 pub(crate) const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The limit after an ordinary one has expired. It is also the most that a call inherits from others.
+/// The limit after [`ATTEMPT_TIMEOUT`] has expired. It also caps the limit that a call inherits from other calls.
 pub(crate) const LONG_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The time that a grown limit leaves before the deadline.
-const LAST_ATTEMPT: Duration = Duration::from_secs(1);
+/// The time before the deadline that a grown limit leaves for one more attempt.
+const LAST_ATTEMPT_RESERVE: Duration = Duration::from_secs(1);
 
 /// How many short limits expire before they grow. If more nodes than this hang, a cluster of five has no quorum.
 const SHORT_ATTEMPTS: usize = 3;
@@ -36,10 +36,10 @@ const SHORT_ATTEMPTS: usize = 3;
 /// The connect limit after the first has expired. It outlasts the 5 s that glibc waits for a silent DNS server.
 const SLOW_CONNECT_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// The first limit of work that a call can do without: renewing a valid token, or refreshing a cached secret.
+/// The first limit of optional work: renewing a valid token, or refreshing a cached secret.
 const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The pause between two [`Extension`]s that didn't help.
+/// The minimum time from an [`Extension`] that didn't help to the next one.
 const EXTENSION_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The time in which a remembered latency halves, once responses are faster again.
@@ -69,22 +69,25 @@ pub(crate) enum Expired {
 pub(crate) enum FirstLimit {
     /// Another node can take over.
     Short,
+    /// The default: [`ATTEMPT_TIMEOUT`].
     Ordinary,
-    /// Another node can take over, but OpenBao may keep the copy of the secret forever if a wrapped read is abandoned.
+    /// A wrapped read. It gets more time than `Short`, because OpenBao may keep a copy of the secret forever if the
+    /// client abandons the read.
     Wrapped,
     /// A read waits this long for the leader, and then falls back to a standby.
     UntilFallback(Duration),
-    /// The operation keeps the remaining time to check or redo the request.
+    /// The operation chose this limit, to keep time for checking or repeating the request.
     Given(Duration),
-    /// This is the call's only attempt; see [`Timeouts::takes_one_attempt`].
-    Whole,
+    /// This is the call's only attempt; see [`Timeouts::claim_single_attempt`].
+    UntilDeadline,
 }
 
-/// How far a series of timeouts has raised the limits. Both are zero until they first grow.
+/// How far a series of timeouts has raised the limits. `attempt` and `connect` are zero until they first grow.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Growth {
     attempt: Duration,
     connect: Duration,
+    /// The number of attempts that timed out with a limit below [`ATTEMPT_TIMEOUT`].
     short_attempts: u8,
     /// The number of consecutive attempts that didn't connect within a first limit.
     short_connects: u8,
@@ -96,7 +99,8 @@ impl Growth {
         !self.connect.is_zero()
     }
 
-    /// Records that one of `limits` has expired, for a client with `nodes` addresses. Returns `true` if it grows.
+    /// Records that one of `limits` has expired, for a client with `nodes` addresses. Returns `true` if that
+    /// limit grows.
     pub fn record(&mut self, expired: Expired, limits: Limits, nodes: usize) -> bool {
         match expired {
             Expired::Attempt => self.grow_attempt(limits.attempt, nodes),
@@ -108,6 +112,7 @@ impl Growth {
         self.short_connects = 0;
         if limit < ATTEMPT_TIMEOUT {
             self.short_attempts = self.short_attempts.saturating_add(1);
+            // One node that hangs doesn't mean that the link is slow, so try the others with the short limit first.
             if usize::from(self.short_attempts) < nodes.min(SHORT_ATTEMPTS) {
                 return false;
             }
@@ -117,9 +122,10 @@ impl Growth {
     }
 
     fn grow_connect(&mut self, limit: Duration, nodes: usize) -> bool {
-        // A load balancer may pass a TLS handshake to a node that hangs, and the next one to another node.
-        let is_balanced = nodes == 1 && limit < CONNECT_TIMEOUT;
-        let attempts = if is_balanced { SHORT_ATTEMPTS } else { nodes.min(SHORT_ATTEMPTS) };
+        // A load balancer may pass one TLS handshake to a node that hangs, and the next to a healthy one. So a single
+        // address gets as many short attempts as a list of nodes.
+        let may_be_load_balancer = nodes == 1 && limit < CONNECT_TIMEOUT;
+        let attempts = if may_be_load_balancer { SHORT_ATTEMPTS } else { nodes.min(SHORT_ATTEMPTS) };
         if limit <= CONNECT_TIMEOUT {
             self.short_connects = self.short_connects.saturating_add(1);
             if usize::from(self.short_connects) < attempts {
@@ -136,8 +142,8 @@ pub(crate) fn grown(time: Duration) -> Duration {
     ATTEMPT_TIMEOUT.max(time.saturating_mul(2))
 }
 
-/// Requests whose times are remembered together. A slow kind raises the limits of those below it, but not above: a slow
-/// login or database must not delay the failover of reads and writes.
+/// A class of requests whose latency is tracked together. Slow reads raise the limits of all kinds, and slow writes
+/// also those of `Other`. The reverse doesn't hold: a slow login or database must not delay the failover of reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RequestKind {
     Read,
@@ -159,7 +165,8 @@ impl RequestKind {
 /// How long one kind of request has recently taken.
 #[derive(Clone, Copy, Debug, Default)]
 struct Latency {
-    /// Falls by an eighth with each faster response, and by half for each [`HALF_LIFE`] before it.
+    /// The highest recent latency. Each faster response lowers it by an eighth, and halves it for each [`HALF_LIFE`]
+    /// since the previous response.
     peak: Duration,
     last: Duration,
     /// When the last response arrived.
@@ -192,32 +199,34 @@ pub(crate) struct Timeouts {
     writes: Latency,
     others: Latency,
     /// How long the last request that is known to have opened a connection took.
-    new_connection: Duration,
-    /// Whether such a request has ever outlasted the first connect limit. A faster one doesn't disprove that, because
-    /// some hosts can't close their idle connections.
+    new_connection_latency: Duration,
+    /// Whether a request on a new connection has ever outlasted the first connect limit. It is never reset: some hosts
+    /// can't close idle connections, so a later fast request may have reused one.
     pub has_connected_slowly: bool,
     /// The grown connect limit with which a request last succeeded.
-    slow_connect: Duration,
+    slow_connect_limit: Duration,
     /// The growth since the last response. In an outage each probe may come from another call, whose own limits would
     /// never grow.
-    shared: Growth,
-    /// Whether a read has reached its deadline in silence since the last response.
-    is_silent: bool,
+    shared_growth: Growth,
+    /// Whether a read has reached its deadline without any response, and no request has had one since.
+    has_unanswered_read: bool,
     /// When a limit last expired.
     pub last_expiry: Option<Duration>,
 }
 
 impl Timeouts {
-    /// Returns the limits of the next attempt of `spec`, which has the time `left`. Its earlier ones have led to `growth`.
+    /// Returns the limits of the next attempt of `spec`. `growth` comes from its earlier attempts, and `left` is the
+    /// time until its deadline.
     pub fn limits(&self, spec: &RequestSpec, first: FirstLimit, growth: &Growth, left: Duration) -> Limits {
         let kind = RequestKind::of(spec);
         // One slow request in the past must not use up the time for a failover, unless requests are still that slow.
         let expected = self.expected(kind);
-        let most = ATTEMPT_TIMEOUT.max(left / 2).max(expected.saturating_add(expected / 4));
-        let allowance = self.allowance(kind).min(most);
+        let max_allowance = ATTEMPT_TIMEOUT.max(left / 2).max(expected.saturating_add(expected / 4));
+        let allowance = self.allowance(kind).min(max_allowance);
+
         // Keep the last second for one more attempt, in case this request is lost in an outage that ends meanwhile.
-        let before_last_attempt = left.saturating_sub(LAST_ATTEMPT);
-        let inherited = self.shared.attempt.min(LONG_TIMEOUT);
+        let before_last_attempt = left.saturating_sub(LAST_ATTEMPT_RESERVE);
+        let inherited = self.shared_growth.attempt.min(LONG_TIMEOUT);
         let raised = growth.attempt.max(inherited).max(self.time_to_connect(growth));
         let needed = raised.min(before_last_attempt.max(ATTEMPT_TIMEOUT)).max(allowance);
         let attempt = match first {
@@ -226,22 +235,25 @@ impl Timeouts {
             FirstLimit::Wrapped => needed.max(SHORT_TIMEOUT).max(ATTEMPT_TIMEOUT.min(left / 2)),
             FirstLimit::UntilFallback(limit) => limit,
             FirstLimit::Given(limit) => needed.max(limit),
-            FirstLimit::Whole => return Limits { attempt: left, connect: left.saturating_sub(left / 10) },
+            FirstLimit::UntilDeadline => return Limits { attempt: left, connect: left.saturating_sub(left / 10) },
         };
-        // Cancelling these would gain nothing: they can't be repeated, or the server would continue to work on them.
+
+        // Cancelling a request gains nothing if it can't be repeated, or if the server would keep working on it.
         let is_given = matches!(first, FirstLimit::Given(_));
         let is_unlimited = spec.is_expensive || (spec.replay == Replay::Unsafe && !is_given);
         let attempt = if is_unlimited { Duration::MAX } else { attempt };
 
-        let remembered = self.slow_connect.min(if is_given { attempt } else { allowance });
+        let remembered = self.slow_connect_limit.min(if is_given { attempt } else { allowance });
         let connect = self.grown_connect(growth).min(before_last_attempt).max(remembered).max(CONNECT_TIMEOUT);
-        // If another timer came first, a change that was never sent would count as indeterminate.
+        // The connect timeout must fire before the attempt's limit and the deadline. Only then does the client know
+        // that a change was never sent, and needn't report it as indeterminate.
         let end = if spec.replay == Replay::Harmless { attempt } else { attempt.min(left) };
         Limits { attempt, connect: connect.min(end.saturating_sub(end / 10)) }
     }
 
+    /// Returns the connect limit that timeouts of this request or of others have led to, or zero.
     fn grown_connect(&self, growth: &Growth) -> Duration {
-        growth.connect.max(self.shared.connect.min(2 * SLOW_CONNECT_TIMEOUT))
+        growth.connect.max(self.shared_growth.connect.min(2 * SLOW_CONNECT_TIMEOUT))
     }
 
     /// Returns the time for a slow connection and the request that follows it, or zero if connecting isn't slow.
@@ -250,14 +262,14 @@ impl Timeouts {
         connect.saturating_add(connect / 2)
     }
 
-    /// Returns the highest `figure` among the requests that say something about one of this `kind`.
-    fn highest(&self, kind: RequestKind, figure: impl Fn(&Latency) -> Duration) -> Duration {
+    /// Returns the highest `metric` among the latencies that predict a request of this `kind`.
+    fn highest(&self, kind: RequestKind, metric: impl Fn(&Latency) -> Duration) -> Duration {
         // Before the first read, only a login may have shown how slow the link is.
         let has_read = self.reads.updated.is_some();
         match kind {
-            RequestKind::Read if has_read => figure(&self.reads),
-            RequestKind::Write if has_read => figure(&self.reads).max(figure(&self.writes)),
-            _ => figure(&self.reads).max(figure(&self.writes)).max(figure(&self.others)),
+            RequestKind::Read if has_read => metric(&self.reads),
+            RequestKind::Write if has_read => metric(&self.reads).max(metric(&self.writes)),
+            _ => metric(&self.reads).max(metric(&self.writes)).max(metric(&self.others)),
         }
     }
 
@@ -265,12 +277,12 @@ impl Timeouts {
     pub fn allowance(&self, kind: RequestKind) -> Duration {
         let peak = self.highest(kind, |latency| latency.peak);
         // The request may need a new connection, although recent ones didn't.
-        let connecting = self.new_connection.saturating_add(self.new_connection / 2);
+        let connecting = self.new_connection_latency.saturating_add(self.new_connection_latency / 2);
         with_headroom(peak).max(connecting.min(peak.saturating_mul(4)))
     }
 
     /// Returns the time that a healthy leader may need for `spec`, which falls back to a standby after that.
-    pub fn before_fallback(&self, spec: &RequestSpec) -> Duration {
+    pub fn limit_before_fallback(&self, spec: &RequestSpec) -> Duration {
         // Reads say nothing about the time that transit needs for a large value, or for many signatures.
         match spec.body.as_ref().map(|body| body.as_ref().len()) {
             None => self.allowance(RequestKind::Read),
@@ -281,7 +293,7 @@ impl Timeouts {
 
     /// Like [`Self::allowance`], for a read that has to open a connection.
     pub fn allowance_to_connect(&self) -> Duration {
-        with_headroom(self.new_connection).max(self.allowance(RequestKind::Read))
+        with_headroom(self.new_connection_latency).max(self.allowance(RequestKind::Read))
     }
 
     /// Returns how long the next request probably takes.
@@ -289,45 +301,47 @@ impl Timeouts {
         self.highest(kind, |latency| latency.last)
     }
 
-    /// Returns the limit of work that a call can do without, and that takes this many `requests`.
+    /// Returns the limit of optional work, such as a renewal, that takes this many `requests`.
     pub fn optional(&self, kind: RequestKind, requests: u32) -> Duration {
         OPTIONAL_TIMEOUT.max(self.allowance(kind).saturating_mul(requests))
     }
 
-    /// Returns the limit of a change that can't be repeated, but whose outcome a read can check in the rest of `left`.
-    pub fn before_check(left: Duration) -> Duration {
+    /// Returns the limit of a change that can't be repeated. The rest of `left` is kept for a read that checks whether
+    /// the change was applied.
+    pub fn limit_before_check(left: Duration) -> Duration {
         ATTEMPT_TIMEOUT.max(left / 2)
     }
 
-    /// Records any response, even an error, which came after `time`. Resets the connect limit of the request's `growth`.
-    pub fn responded(&mut self, growth: &mut Growth, time: Duration) {
+    /// Records any response, even an error, that took `time`. Resets the connect limit of the request's `growth`.
+    pub fn record_response(&mut self, growth: &mut Growth, time: Duration) {
         if time < SHORT_TIMEOUT {
-            // The link is fast, so the silent node probably hangs. Its successor may be ready at any moment.
+            // A fast response shows that earlier timeouts came from a node that hangs, not from a slow link. Keep
+            // attempts short, because a new leader may be ready at any moment.
             growth.attempt = growth.attempt.min(ATTEMPT_TIMEOUT);
         }
         let connect = self.grown_connect(growth);
         if !connect.is_zero() {
-            self.slow_connect = connect;
+            self.slow_connect_limit = connect;
         }
-        self.shared = Growth::default();
-        self.is_silent = false;
+        self.shared_growth = Growth::default();
+        self.has_unanswered_read = false;
         growth.connect = Duration::ZERO;
         growth.short_connects = 0;
     }
 
     /// Records that a request took `time` on a new connection.
-    pub fn connected(&mut self, time: Duration) {
-        self.new_connection = time;
+    pub fn record_connection(&mut self, time: Duration) {
+        self.new_connection_latency = time;
         self.has_connected_slowly |= time >= CONNECT_TIMEOUT;
     }
 
     /// Records that a node took `time` to serve `spec`.
-    pub fn served(&mut self, spec: &RequestSpec, time: Duration, now: Duration) {
+    pub fn record_latency(&mut self, spec: &RequestSpec, time: Duration, now: Duration) {
         if !spec.is_ordinary() {
             return;
         }
         match RequestKind::of(spec) {
-            // It shows the delay of the link, but not that of the storage, so it can't lower the limits.
+            // A status request measures the link but not the storage, so it may raise the limits but not lower them.
             _ if spec.is_node_status => {
                 self.reads.peak = self.reads.peak.max(time);
                 self.reads.last = self.reads.last.max(time);
@@ -340,23 +354,27 @@ impl Timeouts {
 
     /// Lets other calls inherit the growth of an expired limit.
     pub fn share_expiry(&mut self, expired: Expired, limits: Limits, nodes: usize) {
-        self.shared.record(expired, limits, nodes);
+        self.shared_growth.record(expired, limits, nodes);
     }
 
     /// Records that a read has reached its deadline without a response from any node.
-    pub fn note_silence(&mut self) {
-        self.is_silent = true;
+    pub fn record_unanswered_read(&mut self) {
+        self.has_unanswered_read = true;
     }
 
-    /// Returns `true` if a read should spend its whole `timeout` on one attempt, because an earlier call has divided
-    /// its time in vain. A short timeout leaves the limits no time to grow. If that fails too, the next read divides it.
-    pub fn takes_one_attempt(&mut self, timeout: Duration) -> bool {
-        timeout < 2 * LONG_TIMEOUT && std::mem::take(&mut self.is_silent)
+    /// Returns `true` if a read should spend its whole `timeout` on one attempt, because the previous read got no
+    /// response to any of its shorter attempts. Only one read does so; if it fails, the next uses short attempts again.
+    pub fn claim_single_attempt(&mut self, timeout: Duration) -> bool {
+        // With a long timeout, the limits have time to grow within one call.
+        if timeout >= 2 * LONG_TIMEOUT {
+            return false;
+        }
+        std::mem::take(&mut self.has_unanswered_read)
     }
 
     /// Records that every node has just missed a short limit, so that the next request doesn't repeat that round.
     pub fn all_nodes_expired(&mut self) {
-        self.shared.attempt = self.shared.attempt.max(ATTEMPT_TIMEOUT);
+        self.shared_growth.attempt = self.shared_growth.attempt.max(ATTEMPT_TIMEOUT);
     }
 }
 

@@ -16,34 +16,48 @@ use crate::session::semaphore::Slot;
 pub(super) struct Turn<'a> {
     shared: &'a SharedSession,
     /// The number of flights that had started before the call.
-    earlier: Option<u64>,
+    earlier_flights: Option<u64>,
+    /// The call's place in the queue of its secret.
     slot: Option<Slot>,
+    /// Another read's flight, which this call waits for.
     joined: Option<Joined>,
+    /// The call's own flight, which other reads may join.
     sender: Option<Sender>,
 }
 
 impl<'a> Turn<'a> {
     pub fn new(shared: &'a SharedSession) -> Self {
-        Self { shared, earlier: None, slot: None, joined: None, sender: None }
+        Self { shared, earlier_flights: None, slot: None, joined: None, sender: None }
     }
 
-    /// Joins a flight, queues, or starts a flight for the next step. Returns `true` if the step must [wait](Self::wait).
+    /// Joins a flight, queues, or starts a flight for the next step. Returns `true` if the step must
+    /// [wait](Self::wait).
     pub fn claim(&mut self, session: &mut Session, run: &CallRun, step: &Step, now: Duration) -> bool {
-        let is_exact = session.rules.is_active(Rule::SharedReadIsFresh);
-        let earlier = *self.earlier.get_or_insert(if is_exact { session.flights.count() } else { 0 });
+        // A read must not use a request that was sent before the read began: it could miss a completed change.
+        let flights_so_far = if session.rules.is_active(Rule::SharedReadIsFresh) { session.flights.count() } else { 0 };
+        let earlier_flights = *self.earlier_flights.get_or_insert(flights_so_far);
         let Step::Send(request, limit) = step else { return false };
+
         let key = run.flight_key();
-        self.joined = key.as_ref().and_then(|key| session.flights.join(key, earlier, now, *limit));
-        // The client's only read in flight can't contribute to a deadlock, so it skips the queue.
-        if self.joined.is_none() && self.slot.is_none() && !(key.is_some() && session.flights.is_empty()) {
+        self.joined = key.as_ref().and_then(|key| session.flights.join(key, earlier_flights, now, *limit));
+
+        // The queue keeps many concurrent reads of one secret from deadlocking an OpenBao node. The client's only read
+        // in flight can't cause that, so it skips the queue.
+        let is_only_read = key.is_some() && session.flights.is_empty();
+        if self.joined.is_none() && self.slot.is_none() && !is_only_read {
             self.slot = session.queues.queue(request);
         }
-        let must_wait = self.joined.is_some() || self.slot.as_ref().is_some_and(|slot| !slot.is_taken());
-        self.sender = key.filter(|_| !must_wait).map(|key| session.flights.start(key, now));
+
+        let is_queued = self.slot.as_ref().is_some_and(|slot| !slot.is_taken());
+        let must_wait = self.joined.is_some() || is_queued;
+        self.sender = match key {
+            Some(key) if !must_wait => Some(session.flights.start(key, now)),
+            _ => None,
+        };
         must_wait
     }
 
-    /// Waits from `now` instead of sending, and returns the call's next input.
+    /// Waits for the joined flight or for a slot in the queue, starting at `now`. Returns the call's next input.
     pub async fn wait(&mut self, host: &impl Host, run: &mut CallRun, now: Duration) -> Input {
         if let Some(Joined { waiter, limit, is_usable }) = self.joined.take() {
             self.leave_queue();
@@ -57,7 +71,7 @@ impl<'a> Turn<'a> {
             slot.take(host, run.request.deadline).await;
         }
         // Re-plan the request: the state may have changed while it waited.
-        run.request.take_back();
+        run.request.undo_attempt();
         Input::Elapsed
     }
 
@@ -68,7 +82,9 @@ impl<'a> Turn<'a> {
     /// Ends the call's own flight, and passes its response to the reads that share it.
     pub fn end_flight(&mut self, response: Option<&Response>) {
         if let Some(sender) = self.sender.take() {
-            drop(self.shared.with(|session| session.flights.end(&sender, response)));
+            let requester = self.shared.with(|session| session.flights.end(&sender, response));
+            // Dropping the requester wakes the waiting reads, which must happen outside the lock.
+            drop(requester);
         }
     }
 }

@@ -12,6 +12,7 @@ const THROTTLED_CAP: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(super) struct Backoff {
     rounds: u32,
+    /// The state of the random number generator.
     state: u64,
 }
 
@@ -37,9 +38,10 @@ impl Backoff {
     fn next(&mut self, base: Duration, cap: Duration) -> Duration {
         let longest = base.saturating_mul(1 << self.rounds.min(16)).min(cap);
         self.rounds = self.rounds.saturating_add(1);
-        let share = self.random() >> 11;
         // 53 random bits, the precision of an f64, give a number in [0, 1).
-        longest.mul_f64(share as f64 / (1u64 << 53) as f64)
+        let bits = self.random() >> 11;
+        let fraction = bits as f64 / (1u64 << 53) as f64;
+        longest.mul_f64(fraction)
     }
 
     /// Returns the next splitmix64 value. Jitter has to differ between clients, but needn't be unpredictable.

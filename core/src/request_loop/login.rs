@@ -1,6 +1,6 @@
 //! The login state machine: loads credentials and sends login requests, each with its own retries.
 //!
-//! [`crate::login`] decides the next step. The parent module decides when to log in, and shares the
+//! [`crate::login`] decides the next step. [`super::token`] decides when to log in, and shares the
 //! result with other calls.
 
 use std::ops::ControlFlow;
@@ -25,12 +25,13 @@ const LOAD_LIMIT: Duration = Duration::from_secs(5);
 /// Either the host's next step, or the login's result: the token and the time at which it was requested.
 pub(super) type LoginProgress = ControlFlow<Result<(LeasedProof, Duration)>, Step>;
 
+/// A login, renewal or replacement of the token in progress.
 #[derive(Debug)]
 pub(super) struct LoginRun {
     pub requester: Requester,
     pub purpose: Purpose,
     pub began: Duration,
-    until: Duration,
+    deadline: Duration,
     /// When the last request was sent.
     sent: Duration,
     stage: Stage,
@@ -42,18 +43,18 @@ enum Stage {
     /// Loading a credential.
     Loading,
     /// Waiting for the cluster's index, before sending this login.
-    Locating(Call<LoginResponse>, Box<RetriedRequest>),
+    FetchingIndex(Call<LoginResponse>, Box<RetriedRequest>),
     /// Waiting for a request to complete.
     Requesting(Call<LoginResponse>, Box<RetriedRequest>),
 }
 
 impl LoginRun {
-    pub fn new(requester: Requester, purpose: Purpose, began: Duration, until: Duration) -> Self {
+    pub fn new(requester: Requester, purpose: Purpose, began: Duration, deadline: Duration) -> Self {
         Self {
             requester,
             purpose,
             began,
-            until,
+            deadline,
             sent: Duration::ZERO,
             stage: Stage::Loading,
             attempts: LoginAttempts::default(),
@@ -76,16 +77,17 @@ impl LoginRun {
             Ok(LoginStep::Load(loader)) => {
                 self.stage = Stage::Loading;
                 let backoff = &session.tokens.backoff;
+                // After a rejected login, load the credential only if a changed value would end the backoff.
                 if let Some(error) = backoff.blocks(now).filter(|_| !backoff.awaits_replacement(&loader)) {
                     return ControlFlow::Break(Err(error));
                 }
-                let left = self.until.saturating_sub(now);
+                let left = self.deadline.saturating_sub(now);
                 let limit = if matches!(loader, Loader::File(..)) { LOAD_LIMIT.min(left) } else { left };
                 ControlFlow::Continue(Step::Load(loader, limit))
             }
             Ok(LoginStep::Send(call)) if call.spec.is_login() && needs_index(session) => {
-                let request = parent.sibling(status::with_index().for_node_status().spec, self.until);
-                self.stage = Stage::Locating(call, Box::new(request));
+                let request = parent.sibling(status::with_index().for_node_status().spec, self.deadline);
+                self.stage = Stage::FetchingIndex(call, Box::new(request));
                 self.step(session, now, parent, Input::Start)
             }
             Ok(LoginStep::Send(call)) => self.send(session, now, parent, call, Growth::default()),
@@ -104,9 +106,10 @@ impl LoginRun {
     ) -> LoginProgress {
         let call = session.tokens.in_login_namespace(call);
         if session.tokens.unwraps(&call.spec) {
+            // Count the unwrap as lost until its response arrives, because the call may be cancelled before then.
             session.tokens.lost_unwraps += 1;
         }
-        let mut request = parent.sibling(call.spec.clone(), self.until);
+        let mut request = parent.sibling(call.spec.clone(), self.deadline);
         request.growth = growth;
         if !call.spec.method.is_read() {
             // A standby would reject a credential that it doesn't know yet.
@@ -120,30 +123,30 @@ impl LoginRun {
     }
 
     /// Tries to get the cluster's index without retries, and then sends the login, whatever the outcome.
-    fn locate(
+    fn fetch_index(
         &mut self,
         session: &mut Session,
         now: Duration,
         parent: &mut RetriedRequest,
         input: Input,
     ) -> LoginProgress {
-        let Stage::Locating(call, mut request) = std::mem::replace(&mut self.stage, Stage::Loading) else {
+        let Stage::FetchingIndex(call, mut request) = std::mem::replace(&mut self.stage, Stage::Loading) else {
             return ControlFlow::Break(Err(unexpected_input()));
         };
         let mut may_send = matches!(input, Input::Start);
         if let (Input::Failed(_), Some(node)) = (&input, request.node) {
             session.nodes.failed(node);
-            // Another node is worth trying if this one is down. After a timeout, the login needs the remaining time.
+            // Try another node only after a quick failure. After a timeout, the login itself needs the remaining time.
             may_send = request.elapsed(now) < SHORT_TIMEOUT && request.tried.len() < session.nodes.len();
         }
         match request.step(session, now, input) {
             Progress::Next(step) if may_send => {
-                self.stage = Stage::Locating(call, request);
+                self.stage = Stage::FetchingIndex(call, request);
                 ControlFlow::Continue(step)
             }
-            // The login has no time left to find the cause itself.
+            // The deadline has passed. Report this error, because the login could only report a timeout.
             Progress::Done(Err(error)) if now >= request.deadline => {
-                self.stage = Stage::Locating(call, request);
+                self.stage = Stage::FetchingIndex(call, request);
                 ControlFlow::Break(Err(error))
             }
             _ => self.send(session, now, parent, call, request.growth),
@@ -161,7 +164,7 @@ impl LoginRun {
         let next = match (&mut self.stage, input) {
             (Stage::Loading, Input::Loaded(loaded)) => loaded.and_then(|value| session.tokens.loaded(value)),
             (Stage::Loading, _) => Err(unexpected_input()),
-            (Stage::Locating(..), input) => return self.locate(session, now, parent, input),
+            (Stage::FetchingIndex(..), input) => return self.fetch_index(session, now, parent, input),
             (Stage::Requesting(call, request), input) => {
                 let progress = if request.carries_credential() {
                     self.attempts.step(request, session, now, input)
@@ -170,14 +173,16 @@ impl LoginRun {
                 };
                 let result = match progress {
                     Progress::Next(step) => return ControlFlow::Continue(step),
-                    Progress::TokenDead(error) | Progress::Done(Err(error)) => Err(error),
+                    Progress::TokenRejected(error) | Progress::Done(Err(error)) => Err(error),
                     Progress::Done(Ok(response)) => {
                         call.parse(response).map_err(|error| request.with_node(session, error))
                     }
                 };
                 self.sent = request.sent;
                 match result {
-                    result if session.tokens.unwraps(&call.spec) => unwrapped(session, result, request.in_doubt),
+                    result if session.tokens.unwraps(&call.spec) => {
+                        step_after_unwrap(session, result, request.in_doubt)
+                    }
                     // Another call may have unwrapped the secret ID in the meantime. If so, use it.
                     Err(error) if error.code() == Code::WrappingTokenSpent => session.tokens.unwrapped().ok_or(error),
                     result => result.and_then(|result| session.tokens.login.on_response(result)),
@@ -190,7 +195,7 @@ impl LoginRun {
     /// Returns the number of attempts of the current request.
     pub fn attempts(&self) -> u32 {
         match &self.stage {
-            Stage::Locating(_, request) | Stage::Requesting(_, request) => request.attempts,
+            Stage::FetchingIndex(_, request) | Stage::Requesting(_, request) => request.attempts,
             Stage::Loading => 0,
         }
     }
@@ -199,21 +204,23 @@ impl LoginRun {
     pub fn has_expired(&self, now: Duration) -> bool {
         match &self.stage {
             Stage::Requesting(_, request) => request.has_expired,
-            Stage::Locating(..) | Stage::Loading => now >= self.until,
+            Stage::FetchingIndex(..) | Stage::Loading => now >= self.deadline,
         }
     }
 
     /// Handles a response that arrives after another call has taken over the login. An unwrapped secret ID can't be
     /// fetched again, so it is stored for the other call to use.
     pub fn keep_secret_id(&mut self, session: &mut Session, now: Duration, input: Input) {
-        if let (Stage::Requesting(call, request), Input::Response(_)) = (&mut self.stage, &input)
-            && session.tokens.unwraps(&call.spec)
-            && let Progress::Done(response) = request.step(session, now, input)
-        {
-            session.tokens.lost_unwraps -= u32::from(!request.in_doubt);
-            if let Ok(result) = response.and_then(|response| call.parse(response)) {
-                let _ = session.tokens.login.on_response(result);
-            }
+        let Stage::Requesting(call, request) = &mut self.stage else { return };
+        if !matches!(input, Input::Response(_)) || !session.tokens.unwraps(&call.spec) {
+            return;
+        }
+        let Progress::Done(response) = request.step(session, now, input) else { return };
+        if !request.in_doubt {
+            session.tokens.lost_unwraps -= 1;
+        }
+        if let Ok(result) = response.and_then(|response| call.parse(response)) {
+            let _ = session.tokens.login.on_response(result);
         }
     }
 }
@@ -231,7 +238,7 @@ fn unexpected_input() -> Error {
 }
 
 /// Returns the step that follows the request to unwrap the secret ID.
-fn unwrapped(session: &mut Session, result: Result<LoginResponse>, in_doubt: bool) -> Result<LoginStep> {
+fn step_after_unwrap(session: &mut Session, result: Result<LoginResponse>, in_doubt: bool) -> Result<LoginStep> {
     if !in_doubt {
         session.tokens.lost_unwraps -= 1;
     }

@@ -17,13 +17,14 @@ use crate::session::Session;
 #[derive(Debug, Default)]
 pub(super) struct LoginAttempts {
     in_flight: Option<Attempt>,
-    /// How many got no response before any was rejected. They count only if a rejection follows.
+    /// The number of attempts that got no response before the first rejection. If a rejection follows, they may have
+    /// counted towards a lockout too.
     lost: u32,
 }
 
 impl LoginAttempts {
-    /// Like [`RetriedRequest::step`], but returns [`Progress::TokenDead`] instead of sending a rejected credential too
-    /// early.
+    /// Like [`RetriedRequest::step`], but returns [`Progress::TokenRejected`] instead of sending a rejected credential
+    /// too early.
     pub fn step(
         &mut self,
         request: &mut RetriedRequest,
@@ -33,7 +34,7 @@ impl LoginAttempts {
     ) -> Progress {
         if let Some(attempt) = self.in_flight.take() {
             let outcome = match &input {
-                Input::Response(response) => outcome(request, response),
+                Input::Response(response) => login_result(request, response),
                 Input::Failed(failure) => match failure.kind() {
                     FailureKind::AfterSend | FailureKind::Body | FailureKind::Timeout => LoginResult::Lost,
                     _ => LoginResult::Unchecked,
@@ -43,16 +44,16 @@ impl LoginAttempts {
             self.lost = session.tokens.backoff.finish(now, attempt, outcome, self.lost);
         }
         let blocked = session.tokens.backoff.blocks(now).map(|error| error.about(request.spec.path().to_owned()));
-        // Check before a node is chosen, which waits during an outage.
+        // Fail before choosing a node. During an outage, that would wait, although the credential can't be sent anyway.
         if let (Input::Start, Some(error)) = (&input, &blocked) {
-            return Progress::TokenDead(error.clone());
+            return Progress::TokenRejected(error.clone());
         }
         let progress = request.step(session, now, input);
-        // The query for the leader that may follow a redirect has another target, and no credential.
+        // Compare the target to skip the `sys/leader` query after a redirect, which carries no credential.
         if matches!(&progress, Progress::Next(Step::Send(sent, _)) if sent.target == request.spec.target) {
             if let Some(error) = blocked.filter(|_| session.tokens.backoff.forbids_failover()) {
-                request.take_back();
-                return Progress::TokenDead(error);
+                request.undo_attempt();
+                return Progress::TokenRejected(error);
             }
             self.in_flight = Some(session.tokens.backoff.begin(now));
         }
@@ -71,8 +72,9 @@ impl RetriedRequest {
 }
 
 /// Returns what a response says about the credential.
-fn outcome(request: &RetriedRequest, response: &Response) -> LoginResult {
-    let (spec, is_inline) = (&request.spec, request.proof.is_some());
+fn login_result(request: &RetriedRequest, response: &Response) -> LoginResult {
+    let spec = &request.spec;
+    let is_inline = request.proof.is_some();
     let refused = |failure| refusal::of_login(spec, response, failure).map(LoginResult::Refused);
     match verdict::of_response(spec, response) {
         Verdict::Success if is_inline => LoginResult::Accepted,
@@ -81,7 +83,7 @@ fn outcome(request: &RetriedRequest, response: &Response) -> LoginResult {
         // The inline login succeeded, and the request itself failed.
         Verdict::Refused(failure) if is_inline && !failure.rejects_login() => LoginResult::Accepted,
         Verdict::Refused(failure) => refused(Some(failure)).unwrap_or(LoginResult::Unchecked),
-        // This includes a plain 403 for an inline request, which some endpoints return for a valid credential.
+        // Even a plain 403 for an inline request proves nothing: some endpoints return it for a valid credential.
         _ => LoginResult::Unchecked,
     }
 }

@@ -29,12 +29,13 @@ pub(super) const LEADER_UNREACHABLE: &str = "a node redirected to the leader, wh
 
 impl RetriedRequest {
     pub(super) fn on_redirect(&mut self, session: &mut Session, now: Duration, response: &Response) -> Progress {
-        match self.redirected_to(session, response) {
+        match self.redirect_target(session, response) {
             Ok(node) => {
+                // The node may have forwarded the request before it redirected, so a change may have been applied.
                 self.in_doubt = true;
                 session.breaker.redirected();
                 // Report this error if the redirect target doesn't respond either.
-                self.cause = Some(self.error(Code::NoLeader, LEADER_UNREACHABLE));
+                self.last_error = Some(self.error(Code::NoLeader, LEADER_UNREACHABLE));
                 self.send_attempt(session, now, node)
             }
             Err(failed) if failed.error.code() == Code::RedirectRefused => self.query_leader(session, now, failed),
@@ -46,33 +47,29 @@ impl RetriedRequest {
     fn query_leader(&mut self, session: &mut Session, now: Duration, refused: AttemptError) -> Progress {
         let left = self.deadline.saturating_sub(now);
         // Snapshots are never forwarded, and the caller can disable forwarding with a header.
-        let is_forwarded = self.spec.transfer.is_none()
+        let can_be_forwarded = self.spec.transfer.is_none()
             && self.spec.headers.iter().all(|header| header.name() != "x-vault-no-request-forwarding")
             && !self.spec.is_for_secrets_api();
-        let node = self.node.and_then(|node| session.nodes.origin(node)).filter(|_| is_forwarded && !left.is_zero());
+        let node =
+            self.node.and_then(|node| session.nodes.origin(node)).filter(|_| can_be_forwarded && !left.is_zero());
         let Some(node) = node.cloned() else { return self.on_attempt_error(session, now, refused) };
         session.breaker.redirected();
-        self.refused = Some(refused);
+        self.refused_redirect = Some(refused);
         let mut request = Request::new(Method::Get, node, "/v1/sys/leader").with_header("x-vault-request", "true");
         request.headers.extend(session.headers.iter().cloned());
         let limit = grown(now.saturating_sub(self.sent));
         Progress::Next(Step::Send(request, left.min(limit)))
     }
 
-    /// Handles the `sys/leader` response. If it has the leader's cluster address, forwarding is enabled, so the
-    /// redirect is reported as `NoLeader`, as it is if the leader has gone since. Otherwise the original error stands.
-    pub(super) fn on_leader(
+    /// Handles the `sys/leader` response. Reports the redirect as `NoLeader` if the response shows that the node can't
+    /// reach a leader, and with its original error otherwise.
+    pub(super) fn on_leader_status(
         &mut self,
         session: &mut Session,
         now: Duration,
         mut refused: AttemptError,
         input: Input,
     ) -> Progress {
-        let lacks_leader = |response: &Response| {
-            response.body_contains(r#""leader_cluster_address":"http"#)
-                || (response.body_contains(r#""ha_enabled":true"#)
-                    && !response.body_contains(r#""leader_address":"http"#))
-        };
         if matches!(&input, Input::Response(response) if lacks_leader(response)) {
             refused.scope = Scope::Node;
             refused.error = self.error(Code::NoLeader, LEADER_UNREACHABLE);
@@ -81,7 +78,7 @@ impl RetriedRequest {
     }
 
     /// Returns the node to follow the redirect to, or the reason not to follow it.
-    fn redirected_to(&self, session: &mut Session, response: &Response) -> Result<NodeId, AttemptError> {
+    fn redirect_target(&self, session: &mut Session, response: &Response) -> Result<NodeId, AttemptError> {
         let refused = |code, reason| Err(AttemptError::at_node(Executed::Maybe, self.error(code, reason)));
         let Some(location) = response.header_value("location") else {
             return refused(Code::RedirectRefused, "a redirect without an address");
@@ -94,7 +91,7 @@ impl RetriedRequest {
             let error = self.error(Code::PathRewritten, "a redirect to another path of the same node");
             return Err(AttemptError::at_all_nodes(Executed::No, error));
         };
-        if self.only.is_some() {
+        if self.pinned_node.is_some() {
             let reason = "the node redirected a request that is for this node only";
             return Err(AttemptError::at_all_nodes(Executed::Maybe, self.error(Code::RedirectRefused, reason)));
         }
@@ -133,6 +130,15 @@ impl RetriedRequest {
             None => self.spec.body.is_some(),
         }
     }
+}
+
+/// Returns `true` if the `sys/leader` response of a node that has just redirected shows that it can't reach a leader.
+fn lacks_leader(response: &Response) -> bool {
+    // A node that knows the leader's cluster address forwards requests, and redirects only if that fails.
+    let normally_forwards = response.body_contains(r#""leader_cluster_address":"http"#);
+    let knows_no_leader =
+        response.body_contains(r#""ha_enabled":true"#) && !response.body_contains(r#""leader_address":"http"#);
+    normally_forwards || knows_no_leader
 }
 
 /// Returns `true` if `address` contains `secret`, ignoring case because the address has been lowercased.

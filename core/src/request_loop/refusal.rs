@@ -15,30 +15,33 @@ use crate::session::Session;
 /// An unconfirmed rejection, which is returned if no other node is available.
 #[derive(Debug)]
 pub(super) enum Refusal {
-    Final(Response, Option<ErrorResponse>),
-    TokenDead(Error),
+    /// An error response, such as a missing permission or mount.
+    Response(Response, Option<ErrorResponse>),
+    TokenRejected(Error),
 }
 
 impl RetriedRequest {
     /// Returns `true` if this is the first rejection and a trusted node is available to confirm it. A rejected
     /// credential isn't sent again if that could cause a lockout.
-    pub(super) fn awaits_confirmation(&self, session: &Session) -> bool {
+    pub(super) fn needs_confirmation(&self, session: &Session) -> bool {
         let risks_lockout = session.tokens.backoff.forbids_failover() && self.carries_credential();
         !risks_lockout
-            && self.reflects_health()
+            && self.affects_node_health()
             && self.refusal.is_none()
             && session.nodes.choose_trusted(&self.tried).is_some()
     }
 
+    /// Keeps `refusal`, and sends the request to another node to confirm it.
     pub(super) fn confirm_refusal(&mut self, session: &mut Session, now: Duration, refusal: Refusal) -> Progress {
         self.refusal = Some(Box::new(refusal));
         self.next_node(session, now)
     }
 
-    pub(super) fn refuse(&self, session: &Session, refusal: Refusal) -> Progress {
+    /// Ends the request with a rejection that no other node could confirm.
+    pub(super) fn return_refusal(&self, session: &Session, refusal: Refusal) -> Progress {
         match refusal {
-            Refusal::TokenDead(error) => Progress::TokenDead(self.with_node(session, error)),
-            Refusal::Final(response, error_response) => {
+            Refusal::TokenRejected(error) => Progress::TokenRejected(self.with_node(session, error)),
+            Refusal::Response(response, error_response) => {
                 Progress::Done(Ok(ServerResponse { response, error_response, in_doubt: self.in_doubt }))
             }
         }

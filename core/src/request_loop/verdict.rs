@@ -9,11 +9,11 @@ use crate::error::{Code, Error, RAISE_TIMEOUT, Reason};
 use crate::http::{Failure, FailureKind, Method, Response, Transfer};
 use crate::timeouts::Expired;
 
-const SHORT_WILDCARD: &str = "a wildcard is only valid before two or more labels: issue a certificate that lists the \
-                              host, or set OPENBAO_TLS_SERVER_NAME to another name in this one";
+const SHORT_WILDCARD_ADVICE: &str = "a wildcard is only valid before two or more labels: issue a certificate that \
+                                     lists the host, or set OPENBAO_TLS_SERVER_NAME to another name in this one";
 
 /// The responses of OpenBao, nginx and Apache to a plain HTTP request on a TLS port.
-const PLAIN_TO_TLS: [&str; 3] = [
+const HTTP_ON_TLS_PORT_MESSAGES: [&str; 3] = [
     "Client sent an HTTP request to an HTTPS server",
     "The plain HTTP request was sent to HTTPS port",
     "speaking plain HTTP to an SSL-enabled server port",
@@ -34,7 +34,7 @@ pub(super) enum Verdict {
     /// OpenBao rejected the request with this error, which the call interprets.
     Refused(ErrorResponse),
     /// The token is invalid, and the request wasn't executed.
-    TokenDead(Error),
+    TokenRejected(Error),
     /// The request awaits approval, and wasn't executed.
     Deferred(Error),
     /// A redirect, which [`super::redirect`] handles.
@@ -71,6 +71,7 @@ impl AttemptError {
         Self { executed, scope, error, expired: None }
     }
 
+    /// Creates a failure after which another node may still serve the request.
     pub fn at_node(executed: Executed, error: Error) -> Self {
         let is_down = matches!(
             error.code(),
@@ -85,6 +86,7 @@ impl AttemptError {
         Self::new(executed, if is_down { Scope::Node } else { Scope::Request }, error)
     }
 
+    /// Creates a failure that a retry can't fix.
     pub fn at_all_nodes(executed: Executed, error: Error) -> Self {
         Self::new(executed, Scope::AllNodes, error)
     }
@@ -109,7 +111,8 @@ pub(super) fn of_response(spec: &RequestSpec, response: &Response) -> Verdict {
     if (inline_auth_failed || spec.is_login())
         && let Some(error) = crate::login::refusal::outage(spec, response)
     {
-        // The node itself is healthy, and quick retries would only add to the identity provider's load.
+        // OpenBao can't reach the identity provider. Back off as for a rate limit: the node itself is healthy, and
+        // quick retries would only add to the provider's load.
         return Verdict::AttemptError(AttemptError::new(Executed::No, Scope::Throttled, error));
     }
     // A response to HEAD has no body to parse.
@@ -123,13 +126,13 @@ pub(super) fn of_response(spec: &RequestSpec, response: &Response) -> Verdict {
         // A node status endpoint reports its state in the status code, so let the call parse the response.
         return Verdict::Refused(error_response);
     }
-    if status == 400 && PLAIN_TO_TLS.iter().any(|phrase| response.body_contains(phrase)) {
+    if status == 400 && HTTP_ON_TLS_PORT_MESSAGES.iter().any(|phrase| response.body_contains(phrase)) {
         let reason = "the port expects TLS: use https://";
         let error = Error::new(Code::TlsFailed).about(spec.path().to_owned()).because(reason);
         return Verdict::AttemptError(AttemptError::at_node(Executed::No, error));
     }
     if error_response == ErrorResponse::TokenDead && status == 403 && matches!(spec.bearer, Bearer::Client) {
-        return Verdict::TokenDead(error_response.into_error(spec, status));
+        return Verdict::TokenRejected(error_response.into_error(spec, status));
     }
     let executed = if error_response.proves_not_executed(status) { Executed::No } else { Executed::Maybe };
     let error = error_response.into_error(spec, status);
@@ -149,6 +152,7 @@ pub(super) fn of_response(spec: &RequestSpec, response: &Response) -> Verdict {
         }
         (407, _) => AttemptError::at_all_nodes(Executed::No, proxy_denied()),
         _ if is_outage(status) => AttemptError::new(executed, Scope::Node, error),
+        // A 412 comes from a performance standby of Vault Enterprise that lags behind the requested index.
         (412 | 500, _) => AttemptError::at_node(executed, error),
         (400..=499, _) if executed == Executed::No => AttemptError::at_node(executed, error),
         (200..=299 | 400..=499 | 501, _) => return Verdict::Refused(error_response),
@@ -165,7 +169,7 @@ fn of_secrets_api(spec: &RequestSpec, response: &Response) -> Option<Verdict> {
     let (error, rejects_token) = secrets_api::error_of(spec, response)?;
     let code = error.code();
     if rejects_token && matches!(spec.bearer, Bearer::Client) {
-        return Some(Verdict::TokenDead(error));
+        return Some(Verdict::TokenRejected(error));
     }
     let executed = if code == Code::Indeterminate { Executed::Maybe } else { Executed::No };
     let scope = match error.retry_after() {
@@ -201,7 +205,7 @@ pub(super) fn of_failure(spec: &RequestSpec, failure: Failure) -> AttemptError {
     let is_unfinished_transfer = spec.transfer.is_some() && failure.kind() == FailureKind::Timeout;
     let advice = match failure.kind() {
         _ if is_unfinished_transfer => Some(RAISE_TIMEOUT),
-        FailureKind::Tls if names_short_wildcard(failure.reason()) => Some(SHORT_WILDCARD),
+        FailureKind::Tls if names_short_wildcard(failure.reason()) => Some(SHORT_WILDCARD_ADVICE),
         _ => failure.advice,
     };
     let to_reason = if failure.kind() == FailureKind::NotSigned { Reason::NotSent } else { Reason::Message };
@@ -212,12 +216,15 @@ pub(super) fn of_failure(spec: &RequestSpec, failure: Failure) -> AttemptError {
         _ => failure.into_reason(),
     };
     let error = Error::new(code).about(spec.path().to_owned()).with_reason(to_reason(reason));
-    let error = advice.into_iter().fold(error, Error::with_advice);
+    let error = match advice {
+        Some(advice) => error.with_advice(advice),
+        None => error,
+    };
     if is_retryable { AttemptError::at_node(executed, error) } else { AttemptError::at_all_nodes(executed, error) }
 }
 
-/// Returns `true` if a TLS error quotes a name such as `*.openbao-internal`. Go accepts a wildcard that only one label
-/// follows, so such certificates are common in Kubernetes. Most other TLS libraries don't.
+/// Returns `true` if a TLS error quotes a wildcard with a single label after it, such as `*.openbao-internal`. Most TLS
+/// libraries reject such a name. Go accepts it, so these certificates are common in Kubernetes.
 fn names_short_wildcard(message: &str) -> bool {
     let is_in_name = |c: &char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.');
     message.split("*.").skip(1).any(|rest| rest.chars().take_while(is_in_name).all(|c| c != '.'))

@@ -1,6 +1,5 @@
 //! What the session knows about the leader, and whether it is available.
 
-use std::mem::replace;
 use std::time::Duration;
 
 use super::ServedBy;
@@ -20,7 +19,8 @@ pub(super) const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a failure of the leader diverts reads, unless another attempt fails too.
 const MAX_FALLBACK: Duration = Duration::from_secs(3);
 
-/// How long reads have no known way before one finds it out. Short-lived clients are spared that request.
+/// How long reads run with unknown leader access before one starts discovery. The delay saves short-lived clients a
+/// request.
 const DISCOVERY_DELAY: Duration = Duration::from_secs(30);
 
 /// How the cluster's standbys handle a plain read.
@@ -28,16 +28,17 @@ const DISCOVERY_DELAY: Duration = Duration::from_secs(30);
 pub(crate) enum Standbys {
     /// The client hasn't needed to know yet.
     Unknown,
-    /// There are none, so no leader can be deposed: storage without high availability.
+    /// The storage has no high availability, so there are no standbys and no leader can be deposed.
     Absent,
-    /// They forward it: Vault, and OpenBao before 2.5.
+    /// Standbys forward reads to the leader: Vault, and OpenBao before 2.5.
     Forward,
-    /// They serve it from their own copy of the data.
+    /// Standbys serve reads from their own copy of the data.
     Serve,
-    /// `sys/health` is unusable, probably because a proxy blocks it. They may serve it.
+    /// `sys/health` is unusable, probably because a proxy blocks it. Standbys may be serving reads.
     Hidden,
 }
 
+/// The leader's availability, and what responses have shown about reaching it.
 #[derive(Debug)]
 pub(crate) struct Leader {
     consistency: Consistency,
@@ -50,17 +51,18 @@ pub(crate) struct Leader {
     /// When the leader last responded to a request.
     last_response: Duration,
     /// When a read last gave up on the leader, unless it has responded since.
-    gave_up: Option<Duration>,
-    /// Whether a read has tried the leader since `gave_up`.
+    gave_up_at: Option<Duration>,
+    /// Whether a read has tried the leader since `gave_up_at`.
     was_retried: bool,
-    /// When the host was told that the leader is unavailable, unless it was told of its return since.
-    reported_unavailable: Option<Duration>,
-    /// Whether a read missed the leader although it is available, and whether the host was told.
-    was_missed: bool,
-    is_reported_missed: bool,
+    /// When the host was notified that the leader is unavailable. Cleared when it is notified of the leader's return.
+    reported_unavailable_at: Option<Duration>,
+    /// Whether a standby has served a read although the leader was available.
+    was_bypassed: bool,
+    /// Whether the host was notified that a read bypassed the leader. It is notified only once.
+    is_bypass_reported: bool,
     /// Whether the last wrapping token had to be sent in the body.
     unwraps_in_body: bool,
-    /// Until when changes don't attempt a wrapped read. It is `None` until the host is warned of that.
+    /// The time until which changes skip wrapped reads. `None` if wrapping has never been blocked.
     wrapping_blocked_until: Option<Duration>,
     /// When a search last finished closing its connection, or when the one that is doing so should have finished.
     reconnecting_until: Duration,
@@ -75,11 +77,11 @@ impl Leader {
             search: HealthSearch::default(),
             discovery_due: None,
             last_response: Duration::ZERO,
-            gave_up: None,
+            gave_up_at: None,
             was_retried: false,
-            reported_unavailable: None,
-            was_missed: false,
-            is_reported_missed: false,
+            reported_unavailable_at: None,
+            was_bypassed: false,
+            is_bypass_reported: false,
             unwraps_in_body: false,
             wrapping_blocked_until: None,
             reconnecting_until: Duration::ZERO,
@@ -102,12 +104,12 @@ impl Leader {
         self.last_response
     }
 
-    /// Returns `true` if reads have had no known way for so long that one should find it out. Starts that period.
-    pub(super) fn is_discovery_due(&mut self, now: Duration) -> bool {
-        now >= *self.discovery_due.get_or_insert(now.saturating_add(DISCOVERY_DELAY))
+    /// Schedules discovery, unless it is already scheduled. Returns the time at which it is due.
+    pub(super) fn schedule_discovery(&mut self, now: Duration) -> Duration {
+        *self.discovery_due.get_or_insert(now.saturating_add(DISCOVERY_DELAY))
     }
 
-    /// Makes the next read that has no known way find it out.
+    /// Makes the next read run discovery, if the leader access is still unknown.
     pub fn request_discovery(&mut self) {
         self.discovery_due = Some(Duration::ZERO);
     }
@@ -118,7 +120,7 @@ impl Leader {
 
     /// Records that a standby has served a read although the leader is available.
     pub(super) fn note_bypass(&mut self) {
-        self.was_missed = true;
+        self.was_bypassed = true;
     }
 
     pub fn unwraps_in_body(&self) -> bool {
@@ -134,9 +136,11 @@ impl Leader {
         self.wrapping_blocked_until.is_some_and(|until| now < until)
     }
 
-    /// Makes changes skip wrapped reads `until` then. Returns `true` the first time, when the host must be warned.
+    /// Makes changes skip wrapped reads before `until`. Returns `true` the first time, when the host must be warned.
     pub fn block_wrapping(&mut self, until: Duration) -> bool {
-        self.wrapping_blocked_until.replace(until).is_none()
+        let is_first = self.wrapping_blocked_until.is_none();
+        self.wrapping_blocked_until = Some(until);
+        is_first
     }
 
     /// Returns `true` if a search whose probe was sent at `probed` may close its connection, and records that it does.
@@ -168,21 +172,33 @@ impl Leader {
     }
 
     pub fn is_unavailable(&self, now: Duration) -> bool {
-        self.gave_up.is_some_and(|time| now < time.saturating_add(MAX_FALLBACK))
+        self.gave_up_at.is_some_and(|time| now < time.saturating_add(MAX_FALLBACK))
     }
 
-    /// Returns `true` if a read should try the leader. While the leader is unavailable, only one read at a time does.
-    pub(super) fn admits_read(&mut self, now: Duration) -> bool {
-        let is_due = self.gave_up.is_some_and(|time| now >= time.saturating_add(RETRY_INTERVAL));
-        !self.is_unavailable(now) || (is_due && !replace(&mut self.was_retried, true))
+    /// Returns `true` if a read may try the leader. While the leader is unavailable, only one read per
+    /// [`RETRY_INTERVAL`] is admitted, so that the others don't all wait for it.
+    pub(super) fn admit_read(&mut self, now: Duration) -> bool {
+        if !self.is_unavailable(now) {
+            return true;
+        }
+        let is_retry_due = self.gave_up_at.is_some_and(|time| now >= time.saturating_add(RETRY_INTERVAL));
+        if !is_retry_due || self.was_retried {
+            return false;
+        }
+        self.was_retried = true;
+        true
     }
 
-    pub(super) fn failed(&mut self, now: Duration) {
-        (self.gave_up, self.was_retried) = (Some(now), false);
+    /// Records that a read has given up on the leader.
+    pub(super) fn record_failure(&mut self, now: Duration) {
+        self.gave_up_at = Some(now);
+        self.was_retried = false;
     }
 
-    pub(super) fn responded(&mut self, now: Duration) {
-        (self.gave_up, self.last_response) = (None, now);
+    /// Records that the leader has responded, which makes it available again.
+    pub(super) fn record_response(&mut self, now: Duration) {
+        self.gave_up_at = None;
+        self.last_response = now;
     }
 
     #[cfg(test)]
@@ -190,20 +206,24 @@ impl Leader {
         self.standbys = standbys;
     }
 
-    /// Returns what the host must be told after a read that ran from `began` until `now`, if anything.
-    pub fn notice(&mut self, served_by: ServedBy, began: Duration, now: Duration) -> Option<Notice<'static>> {
-        let has_responded_since = |time| self.gave_up.is_none() && self.last_response > time;
-        match self.reported_unavailable {
+    /// Returns the notice that is due after a read that ran from `began` until `now`, and marks it as reported.
+    pub fn take_notice(&mut self, served_by: ServedBy, began: Duration, now: Duration) -> Option<Notice<'static>> {
+        let has_responded_since = |time| self.gave_up_at.is_none() && self.last_response > time;
+        match self.reported_unavailable_at {
             // A read that was diverted before the leader returned must not report it as unavailable again.
             None if served_by == ServedBy::Fallback && !has_responded_since(began) => {
-                self.reported_unavailable = Some(now);
+                self.reported_unavailable_at = Some(now);
                 Some(Notice::LeaderUnavailable)
             }
             Some(time) if has_responded_since(time) => {
-                self.reported_unavailable = None;
+                self.reported_unavailable_at = None;
                 Some(Notice::LeaderAvailable)
             }
-            _ => (self.was_missed && !replace(&mut self.is_reported_missed, true)).then_some(Notice::LeaderBypassed),
+            _ if self.was_bypassed && !self.is_bypass_reported => {
+                self.is_bypass_reported = true;
+                Some(Notice::LeaderBypassed)
+            }
+            _ => None,
         }
     }
 }

@@ -12,46 +12,59 @@ use crate::session::nodes::NodeId;
 use crate::shared_request::{Requester, SharedRequest, Waiter};
 use crate::timeouts::{ATTEMPT_TIMEOUT, RequestKind, grown};
 
-/// How long a node's report that it is the leader is trusted. No successor is ready this soon: it takes at least 0.6 s.
+/// How long a node's report that it is the leader is trusted. A new leader takes at least 0.6 s to take over, so none
+/// is ready within this time.
 const LEADER_LEASE: Duration = Duration::from_millis(250);
 
-/// The interval between searches if standbys forward reads, when a former leader only costs an extra hop, or if the
-/// last search got no usable response.
+/// The interval between searches when a fresh result matters little. If standbys forward reads, sending one to a former
+/// leader only costs an extra hop. If `sys/health` was unusable, it probably still is.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Queries `sys/health` on each listed node until one reports being the leader. Concurrent reads share the search.
 #[derive(Debug, Default)]
 pub(crate) struct HealthSearch {
-    /// When the last search sent its last query, and the node that it found.
-    last: Option<(Duration, Option<NodeId>)>,
+    last: Option<SearchResult>,
     request: SharedRequest,
+}
+
+/// The result of a finished [`HealthSearch`].
+#[derive(Clone, Copy, Debug)]
+struct SearchResult {
+    /// When the search sent its last query.
+    sent: Duration,
+    leader: Option<NodeId>,
 }
 
 /// The next step of a read that needs the result of a [`HealthSearch`].
 pub(crate) enum SearchStep {
+    /// Send the read, to this leader if one was found.
     Done(Option<NodeId>),
+    /// Run the search on behalf of all reads.
     Run(Requester),
+    /// Wait for another read's search, with this timeout.
     Wait(Waiter, Duration),
 }
 
 /// Why a read searches for the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SearchReason {
-    /// It is about to send its first request.
+    /// The read is about to send its first request.
     BeforeRead,
-    /// Its response has shown no other way to the leader.
+    /// The read's response has shown that only a search can reach the leader.
     NoOtherAccess,
 }
 
 impl HealthSearch {
-    fn is_only_access(session: &Session, reason: SearchReason) -> bool {
+    /// Returns `true` if reads can't reach the leader without a search.
+    fn is_required(session: &Session, reason: SearchReason) -> bool {
         reason == SearchReason::NoOtherAccess || LeaderAccess::of(session) == LeaderAccess::Listed
     }
 
-    /// Returns the time that a healthy `node` may take to respond, or the longest of any node.
+    /// Returns the time that a healthy `node` may take to respond. Without a `node`, it covers every node.
     pub fn allowance(session: &Session, reason: SearchReason, node: Option<NodeId>) -> Duration {
+        let is_connected = node.is_some_and(|node| session.nodes.is_connected(node));
         // A slow connection is only worth waiting for if reads can't reach the leader without it.
-        if Self::is_only_access(session, reason) && !node.is_some_and(|node| session.nodes.is_connected(node)) {
+        if Self::is_required(session, reason) && !is_connected {
             return session.timeouts.allowance_to_connect();
         }
         session.timeouts.allowance(RequestKind::Read)
@@ -59,7 +72,7 @@ impl HealthSearch {
 
     /// Returns `false` if the search would cost more than it saves: on a slow link, a standby forwards a read sooner.
     pub fn is_worthwhile(session: &Session, reason: SearchReason) -> bool {
-        Self::is_only_access(session, reason) || Self::allowance(session, reason, None) <= LEADER_WAIT
+        Self::is_required(session, reason) || Self::allowance(session, reason, None) <= LEADER_WAIT
     }
 
     /// Returns the nodes to query, and how many of them concurrently.
@@ -69,7 +82,7 @@ impl HealthSearch {
             return (nodes, 1);
         }
         // A slow link leaves no time to query one node after the other, unless the first one probably leads.
-        let last_leader = session.leader.search.last.and_then(|(_, leader)| leader);
+        let last_leader = session.leader.search.last.and_then(|last| last.leader);
         let Some(leader) = last_leader.filter(|leader| session.nodes.is_healthy(*leader)) else {
             return (nodes, session.nodes.len());
         };
@@ -77,7 +90,18 @@ impl HealthSearch {
         (nodes, 1)
     }
 
-    /// Returns the next step of a read that started at `began`, and may search `until` then.
+    /// Returns how long reads may reuse the `last` result instead of searching again.
+    fn validity(session: &Session, last: SearchResult, now: Duration) -> Duration {
+        match LeaderAccess::of(session) {
+            LeaderAccess::Forwarded if !session.leader.is_unavailable(now) => SEARCH_INTERVAL,
+            // Search again eventually: a proxy may have blocked `sys/health` only while it restarted.
+            LeaderAccess::WrappedOnly => SEARCH_INTERVAL,
+            _ if last.leader.is_some() => LEADER_LEASE,
+            _ => RETRY_INTERVAL,
+        }
+    }
+
+    /// Returns the next step of a read that started at `began`, and whose search must end at `until`.
     pub fn next_step(
         session: &mut Session,
         reason: SearchReason,
@@ -85,20 +109,16 @@ impl HealthSearch {
         now: Duration,
         until: Duration,
     ) -> SearchStep {
-        let way = LeaderAccess::of(session);
-        if way == LeaderAccess::AnyNode || session.tokens.has_limited_uses() {
+        let any_node_reaches_leader =
+            LeaderAccess::of(session) == LeaderAccess::AnyNode || session.tokens.has_limited_uses();
+        if any_node_reaches_leader {
             return SearchStep::Done(None);
         }
-        if let Some((sent, leader)) = session.leader.search.last {
-            let validity = match leader {
-                _ if way == LeaderAccess::Forwarded && !session.leader.is_unavailable(now) => SEARCH_INTERVAL,
-                // A proxy may have blocked `sys/health` only while it restarted.
-                _ if way == LeaderAccess::WrappedOnly => SEARCH_INTERVAL,
-                Some(_) => LEADER_LEASE,
-                None => RETRY_INTERVAL,
-            };
-            if began < sent.saturating_add(validity) && leader.is_none_or(|leader| session.nodes.is_healthy(leader)) {
-                return SearchStep::Done(leader);
+        if let Some(last) = session.leader.search.last {
+            // Compare with the start of the read, not with `now`: a read only has to see changes that finished earlier.
+            let is_recent = began < last.sent.saturating_add(Self::validity(session, last, now));
+            if is_recent && last.leader.is_none_or(|leader| session.nodes.is_healthy(leader)) {
+                return SearchStep::Done(last.leader);
             }
         }
         // During an outage, only the circuit breaker's probes may be sent.
@@ -120,6 +140,7 @@ impl HealthSearch {
                     // Healthy nodes were queried first, so a suspect node gets here only if none of them leads.
                     session.nodes.acknowledged(node);
                 }
+                // If standbys forward reads, any node will do, so there is no need to find the leader.
                 return status.leads() || !status.standbys_serve();
             }
             Some(Err(_)) => session.leader.note_status(None),
@@ -128,7 +149,7 @@ impl HealthSearch {
         false
     }
 
-    /// Keeps other reads waiting for this search `until` then.
+    /// Keeps other reads waiting for this search, up to the time `until`.
     pub fn extend(session: &mut Session, requester: &Requester, until: Duration) {
         session.leader.search.request.extend(requester, until);
     }
@@ -138,7 +159,8 @@ impl HealthSearch {
         session.leader.search.request.finish(requester, None);
     }
 
-    /// Ends the search at `node`, which was queried at `sent`. Returns it if reads must prefer it.
+    /// Ends the search at `node`, which was queried at `sent`. Returns the node if reads must be sent to it, which is
+    /// only the case if standbys would serve them.
     pub fn finish(
         session: &mut Session,
         requester: &Requester,
@@ -146,7 +168,7 @@ impl HealthSearch {
         node: Option<NodeId>,
     ) -> Option<NodeId> {
         let leader = node.filter(|_| session.leader.standbys() == Standbys::Serve);
-        session.leader.search.last = Some((sent, leader));
+        session.leader.search.last = Some(SearchResult { sent, leader });
         session.leader.search.request.finish(requester, None);
         leader
     }
@@ -162,7 +184,7 @@ const QUICK_ROUNDS: u32 = 8;
 /// After this many rounds behind one address, a host that can't reconnect settles for a plain read.
 const PLAIN_READ_ROUNDS: u32 = 10;
 
-/// The least pause between rounds.
+/// The minimum pause between rounds.
 const ROUND_PAUSE: Duration = Duration::from_millis(100);
 
 /// Probes each node with a write, in rounds. The node that accepts it is the leader at that moment, or forwards to it,
@@ -173,21 +195,25 @@ pub(crate) struct ProbeSearch {
     pauses: u32,
     /// When to stop searching among nodes that can't write, even before [`STANDBY_PAUSES`].
     standby_deadline: Option<Duration>,
-    /// The number of nodes, and how many of them denied this round's probe or were silent.
+    /// The number of nodes in this round.
     nodes: usize,
+    /// The number of nodes that denied this round's probe.
     pub denials: usize,
-    silent: usize,
+    /// The number of nodes that failed in this round with anything but a server error.
+    unavailable: usize,
     /// The longest time limit of a read that has expired at a node that passed the probe.
-    expired_read: Duration,
+    expired_read_limit: Duration,
     /// The pause that this round's failures call for.
     pause: Duration,
 }
 
 /// What follows a round that found no leader.
 pub(crate) enum NextRound {
+    /// Probe the nodes again.
     Probe,
     /// Close the connection, since a load balancer may route the next one to another node.
     Reconnect,
+    /// Stop probing, and send the read without proof that it reaches the leader.
     PlainRead,
     /// Nodes respond, but none accepts the probe's write.
     StandbysOnly,
@@ -202,7 +228,12 @@ impl ProbeSearch {
 
     /// Begins a round among `nodes` nodes, and returns the time limit of a probe, which is at least `allowance`.
     pub fn begin_round(&mut self, nodes: usize, allowance: Duration) -> Duration {
-        *self = Self { rounds: self.rounds + 1, nodes, denials: 0, silent: 0, pause: ROUND_PAUSE, ..*self };
+        self.rounds += 1;
+        self.nodes = nodes;
+        self.denials = 0;
+        self.unavailable = 0;
+        self.pause = ROUND_PAUSE;
+
         // Keep probes short, so that a hanging node leaves time for the others.
         let limit = if nodes > 1 { ATTEMPT_TIMEOUT.min(LEADER_WAIT * self.rounds) } else { ATTEMPT_TIMEOUT };
         limit.max(allowance)
@@ -210,40 +241,44 @@ impl ProbeSearch {
 
     /// Returns the time limit of a read at the node that passed a probe with this limit.
     pub fn read_limit(&self, probe_limit: Duration) -> Duration {
-        probe_limit.max(grown(self.expired_read))
+        probe_limit.max(grown(self.expired_read_limit))
     }
 
-    /// Records that such a read has used up its `limit`.
-    pub fn read_expired(&mut self, limit: Duration) {
-        self.expired_read = limit;
+    /// Records that a read at a node that passed the probe has timed out after `limit`.
+    pub fn record_read_timeout(&mut self, limit: Duration) {
+        self.expired_read_limit = limit;
     }
 
     /// Records a failed probe, or the failure of the read after it.
-    pub fn failed(&mut self, error: &Error) {
+    pub fn record_failure(&mut self, error: &Error) {
         if error.code() != Code::ServerError {
             // The node is down or still starting, so wait longer before the next round.
-            self.silent += 1;
+            self.unavailable += 1;
             self.pause = self.pause.max(error.retry_after().unwrap_or(ROUND_PAUSE * self.rounds.min(5)));
         }
     }
 
     /// Ends a round that found no leader, and returns the pause before the next one.
     pub fn end_round(&mut self, can_reconnect: bool) -> Duration {
-        let met_standby = self.nodes == 1 && self.silent == 0;
-        if met_standby && can_reconnect && self.rounds <= QUICK_ROUNDS {
+        let reached_standby = self.nodes == 1 && self.unavailable == 0;
+        if reached_standby && can_reconnect && self.rounds <= QUICK_ROUNDS {
             return Duration::ZERO;
         }
         self.pauses += 1;
         self.pause
     }
 
+    /// Decides what follows the round that has just ended.
     pub fn next_round(&self, now: Duration, can_reconnect: bool) -> NextRound {
-        let is_over = self.pauses >= STANDBY_PAUSES || self.standby_deadline.is_some_and(|deadline| now >= deadline);
+        let is_past_deadline = self.standby_deadline.is_some_and(|deadline| now >= deadline);
+        let has_waited_enough = self.pauses >= STANDBY_PAUSES || is_past_deadline;
+        if self.unavailable == 0 && has_waited_enough {
+            return NextRound::StandbysOnly;
+        }
         match self.nodes {
-            _ if self.silent == 0 && is_over => NextRound::StandbysOnly,
             1 if can_reconnect => NextRound::Reconnect,
             1 if self.rounds >= PLAIN_READ_ROUNDS => NextRound::PlainRead,
-            nodes if self.silent == nodes => NextRound::NoLeader,
+            nodes if self.unavailable == nodes => NextRound::NoLeader,
             _ => NextRound::Probe,
         }
     }

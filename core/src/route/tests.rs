@@ -16,7 +16,7 @@ enum Index {
     Opaque,
 }
 
-fn way(standbys: Standbys, index: Index, nodes: usize) -> LeaderAccess {
+fn access(standbys: Standbys, index: Index, nodes: usize) -> LeaderAccess {
     let urls = (1..=nodes).map(|port| format!("http://127.0.0.1:{port}"));
     let settings = Settings::builder(Provider::OpenBao).urls(urls).credential(Credential::token("t")).build().unwrap();
     let mut session = Session::new(&settings, None);
@@ -31,10 +31,10 @@ fn way(standbys: Standbys, index: Index, nodes: usize) -> LeaderAccess {
 }
 
 #[test]
-fn way_follows_from_standbys_index_and_addresses() {
+fn leader_access_follows_from_standbys_index_and_addresses() {
     let any_index = &[Index::NotYet, Index::Missing, Index::Opaque][..];
     let table: [(&[Standbys], &[Index], [LeaderAccess; 2]); 6] = [
-        // Standbys, index, and the way with one address and with a list.
+        // Standbys, index, and the access with one address and with a list.
         (&[Unknown, Absent, Forward, Serve, Hidden], &[Index::OpenBao], [LeaderAccess::Forwarded; 2]),
         (&[Absent, Forward], any_index, [LeaderAccess::AnyNode; 2]),
         (&[Unknown], any_index, [LeaderAccess::Unknown; 2]),
@@ -44,7 +44,7 @@ fn way_follows_from_standbys_index_and_addresses() {
     ];
     for (all_standbys, indexes, expected) in table {
         for (standbys, index) in all_standbys.iter().flat_map(|it| indexes.iter().map(move |index| (*it, *index))) {
-            assert_eq!([1, 3].map(|nodes| way(standbys, index, nodes)), expected, "{standbys:?} {index:?}");
+            assert_eq!([1, 3].map(|nodes| access(standbys, index, nodes)), expected, "{standbys:?} {index:?}");
         }
     }
 }

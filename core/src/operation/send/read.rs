@@ -1,4 +1,4 @@
-//! Sends reads as [`crate::route`] directs, together with the status requests that find the way.
+//! Sends reads as [`crate::route`] directs, together with the status requests that find the leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,14 +17,16 @@ use crate::route::search::{HealthSearch, SearchReason, SearchStep};
 use crate::route::{LeaderAccess, Review, Route, Routing, ServedBy};
 use crate::session::cache::Partition;
 use crate::session::nodes::NodeId;
+use crate::shared_request::Requester;
 use crate::timeouts::{ATTEMPT_TIMEOUT, RequestKind};
 
 /// A node's response to the search for the leader.
-struct Report {
+struct HealthReport {
     node: NodeId,
     sent: Duration,
     /// `None` if there was no response, and an error if it was unusable.
     status: Option<Result<NodeStatus>>,
+    /// Whether the query failed slowly, unlike one whose connection was refused.
     timed_out: bool,
 }
 
@@ -44,35 +46,44 @@ impl<H: Host> Operation<'_, H> {
     ) -> Result<CallResponse> {
         self.enter().await?;
         let began = self.now();
-        let mut routing = self.session(|session| Routing::of_read(route, session, began, self.client.timeout));
+        let mut routing = self.session(|session| Routing::for_read(route, session, began, self.client.timeout));
         routing.partition = partition;
         // The boxes keep the rare paths from enlarging the future of every read.
         if routing.wants_leader() && self.client.settings.nodes().len() > 1 {
             routing.leader = Box::pin(self.find_listed_leader(SearchReason::BeforeRead, began)).await;
-            routing.spend(self.now().saturating_sub(began));
+            routing.deduct_search_time(self.now().saturating_sub(began));
         }
-        let (mut response, mut run) =
-            self.send_request(spec.clone(), routing).await.inspect_err(|_| self.report(ServedBy::Unknown, began))?;
+        let (mut response, mut run) = self
+            .send_request(spec.clone(), routing)
+            .await
+            .inspect_err(|_| self.report_read(ServedBy::Unknown, began))?;
         routing.served_by = run.served_by;
         loop {
             let now = self.now();
             match self.session(|session| routing.review(session, now, spec, &response)) {
                 Review::Accept => break,
                 Review::Discover => match Box::pin(self.discover_leader_access()).await {
-                    // A rate limit is no reason to accept a standby's response. A change confirms it anyway.
+                    // Discovery fails only on a rate limit, which is no reason for a read to accept a standby's
+                    // response. A change can continue, because it confirms that response with a strong read.
                     Err(error) if route == Route::Read => return Err(error),
                     _ => {}
                 },
                 Review::Search => {
                     routing.leader = Box::pin(self.find_listed_leader(SearchReason::NoOtherAccess, now)).await;
-                    if routing.leader.is_none() && self.cuts_search_short(now) {
+                    if routing.leader.is_none() && self.is_search_cut_short(now) {
                         routing.served_by = ServedBy::Fallback;
                     }
                 }
                 Review::Repeat => match Box::pin(self.send_request(spec.clone(), routing)).await {
-                    Ok(repeated) => (routing.served_by, (response, run)) = (repeated.1.served_by, repeated),
-                    // The first request may have been the token's last use, and then the leader has served it.
+                    Ok((new_response, new_run)) => {
+                        routing.served_by = new_run.served_by;
+                        response = new_response;
+                        run = new_run;
+                    }
+                    // The first request may have spent the token's last use. Only the leader can count a use, so the
+                    // first response is current.
                     Err(error) if error.code() == Code::AuthenticationFailed => break,
+                    // The leader is unavailable, so the first response serves as the fallback.
                     Err(error) if error.is_outage() && error.retry_after().is_none() && route == Route::Read => {
                         routing.served_by = ServedBy::Fallback
                     }
@@ -81,36 +92,37 @@ impl<H: Host> Operation<'_, H> {
             }
         }
         run.served_by = routing.served_by;
-        self.report(run.served_by, began);
+        self.report_read(run.served_by, began);
         Ok((response, run))
     }
 
     /// Counts a fallback, and tells the host when reads stop or resume reaching the leader.
-    fn report(&self, served_by: ServedBy, began: Duration) {
+    fn report_read(&self, served_by: ServedBy, began: Duration) {
         if served_by == ServedBy::Fallback {
             count_fallback_read();
         }
         // Only a fallback needs the time, and reading the clock is slow in some hosts.
         let now = if served_by == ServedBy::Fallback { self.now() } else { began };
-        if let Some(notice) = self.session(|session| session.leader.notice(served_by, began, now)) {
+        if let Some(notice) = self.session(|session| session.leader.take_notice(served_by, began, now)) {
             self.client.host.notice(&notice);
         }
     }
 
-    /// Repeats a request that a standby may have rejected only because it lags behind. Returns `rejected` if there is
-    /// no way to the leader. The response is never wrapped, because that would store it.
+    /// Repeats a request that a standby may have rejected only because it lags behind. Returns `rejected` if it is
+    /// already the leader's, or if the leader can't be reached. The response is never wrapped, because that would store
+    /// it.
     pub(crate) async fn confirm_rejection(
         &self,
         spec: &Arc<RequestSpec>,
         rejected: CallResponse,
     ) -> Result<CallResponse> {
-        let way = self.discover_leader_access().await.unwrap_or(LeaderAccess::Unknown);
-        if way == LeaderAccess::AnyNode {
+        let access = self.discover_leader_access().await.unwrap_or(LeaderAccess::Unknown);
+        if access == LeaderAccess::AnyNode {
             return Ok(rejected);
         }
-        if matches!(way, LeaderAccess::Forwarded | LeaderAccess::Listed) {
+        if matches!(access, LeaderAccess::Forwarded | LeaderAccess::Listed) {
             let repeated = self.send_read(spec, Route::LeaderIfFound, None).await?;
-            if way == LeaderAccess::Forwarded || repeated.1.served_by >= ServedBy::Leader {
+            if access == LeaderAccess::Forwarded || repeated.1.served_by >= ServedBy::Leader {
                 return Ok(repeated);
             }
         }
@@ -123,8 +135,8 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Finds out the way, unless it is known. The requests have no token, so they don't spend a use of it. Fails
-    /// only if a rate limit outlasts the deadline.
+    /// Discovers how to reach the leader, unless that is known. The requests carry no token, so they spend none of its
+    /// uses. Fails only if a rate limit outlasts the deadline.
     pub(crate) async fn discover_leader_access(&self) -> Result<LeaderAccess> {
         let known = || self.session(|session| (LeaderAccess::of(session), session.leader.standbys()));
         if known() == (LeaderAccess::Unknown, Standbys::Unknown) {
@@ -133,6 +145,7 @@ impl<H: Host> Operation<'_, H> {
                 self.session(|session| session.leader.note_status(call.parse(response).ok().as_ref()));
             }
         }
+        // Standbys serve reads. Find out whether the server has an index, which can make them forward instead.
         if known() == (LeaderAccess::Unknown, Standbys::Serve) {
             self.send_discovery(&status::with_index().spec).await?;
         }
@@ -143,7 +156,7 @@ impl<H: Host> Operation<'_, H> {
     async fn send_discovery(&self, spec: &Arc<RequestSpec>) -> Result<Option<ServerResponse>> {
         let is_throttled = |error: &Error| error.code() == Code::RateLimited || error.retry_after().is_some();
         let mut result = self.limited(None, self.leader_wait()).send_request(spec.clone(), Routing::default()).await;
-        // Waiting for `Retry-After` doesn't count against the leader.
+        // A rate limit doesn't mean that the leader is unavailable. Wait for `Retry-After`, up to the whole deadline.
         if result.as_ref().is_err_and(is_throttled) {
             result = self.send_request(spec.clone(), Routing::default()).await;
         }
@@ -155,67 +168,74 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Sends a status request. Returns `None` if no node responds, and an error if the response is unusable.
-    async fn query<T>(&self, call: Call<T>) -> Option<Result<T>> {
+    async fn query_status<T>(&self, call: Call<T>) -> Option<Result<T>> {
         let (response, _) = self.send_request(call.spec.clone(), Routing::default()).await.ok()?;
         (!response.is_truncated()).then(|| call.parse(response))
     }
 
     /// Returns `true` if the deadline leaves too little time for a search that starts at `began`. Its failure then says
     /// nothing about the cluster, and must not send other reads to standbys.
-    fn cuts_search_short(&self, began: Duration) -> bool {
+    fn is_search_cut_short(&self, began: Duration) -> bool {
         self.deadline < began.saturating_add(self.leader_wait())
     }
 
     /// Returns when a search that started at `began` ends on a fast link.
     fn usual_search_deadline(&self, began: Duration) -> Duration {
-        // If standbys forward reads, leave them half of the time.
+        // If standbys forward reads, the read can succeed without the search, so keep half of the time for that.
         let divisor = if self.session(|session| LeaderAccess::of(session)) == LeaderAccess::Forwarded { 2 } else { 1 };
         self.deadline.min(began.saturating_add(LEADER_WAIT.min(self.client.timeout / 2) / divisor))
     }
 
-    /// Returns when that search must end. Responses that show a slow link postpone that.
+    /// Returns when a search that started at `began` must end. That is later if responses have shown a slow link.
     fn search_deadline(&self, reason: SearchReason, began: Duration) -> Duration {
         let needed = self.session(|session| HealthSearch::allowance(session, reason, None)).saturating_mul(2);
         let on_slow_link = began.saturating_add(needed.min(self.client.timeout / 2));
         self.usual_search_deadline(began).max(on_slow_link.min(self.deadline))
     }
 
-    /// Returns the listed node that a read that started at `began` should go to.
+    /// Returns the listed leader for a read that started at `began`. Reuses a recent search, waits for one in progress,
+    /// or runs a new one.
     async fn find_listed_leader(&self, reason: SearchReason, began: Duration) -> Option<NodeId> {
         let requester = loop {
-            let (now, until) = (self.now(), self.search_deadline(reason, began));
+            let now = self.now();
+            let until = self.search_deadline(reason, began);
             match self.session(|session| HealthSearch::next_step(session, reason, began, now, until)) {
                 SearchStep::Done(leader) => return leader,
                 SearchStep::Wait(waiter, limit) => waiter.wait(&self.client.host, limit).await,
                 SearchStep::Run(requester) => break requester,
             }
         };
+        self.run_search(requester, reason, began).await
+    }
+
+    /// Queries the nodes until one reports being the leader, and shares the result with the reads that wait for it.
+    async fn run_search(&self, requester: Requester, reason: SearchReason, began: Duration) -> Option<NodeId> {
         let (nodes, concurrency) = self.session(|session| HealthSearch::plan(session, reason));
         let mut unqueried = nodes.into_iter();
         let mut running = FuturesUnordered::new();
         let mut last_sent = began;
-        let mut is_silent = true;
+        let mut all_timed_out = true;
         loop {
             let until = self.search_deadline(reason, began);
             self.session(|session| HealthSearch::extend(session, &requester, until));
             let now = self.now();
             let left = until.saturating_sub(now);
-            while !left.is_zero()
-                && running.len() < concurrency
-                && let Some(node) = unqueried.next()
-            {
+            while !left.is_zero() && running.len() < concurrency {
+                let Some(node) = unqueried.next() else { break };
                 // A node that hangs must leave time for the others.
                 let share = self.usual_search_deadline(began).saturating_sub(now) / 2;
                 let needed = self.session(|session| HealthSearch::allowance(session, reason, Some(node)));
                 running.push(self.query_role(node, left.min(share.max(needed))));
             }
-            let Some(Report { node, sent, status, timed_out }) = running.next().await else { break };
+            let Some(HealthReport { node, sent, status, timed_out }) = running.next().await else { break };
             last_sent = sent;
-            is_silent &= timed_out;
-            if status.is_none() && self.cuts_search_short(began) {
+            all_timed_out &= timed_out;
+            // Don't mark a node as failed if this read's deadline left it too little time to respond.
+            if status.is_none() && self.is_search_cut_short(began) {
                 continue;
             }
-            if self.session(|session| HealthSearch::record(session, node, status)) {
+            let ends_search = self.session(|session| HealthSearch::record(session, node, status));
+            if ends_search {
                 return self.session(|session| HealthSearch::finish(session, &requester, sent, Some(node)));
             }
             if !self.session(|session| HealthSearch::is_worthwhile(session, reason)) {
@@ -223,13 +243,14 @@ impl<H: Host> Operation<'_, H> {
                 return None;
             }
         }
-        if self.cuts_search_short(began) {
+        if self.is_search_cut_short(began) {
             // Dropping `requester` lets a waiting read take over the search.
             return None;
         }
         self.session(|session| {
-            // The link may be slow. The read finds that out, and then searches again with enough time.
-            if is_silent && reason == SearchReason::BeforeRead {
+            // If every query timed out, the link may be slow rather than the leader down. Send the read anyway: it
+            // measures the link, and then searches again with enough time.
+            if all_timed_out && reason == SearchReason::BeforeRead {
                 session.timeouts.all_nodes_expired();
                 HealthSearch::abandon(session, &requester);
                 return None;
@@ -239,11 +260,11 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Queries a node's role, for at most `limit`.
-    async fn query_role(&self, node: NodeId, limit: Duration) -> Report {
+    async fn query_role(&self, node: NodeId, limit: Duration) -> HealthReport {
         let sent = self.now();
         let operation = self.limited(Some(node), limit).with_attempt_limit(limit.max(ATTEMPT_TIMEOUT));
-        let status = operation.query(status::of_node()).await;
+        let status = operation.query_status(status::of_node()).await;
         let timed_out = status.is_none() && self.now().saturating_sub(sent) >= limit / 2;
-        Report { node, sent, status, timed_out }
+        HealthReport { node, sent, status, timed_out }
     }
 }

@@ -15,22 +15,27 @@ use crate::host::Host;
 use crate::route::search::{NextRound, ProbeSearch};
 use crate::route::{Route, Routing};
 use crate::rules::Rule;
+use crate::secret::SecretValue;
+use crate::session::nodes::NodeId;
 use crate::timeouts::{ATTEMPT_TIMEOUT, RequestKind, grown};
 
-/// How long OpenBao keeps a wrapped response, in seconds. It is unwrapped immediately. The value is
-/// unusual, because only another TTL reveals that a control group has deferred the read.
-const WRAP_SECONDS: u64 = 61;
+/// How long OpenBao keeps a wrapped response, in seconds. It is unwrapped immediately. A control group that defers the
+/// read returns a token with its own TTL, so an unusual value here tells the two apart.
+const WRAP_TTL_SECONDS: u64 = 61;
 
 /// How many times a wrapped read is repeated behind one address, to confirm the result of the search.
-const CONFIRMATIONS: u32 = 5;
+const MAX_CONFIRMATIONS: u32 = 5;
 
 /// How many times a wrapped read is repeated after a damaged response. Each may leave a copy of the secret behind.
-const DAMAGED_RETRIES: u32 = 3;
+const MAX_DAMAGED_RETRIES: u32 = 3;
 
 /// The result of a search for the leader.
 enum SearchOutcome {
+    /// The response of the node that passed a probe.
     Read(CallResponse),
+    /// No node is the leader or knows of one.
     NoLeader,
+    /// Nodes respond, but none accepts the probe's write.
     StandbysOnly,
 }
 
@@ -51,56 +56,75 @@ pub(crate) struct StrongRead<'a, H> {
     operation: &'a Operation<'a, H>,
     spec: &'a Arc<RequestSpec>,
     /// Whether two requests may reach different nodes, because the only address may be a load balancer.
-    is_balanced: bool,
+    may_be_load_balancer: bool,
     probes: ProbeSearch,
     /// The number of responses to wrapped reads that were truncated or not JSON.
-    damaged: u32,
-    /// The time limit of the next request that unwraps. It can't be repeated, but the whole read can.
+    damaged_responses: u32,
+    /// The time limit of the next unwrap. An unwrap can't be retried, but the whole read can, so it needn't run until
+    /// the deadline.
     unwrap_limit: Duration,
 }
 
+/// The progress of one [`StrongRead::attempt`].
+struct AttemptState {
+    /// Whether OpenBao can wrap the response. If not, only a probe can find the leader.
+    can_wrap: bool,
+    /// The error to return if time runs out.
+    last_error: Error,
+    /// How often the wrapped read was repeated to confirm the result of a search.
+    confirmations: u32,
+    /// The number of unwraps that the server or a proxy rejected.
+    rejected_unwraps: u32,
+    /// Whether any search got another response than "not found".
+    was_found: bool,
+}
+
+impl AttemptState {
+    fn new(spec: &RequestSpec) -> Self {
+        // OpenBao can't wrap a response for a path that contains `..`: its lease manager rejects the path. Transit's
+        // responses aren't wrapped, because that would store them.
+        let can_wrap = spec.method.is_read() && !spec.path().contains("..");
+        Self { can_wrap, last_error: leader_read_error(spec), confirmations: 0, rejected_unwraps: 0, was_found: false }
+    }
+}
+
 impl<'a, H: Host> StrongRead<'a, H> {
-    /// Creates a read that searches among nodes that can't write for at most `standby_limit`, if that is given.
+    /// Creates a strong read. `standby_limit` bounds how long it searches while only standbys respond.
     pub fn new(operation: &'a Operation<'a, H>, spec: &'a Arc<RequestSpec>, standby_limit: Option<Duration>) -> Self {
         let probes = ProbeSearch::new(standby_limit.map(|limit| operation.now().saturating_add(limit)));
-        let is_balanced = operation.client.settings.nodes().len() == 1;
-        Self { operation, spec, is_balanced, probes, damaged: 0, unwrap_limit: ATTEMPT_TIMEOUT }
+        let may_be_load_balancer = operation.client.settings.nodes().len() == 1;
+        Self { operation, spec, may_be_load_balancer, probes, damaged_responses: 0, unwrap_limit: ATTEMPT_TIMEOUT }
     }
 
     /// Reads from the leader. Returns `None` if the only responses come from standbys that can't forward the request,
     /// as before OpenBao 2.6.2.
     pub async fn attempt(&mut self) -> Result<Option<CallResponse>> {
-        let (operation, spec) = (self.operation, self.spec);
+        let operation = self.operation;
+        let spec = self.spec;
         if !operation.session(|session| session.rules.is_active(Rule::StrongReadsNeedLeader)) {
             return operation.send_request(spec.clone(), Routing::default()).await.map(Some);
         }
-        let wrapped = Arc::new(spec.wrapped(WRAP_SECONDS));
-        // OpenBao can't wrap a response for a path that contains `..`: its lease manager rejects the path. Transit's
-        // responses aren't wrapped, because that would store them.
-        let mut can_wrap = spec.method.is_read() && !spec.path().contains("..");
-        let (mut last, mut repeats, mut refusals, mut is_found) = (no_leader_read(spec), 0, 0, false);
+        let wrapped = Arc::new(spec.wrapped(WRAP_TTL_SECONDS));
+        let mut state = AttemptState::new(spec);
         loop {
-            let read = if can_wrap {
+            let read = if state.can_wrap {
                 Some(operation.send_request(wrapped.clone(), Routing::new(Route::Leader)).await)
             } else {
                 None
             };
             let (response, run) = match read {
                 Some(Ok((response, run))) if !response.is_not_found() => (response, run),
-                Some(Err(error)) if error.code() != Code::ServerError => return Err(leader_read_failed(spec, error)),
+                Some(Err(error)) if error.code() != Code::ServerError => return Err(to_stale_read(spec, error)),
                 // Either there was nothing to wrap, so a stale node may have responded, or no node could wrap the read.
-                read => match self.search(&mut last).await? {
-                    // Behind a load balancer, the read may have missed the node that passed the probe. So repeat the
-                    // wrapped read if any node has found the data or failed to wrap it, and once if a probe has failed.
+                read => match self.search(&mut state.last_error).await? {
                     SearchOutcome::Read(found) => {
-                        is_found |= !found.0.is_not_found();
-                        let met_other_node = matches!(read, Some(Err(_))) || (repeats == 0 && self.probes.rounds > 1);
-                        // "Not found" has no index, so nothing else would reveal that a deposed leader served it.
-                        let limit = if found.0.is_not_found() { 2 * CONFIRMATIONS } else { CONFIRMATIONS };
-                        if !can_wrap || !self.is_balanced || repeats >= limit || !(is_found || met_other_node) {
+                        let is_missing = found.0.is_not_found();
+                        state.was_found |= !is_missing;
+                        let failed_to_wrap = matches!(read, Some(Err(_)));
+                        if !self.needs_confirmation(&state, is_missing, failed_to_wrap) {
                             return Ok(Some(found));
                         }
-                        repeats += 1;
+                        state.confirmations += 1;
                         continue;
                     }
                     SearchOutcome::StandbysOnly => return Ok(None),
@@ -113,43 +137,72 @@ impl<'a, H: Host> StrongRead<'a, H> {
                 return Ok(Some((response, run)));
             }
             let Some(Ok(token)) = response.is_success().then(|| wrapping::token_of(&wrapped, &response)) else {
-                self.retry_unwrapped(&response).await.map_err(|error| operation.with_node(&run, error))?;
+                self.on_missing_token(&response).await.map_err(|error| operation.with_node(&run, error))?;
                 continue;
             };
-            // A proxy that forces its own token replaces the wrapping token, which must then be in the body.
-            let in_body =
-                refusals == 2 || (refusals == 0 && operation.session(|session| session.leader.unwraps_in_body()));
-            let unwrap = if in_body { wrapping::unwrap_in_body(&token) } else { wrapping::unwrap(&token) };
-            // If this fails, the token may be spent, so the next iteration requests a new one.
-            match self.unwrap(unwrap?.spec).await {
-                // On a path with a control group, unwrapping only repeats the wrapped request, so use a probe instead.
-                Ok((response, _)) if approval::is_wrapped(&response.response) => {
-                    can_wrap = false;
-                    continue;
-                }
-                Ok((response, run)) if response.is_unwrapped() && !response.is_blocked() => {
-                    operation.session(|session| session.leader.note_unwrap(in_body));
-                    return Ok(Some((response, run)));
-                }
-                // Each attempt leaves a copy of the secret behind, so don't insist on an endpoint that is blocked.
-                Ok((response, run)) if response.is_blocked() && refusals > 0 && !in_body => {
-                    return Err(operation.with_node(&run, no_leader_read(spec).with_reason(Reason::UnwrapBlocked)));
-                }
-                Ok((_, run)) => {
-                    refusals += 1;
-                    last = operation.with_node(&run, no_leader_read(spec));
-                }
-                Err(error) if error.code() == Code::ClientClosed => return Err(error),
-                Err(error) => last = leader_read_failed(spec, error),
-            }
-            if !operation.pause().await {
-                return Err(last);
+            if let Some(read) = self.try_unwrap(&mut state, &token).await? {
+                return Ok(Some(read));
             }
         }
     }
 
-    /// Sends the request that unwraps, whose response is as large as the secret. Doubles its limit if that expires.
-    async fn unwrap(&mut self, spec: Arc<RequestSpec>) -> Result<CallResponse> {
+    /// Returns `true` if the wrapped read must be repeated before the result of a search is accepted.
+    fn needs_confirmation(&self, state: &AttemptState, is_missing: bool, failed_to_wrap: bool) -> bool {
+        // Only a load balancer can send the read to another node than the one that passed the probe.
+        if !state.can_wrap || !self.may_be_load_balancer {
+            return false;
+        }
+        // "Not found" has no index that would reveal a deposed leader, so it gets more confirmations.
+        let limit = if is_missing { 2 * MAX_CONFIRMATIONS } else { MAX_CONFIRMATIONS };
+        if state.confirmations >= limit {
+            return false;
+        }
+        // A failure to wrap or a failed probe shows that the load balancer also reaches nodes other than the leader.
+        // A failed probe causes only one confirmation.
+        let has_failed_probe = self.probes.rounds > 1;
+        let reached_other_node = failed_to_wrap || (has_failed_probe && state.confirmations == 0);
+        state.was_found || reached_other_node
+    }
+
+    /// Unwraps `token`. Returns `None` if the read must start again: the token may be spent, so it can't be retried.
+    async fn try_unwrap(&mut self, state: &mut AttemptState, token: &SecretValue) -> Result<Option<CallResponse>> {
+        let operation = self.operation;
+        let spec = self.spec;
+        // A proxy that forces its own token replaces the wrapping token in the header, so that it must be sent in the
+        // body. Start with the place that worked last, and try the body after two rejections.
+        let in_body = match state.rejected_unwraps {
+            0 => operation.session(|session| session.leader.unwraps_in_body()),
+            2 => true,
+            _ => false,
+        };
+        let unwrap = if in_body { wrapping::unwrap_in_body(token) } else { wrapping::unwrap(token) };
+        match self.send_unwrap(unwrap?.spec).await {
+            // On a path with a control group, unwrapping only repeats the wrapped request, so use a probe instead.
+            Ok((response, _)) if approval::is_wrapped(&response.response) => {
+                state.can_wrap = false;
+                return Ok(None);
+            }
+            Ok((response, run)) if response.is_unwrapped() && !response.is_blocked() => {
+                operation.session(|session| session.leader.note_unwrap(in_body));
+                return Ok(Some((response, run)));
+            }
+            // Each failed unwrap leaves a copy of the secret in storage, so give up if the endpoint stays blocked.
+            Ok((response, run)) if response.is_blocked() && state.rejected_unwraps > 0 && !in_body => {
+                return Err(operation.with_node(&run, leader_read_error(spec).with_reason(Reason::UnwrapBlocked)));
+            }
+            Ok((_, run)) => {
+                state.rejected_unwraps += 1;
+                state.last_error = operation.with_node(&run, leader_read_error(spec));
+            }
+            Err(error) if error.code() == Code::ClientClosed => return Err(error),
+            Err(error) => state.last_error = to_stale_read(spec, error),
+        }
+        let may_retry = operation.pause().await;
+        if may_retry { Ok(None) } else { Err(state.last_error.clone()) }
+    }
+
+    /// Sends the unwrap request. Raises its time limit after a failure, because a large secret can be slow to download.
+    async fn send_unwrap(&mut self, spec: Arc<RequestSpec>) -> Result<CallResponse> {
         let sent = self.operation.now();
         let result = self.operation.with_attempt_limit(self.unwrap_limit).send_request(spec, Routing::default()).await;
         let elapsed = self.operation.now().saturating_sub(sent);
@@ -159,22 +212,24 @@ impl<'a, H: Host> StrongRead<'a, H> {
         result
     }
 
-    /// Pauses if a wrapped read whose `response` has no wrapping token should be repeated, and fails otherwise.
+    /// Handles a `response` to a wrapped read that has no wrapping token. Pauses before a retry if the response looks
+    /// damaged, and fails otherwise.
     ///
-    /// [`Reason::NotWrapped`] makes changes skip strong reads for a while. So one damaged response, or the error page of
-    /// a proxy that restarts, must not cause it.
-    async fn retry_unwrapped(&mut self, response: &ServerResponse) -> Result<()> {
-        let not_wrapped = no_leader_read(self.spec).with_reason(Reason::NotWrapped);
+    /// [`Reason::NotWrapped`] makes changes skip strong reads for a while. So one damaged response, or the error page
+    /// of a proxy that restarts, must not cause that error.
+    async fn on_missing_token(&mut self, response: &ServerResponse) -> Result<()> {
+        let not_wrapped = leader_read_error(self.spec).with_reason(Reason::NotWrapped);
         let is_truncated = response.is_truncated();
         if response.response.is_json() && !is_truncated {
             return Err(not_wrapped);
         }
-        self.damaged += 1;
-        let is_persistent = self.damaged > DAMAGED_RETRIES;
+        self.damaged_responses += 1;
+        let is_persistent = self.damaged_responses > MAX_DAMAGED_RETRIES;
         if is_persistent && !is_truncated {
             return Err(not_wrapped);
         }
-        if is_persistent || !self.operation.pause().await {
+        let may_retry = if is_persistent { false } else { self.operation.pause().await };
+        if !may_retry {
             return Err(stale(self.spec.path(), "the response to the wrapped read is truncated or isn't OpenBao's"));
         }
         Ok(())
@@ -191,33 +246,23 @@ impl<'a, H: Host> StrongRead<'a, H> {
         }
     }
 
-    /// Reads from the node that passes a probe. Stores each failure in `last`.
-    async fn search(&mut self, last: &mut Error) -> Result<SearchOutcome> {
-        let (operation, spec, to_leader) = (self.operation, self.spec, Routing::new(Route::Leader));
+    /// Reads from the node that passes a probe. Stores each failure in `last_error`.
+    async fn search(&mut self, last_error: &mut Error) -> Result<SearchOutcome> {
+        let operation = self.operation;
+        let spec = self.spec;
+        let to_leader = Routing::new(Route::Leader);
         loop {
             let nodes = operation.session(|session| session.nodes.in_order());
             let allowance = operation.session(|session| session.timeouts.allowance(RequestKind::Other));
             let limit = self.probes.begin_round(nodes.len(), allowance);
             let probed = operation.now();
             for &node in &nodes {
-                let probe = wrapping::probe(WRAP_SECONDS)?.spec;
+                let probe = wrapping::probe(WRAP_TTL_SECONDS)?.spec;
                 let read = match operation.limited(Some(node), limit).send_request(probe, to_leader).await {
-                    Ok((response, _)) if response.is_success() => {
-                        operation.session(|session| {
-                            session.nodes.acknowledged(node);
-                            session.served(Needs::Leader);
-                        });
-                        let limit = self.probes.read_limit(limit);
-                        let at_node = operation.limited(Some(node), limit).with_attempt_limit(limit);
-                        let read = at_node.send_request(spec.clone(), to_leader).await;
-                        if read.as_ref().is_err_and(|error| error.code() == Code::DeadlineExceeded) {
-                            self.probes.read_expired(limit);
-                        }
-                        read
-                    }
+                    Ok((response, _)) if response.is_success() => self.read_at_probed_node(node, limit).await,
                     Ok((_, run)) => {
-                        let denied = no_leader_read(spec).with_reason(Reason::ProbeDenied);
-                        *last = operation.with_node(&run, denied.with_advice("grant update on that path"));
+                        let denied = leader_read_error(spec).with_reason(Reason::ProbeDenied);
+                        *last_error = operation.with_node(&run, denied.with_advice("grant update on that path"));
                         self.probes.denials += 1;
                         continue;
                     }
@@ -228,20 +273,29 @@ impl<'a, H: Host> StrongRead<'a, H> {
                         return Err(error);
                     }
                     Err(error) => {
-                        self.probes.failed(&error);
-                        *last = leader_read_failed(spec, error);
+                        self.probes.record_failure(&error);
+                        *last_error = to_stale_read(spec, error);
                     }
-                    Ok((_, run)) if !run.is_single_request && self.is_balanced => *last = no_leader_read(spec),
+                    // A retry or a token request since the probe may have replaced the connection. The load balancer
+                    // may then have sent the read to a standby, whose "not found" would be taken for the leader's.
+                    Ok((_, run)) if !run.is_single_request && self.may_be_load_balancer => {
+                        *last_error = leader_read_error(spec)
+                    }
                     Ok(read) => return Ok(SearchOutcome::Read(read)),
                 }
             }
             let can_reconnect = operation.client.host.closes_connections();
             let pause = self.probes.end_round(can_reconnect);
-            if self.probes.denials == nodes.len() || !operation.pause_for(pause).await {
-                return Err(last.clone());
+            // Every node denied the probe, so the token lacks the capability and another round won't help.
+            if self.probes.denials == nodes.len() {
+                return Err(last_error.clone());
+            }
+            let may_retry = operation.pause_for(pause).await;
+            if !may_retry {
+                return Err(last_error.clone());
             }
             if self.probes.rounds == 1 {
-                // With an index, a standby forwards the probe.
+                // Discovery may learn the cluster's index, which makes standbys forward the next probes to the leader.
                 drop(operation.discover_leader_access().await);
             }
             let now = operation.now();
@@ -250,28 +304,44 @@ impl<'a, H: Host> StrongRead<'a, H> {
                 NextRound::Reconnect => self.reconnect(probed).await,
                 NextRound::PlainRead => {
                     let read = operation.send_request(spec.clone(), to_leader).await?;
-                    // Accept only a 404 here. For other responses, the caller checks a standby's result for staleness.
+                    // A standby may have served this read. Accept only a 404: for other responses, the caller can send
+                    // its own read and check that for staleness.
                     let is_missing = read.0.is_not_found();
                     return Ok(if is_missing { SearchOutcome::Read(read) } else { SearchOutcome::StandbysOnly });
                 }
                 NextRound::StandbysOnly => return Ok(SearchOutcome::StandbysOnly),
                 NextRound::NoLeader => {
-                    let why = (last.code(), None);
-                    operation.session(|session| session.breaker.failed(Needs::Leader, now, nodes.len(), why));
+                    let failure = (last_error.code(), None);
+                    operation.session(|session| session.breaker.failed(Needs::Leader, now, nodes.len(), failure));
                     return Ok(SearchOutcome::NoLeader);
                 }
             }
         }
     }
+
+    /// Sends the read to `node`, which has just passed a probe that had `probe_limit`.
+    async fn read_at_probed_node(&mut self, node: NodeId, probe_limit: Duration) -> Result<CallResponse> {
+        self.operation.session(|session| {
+            session.nodes.acknowledged(node);
+            session.served(Needs::Leader);
+        });
+        let limit = self.probes.read_limit(probe_limit);
+        let at_node = self.operation.limited(Some(node), limit).with_attempt_limit(limit);
+        let read = at_node.send_request(self.spec.clone(), Routing::new(Route::Leader)).await;
+        if read.as_ref().is_err_and(|error| error.code() == Code::DeadlineExceeded) {
+            self.probes.record_read_timeout(limit);
+        }
+        read
+    }
 }
 
 /// Converts a transient or indeterminate failure into [`Code::StaleRead`]. Returns other errors unchanged.
-fn leader_read_failed(spec: &RequestSpec, error: Error) -> Error {
+fn to_stale_read(spec: &RequestSpec, error: Error) -> Error {
     match error.code() {
         code if code.is_retryable() || code == Code::Indeterminate => {
             let mut stale = stale(spec.path(), format!("the read from the leader failed ({code})"));
             if error.is_outage() && code != Code::Indeterminate {
-                // The usual advice would blame outdated data.
+                // Keep the outage's advice: the default advice of `StaleRead` would blame outdated data.
                 stale = stale.with_advice(error.advice());
             }
             match error.node() {
@@ -283,7 +353,7 @@ fn leader_read_failed(spec: &RequestSpec, error: Error) -> Error {
     }
 }
 
-fn no_leader_read(spec: &RequestSpec) -> Error {
+fn leader_read_error(spec: &RequestSpec) -> Error {
     stale(spec.path(), "the read from the leader failed")
 }
 

@@ -1,0 +1,117 @@
+//! Builds the HTTP request of one attempt, and records that it was sent.
+
+use std::time::Duration;
+
+use super::Step;
+use super::retry::{Progress, RetriedRequest};
+use crate::call::Replay;
+use crate::call::auth::Proof;
+use crate::http::{Header, Method, Request};
+use crate::login::INLINE_NAMESPACE;
+use crate::session::Session;
+use crate::session::nodes::NodeId;
+
+impl RetriedRequest {
+    /// Sends an attempt immediately. Redirects and probes call this directly, bypassing the retry budget.
+    pub(super) fn send_attempt(&mut self, session: &mut Session, now: Duration, node: NodeId) -> Progress {
+        self.is_probe = false;
+        let left = self.deadline.saturating_sub(now);
+        let Some(origin) = session.nodes.origin(node).filter(|_| !left.is_zero()) else {
+            self.has_expired = true;
+            return self.give_up(session);
+        };
+        let headers = self.prepare_headers(session);
+        // A single address may be a load balancer. After a failure, close the connection so that the next attempt can
+        // reach another node. On a slow link, a new connection costs too much, so keep it.
+        let has_failed = self.last_error.is_some() || self.waited_for_outage;
+        let seeks_other_node = session.nodes.len() == 1 && has_failed && !self.may_be_slow;
+        let mut request = Request {
+            method: self.spec.method,
+            node: origin.clone(),
+            target: self.spec.target.clone(),
+            headers,
+            body: self.spec.body.clone(),
+            transfer: self.spec.transfer.clone(),
+            closes: self.spec.closes || seeks_other_node,
+            is_change: self.spec.replay != Replay::Harmless,
+            connect_timeout: Duration::ZERO,
+        };
+
+        self.node = Some(node);
+        self.tried.push(node);
+        self.attempts = self.attempts.saturating_add(1);
+        self.sent = now;
+        self.limits = self.next_limits(session, now);
+        request.connect_timeout = self.limits.connect;
+        Progress::Next(Step::Send(request, self.limits.attempt.min(left)))
+    }
+
+    /// Returns the headers of the next attempt, and records the cluster index that they require.
+    fn prepare_headers(&mut self, session: &Session) -> Vec<Header> {
+        let mut headers = Vec::with_capacity(6);
+        // OpenBao can be configured to require this header, to block requests forged by web pages.
+        headers.push(Header::plain("x-vault-request", "true"));
+        match &self.proof {
+            Some(proof @ Proof::Token(_)) => {
+                headers.extend(proof.token().map(|token| Header::secret("x-vault-token", token.clone())));
+            }
+            Some(Proof::Inline(login)) => {
+                headers.extend(login.iter().cloned());
+                if let Some(namespace) = &session.namespace {
+                    headers.push(Header::plain(INLINE_NAMESPACE, namespace.to_string()));
+                }
+            }
+            None => {}
+        }
+        if let Some(namespace) = session.namespace.as_ref().filter(|_| self.spec.namespaced) {
+            headers.push(Header::plain("x-vault-namespace", namespace.to_string()));
+        }
+        if self.spec.body.is_some() {
+            // OpenBao only supports JSON merge patch.
+            let is_patch = self.spec.method == Method::Patch;
+            let content_type = if is_patch { "application/merge-patch+json" } else { "application/json" };
+            headers.push(Header::plain("content-type", content_type));
+        }
+        self.required_index = None;
+        if let Some((index, text)) = self.routing.begin_attempt(session, &self.spec) {
+            headers.push(Header::shared("x-vault-index", text));
+            if index.is_openbao() {
+                // Without this header, a lagging standby rejects the request instead of forwarding it.
+                headers.push(Header::plain("x-vault-inconsistent", "forward-active-node"));
+            }
+            self.required_index = Some(index);
+        }
+        if let Some(seconds) = self.spec.wrap_ttl {
+            headers.push(Header::plain("x-vault-wrap-ttl", format!("{seconds}s")));
+        }
+        if self.spec.bypasses_cache {
+            // A unique header keeps a caching proxy from replaying an earlier response. OpenBao ignores this header,
+            // and its CORS settings allow it.
+            headers.push(Header::plain("x-requested-with", format!("baokit-{:x}", self.nonce)));
+        }
+        if self.spec.is_for_secrets_api() {
+            headers = self.spec.headers_for_secrets_api(self.proof.as_ref());
+        }
+        headers.extend(session.headers.iter().cloned());
+        for header in &self.spec.headers {
+            headers.retain(|known: &Header| known.name() != header.name());
+            headers.push(header.clone());
+        }
+        headers
+    }
+
+    /// Undoes the last attempt, which wasn't sent after all.
+    pub fn undo_attempt(&mut self) {
+        self.attempts = self.attempts.saturating_sub(1);
+        self.tried.pop();
+    }
+
+    /// Sends the attempt that was undone, to the same node. Choosing again would skip that node in the rotation.
+    pub(super) fn resume(&mut self, session: &mut Session, now: Duration) -> Progress {
+        let Some(node) = self.node else { return self.next_node(session, now) };
+        let is_probe = self.is_probe;
+        let progress = self.send_attempt(session, now, node);
+        self.is_probe = is_probe;
+        progress
+    }
+}

@@ -1,0 +1,197 @@
+//! Handles an attempt that no node served: records the failure, and decides whether to retry.
+
+use std::time::Duration;
+
+use super::retry::{Progress, RetriedRequest};
+use super::verdict::{AttemptError, Executed, Scope};
+use crate::call::Replay;
+use crate::error::{Code, Error, Reason};
+use crate::route::Routing;
+use crate::rules::Rule;
+use crate::session::Session;
+use crate::timeouts::{ATTEMPT_TIMEOUT, Expired, LONG_TIMEOUT};
+
+/// A timeout counts as an outage only if the attempt ran for at least this long.
+const MIN_CONCLUSIVE_WAIT: Duration = Duration::from_secs(1);
+
+/// How many attempts of a `PATCH` may be lost. A proxy may drop every request with that method, and a `POST` can
+/// follow.
+const MAX_LOST_PATCHES: u8 = 3;
+
+impl RetriedRequest {
+    /// Handles an attempt that the node couldn't serve or didn't respond to.
+    pub(super) fn on_attempt_error(&mut self, session: &mut Session, now: Duration, failed: AttemptError) -> Progress {
+        if let Some(progress) = self.on_leader_missed(session, now, &failed) {
+            return progress;
+        }
+        let AttemptError { executed, scope, error, expired } = failed;
+        let code = error.code();
+        let retry_after = error.retry_after();
+        let error = self.count_handshake_failure(session, scope, error);
+        if executed == Executed::Maybe {
+            self.in_doubt = true;
+            if matches!(code, Code::ConnectionLost | Code::CorsRefused | Code::ServerError) {
+                self.lost_attempts = self.lost_attempts.saturating_add(1);
+            }
+        }
+        self.record_error(now, error);
+        self.record_node_failure(session, now, scope, code);
+
+        if self.must_give_up(session, now, scope, code) {
+            return self.give_up(session);
+        }
+        if scope == Scope::Throttled {
+            let longest = self.throttled.flatten().max(retry_after);
+            self.throttled = Some(longest);
+        }
+        // A status query normally tries each node once. On a slow link they all time out, so start another round, in
+        // which the limits have grown.
+        if self.spec.is_node_status && expired.is_some() && self.may_be_slow_link(session) {
+            let is_last_node = self.pinned_node.is_some() || session.nodes.choose(&self.tried).is_none();
+            if is_last_node {
+                self.tried.clear();
+            }
+        }
+        self.next_node(session, now)
+    }
+
+    /// Handles a read that failed for lack of a leader. That must not open the circuit breaker, because standbys can
+    /// still serve. Returns `None` for other failures, which are handled as usual.
+    fn on_leader_missed(&mut self, session: &mut Session, now: Duration, failed: &AttemptError) -> Option<Progress> {
+        let Routing { leader, is_forwarded, .. } = self.routing;
+        let node = self.node?;
+        let code = match failed.expired {
+            // A load balancer may have passed the TLS handshake to a node that hangs.
+            Some(Expired::Connect) if session.nodes.len() == 1 => Code::DeadlineExceeded,
+            // A connect timeout may be due to a slow link, so it doesn't count against the leader.
+            Some(Expired::Connect) => {
+                self.routing.restart_timer();
+                return None;
+            }
+            _ => failed.error.code(),
+        };
+        let timed_out = code == Code::DeadlineExceeded;
+        if failed.scope == Scope::Throttled {
+            // Waiting for a rate limit doesn't count against the leader.
+            self.routing.restart_timer();
+            if leader == Some(node) && !is_forwarded {
+                // A standby would serve the read from its own data. Mark all nodes as tried, to wait for the leader.
+                self.tried = session.nodes.in_order();
+            }
+        }
+        let is_unrelated = self.refusal.is_some() || failed.scope == Scope::AllNodes;
+        // An expensive read, such as a scan, may time out at a healthy leader.
+        if is_unrelated || (timed_out && self.spec.is_expensive) {
+            return None;
+        }
+        let found_no_leader = self.routing.record_failure(session, now, node, code);
+        if !found_no_leader {
+            return None;
+        }
+        self.routing.fall_back_if_due(session, now, self.deadline);
+        self.last_error = Some(failed.error.clone());
+
+        let wants_leader = self.routing.wants_leader();
+        // Without forwarding, only this node can serve the read as the leader.
+        let is_only_leader = wants_leader && !is_forwarded;
+        // A standby that has just reported that there is no leader can serve the fallback itself.
+        let can_serve_fallback = !wants_leader && is_forwarded;
+        let retries_same_node = session.nodes.len() == 1 || (!timed_out && (is_only_leader || can_serve_fallback));
+        if retries_same_node {
+            if self.is_probe {
+                // This retry is an extra request during an outage, so it delays the next probe as a redirect does.
+                session.breaker.redirected();
+            }
+            if wants_leader {
+                return Some(self.send_within_budget(session, now, node));
+            }
+            return Some(self.send_attempt(session, now, node));
+        }
+        // A standby that times out while it waits for the leader isn't at fault.
+        if !timed_out || leader == Some(node) {
+            session.nodes.failed(node);
+        }
+        Some(self.next_node(session, now))
+    }
+
+    /// Counts consecutive TLS and CORS failures that point to a wrong configuration. Returns `error`, marked as an
+    /// outage if it is a TLS failure that is probably temporary.
+    fn count_handshake_failure(&mut self, session: &Session, scope: Scope, mut error: Error) -> Error {
+        let was_verified = self.node.is_some_and(|node| session.nodes.was_verified(node));
+        let is_handshake_failure = match error.code() {
+            // The address has passed verification before. A load balancer that restarts may serve its default
+            // certificate for a moment.
+            Code::TlsFailed if scope == Scope::Node && was_verified => {
+                let reason = Reason::Outage(error.reason().unwrap_or_default().to_owned().into());
+                error = error.with_reason(reason);
+                false
+            }
+            Code::TlsFailed => scope == Scope::Node,
+            // Once a node has responded, an apparent CORS failure may just be a proxy's error page.
+            Code::CorsRefused => scope == Scope::Node && session.nodes.never_responded,
+            _ => false,
+        };
+        self.handshake_failures = if is_handshake_failure { self.handshake_failures + 1 } else { 0 };
+        error
+    }
+
+    /// Stores the error to report if the request gives up, unless the previous one is more informative.
+    fn record_error(&mut self, now: Duration, error: Error) {
+        let code = error.code();
+        // An attempt that the deadline cancelled says nothing about why the earlier ones failed.
+        let was_cut_short = now >= self.deadline && code == Code::DeadlineExceeded;
+        // During an election, "no leader" from one node explains why another one is unreachable.
+        let is_unreachable = matches!(code, Code::ServerUnreachable | Code::ConnectionLost | Code::DeadlineExceeded);
+        let previous = self.last_error.take();
+        self.last_error = Some(match previous {
+            Some(previous) if was_cut_short || (is_unreachable && previous.code() == Code::NoLeader) => {
+                previous.without_response()
+            }
+            _ => error,
+        });
+    }
+
+    /// Marks the node as failed, and opens the circuit breaker if the failure affects other requests too.
+    fn record_node_failure(&self, session: &mut Session, now: Duration, scope: Scope, code: Code) {
+        let Some(node) = self.node.filter(|_| self.affects_node_health()) else { return };
+        session.nodes.failed(node);
+        let is_hanging = code == Code::DeadlineExceeded && now.saturating_sub(self.sent) >= MIN_CONCLUSIVE_WAIT;
+        if scope == Scope::Node || is_hanging {
+            let reported_code = self.last_error.as_ref().map_or(Code::NoLeader, Error::code);
+            session.breaker.failed(self.needs(session), now, session.nodes.len(), (reported_code, Some(node)));
+        }
+    }
+
+    /// Returns `true` if another attempt after a failure with `code` would be useless or unsafe.
+    fn must_give_up(&self, session: &Session, now: Duration, scope: Scope, code: Code) -> bool {
+        // A certificate or CORS problem at every node is a wrong configuration, which waiting won't fix.
+        let all_handshakes_failed = self.handshake_failures > 0 && self.handshake_failures >= self.node_count(session);
+
+        // The lost attempt may still be executed, so a retry could apply the change twice.
+        let may_apply_twice =
+            self.in_doubt && self.spec.replay == Replay::Unsafe && session.rules.is_active(Rule::NoBlindRetry);
+
+        // Standbys before OpenBao 2.6.2 return a server error for a wrapped read instead of forwarding it.
+        let is_wrapped_read = self.spec.method.is_read() && self.spec.wrap_ttl.is_some();
+        let failed_to_wrap = is_wrapped_read && code == Code::ServerError && scope == Scope::Request;
+        let no_node_wraps = failed_to_wrap && session.nodes.choose(&self.tried).is_none();
+
+        // Don't retry an expensive read that a proxy gave up on: the server is probably still executing it.
+        let is_still_running = self.spec.is_expensive
+            && self.spec.is_read()
+            && self.in_doubt
+            && now.saturating_sub(self.sent) >= ATTEMPT_TIMEOUT;
+
+        // A proxy may drop every `PATCH`, or never respond to one. Stop while there is time to send a `POST` instead.
+        let long_attempt_timed_out = code == Code::DeadlineExceeded && self.limits.attempt >= LONG_TIMEOUT;
+        let is_patch_dropped =
+            self.spec.has_fallback && (self.lost_attempts >= MAX_LOST_PATCHES || long_attempt_timed_out);
+
+        scope == Scope::AllNodes
+            || all_handshakes_failed
+            || may_apply_twice
+            || no_node_wraps
+            || is_still_running
+            || is_patch_dropped
+    }
+}

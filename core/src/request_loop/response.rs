@@ -1,0 +1,150 @@
+//! Handles the response to an attempt: records what it shows about the cluster, and decides whether it is final.
+//!
+//! [`super::verdict`] classifies responses, [`super::redirect`] handles redirects, and [`super::refusal`] confirms
+//! rejections.
+
+use std::time::Duration;
+
+use super::redirect::LEADER_UNREACHABLE;
+use super::refusal::Refusal;
+use super::retry::{Progress, RetriedRequest};
+use super::verdict::{self, AttemptError, Executed, Verdict};
+use crate::call::auth::Proof;
+use crate::call::response::ErrorResponse;
+use crate::call::{Needs, Replay, ServerResponse};
+use crate::error::{Code, Error};
+use crate::http::Response;
+use crate::rules::Rule;
+use crate::session::Session;
+use crate::session::index::{Evidence, Freshness};
+
+impl RetriedRequest {
+    pub(super) fn on_response(&mut self, session: &mut Session, now: Duration, response: Response) -> Progress {
+        self.note_response(session, now);
+        match verdict::of_response(&self.spec, &response) {
+            // Treat a rejected inline login like a rejected token.
+            Verdict::Refused(error_response)
+                if matches!(self.proof, Some(Proof::Inline(..))) && error_response.rejects_login() =>
+            {
+                let error = error_response.into_error(&self.spec, response.status());
+                self.on_token_rejected(session, now, error.with_response(response))
+            }
+            Verdict::Success => self.on_server_response(session, now, response, None),
+            Verdict::Refused(error_response) => self.on_server_response(session, now, response, Some(error_response)),
+            Verdict::TokenRejected(error) => self.on_token_rejected(session, now, error.with_response(response)),
+            Verdict::Deferred(error) => {
+                self.close_circuit(session, Needs::Leader);
+                Progress::Done(Err(self.with_node(session, error.with_response(response))))
+            }
+            // A standby redirects if it can't reach the leader, so a read that can fall back doesn't follow.
+            Verdict::Redirect if response.status() == 307 && self.routing.may_fall_back() => {
+                let error = self.error(Code::NoLeader, LEADER_UNREACHABLE);
+                self.on_attempt_error(session, now, AttemptError::at_node(Executed::No, error))
+            }
+            Verdict::Redirect => self.on_redirect(session, now, &response),
+            Verdict::AttemptError(failed) => {
+                let error = failed.error.with_response(response);
+                self.on_attempt_error(session, now, AttemptError { error, ..failed })
+            }
+        }
+    }
+
+    fn on_token_rejected(&mut self, session: &mut Session, now: Duration, error: Error) -> Progress {
+        self.close_circuit(session, Needs::AnyNode);
+        let error = self.with_node(session, error);
+        // A lagging node rejects a token that it doesn't know yet. If the client can log in again, that is the fastest
+        // fix. Otherwise, or if the token is already new, have another node confirm the rejection. Reading a token file
+        // doesn't count as a login, because the file may not have changed.
+        let is_final = !session.tokens.logs_in() || self.has_new_token;
+        if is_final && self.needs_confirmation(session) {
+            return self.confirm_refusal(session, now, Refusal::TokenRejected(error));
+        }
+        Progress::TokenRejected(error)
+    }
+
+    /// Handles a success, or the rejection in `error_response`.
+    fn on_server_response(
+        &mut self,
+        session: &mut Session,
+        now: Duration,
+        response: Response,
+        error_response: Option<ErrorResponse>,
+    ) -> Progress {
+        let is_success = error_response.is_none();
+        session.timeouts.record_latency(&self.spec, self.elapsed(now), now);
+        let freshness = self.record_index(session, &response, is_success);
+        self.routing.note_response(session, now, &self.spec, self.node, freshness, is_success);
+        self.is_current = freshness == Some(Freshness::Fresh);
+        match freshness {
+            // Only reads are retried for a stale index: a write has already been executed.
+            Some(Freshness::Behind) if self.spec.is_read() && session.rules.is_active(Rule::StaleIndexIsRejected) => {
+                return self.on_stale(session, now);
+            }
+            Some(Freshness::OtherCluster) => session.forget_cluster(),
+            _ => {}
+        }
+        if is_success {
+            session.retry_budget.put_back();
+        }
+        // A standby can reject a request from its local state, so an error doesn't prove that there is a leader.
+        let proven = if is_success { self.needs(session) } else { Needs::AnyNode };
+        self.close_circuit(session, proven);
+        if error_response.is_some_and(ErrorResponse::may_be_late) && self.needs_confirmation(session) {
+            return self.confirm_refusal(session, now, Refusal::Response(response, error_response));
+        }
+        if let Some(node) = self.node.filter(|_| self.affects_node_health()) {
+            // Only a check-and-set write proves that a node is current: a stale node accepts other writes too.
+            if is_success && self.spec.replay == Replay::Guarded {
+                session.nodes.acknowledged(node);
+            } else {
+                session.nodes.record_response(node);
+            }
+        }
+        Progress::Done(Ok(ServerResponse { response, error_response, in_doubt: self.in_doubt }))
+    }
+
+    /// Records the response's cluster index, and compares it with the required one. Returns `None` if it has no index.
+    fn record_index(&mut self, session: &mut Session, response: &Response, is_success: bool) -> Option<Freshness> {
+        let Some(index) = response.header_value("x-vault-index") else {
+            self.position = None;
+            // Errors and status endpoints never have an index, so only other responses show that the server has none.
+            if is_success && !self.spec.is_about_node() {
+                session.index.note_absence();
+            }
+            return None;
+        };
+        let evidence = if self.spec.wrap_ttl.is_some() && is_success {
+            // Only the leader can wrap a response. If its index is lower, the cluster was restored from a snapshot.
+            Evidence::Authoritative
+        } else if self.routing.may_fall_back() {
+            // Don't require this index of standbys. If the leader dies, none reaches it until the election ends.
+            Evidence::LeaderRead
+        } else {
+            Evidence::Floor
+        };
+        let freshness = session.index.note(index, self.required_index.as_deref(), evidence);
+        self.position = session.index.position(index);
+        Some(freshness)
+    }
+
+    /// Closes the circuit breaker for requests with these `needs`.
+    fn close_circuit(&self, session: &mut Session, needs: Needs) {
+        if self.affects_node_health() {
+            session.served(needs);
+        }
+    }
+
+    /// Handles a response that is older than the state that the client has seen.
+    fn on_stale(&mut self, session: &mut Session, now: Duration) -> Progress {
+        let node = self.node.filter(|_| self.affects_node_health());
+        if let Some(node) = node {
+            session.nodes.suspect(node);
+        }
+        self.last_error = Some(self.error(Code::StaleRead, "the node returned older data than this client has seen"));
+        match session.nodes.choose(&self.tried).filter(|_| node.is_some()) {
+            Some(next) => self.send_attempt(session, now, next),
+            // No other node is left. Retrying wouldn't help, so let the operation fall back to a strong read.
+            None => self.give_up(session),
+        }
+    }
+}

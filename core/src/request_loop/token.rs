@@ -1,0 +1,223 @@
+//! Gets the token for a call: uses the session's, waits for another call's login, or runs a [`LoginRun`] for all calls.
+
+use std::ops::ControlFlow;
+use std::time::Duration;
+
+use super::login::{LoginProgress, LoginRun};
+use super::retry::Progress;
+use super::{CallRun, Phase, Step, grace};
+use crate::call::auth::{LeasedProof, Proof};
+use crate::call::{Bearer, ServerResponse};
+use crate::error::{Code, Error, Result};
+use crate::login::LoginStep;
+use crate::session::Session;
+use crate::session::token::{Generation, Need, Purpose, Renewed};
+use crate::timeouts::RequestKind;
+
+impl CallRun {
+    /// Gets a token if the call needs one, then sends the request.
+    pub(super) fn get_token_then_send(&mut self, session: &mut Session, now: Duration) -> Step {
+        match &self.request.spec.bearer {
+            Bearer::None => {}
+            Bearer::Token(token) => {
+                let token = token.clone();
+                self.request.set_proof(token);
+            }
+            Bearer::Client => match session.tokens.token_for_request(now, session.rules) {
+                Ok(Need::Use(proof, generation)) => self.use_token(session, proof, generation),
+                Ok(Need::Trial(requester, proof, generation)) => {
+                    self.trial = Some(requester);
+                    self.use_token(session, proof, generation);
+                }
+                Ok(Need::Get(requester, step, purpose, token)) => {
+                    let mut deadline = self.request.deadline;
+                    if let Some((proof, generation)) = token {
+                        self.use_token(session, proof, generation);
+                        deadline = now.saturating_add(self.renewal_limit(session, now));
+                    }
+                    let login = Box::new(LoginRun::new(requester, purpose, now, deadline));
+                    return self.begin_login(session, now, login, step);
+                }
+                Ok(Need::Wait(waiter, limit)) => {
+                    let left = self.request.deadline.saturating_sub(now);
+                    if left.is_zero() {
+                        let error = self.error(Code::DeadlineExceeded);
+                        return self.done(session, Err(error.because("timed out waiting for a login")));
+                    }
+                    self.phase = Phase::Waiting(waiter.clone());
+                    return Step::Wait(waiter, limit.min(left));
+                }
+                Err(error) => {
+                    let path = self.request.spec.path().to_owned();
+                    return self.done(session, Err(error.about(path)));
+                }
+            },
+        }
+        self.start_request(session, now)
+    }
+
+    /// Returns the time limit for renewing or replacing a token that is still valid.
+    fn renewal_limit(&self, session: &mut Session, now: Duration) -> Duration {
+        // The request can succeed with the old token, so keep at least half of the time for it.
+        let half = self.request.deadline.saturating_sub(now) / 2;
+        let usual = half.min(session.timeouts.optional(RequestKind::Other, 1));
+        // Only the leader can renew a token, so more time won't help while it doesn't respond to reads either.
+        if session.leader.is_unavailable(now) {
+            return usual;
+        }
+        let is_extended = session.tokens.extends_renewal(now);
+        if is_extended { half } else { usual }
+    }
+
+    fn begin_login(&mut self, session: &mut Session, now: Duration, mut login: Box<LoginRun>, step: LoginStep) -> Step {
+        let progress = login.begin(session, now, &mut self.request, Ok(step));
+        self.on_login_progress(session, now, login, progress)
+    }
+
+    fn use_token(&mut self, session: &Session, proof: Proof, generation: Generation) {
+        self.generation = Some(generation);
+        self.reserved_attempt = session.tokens.has_limited_uses().then(|| self.request.attempts.saturating_add(1));
+        self.request.set_proof(proof);
+    }
+
+    /// Extends or ends this call's trial of an inline credential. Other calls wait for the trial, so that a wrong
+    /// credential is rejected once instead of locking the user out.
+    pub(super) fn update_trial(&mut self, session: &mut Session, now: Duration, progress: &Progress) {
+        let Some(trial) = self.trial.take() else { return };
+        let risks_lockout = session.tokens.backoff.forbids_failover();
+        match progress {
+            // A request that waits for a leader must not hold up reads, so `Wait` ends the trial unless that risks
+            // a lockout.
+            Progress::Next(step) if matches!(step, Step::Send(..) | Step::Sleep(_)) || risks_lockout => {
+                // An attempt that may last until the deadline must not hold up other calls for that long.
+                let is_unlimited = matches!(step, Step::Send(..)) && !self.request.spec.is_ordinary();
+                let may_be_overtaken = is_unlimited && !risks_lockout;
+                let extra = if may_be_overtaken { Duration::ZERO } else { step.extra_time() };
+                session.tokens.extend(&trial, now.saturating_add(extra));
+                self.trial = Some(trial);
+            }
+            _ => {
+                session.tokens.end_trial(&trial);
+                session.finished.push(trial);
+            }
+        }
+    }
+
+    /// Continues or finishes the login or renewal that all calls share.
+    pub(super) fn on_login_progress(
+        &mut self,
+        session: &mut Session,
+        now: Duration,
+        login: Box<LoginRun>,
+        progress: LoginProgress,
+    ) -> Step {
+        self.has_managed_token = true;
+        let result = match progress {
+            ControlFlow::Continue(step) => {
+                session.tokens.extend(&login.requester, now.saturating_add(step.extra_time()));
+                self.phase = Phase::GettingToken(login);
+                return step;
+            }
+            ControlFlow::Break(result) => result,
+        };
+        self.login_result.get_or_insert(result.as_ref().map(drop).map_err(Error::code));
+        if login.purpose != Purpose::Login {
+            session.tokens.note_renewal(result.as_ref().err().map(Error::code));
+        }
+        // A call that had no token starts over to take the new one. After a renewal, it already has a token.
+        let must_recheck_token = match (login.purpose, result) {
+            (Purpose::Login, Ok((grant, sent))) => {
+                session.tokens.obtained(&login.requester, grant, sent);
+                true
+            }
+            (Purpose::Login, Err(error)) => {
+                let error = self.record_login_failure(session, now, &login, error);
+                session.finished.push(login.requester);
+                return self.done(session, Err(error));
+            }
+            (Purpose::Replacement, Ok((grant, sent))) => {
+                session.tokens.obtained(&login.requester, grant, sent);
+                // The old token is still valid, so most requests keep it. But a lease would expire with that token.
+                if self.request.spec.is_tied_to_token() {
+                    let reserved = session.tokens.reserve_use();
+                    if let Some((proof, generation)) = reserved {
+                        self.use_token(session, proof, generation);
+                    }
+                }
+                false
+            }
+            (_, result) => self.record_renewal(session, now, &login, result),
+        };
+        session.finished.push(login.requester);
+        if must_recheck_token { self.get_token_then_send(session, now) } else { self.start_request(session, now) }
+    }
+
+    /// Shares the failure of a login with the calls that wait for it. Returns the error with its explanation.
+    fn record_login_failure(&self, session: &mut Session, now: Duration, login: &LoginRun, error: Error) -> Error {
+        let error = crate::login::refusal::explain_bare_denial(&session.tokens.login.method, error);
+        let error = session.tokens.backoff.explain(now, error);
+        // A rejection applies to all waiters. A timeout doesn't: a waiter with a later deadline may still succeed.
+        let cutoff = if login.has_expired(now) {
+            self.request.deadline.saturating_add(grace(now.saturating_sub(login.began)))
+        } else {
+            Duration::MAX
+        };
+        session.tokens.failed(&login.requester, error.clone(), cutoff);
+        session.tokens.failure = Some((error.clone(), now));
+        error
+    }
+
+    /// Records the result of a renewal, or a failed replacement. Returns `true` if the token must be checked again,
+    /// because its lease has only now become known and may be about to expire.
+    fn record_renewal(
+        &self,
+        session: &mut Session,
+        now: Duration,
+        login: &LoginRun,
+        result: Result<(LeasedProof, Duration)>,
+    ) -> bool {
+        let renewed = match result {
+            Ok((grant, sent)) => Renewed::Lease(grant, sent),
+            Err(error) if error.is_retryable() || login.purpose == Purpose::Replacement => Renewed::NoResponse,
+            // The application's own code or a proxy failed, which says nothing about the token.
+            Err(error) if error.code() == Code::LocalIo || error.was_not_sent() => Renewed::NoResponse,
+            Err(_) => Renewed::Refused,
+        };
+        let Some(generation) = self.generation else { return false };
+        session.tokens.renewed(&login.requester, generation, renewed, now)
+    }
+
+    /// Records what a `response` shows about the client's token, if the request used it.
+    pub(super) fn record_token_accepted(&self, session: &mut Session, response: &ServerResponse) {
+        let is_authenticated = self.generation.is_some() && !self.request.spec.is_node_status;
+        if !is_authenticated {
+            return;
+        }
+        session.tokens.failure = None;
+        // Mount lookups need no policy, so they succeed even if the user supplied a wrapping token by mistake.
+        let needs_policy = !self.request.spec.path().starts_with("sys/internal/ui/");
+        if needs_policy && response.response.status() != 403 {
+            session.tokens.was_accepted = true;
+        }
+    }
+
+    /// Evicts a token that the server has rejected, and restarts the request with a new one if possible.
+    pub(super) fn on_token_rejected(&mut self, session: &mut Session, now: Duration, error: Error) -> Step {
+        let is_replaceable = match self.generation {
+            Some(generation) => session.tokens.evict(generation, session.rules),
+            None => false,
+        };
+        // Replace the token only once, or a server that rejects every token would cause an endless series of logins.
+        if is_replaceable && !self.request.has_new_token {
+            self.request.has_new_token = true;
+            return self.get_token_then_send(session, now);
+        }
+        // Some endpoints deny a valid inline login. It has failed only if the denial also started the login backoff.
+        let is_credential_at_fault = !session.tokens.is_inline() || session.tokens.backoff.blocks(now).is_some();
+        if self.generation.is_some() && is_credential_at_fault {
+            session.tokens.failure = Some((error.clone(), now));
+        }
+        let error = session.tokens.backoff.explain(now, error);
+        self.done(session, Err(session.tokens.explain(error)))
+    }
+}
