@@ -17,8 +17,10 @@ const MAX_LEASES: usize = 20_000;
 /// A snapshot of the client's token, which is the parent of the leases that it creates.
 #[derive(Clone, Debug)]
 pub(crate) struct ParentToken {
-    /// The accessor and the creation time. A proxy with auto-auth removes the accessor.
-    identity: (String, u64),
+    /// Empty behind a proxy with auto-auth, which removes it from the lookup.
+    accessor: String,
+    /// Tells tokens apart if they have no accessor.
+    creation_time: u64,
     is_batch: bool,
     /// The monotonic expiry time, or `None` if the token never expires.
     expires_at: Option<Duration>,
@@ -32,14 +34,15 @@ impl ParentToken {
         // Subtract half a second, since OpenBao rounds the TTL to the nearest second.
         let ttl = Duration::from_secs(token.ttl()).saturating_sub(Duration::from_millis(500));
         Self {
-            identity: (token.accessor().to_owned(), token.creation_time),
+            accessor: token.accessor().to_owned(),
+            creation_time: token.creation_time,
             is_batch: token.is_batch,
             expires_at: (token.ttl() > 0).then(|| sent.saturating_add(ttl)),
             full_ttl: Duration::from_secs(token.full_ttl),
         }
     }
 
-    /// Corrects an expiry time that is earlier than `time`.
+    /// Postpones the expiry time to `time`, if it is earlier than that.
     pub fn extend_to(&mut self, time: Duration) {
         self.expires_at = self.expires_at.map(|expires_at| expires_at.max(time));
     }
@@ -49,8 +52,12 @@ impl ParentToken {
         self.expires_at.map(|expires_at| expires_at.saturating_sub(now))
     }
 
+    fn is_same_token(&self, other: &Self) -> bool {
+        self.accessor == other.accessor && self.creation_time == other.creation_time
+    }
+
     /// Returns the time to cap leases at, if any. OpenBao already caps the leases of a batch token.
-    fn cap(&self) -> Option<Duration> {
+    fn lease_cap(&self) -> Option<Duration> {
         self.expires_at.filter(|_| !self.is_batch)
     }
 }
@@ -74,10 +81,12 @@ pub(crate) struct Leases {
 impl Leases {
     /// Returns `true` if `token` should be renewed or replaced before it creates or renews a lease.
     pub fn needs_refresh(&self, token: &ParentToken, now: Duration) -> bool {
-        now >= self.refresh_from && token.remaining(now).is_some_and(|remaining| remaining < token.full_ttl / 3 * 2)
+        // A lease expires with its token, so a token near its end would cut the new lease short.
+        let is_aging = token.remaining(now).is_some_and(|remaining| remaining < token.full_ttl / 3 * 2);
+        is_aging && now >= self.refresh_from
     }
 
-    /// Records the token after the last attempt to extend it. If that failed, the next leases don't try again.
+    /// Pauses refreshes for a third of the token's remaining lifetime, if the last attempt failed to extend `token`.
     pub fn postpone_refresh(&mut self, token: &ParentToken, now: Duration) {
         if self.needs_refresh(token, now) {
             self.refresh_from = now.saturating_add(token.remaining(now).unwrap_or_default() / 3);
@@ -89,6 +98,7 @@ impl Leases {
         self.leasing_roles.contains(path)
     }
 
+    /// Records that the PKI role at `path` generates leases.
     pub fn note_leasing(&mut self, path: &str) {
         if self.leasing_roles.len() < MAX_LEASES {
             self.leasing_roles.insert(path.to_owned());
@@ -97,24 +107,26 @@ impl Leases {
 
     /// Records the lease that `token` created, and corrects its duration in `response`.
     pub fn created(&mut self, response: &mut SecretValue, token: ParentToken, now: Duration) {
-        self.limit(response, now, |_| Some(token));
+        self.cap_duration(response, now, |_| Some(token));
     }
 
     /// Corrects the lease duration in a renewal `response`. `token` is the token that sent the renewal.
     pub fn renewed(&mut self, response: &mut SecretValue, token: ParentToken, now: Duration) {
-        self.limit(response, now, |parent| match parent {
-            Some(parent) if parent.identity != token.identity => Some(parent),
+        self.cap_duration(response, now, |parent| match parent {
+            // Renewing a lease with a newer token doesn't move it to that token: it still expires with the old one.
+            Some(parent) if !parent.is_same_token(&token) => Some(parent),
+            // The parent is our current token, which may have been renewed since it was recorded.
             Some(_) => Some(token),
             // Another process created the lease, presumably with the same kind of token as ours. If such tokens expire,
             // the parent could expire at any moment, so report its lifetime as unknown.
-            None => token.cap().is_none().then_some(token),
+            None => token.lease_cap().is_none().then_some(token),
         });
     }
 
     /// Caps `lease_duration` in `response` at the parent's remaining lifetime, and records the lease. `find_parent`
     /// maps the recorded parent to the current one. If it returns `None`, the lease is reported as non-renewable, with
     /// a duration of 0.
-    fn limit(
+    fn cap_duration(
         &mut self,
         response: &mut SecretValue,
         now: Duration,
@@ -125,8 +137,9 @@ impl Leases {
         let granted = response.get("lease_duration").and_then(Value::as_u64).unwrap_or_default();
 
         let leases = &mut self.by_id;
-        let parent = find_parent(leases.remove(&id).map(|lease| lease.parent));
-        let duration = match parent.as_ref().map(ParentToken::cap) {
+        let recorded_parent = leases.remove(&id).map(|lease| lease.parent);
+        let parent = find_parent(recorded_parent);
+        let duration = match parent.as_ref().map(ParentToken::lease_cap) {
             Some(Some(expires_at)) => granted.min(expires_at.saturating_sub(now).as_secs()),
             Some(None) => granted,
             None => 0,
@@ -139,7 +152,12 @@ impl Leases {
         if leases.len() >= MAX_LEASES {
             leases.retain(|_, lease| lease.expires_at > now);
         }
-        if let Some(parent) = parent.filter(|parent| parent.cap().is_some() && leases.len() < MAX_LEASES) {
+        let has_room = leases.len() < MAX_LEASES;
+        // Only a parent that caps its leases is worth remembering.
+        if let Some(parent) = parent
+            && parent.lease_cap().is_some()
+            && has_room
+        {
             leases.insert(id, Lease { parent, expires_at: now.saturating_add(Duration::from_secs(granted)) });
         }
     }

@@ -10,16 +10,18 @@ use crate::operation::{Client, Operation};
 use crate::session::leases::ParentToken;
 use crate::session::token::{Generation, Refresh};
 
-/// How often a token is refreshed in a row: a renewal may be capped by `max_ttl`, and a login then follows.
+/// The most refreshes of a token in a row. If `max_ttl` caps the renewal, the second refresh logs in again.
 const MAX_REFRESHES: usize = 2;
 
 /// The bounds of the time between two checks of an idle client's token.
 const MIN_PAUSE: Duration = Duration::from_millis(500);
 const MAX_PAUSE: Duration = Duration::from_secs(3600);
 
-/// The time between two failed checks: during an outage, and at most after any other error. The session decides whether
-/// a check may repeat a rejected login.
+/// The time until the next check after a retryable failure, as in an outage.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
+
+/// The longest time until the next check after any other failure. Frequent checks can't cause a lockout, because the
+/// session's backoff decides whether a rejected login is sent again.
 const ERROR_PAUSE: Duration = Duration::from_secs(30);
 
 impl<H: Host> Client<H> {
@@ -29,7 +31,8 @@ impl<H: Host> Client<H> {
     /// It returns when the client is closed, or if its credential has no token to renew. Failures are reported as
     /// [`Notice::UpkeepFailed`], and retried.
     pub async fn keep_token_alive(&self) {
-        let (mut due, mut is_failing) = (Duration::ZERO, false);
+        let mut due = Duration::ZERO;
+        let mut is_failing = false;
         while self.sleep_until(due).await {
             let operation = self.begin_without_slot();
             let result = self.span_for(Caller::Background, "keep_token_alive", "").run(operation.fresh_token()).await;
@@ -38,14 +41,18 @@ impl<H: Host> Client<H> {
                 Ok(token) => {
                     is_failing = false;
                     let remaining = token.remaining(now);
-                    self.shared.with(|session| session.tokens.note_expiry(remaining.map(|it| now.saturating_add(it))));
+                    let expiry = remaining.map(|remaining| now.saturating_add(remaining));
+                    self.shared.with(|session| session.tokens.note_expiry(expiry));
                     remaining.map_or(MAX_PAUSE, |remaining| remaining / 2)
                 }
                 Err(error) if error.code() == Code::ClientClosed => return,
                 Err(error) => {
-                    if !std::mem::replace(&mut is_failing, true) {
+                    // Warn once for a series of failures, or an outage would fill the log.
+                    if !is_failing {
                         self.host.notice(&Notice::UpkeepFailed { name: "the token", error: &error.to_string() });
                     }
+                    is_failing = true;
+                    // Stop if the login is inline or its token has limited uses, because no retry can change that.
                     if error.code() == Code::NotSupported {
                         return;
                     }
@@ -77,11 +84,16 @@ impl<H: Host> Operation<'_, H> {
         for _ in 0..MAX_REFRESHES {
             let now = host.now().monotonic;
             let before = usable_until();
-            match self.session(|session| session.leases.needs_refresh(&token, now).then(|| session.tokens.refresh(now)))
-            {
-                // A proxy renews its token so late that the lease would be replaced each time.
+            let refresh = self.session(|session| {
+                let is_needed = session.leases.needs_refresh(&token, now);
+                is_needed.then(|| session.tokens.refresh(now))
+            });
+            match refresh {
+                // A proxy with auto-auth renews its own token so late that a lease would be replaced in each token
+                // period. Renew the token through the proxy instead.
                 Some(Refresh::Impossible) if self.session(|session| session.tokens.is_auto_auth()) => {
-                    if self.run(renew_self(None)?).await.is_err() {
+                    let renewal = self.run(renew_self(None)?).await;
+                    if renewal.is_err() {
                         break;
                     }
                 }
@@ -89,15 +101,16 @@ impl<H: Host> Operation<'_, H> {
                 Some(Refresh::InFlight(waiter, limit)) => {
                     waiter.wait(host, limit.min(self.deadline.saturating_sub(now))).await;
                 }
+                // The next request renews or replaces the token, and the lookup below is that request.
                 Some(Refresh::Requested) => {}
             }
             token = self.look_up_token().await?;
-            // A standby may not have applied the renewal yet.
-            if let Some(((old, previous), (new, until))) = before.zip(usable_until())
-                && old == new
-                && until > previous
+            // The lookup may come from a standby that hasn't applied the renewal yet. Trust the renewal's own response.
+            if let Some(((old_generation, old_until), (new_generation, new_until))) = before.zip(usable_until())
+                && old_generation == new_generation
+                && new_until > old_until
             {
-                token.extend_to(until);
+                token.extend_to(new_until);
             }
         }
         let now = host.now().monotonic;
@@ -105,8 +118,10 @@ impl<H: Host> Operation<'_, H> {
         Ok(token)
     }
 
-    /// Returns the remaining lifetime of the token `generation`: zero if it was replaced or the lookup may be
-    /// retried, and `None` if it never expires. If the token can't be looked up at all, warns and returns `None`.
+    /// Returns the remaining lifetime of the token `generation`, or `None` if it never expires.
+    ///
+    /// The result is zero if the token was replaced, or if its lookup failed with a retryable error. After any other
+    /// error, it warns and returns `None`.
     pub(super) async fn token_lifetime(&self, generation: Option<Generation>) -> Option<Duration> {
         let now = || self.client.host.now().monotonic;
         let remaining = match self.session(|session| session.tokens.usable_until()) {
@@ -120,9 +135,12 @@ impl<H: Host> Operation<'_, H> {
                 }
             },
         };
-        if self.session(|session| session.tokens.is_current(generation)) { remaining } else { Some(Duration::ZERO) }
+        // Check this last: the lookup may itself have replaced the token, and then it describes the new one.
+        let is_current = self.session(|session| session.tokens.is_current(generation));
+        if is_current { remaining } else { Some(Duration::ZERO) }
     }
 
+    /// Looks up the client's token. Fails if it has limited uses, which makes its lifetime unpredictable.
     async fn look_up_token(&self) -> Result<ParentToken> {
         let sent = self.client.host.now().monotonic;
         let token = self.run(self.client.about_token(lookup_self())).await.map_err(|error| match error.code() {

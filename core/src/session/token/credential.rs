@@ -1,0 +1,99 @@
+//! What the client's kind of credential allows, and the login steps that depend on it.
+
+use secrecy::{ExposeSecret, SecretString};
+
+use super::Tokens;
+use crate::call::{Call, Replay, RequestSpec};
+use crate::error::{Code, Error, Result};
+use crate::login::{Loader, LoginStep, Method, Source};
+
+impl Tokens {
+    /// Returns `true` if the token itself comes from a file or a function.
+    pub(super) fn is_loaded(&self) -> bool {
+        !self.logs_in() && self.login.loader().is_some()
+    }
+
+    /// Adds a hint to a denial if the supplied token may be a wrapping token. The client can't check this: OpenBao's
+    /// response doesn't reveal it, and the denied request spends the token.
+    pub fn explain(&self, error: Error) -> Error {
+        let is_denial = matches!(error.code(), Code::PermissionDenied | Code::AuthenticationFailed);
+        let is_supplied =
+            matches!(self.login.method, Method::Token) && matches!(self.login.loader(), None | Some(Loader::File(_)));
+        if is_denial && is_supplied && !self.was_accepted {
+            return error.with_hint("a wrapping token is denied like this too, and must be unwrapped instead");
+        }
+        error
+    }
+
+    /// Directs a login or token call to the login namespace. OpenBao renews a token only in the namespace that issued
+    /// it.
+    pub fn in_login_namespace<T>(&self, call: Call<T>) -> Call<T> {
+        match &self.login.namespace {
+            Some(namespace) => call.in_namespace(namespace),
+            None => call,
+        }
+    }
+
+    /// Returns the next step after loading the credential.
+    pub fn loaded(&mut self, value: SecretString) -> Result<LoginStep> {
+        let Some(loader) = self.login.loader().cloned() else { return self.login.begin() };
+        self.backoff.loaded(&loader, value.expose_secret());
+        let step = self.login.on_loaded(value)?;
+        let rejected = self.rejected_token.take();
+        match (step, rejected) {
+            // The file or function hasn't been updated since the rejection, so sending its token again would only fail
+            // again.
+            (LoginStep::Done(grant), Some(rejected)) if grant.proof.is(&rejected) => {
+                let error = Error::new(Code::AuthenticationFailed).about(loader.name().to_owned());
+                Err(error.because("it still holds a token that the server rejects"))
+            }
+            (step, _) => Ok(step),
+        }
+    }
+
+    /// Returns the next step if another call has unwrapped the secret ID in the meantime.
+    pub fn unwrapped(&self) -> Option<LoginStep> {
+        self.login.begin().ok().filter(|_| matches!(self.login.source, Source::Value(_)))
+    }
+
+    /// Returns `true` if `spec` unwraps the secret ID, the only login step that can't be retried.
+    pub fn unwraps(&self, spec: &RequestSpec) -> bool {
+        matches!(self.login.source, Source::Wrapped { .. }) && spec.replay == Replay::Unsafe
+    }
+
+    /// Returns `true` if the application supplied the token as a value.
+    pub(super) fn is_supplied(&self) -> bool {
+        self.login.supplied_token().is_some()
+    }
+
+    /// Returns `true` if the credential is sent with every request instead of a token.
+    pub fn is_inline(&self) -> bool {
+        self.login.is_inline
+    }
+
+    /// Returns `true` if a health check may start a login with a short time limit, which may cancel it.
+    pub fn may_cancel_login(&self) -> bool {
+        // The server would count a wrong password towards a lockout, and a cancelled call wouldn't learn of that.
+        let may_send_password = matches!(self.login.method, Method::Password { .. } | Method::Request);
+        // A secret ID can be unwrapped only once, so cancelling that request could lose it.
+        let is_wrapped = matches!(self.login.source, Source::Wrapped { .. } | Source::WrappedInFile { .. });
+        // An inline login has no token that the check could look up.
+        let is_inline = self.is_inline();
+        !may_send_password && !is_wrapped && !is_inline && !self.backoff.risks_lockout()
+    }
+
+    /// Returns `true` if an Agent or Proxy adds its own token.
+    pub fn is_auto_auth(&self) -> bool {
+        matches!(self.login.method, Method::AutoAuth)
+    }
+
+    /// Returns `true` if the client can log in whenever it needs a new token.
+    pub fn logs_in(&self) -> bool {
+        self.login.logs_in()
+    }
+
+    /// Returns `true` if the client logs in, and has never had a token.
+    pub fn awaits_first_login(&self) -> bool {
+        self.logs_in() && self.generations == 0
+    }
+}

@@ -1,0 +1,101 @@
+//! A token's lifetime, and when to renew it or look it up. All times are on the monotonic clock.
+
+use std::time::Duration;
+
+use crate::call::auth::LeasedProof;
+
+/// The cap on the time before its expiry in which a token is no longer used.
+const MAX_EXPIRY_MARGIN: Duration = Duration::from_secs(30);
+
+/// The minimum delay before retrying a renewal that got no response.
+const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// The time from a supplied token's first use to its lookup, during its first [`FEW_USES`] requests. The delay spares a
+/// short-lived process the extra request, which would also spend a use of a limited-use token.
+const LONG_LOOKUP_DELAY: Duration = Duration::from_secs(20);
+
+/// The time from a supplied token's first use to its lookup, once it has served [`FEW_USES`] requests.
+const SHORT_LOOKUP_DELAY: Duration = Duration::from_secs(2);
+
+const FEW_USES: u32 = 5;
+
+/// A token's lifetime.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Lease {
+    /// The longest duration that the token was granted.
+    length: Duration,
+    /// The expiry time, minus the safety margin.
+    pub use_until: Duration,
+    /// When the token is due for renewal or replacement.
+    pub refresh_from: Duration,
+    /// Whether a renewal can extend the lease.
+    pub renewable: bool,
+}
+
+impl Lease {
+    /// Returns the lease of a token that was requested at `sent`, or `None` if it doesn't expire. The token is due for
+    /// a refresh `refresh_window` before it expires.
+    pub fn new(grant: &LeasedProof, sent: Duration, refresh_window: Duration) -> Option<Self> {
+        let remaining = Duration::from_secs(grant.lease_duration);
+        if remaining.is_zero() {
+            return None;
+        }
+        let length = Duration::from_secs(grant.whole_lease);
+        // Count from the request, not the response: a slow response would make the token seem valid for too long.
+        let expires_at = sent.saturating_add(remaining);
+        // Stop using the token a little early, because it could expire while a request is in transit.
+        let margin = (length / 10).min(MAX_EXPIRY_MARGIN);
+        Some(Self {
+            length,
+            use_until: expires_at.saturating_sub(margin),
+            refresh_from: expires_at.saturating_sub(refresh_window),
+            renewable: grant.renewable,
+        })
+    }
+
+    /// Schedules another renewal, after a quarter of the remaining time.
+    pub fn after_no_response(self, now: Duration) -> Self {
+        let remaining = self.use_until.saturating_sub(now);
+        let delay = (remaining / 4).max(MIN_RETRY_DELAY);
+        Self { refresh_from: now.saturating_add(delay), ..self }
+    }
+
+    /// Makes the token due for replacement, because the server refused to renew it.
+    pub fn after_refusal(self, now: Duration) -> Self {
+        Self { renewable: false, refresh_from: now, ..self }
+    }
+
+    /// Adjusts a renewed lease by comparing it with the `previous` one.
+    pub fn as_renewal_of(self, previous: Option<Self>) -> Self {
+        let previous_length = previous.map_or(Duration::ZERO, |previous| previous.length);
+        // At its `max_ttl`, OpenBao grants a shorter lease but still calls the token renewable. More renewals gain
+        // nothing.
+        let is_capped = self.length < previous_length;
+        Self { renewable: self.renewable && !is_capped, length: self.length.max(previous_length), ..self }
+    }
+}
+
+/// Schedules the lookup of a supplied token's lease.
+#[derive(Debug, Default)]
+pub(super) struct LookupSchedule {
+    uses: u32,
+    first_use: Option<Duration>,
+    not_before: Duration,
+}
+
+impl LookupSchedule {
+    /// Counts one use of the token. Returns `true` if the lookup is due.
+    pub fn record_use(&mut self, now: Duration) -> bool {
+        let first_use = *self.first_use.get_or_insert(now);
+        let delay = if self.uses < FEW_USES { LONG_LOOKUP_DELAY } else { SHORT_LOOKUP_DELAY };
+        self.uses = self.uses.saturating_add(1);
+        let due = first_use.saturating_add(delay).max(self.not_before);
+        now >= due
+    }
+
+    /// Postpones a lookup that got no response until the token has been in use for twice as long.
+    pub fn postpone(&mut self, now: Duration) {
+        let time_in_use = now.saturating_sub(self.first_use.unwrap_or_default());
+        self.not_before = now.saturating_add(time_in_use);
+    }
+}
