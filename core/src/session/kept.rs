@@ -26,7 +26,7 @@ pub(crate) enum Source {
     Secret(SecretUri),
     /// A dynamic or static role.
     Database(EngineUri),
-    /// A role and the request's fields.
+    /// A PKI role, and the fields of the request for its certificate.
     Certificate(EngineUri, SecretValue),
 }
 
@@ -52,6 +52,7 @@ impl Source {
         matches!(self, Self::Database(_)) && self.creates()
     }
 
+    /// Returns the key of its entry. Certificates of one role are separate entries if their requests differ.
     fn key(&self) -> String {
         match self {
             Self::Certificate(uri, request) => format!("{uri} {}", request.expose()),
@@ -74,7 +75,7 @@ pub(crate) struct State {
     /// Whether a background task runs the jobs. If not, the callers that wait for a value do.
     pub has_runner: bool,
     pub watchdog: Watchdog,
-    /// Whether a lease that closing didn't revoke was reported.
+    /// Whether the host was already warned that closing left a lease unrevoked.
     pub has_warned: bool,
 }
 
@@ -84,6 +85,7 @@ impl Entry {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let result = change(&mut state);
         let has_changed = std::mem::take(&mut state.upkeep.has_changed);
+        // Unlock first, so that the woken tasks can take the lock.
         drop(state);
         if has_changed {
             self.changed.notify(usize::MAX);
@@ -108,7 +110,7 @@ impl KeptEntries {
     /// Adds a handle to the entry for `source`, which is created if needed.
     pub fn open(&mut self, source: Source, rules: Rules, now: Duration) -> Arc<Entry> {
         let (entry, handles) = self.open.entry(source.key()).or_insert_with_key(|key| {
-            let upkeep = Upkeep::new(source.uri(), source.creates(), rules, self.orphans.of(key, now));
+            let upkeep = Upkeep::new(source.uri(), source.creates(), rules, self.orphans.get_or_create(key, now));
             let state = State { upkeep, has_runner: false, watchdog: Watchdog::default(), has_warned: false };
             (Arc::new(Entry { source, state: Mutex::new(state), changed: Event::new() }), 0)
         });
@@ -121,10 +123,13 @@ impl KeptEntries {
         let key = entry.source.key();
         let Some((_, handles)) = self.open.get_mut(&key) else { return false };
         *handles -= 1;
-        *handles == 0 && self.open.remove(&key).is_some()
+        if *handles > 0 {
+            return false;
+        }
+        self.open.remove(&key).is_some()
     }
 
-    /// Returns the fewest seconds that a created credential remains usable, for each engine.
+    /// Returns the shortest remaining lifetime among each engine's created credentials, in seconds.
     pub fn ttls(&self, now: Duration) -> BTreeMap<String, u64> {
         let mut ttls = BTreeMap::new();
         for (entry, _) in self.open.values().filter(|(entry, _)| entry.source.creates()) {
@@ -132,8 +137,8 @@ impl KeptEntries {
                 && let Some(ttl) = entry.with(|state| state.upkeep.ttl(now))
             {
                 let engine = uri.engine().scheme().trim_start_matches("openbao+");
-                let least = ttls.entry(engine.to_owned()).or_insert(u64::MAX);
-                *least = ttl.as_secs().min(*least);
+                let shortest = ttls.entry(engine.to_owned()).or_insert(u64::MAX);
+                *shortest = ttl.as_secs().min(*shortest);
             }
         }
         ttls
@@ -141,8 +146,13 @@ impl KeptEntries {
 
     /// Wipes all values and stops their upkeep. Returns the URIs whose leases remain. Don't hold the session's lock.
     pub fn close(self) -> Vec<String> {
-        let entries = self.open.into_values().map(|(entry, _)| entry);
-        let leased = entries.filter(|entry| entry.with(|state| state.upkeep.close_without_revoking()));
-        leased.map(|entry| entry.source.uri()).collect()
+        let mut unrevoked = Vec::new();
+        for (entry, _) in self.open.into_values() {
+            let has_leases = entry.with(|state| state.upkeep.close_without_revoking());
+            if has_leases {
+                unrevoked.push(entry.source.uri());
+            }
+        }
+        unrevoked
     }
 }

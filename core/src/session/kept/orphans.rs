@@ -6,10 +6,10 @@ use std::time::Duration;
 use crate::hash::HashMap;
 use crate::session::token_bucket::TokenBucket;
 
-/// At most 17 in any minute.
-const ORPHANS: TokenBucket = TokenBucket::new(5, Duration::from_secs(5));
+/// Allows five orphans in a burst and then one every 5 s, so at most 17 in any minute.
+const ORPHAN_BUDGET: TokenBucket = TokenBucket::new(5, Duration::from_secs(5));
 
-/// The attempts to create one credential that may still end without a response.
+/// How many more attempts to create one credential may lose their response.
 #[derive(Clone, Debug)]
 pub(crate) struct OrphanBudget(Arc<Mutex<TokenBucket>>);
 
@@ -24,11 +24,16 @@ impl OrphanBudget {
 pub(super) struct OrphanBudgets(HashMap<String, OrphanBudget>);
 
 impl OrphanBudgets {
-    pub fn of(&mut self, key: &str, now: Duration) -> OrphanBudget {
+    /// Returns the budget of the credential `key`, which is created if needed.
+    pub fn get_or_create(&mut self, key: &str, now: Duration) -> OrphanBudget {
         // Prune only when the size doubles, so that the cost per call stays constant.
         if self.0.len().is_power_of_two() {
-            self.0.retain(|_, budget| Arc::strong_count(&budget.0) > 1 || !budget.bucket().is_full(now));
+            // An unused budget is kept until it has refilled. Dropping it earlier would reset the limit.
+            self.0.retain(|_, budget| {
+                let is_in_use = Arc::strong_count(&budget.0) > 1;
+                is_in_use || !budget.bucket().is_full(now)
+            });
         }
-        self.0.entry(key.to_owned()).or_insert_with(|| OrphanBudget(Arc::new(Mutex::new(ORPHANS)))).clone()
+        self.0.entry(key.to_owned()).or_insert_with(|| OrphanBudget(Arc::new(Mutex::new(ORPHAN_BUDGET)))).clone()
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::error::{Code, Error};
 
 /// How long a task may take to react to a wakeup.
-const GRACE: Duration = Duration::from_secs(5);
+const WAKEUP_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 /// Why overdue work isn't being done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub(crate) struct Watchdog {
     /// The number of background tasks that exist. `None` if there never was one, as on Workers.
     tasks: Option<usize>,
     waker: Option<Waker>,
-    /// The last wakeup that the task hasn't reacted to.
+    /// The time of the last wakeup that the task hasn't reacted to.
     woken_at: Option<Duration>,
     missed_wakeups: u8,
     has_warned: bool,
@@ -54,8 +54,10 @@ impl Watchdog {
 
     pub fn task_dropped(&mut self) {
         self.tasks = self.tasks.map(|tasks| tasks.saturating_sub(1));
-        // The waker may own the task, which owns this state.
-        self.waker.take_if(|_| self.tasks == Some(0));
+        // Break the reference cycle: the waker may own the task, and the task owns this state.
+        if self.tasks == Some(0) {
+            self.waker = None;
+        }
     }
 
     /// Records that the task that runs the jobs is being polled.
@@ -71,8 +73,10 @@ impl Watchdog {
             Some(0) => return (Some(Stall::Stopped), None),
             Some(_) => {}
         }
-        if now.saturating_sub(*self.woken_at.get_or_insert(now)) >= GRACE {
-            (self.woken_at, self.missed_wakeups) = (Some(now), self.missed_wakeups.saturating_add(1));
+        let woken_at = *self.woken_at.get_or_insert(now);
+        if now.saturating_sub(woken_at) >= WAKEUP_GRACE_PERIOD {
+            self.woken_at = Some(now);
+            self.missed_wakeups = self.missed_wakeups.saturating_add(1);
         }
         let stall = match self.missed_wakeups {
             0 => None,
@@ -82,7 +86,7 @@ impl Watchdog {
         (stall, self.waker.take())
     }
 
-    /// Returns `true` once for each stall.
+    /// Records that the stall is being reported. Returns `false` if it already was.
     pub fn should_warn(&mut self) -> bool {
         !std::mem::replace(&mut self.has_warned, true)
     }

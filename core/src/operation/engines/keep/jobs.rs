@@ -15,26 +15,27 @@ use crate::uri::EngineUri;
 /// How often a KVv2 secret is read again.
 const SECRET_INTERVAL: Duration = Duration::from_secs(30);
 
-/// How often a static role is read at least, since an operator can rotate it early.
+/// The longest time between two reads of a static role. Its TTL isn't enough, since an operator can rotate it early.
 const STATIC_ROLE_INTERVAL: Duration = Duration::from_secs(300);
 
 /// How long after its TTL a static role's password may still be valid: OpenBao checks for due rotations every 5 s.
 const ROTATION_DELAY: Duration = Duration::from_secs(5);
 
 impl<H: Host + Clone> Task<H> {
-    /// Runs a job and records its outcome.
+    /// Runs a job and records its result.
     pub(super) async fn run(&self, job: Job, number: u64, deadline: Duration, caller: Caller) {
-        let (client, uri) = (&self.client, self.entry.source.uri());
+        let uri = self.entry.source.uri();
         let name = match job {
             Job::Fetch => "keep.fetch",
             Job::Renew(_) => "keep.renew",
             Job::Revoke(_) => "keep.revoke",
         };
-        let result = client.span_for(caller, name, &uri).run(self.execute(job, deadline)).await;
-        let (now, mut jitter) = (self.client.host.now(), [0]);
+        let result = self.client.span_for(caller, name, &uri).run(self.execute(job, deadline)).await;
+        let now = self.client.host.now();
+        let mut jitter = [0];
         self.client.host.random(&mut jitter);
-        let first_error = self.entry.with(|state| state.upkeep.finish(number, result, now, u8::from_ne_bytes(jitter)));
-        if let Some(mut error) = first_error {
+        let warning = self.entry.with(|state| state.upkeep.finish(number, result, now, u8::from_ne_bytes(jitter)));
+        if let Some(mut error) = warning {
             if error.code() == Code::RequestRejected {
                 // The usual advice refers to the server's message, which a warning must not contain.
                 error =
@@ -50,9 +51,9 @@ impl<H: Host + Clone> Task<H> {
             (Job::Fetch, _) => self.fetch(deadline).await,
             (Job::Renew(id), Source::Database(uri)) => {
                 let lease = self.client.begin_by(deadline).renew_lease(uri, &id, None).await;
-                lease.map(|it| JobResult::Renewed {
-                    ttl: Duration::from_secs(it.lease_duration),
-                    is_renewable: it.renewable,
+                lease.map(|lease| JobResult::Renewed {
+                    ttl: Duration::from_secs(lease.lease_duration),
+                    is_renewable: lease.renewable,
                 })
             }
             (Job::Revoke(ids), Source::Database(uri)) => Ok(self.revoke(uri, ids, deadline).await),
@@ -65,19 +66,22 @@ impl<H: Host + Clone> Task<H> {
         match &self.entry.source {
             Source::Secret(uri) => {
                 let client = client.timeout(deadline.saturating_sub(self.now()));
+                // Bypass the cache with a `max_age` of zero. A cached value would hide a change until it expires.
                 let value = client.read_parsed(uri, ReadOptions::new().max_age(Duration::ZERO)).await?.into_value();
                 Ok(JobResult::Read { value, ttl: Duration::MAX, interval: SECRET_INTERVAL })
             }
             Source::Database(uri) => {
                 let leased = client.begin_by(deadline).lease(uri).await?;
-                Ok(if uri.is_static_role() { static_role(leased) } else { dynamic_role(leased) })
+                Ok(if uri.is_static_role() { static_role_result(leased) } else { dynamic_role_result(leased) })
             }
             Source::Certificate(uri, request) => {
                 let started = client.host.now().wall;
                 let (certificate, lease) = client.begin_by(deadline).issue(uri, request).await?;
                 let ttl = Duration::from_secs(certificate.expiration).saturating_sub(started);
-                // The lease can't be renewed, and closing doesn't revoke it: a PEM file may outlive the handle.
+                // With `generate_lease`, OpenBao revokes the certificate when its lease expires, which may come first.
                 let ttl = lease.map_or(ttl, |lease| lease.min(ttl));
+                // Don't track the lease: it can't be renewed, and closing must not revoke a certificate that a PEM file
+                // still holds.
                 Ok(JobResult::Created { value: certificate_value(certificate), ttl, lease: None })
             }
         }
@@ -96,23 +100,26 @@ impl<H: Host + Clone> Task<H> {
 
     /// Warns that a lease outlives its handle, unless that was already reported.
     pub(super) fn warn_not_revoked(&self, error: &str) {
-        if !self.entry.with(|state| std::mem::replace(&mut state.has_warned, true)) {
+        let has_warned = self.entry.with(|state| std::mem::replace(&mut state.has_warned, true));
+        if !has_warned {
             let uri = self.entry.source.uri();
             self.client.host.notice(&Notice::LeaseNotRevoked { uri: self.client.shared.name(&uri), error });
         }
     }
 }
 
-fn dynamic_role(Leased { value, lease_id, lease_duration, renewable }: Leased) -> JobResult {
+fn dynamic_role_result(Leased { value, lease_id, lease_duration, renewable }: Leased) -> JobResult {
     // A client certificate expires with the lease's first TTL, whatever a renewal grants.
     let is_renewable = renewable && value.expose().get("client_certificate").is_none();
     let lease = Some(Lease { id: lease_id, is_renewable });
     JobResult::Created { value, ttl: Duration::from_secs(lease_duration), lease }
 }
 
-fn static_role(Leased { mut value, lease_duration, .. }: Leased) -> JobResult {
-    // The TTL differs in each response, and would look like a new value.
-    value.expose_mut().as_object_mut().map(|fields| fields.remove("ttl"));
+fn static_role_result(Leased { mut value, lease_duration, .. }: Leased) -> JobResult {
+    // Remove the `ttl` field: it counts down, so each response would look like a new value.
+    if let Some(fields) = value.expose_mut().as_object_mut() {
+        fields.remove("ttl");
+    }
     let ttl = Duration::from_secs(lease_duration);
     JobResult::Read { value, ttl: ttl.saturating_add(ROTATION_DELAY), interval: ttl.min(STATIC_ROLE_INTERVAL) }
 }

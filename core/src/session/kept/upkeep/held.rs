@@ -1,0 +1,75 @@
+//! The current value of a kept credential, and the times at which it must be renewed and stops being used.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{Lease, random_part};
+use crate::host::Now;
+use crate::session::kept::KeptValue;
+
+/// The least time before its expiry in which a value isn't handed out. OpenBao counts in whole seconds, so a renewal
+/// whose response is lost may have moved the expiry up to a second earlier.
+const MIN_EXPIRY_MARGIN: Duration = Duration::from_secs(1);
+
+/// The cap on the time before its expiry in which a value isn't handed out.
+const MAX_EXPIRY_MARGIN: Duration = Duration::from_secs(30);
+
+/// The current value. All times are on the monotonic clock.
+#[derive(Debug)]
+pub(super) struct HeldValue {
+    pub value: Arc<KeptValue>,
+    pub lease: Option<Lease>,
+    /// The longest TTL that the value was granted.
+    pub ttl: Duration,
+    /// `Duration::MAX` if the value doesn't expire.
+    pub expires_at: Duration,
+    /// The expiry time, minus the safety margin.
+    pub use_until: Duration,
+    /// When the value must be renewed, replaced or read again.
+    pub due: Duration,
+    /// If the application reports a rejection by this time, it is about an earlier value.
+    pub fresh_until: Duration,
+}
+
+impl HeldValue {
+    /// Creates a value that counts as expired until the caller sets its lifetime.
+    pub fn new(value: KeptValue, lease: Option<Lease>, fresh_until: Duration) -> Self {
+        Self {
+            value: Arc::new(value),
+            lease,
+            ttl: Duration::ZERO,
+            expires_at: Duration::ZERO,
+            use_until: Duration::ZERO,
+            due: Duration::ZERO,
+            fresh_until,
+        }
+    }
+
+    /// Applies a TTL that was requested at `started`.
+    pub fn apply_ttl(&mut self, ttl: Duration, started: Duration, jitter: u8) {
+        self.ttl = self.ttl.max(ttl);
+        self.expires_at = started.saturating_add(ttl);
+        self.use_until = self.expires_at.saturating_sub(expiry_margin(self.ttl));
+
+        // The jitter keeps processes that started together from all renewing at the same time.
+        let renewal_window = self.ttl / 3 + random_part(self.ttl / 30, jitter);
+        let usual_due = self.expires_at.saturating_sub(renewal_window);
+        // With a TTL of 3 s, the expiry margin is the whole last third, which would leave no time to renew.
+        let latest_due = self.use_until.saturating_sub(self.ttl / 6);
+        self.due = usual_due.min(latest_due);
+    }
+
+    /// Updates the expiry time that the application sees.
+    pub fn publish_expiry(&mut self, now: Now) {
+        if self.expires_at != Duration::MAX {
+            let remaining = self.expires_at.saturating_sub(now.monotonic);
+            let wall_time = now.wall.saturating_add(remaining);
+            Arc::make_mut(&mut self.value).expires_at = Some(wall_time.as_secs());
+        }
+    }
+}
+
+/// Returns how long before its expiry a value with this `ttl` is no longer handed out.
+pub(super) fn expiry_margin(ttl: Duration) -> Duration {
+    (ttl / 10).clamp(MIN_EXPIRY_MARGIN, MAX_EXPIRY_MARGIN)
+}

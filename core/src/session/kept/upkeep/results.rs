@@ -1,0 +1,190 @@
+//! Applies the result of a job: stores the new value or lifetime, or backs off after a failure.
+
+use std::time::Duration;
+
+use super::held::{HeldValue, expiry_margin};
+use super::{Attempt, Failure, Job, JobResult, Lease, MIN_TTL, SECOND, Upkeep, is_transient, random_part};
+use crate::error::{Code, Error, Family, Result};
+use crate::host::Now;
+use crate::secret::SecretValue;
+use crate::session::kept::{ChangeReason, KeptValue};
+
+/// The bounds of the delay after a failed job, which doubles with each failure.
+const MIN_BACKOFF: Duration = Duration::from_millis(250);
+const MAX_BACKOFF: Duration = Duration::from_secs(10);
+
+/// The delay after a job that needs an approval. It is long because each attempt files another request for approval.
+const APPROVAL_PAUSE: Duration = Duration::from_secs(3600);
+
+impl Upkeep {
+    /// Records the result of a job. `jitter` is random. Returns an error if the host should be warned of it.
+    pub fn finish(&mut self, number: u64, result: Result<JobResult>, time: Now, jitter: u8) -> Option<Error> {
+        let now = time.monotonic;
+        self.has_changed = true;
+        let attempt = self.take_attempt(number);
+        let Some(Attempt { job, started, .. }) = attempt else {
+            // This job's task was suspended, and another task took over. Discard the late result, but keep its lease
+            // for revocation.
+            if let Ok(JobResult::Created { lease, .. }) = result {
+                self.retire_lease(lease);
+            }
+            return None;
+        };
+
+        let result = result.and_then(|result| self.apply(result, started, now, jitter));
+        // The server may have created a credential that nobody uses: its response was lost, or it expired on arrival.
+        let may_be_orphan =
+            result.as_ref().is_err_and(|error| matches!(error.code(), Code::Indeterminate | Code::CredentialExpired));
+        if matches!(job, Job::Fetch) && !may_be_orphan {
+            self.orphans.bucket().put_back();
+        }
+        // If the last handle was closed during a fetch, the new lease must be revoked too.
+        if self.is_closed {
+            self.retire_value();
+        }
+
+        match (result, job) {
+            (Ok(()), _) => {
+                self.failure = None;
+                if let Some(held) = &mut self.held {
+                    held.publish_expiry(time);
+                }
+                None
+            }
+            // The server no longer knows the lease, so the credential was revoked and must not be handed out.
+            (Err(error), Job::Renew(_)) if error.code() == Code::NotFound => {
+                self.retire_value();
+                self.fetch_reason = Some(ChangeReason::Revoked);
+                None
+            }
+            (Err(error), Job::Renew(_)) if !is_transient(&error) => {
+                self.schedule_replacement();
+                // Without the permission to renew, every credential is replaced instead. That works, so warn only for
+                // the first.
+                let should_warn = error.code() == Code::PermissionDenied && self.generation == 1;
+                should_warn.then_some(error)
+            }
+            (Err(error), _) => self.back_off(error, now, jitter),
+        }
+    }
+
+    /// Applies the result of a successful job. Fails if it created a credential that is too short-lived to use.
+    fn apply(&mut self, result: JobResult, started: Duration, now: Duration, jitter: u8) -> Result<()> {
+        match result {
+            JobResult::Created { value, ttl, lease } => {
+                let usable_time = ttl.saturating_sub(expiry_margin(ttl));
+                let has_expired_in_transit = now.saturating_sub(started) >= usable_time;
+                // A credential that expires on arrival would be replaced in a tight loop. Fail, so that the upkeep
+                // backs off.
+                if ttl < MIN_TTL || has_expired_in_transit {
+                    self.retire_lease(lease);
+                    return Err(Error::new(Code::CredentialExpired).about(self.name.clone()).because(
+"the new credential expires immediately: check the TTLs of the role and the token, and the clock",
+));
+                }
+                // Logins with the previous credential may still be in flight. Their rejections must not replace the new
+                // one.
+                let fresh_until = now.saturating_add(SECOND);
+                let held = self.replace_value(value, ChangeReason::Expiring, fresh_until, lease);
+                held.apply_ttl(ttl, started, jitter);
+            }
+            JobResult::Read { value, ttl, interval } => {
+                // An unchanged value keeps its generation, so that the application isn't notified of a change.
+                let unchanged = self.held.take_if(|held| held.value.value == value);
+                let held = match unchanged {
+                    Some(held) => self.held.insert(HeldValue { fresh_until: started, ..held }),
+                    None => self.replace_value(value, ChangeReason::Updated, started, None),
+                };
+                held.expires_at = started.saturating_add(ttl);
+                held.use_until = held.expires_at;
+                held.due = now.saturating_add(interval - random_part(interval / 8, jitter));
+                self.fetch_reason = None;
+                // Read at most once a second. A static role reports a TTL of 0 until it is rotated, which would cause a
+                // busy loop.
+                self.not_before = started.saturating_add(SECOND);
+            }
+            JobResult::Renewed { ttl, is_renewable } => self.apply_renewal(ttl, is_renewable, started, jitter),
+            JobResult::Revoked => {}
+        }
+        Ok(())
+    }
+
+    fn apply_renewal(&mut self, ttl: Duration, is_renewable: bool, started: Duration, jitter: u8) {
+        let Some(held) = &mut self.held else { return };
+        if let Some(lease) = &mut held.lease {
+            lease.is_renewable = is_renewable;
+        }
+        // A TTL of 0 means unknown, not expired: a Secrets API reports it for a lease that another instance created.
+        if !ttl.is_zero() {
+            let old_use_until = held.use_until;
+            held.apply_ttl(ttl, started, jitter);
+            // A capped TTL is rounded down, so a renewal can seem to shorten the lease. Keep the old limit if the lease
+            // still covers it, or the value could become unusable before it is replaced.
+            held.use_until = held.use_until.max(old_use_until.min(held.expires_at));
+        }
+        // No response states `max_ttl`, and a lease that reaches it still counts as renewable. A short TTL is the only
+        // sign.
+        let is_near_max_ttl = ttl < (held.ttl / 2).max(MIN_TTL);
+        if is_near_max_ttl {
+            self.schedule_replacement();
+        }
+    }
+
+    /// Makes the next job fetch a new value instead of renewing the current one.
+    fn schedule_replacement(&mut self) {
+        self.fetch_reason.get_or_insert(ChangeReason::Expiring);
+    }
+
+    /// Makes `value` the current one, with the next generation. `default_reason` applies unless the fetch had its own.
+    fn replace_value(
+        &mut self,
+        value: SecretValue,
+        default_reason: ChangeReason,
+        fresh_until: Duration,
+        lease: Option<Lease>,
+    ) -> &mut HeldValue {
+        self.retire_value();
+        self.generation += 1;
+        let fetch_reason = self.fetch_reason.take();
+        // Reading doesn't change a stored value. If it differs, it was updated, whatever caused the read.
+        let reason = fetch_reason.filter(|reason| self.creates_credentials || *reason == ChangeReason::Initial);
+        let value = KeptValue {
+            value,
+            generation: self.generation,
+            reason: reason.unwrap_or(default_reason),
+            expires_at: None,
+        };
+        self.held.insert(HeldValue::new(value, lease, fresh_until))
+    }
+
+    /// Records a failed job and delays the next one. Returns the error if the host should be warned of it.
+    fn back_off(&mut self, error: Error, now: Duration, jitter: u8) -> Option<Error> {
+        // Fail closed: stop serving a stored value that was deleted, or that the client may no longer read.
+        if !self.creates_credentials && invalidates_value(&error) {
+            self.retire_value();
+        }
+        let count = self.failure.as_ref().map_or(0, |failure| failure.count).saturating_add(1);
+        let delay = if error.code() == Code::ApprovalRequired {
+            APPROVAL_PAUSE
+        } else {
+            let exponential = MIN_BACKOFF * (1 << count.min(8));
+            let remaining = self.valid_value(now).map_or(Duration::MAX, |held| held.use_until.saturating_sub(now));
+            // Retry sooner as the value nears its expiry, so that a single delay doesn't outlast it.
+            exponential.min(remaining / 4).clamp(MIN_BACKOFF, MAX_BACKOFF)
+        };
+        self.not_before = now.saturating_add(delay - random_part(delay / 2, jitter));
+        self.failure = Some(Failure { error: error.clone(), at: now, count });
+
+        // Warn once for a series of failures. Before the first value, the caller of `keep` gets the error instead.
+        let should_warn = count == 1 && self.generation > 0 && !self.is_closed;
+        should_warn.then_some(error)
+    }
+}
+
+/// Returns `true` if the error is about the value or the permission to read it, rather than about reaching the server.
+fn invalidates_value(error: &Error) -> bool {
+    match error.code() {
+        Code::LocalIo => false,
+        code => code == Code::MountNotFound || matches!(code.family(), Family::Caller | Family::Policy),
+    }
+}
