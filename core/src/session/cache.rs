@@ -74,10 +74,11 @@ pub(crate) enum Lookup {
 /// Which outcomes of an in-flight read apply to a reader that waits for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Shared {
-    /// The read started too long before the reader, which waits for it to end and then looks up the secret again.
+    /// The read started a whole TTL before the reader, so its result is too old. The reader looks the secret up again.
     Nothing,
-    /// The read has another `min_version`.
+    /// Only a secret applies. The read has another `min_version`, which may be the cause of its error.
     Secret,
+    /// The reader takes the read's result, whatever it is.
     SecretOrError,
 }
 
@@ -115,6 +116,7 @@ pub(crate) struct Cache {
     store: Store,
     removed: Removed,
     metrics: CacheMetrics,
+    /// Limits how often a refresh gets extra time.
     extension: Extension,
     /// Why a refresh last failed.
     last_failure: Option<Code>,
@@ -138,34 +140,39 @@ impl Cache {
     /// Looks up a secret. Returns `None` if the cache isn't enabled yet.
     pub fn look_up(&mut self, query: &Query<'_>, timeouts: &Timeouts, at: Now) -> Option<Lookup> {
         let now = at.monotonic;
-        let CacheConfig { ttl, stale_if_error: stale, .. } = self.config?;
+        let CacheConfig { ttl, stale_if_error, .. } = self.config?;
         let key = Key { path: query.path, pin: query.pin, partition: query.partition };
         let number = match self.store.find(&key) {
             Some(number) => number,
             None => self.store.add(&key),
         };
         let record = self.store.get_mut(number)?;
-        // A refresh needs time for the leader, and then for a standby.
+        // A refresh gets time for two requests: one to the leader, and one to a standby if the leader doesn't respond.
         let refresh_limit = || timeouts.optional(RequestKind::Read, 2);
-        // How long a read may take before its waiters take over. One that can fall back must get to do so.
-        let stall_limit = |has_fallback| {
-            let needed = match has_fallback {
-                true => refresh_limit().saturating_add(RETRY_DELAY),
-                false => timeouts.allowance(RequestKind::Read).saturating_mul(2),
+        // How long a read may take before a waiter takes it over. A read with a cached fallback gets longer than its
+        // own time limit, or it would be replaced just before it returns that fallback.
+        let stall_limit = |has_fallback: bool| {
+            let needed = if has_fallback {
+                refresh_limit().saturating_add(RETRY_DELAY)
+            } else {
+                timeouts.allowance(RequestKind::Read).saturating_mul(2)
             };
             LEASE.min(ttl).max(needed)
         };
+
         let mut is_refresh = false;
         let mut has_fallback = false;
         let mut timed_out = false;
         if let Some(entry) = record.entry.as_ref().filter(|entry| query.accepts(entry, at)) {
             let age = now.saturating_sub(entry.fetched);
-            has_fallback = age < ttl.saturating_add(stale);
+            has_fallback = age < ttl.saturating_add(stale_if_error);
             is_refresh = age < ttl;
             timed_out = entry.timed_out;
             let is_refreshed_by_another = || {
-                record.read.is_in_flight(now)
-                    && (record.is_extended || (is_refresh && now < record.started.saturating_add(stall_limit(true))))
+                let is_timely_refresh = || is_refresh && now < record.started.saturating_add(stall_limit(true));
+                // An extended refresh can take 10 s or more, so other readers get the expired value instead of waiting
+                // for it.
+                record.read.is_in_flight(now) && (record.is_extended || is_timely_refresh())
             };
             if has_fallback && (now < entry.refresh_from || is_refreshed_by_another()) {
                 record.is_used = true;
@@ -173,32 +180,44 @@ impl Cache {
                 return Some(Lookup::Hit(Hit { secret: entry.secret.clone(), is_stale: age >= ttl }));
             }
         }
+
         let left = record.started.saturating_add(stall_limit(has_fallback)).saturating_sub(now);
         let head_start = query.began.saturating_sub(record.started);
+        let has_stalled = left.is_zero();
+        // The read in flight may miss a change that this client has seen since, or that this reader demands to see.
+        let is_fresh_enough = !query.strong && !record.is_overtaken && head_start <= query.max_age;
         if let Some((waiter, _)) = record.read.in_flight(now)
-            && !left.is_zero()
-            && !query.strong
-            && !record.is_overtaken
-            && head_start <= query.max_age
+            && !has_stalled
+            && is_fresh_enough
         {
             self.metrics.joined += 1;
-            let shared = match head_start < ttl {
-                false => Shared::Nothing,
-                true if query.min_version == record.min_version => Shared::SecretOrError,
-                true => Shared::Secret,
+            let shared = if head_start >= ttl {
+                Shared::Nothing
+            } else if query.min_version == record.min_version {
+                Shared::SecretOrError
+            } else {
+                Shared::Secret
             };
             return Some(Lookup::Wait(waiter, left, shared));
         }
-        *if is_refresh { &mut self.metrics.refreshes } else { &mut self.metrics.misses } += 1;
+
+        if is_refresh {
+            self.metrics.refreshes += 1;
+        } else {
+            self.metrics.misses += 1;
+        }
         // Wake the waiters of the read that this one replaces, so that they repeat their lookup.
         self.removed.reads.extend(record.read.stop());
-        let is_extended = has_fallback && timed_out && self.extension.take(now);
+        // If the server is merely slow, every refresh would time out and the value would stay stale. Give this one more
+        // time.
+        let needs_extension = has_fallback && timed_out;
+        let is_extended = if needs_extension { self.extension.take(now) } else { false };
         record.min_version = query.min_version;
         record.is_overtaken = false;
         record.started = now;
         record.is_extended = is_extended;
         let limit = if is_extended { Extension::limit(query.timeout) } else { refresh_limit() };
-        // Other readers decide by `stall_limit` when a read that isn't extended has stalled.
+        // A normal read holds its claim for a day, in effect without limit: each waiter applies its own `stall_limit`.
         let requester = record.read.begin(now, if is_extended { limit } else { DAY });
         let fallback_after = has_fallback.then_some(limit);
         Some(Lookup::Read(SharedRead { record: number, requester, fallback_after, is_extended }))
@@ -214,9 +233,8 @@ impl Cache {
         self.last_failure
     }
 
-    /// Completes a read that started at `fetched`, and caches its result unless it is outdated, too large, expired or
-    /// has an unknown expiry. The entry is refreshed after 80 to 95% of its TTL, depending on `jitter`, so that clients
-    /// don't all refresh at the same time.
+    /// Completes a read that started at `fetched`. Caches its result unless it is outdated, too large, expired or has
+    /// an unknown expiry. `jitter` is random.
     pub fn put(
         &mut self,
         read: &SharedRead,
@@ -225,22 +243,28 @@ impl Cache {
         (fetched, at): (Duration, Now),
         jitter: u64,
     ) {
-        let (number, now) = (read.record, at.monotonic);
+        let number = read.record;
+        let now = at.monotonic;
         self.is_reported_stale = false;
         if read.is_extended {
             self.extension.give_back();
         }
-        let (Some(config), Some(record)) = (self.config, self.store.get_mut(number)) else { return };
+        let Some(config) = self.config else { return };
+        let Some(record) = self.store.get_mut(number) else { return };
+        // The client saw newer state during this read. Caching an older result would make later reads go back in time.
         if record.is_overtaken && !is_admitted(last_seen, record, secret) {
             return self.give_up(read);
         }
-        if !record.read.finish(&read.requester, Some(Ok(secret.clone()))) {
+        let is_owner = record.read.finish(&read.requester, Some(Ok(secret.clone())));
+        // The read was cancelled by a purge or taken over by another reader, so its result may be outdated.
+        if !is_owner {
             return;
         }
         // Don't cache an oversized secret: it would evict all other entries, and then itself.
         if secret.weight() > config.max_bytes || !secret.is_live(at.wall) {
-            return self.drop_entry(number);
+            return self.purge_entry(number);
         }
+        // Refresh after 80 to 95% of the TTL, so that clients don't all refresh at the same time.
         let thousandths = 800 + u32::try_from(jitter % 150).unwrap_or_default();
         let refresh_from = fetched.saturating_add(config.ttl.saturating_mul(thousandths) / 1000);
         let before = self.store.put(number, secret.clone(), fetched, refresh_from);
@@ -256,10 +280,11 @@ impl Cache {
             self.metrics.evictions += 1;
             self.remove(victim);
         }
+        // Check two records per insertion, so that expired secrets are wiped without a timer or a full scan.
         for _ in 0..2 {
-            let next = self.store.next();
-            let longest = config.ttl.saturating_add(config.stale_if_error);
-            let is_expired = |entry: &Entry| now.saturating_sub(entry.fetched) >= longest;
+            let next = self.store.advance_sweep();
+            let max_age = config.ttl.saturating_add(config.stale_if_error);
+            let is_expired = |entry: &Entry| now.saturating_sub(entry.fetched) >= max_age;
             if self.store.get(next).is_some_and(|record| record.entry.as_ref().is_some_and(is_expired)) {
                 self.remove(next);
             }
@@ -280,43 +305,47 @@ impl Cache {
         let now = at.monotonic;
         let config = self.config?;
         let record = self.store.get_mut(read.record).filter(|record| record.read.is_owned_by(&read.requester))?;
-        let mut served = None;
-        // Serve stale entries only if the cluster is unavailable.
+        let mut fallback = None;
+        // `stale_if_error` covers outages only. After an error such as a 429 or 500, an entry is served only within its
+        // TTL.
         let is_unavailable = error.is_outage() || error.was_not_sent();
         let keeps_entry = error.is_retryable() || error.was_not_sent();
-        let longest = if is_unavailable { config.ttl.saturating_add(config.stale_if_error) } else { config.ttl };
+        let max_age = if is_unavailable { config.ttl.saturating_add(config.stale_if_error) } else { config.ttl };
         if let Some(entry) = record.entry.as_mut().filter(|_| keeps_entry) {
             self.last_failure = Some(error.code());
-            // A connection that timed out has the same code as one that was refused.
+            // A connect timeout has the same code as a refused connection, so also check whether a time limit expired.
             entry.timed_out = error.code() == Code::DeadlineExceeded || timeouts.last_expiry > Some(record.started);
             // Keep serving the entry, and let one reader retry later.
-            entry.refresh_from = now.saturating_add(RETRY_DELAY).min(entry.fetched.saturating_add(longest));
+            entry.refresh_from = now.saturating_add(RETRY_DELAY).min(entry.fetched.saturating_add(max_age));
             let age = now.saturating_sub(entry.fetched);
-            if query.accepts(entry, at) && age < longest {
+            if query.accepts(entry, at) && age < max_age {
                 self.metrics.hit(age, config.ttl);
-                served = Some(Hit { secret: entry.secret.clone(), is_stale: age >= config.ttl });
+                fallback = Some(Hit { secret: entry.secret.clone(), is_stale: age >= config.ttl });
             }
         }
-        record.read.finish(&read.requester, served.is_none().then(|| Err((error.clone(), until))));
+        // If there is a fallback, the waiters get no result. They repeat their lookup and find the entry.
+        record.read.finish(&read.requester, fallback.is_none().then(|| Err((error.clone(), until))));
         if keeps_entry {
             self.store.free_if_empty(read.record);
         } else {
             // Drop the entry after a permanent error, so that a cached value can't override a denial.
-            self.drop_entry(read.record);
+            self.purge_entry(read.record);
         }
-        served
+        fallback
     }
 
     /// Ends a shared read without a result, because the reader has finished or was cancelled.
     pub fn give_up(&mut self, read: &SharedRead) {
-        if self.store.get_mut(read.record).is_some_and(|record| record.read.finish(&read.requester, None)) {
+        let Some(record) = self.store.get_mut(read.record) else { return };
+        let is_owner = record.read.finish(&read.requester, None);
+        if is_owner {
             self.store.free_if_empty(read.record);
         }
     }
 
     /// Returns the cached versions of `path`.
     pub fn observations(&self, path: &str) -> Vec<Observation> {
-        let records = self.store.of_path(path).into_iter().filter_map(|number| self.store.get(number));
+        let records = self.store.records_of(path).into_iter().filter_map(|number| self.store.get(number));
         records.filter_map(|record| record.entry.as_ref()).map(|entry| entry.secret.observation()).collect()
     }
 
@@ -326,11 +355,11 @@ impl Cache {
         if self.config.is_none() {
             return;
         }
-        for number in self.store.of_path(path) {
+        for number in self.store.records_of(path) {
             let Some(record) = self.store.get_mut(number) else { continue };
             record.is_overtaken |= !is_read_by(by, record);
             if record.entry.as_ref().is_some_and(|entry| !is_admitted(last_seen, record, &entry.secret)) {
-                self.drop_entry(number);
+                self.purge_entry(number);
             }
         }
     }
@@ -352,7 +381,8 @@ impl Cache {
         let is_gone = |version: &&Version| version.is_destroyed() || version.deletion_time().is_some();
         for version in versions.versions().iter().filter(is_gone).map(Version::version) {
             let is_newest = version == versions.current_version();
-            self.invalidate_where(path, by, |record| record.pin == version || record.pin == 0 && is_newest);
+            // An entry without a pin holds the newest version.
+            self.invalidate_where(path, by, |record| record.pin == version || (record.pin == 0 && is_newest));
         }
     }
 
@@ -361,17 +391,19 @@ impl Cache {
         if self.config.is_none() {
             return;
         }
-        for number in self.store.of_path(path) {
+        for number in self.store.records_of(path) {
             let Some(record) = self.store.get_mut(number).filter(|record| matches(record)) else { continue };
             if !is_read_by(by, record) {
                 self.removed.reads.extend(record.read.stop());
             }
-            self.drop_entry(number);
+            self.purge_entry(number);
         }
     }
 
-    fn drop_entry(&mut self, number: u32) {
-        self.metrics.purges += u64::from(self.remove(number));
+    /// Removes a record's entry, and counts that as a purge.
+    fn purge_entry(&mut self, number: u32) {
+        let was_present = self.remove(number);
+        self.metrics.purges += u64::from(was_present);
     }
 
     /// Removes a record's entry. Returns `false` if it had none.
@@ -386,7 +418,7 @@ impl Cache {
     /// Empties the cache and cancels its in-flight reads.
     pub fn clear(&mut self) {
         let mut store = Box::new(std::mem::take(&mut self.store));
-        self.store = store.successor();
+        self.store = store.empty_with_same_seed();
         self.removed.reads.extend(store.stop_reads());
         self.removed.store = Some(store);
     }

@@ -4,18 +4,18 @@
 //! cluster index ([`super::index`]) detects most stale responses, if the server reports one. This module detects
 //! the rest on any server: an older version, a deleted version that reappears, or a secret that has vanished.
 //!
-//! An older response isn't necessarily stale: the secret may have been recreated, or a snapshot restored. So a leader
+//! An older response isn't necessarily stale: the secret may have been recreated, or a snapshot restored. So a strong
 //! read confirms the current state, which becomes the new baseline.
 
 use crate::call::Observation;
 use crate::hash::{EMPTY, fnv1a};
 
-/// The table holds `ROWS` rows of `ROW` secrets each.
+/// The table holds `ROWS` rows of `ROW_SIZE` secrets each.
 const ROWS: usize = 1024;
-const ROW: usize = 8;
+const ROW_SIZE: usize = 8;
 
 /// The number of versions per secret whose deletion state is tracked.
-const STATES: usize = 8;
+const MAX_DELETION_STATES: usize = 8;
 
 /// The last seen state of one secret. Revisions count changes to the whole table.
 #[derive(Clone, Debug, Default)]
@@ -25,19 +25,20 @@ pub(crate) struct LastSeen {
     /// A hash of the newest version's creation time. If it changes for the same version, the secret was recreated.
     pub created: Option<u64>,
     /// The revision at which `version` was first seen.
-    version_since: u64,
+    version_revision: u64,
     /// The position in the cluster's log at which a plain read first showed `version`; 0 if unknown.
     position: u64,
-    /// The newest version before the secret was recreated, and the revision at which that was noticed.
-    former: u64,
-    former_until: u64,
+    /// The newest version before the secret was recreated; 0 if it wasn't.
+    version_before_recreation: u64,
+    /// The revision at which the recreation was noticed.
+    recreation_revision: u64,
     /// The version of a late result that could belong to either the old or the recreated secret. Only the leader can
     /// tell.
-    uncertain: Option<u64>,
+    uncertain_version: Option<u64>,
     /// Versions seen as deleted (`true`) or restored (`false`), oldest observation first.
-    states: Vec<(u64, bool)>,
+    deletion_states: Vec<(u64, bool)>,
     /// `version` at the time this client deleted the whole secret; 0 if it didn't.
-    deleted_at: u64,
+    version_at_deletion: u64,
     /// The revision of the last change to this entry.
     revision: u64,
 }
@@ -50,36 +51,41 @@ impl LastSeen {
             return false;
         }
         if version == 0 {
-            // "Not found" is stale if the version is known to have existed.
+            // Version 0 means "not found", which is stale if the requested version is known to have existed.
             return pin.unwrap_or(1) > self.version;
         }
-        let known = self.state(version);
-        let same_state = known.is_none_or(|was_gone| gone.is_none_or(|gone| gone == was_gone));
-        let same_secret = version != self.version || self.created.is_none_or(|known| Some(known) == created);
-        let of_former = version > self.version && version <= self.former;
-        (pin.is_some() || version >= self.version) && same_state && same_secret && !of_former
+        let is_new_enough = pin.is_some() || version >= self.version;
+        // A lagging node may show a version as live after its deletion, or as deleted after it was restored.
+        let is_same_state =
+            self.deletion_state(version).is_none_or(|was_gone| gone.is_none_or(|gone| gone == was_gone));
+        // A recreated secret reuses version numbers, so only the creation time tells the two secrets apart.
+        let is_same_secret = version != self.version || self.created.is_none_or(|known| Some(known) == created);
+        // If a secret had 5 versions and was recreated, a lagging node's version 4 looks newer than the new version 1.
+        let may_be_old_secret = version > self.version && version <= self.version_before_recreation;
+        is_new_enough && is_same_state && is_same_secret && !may_be_old_secret
     }
 
     /// Returns `true` if only the leader can tell whether the secret was recreated.
     pub fn is_uncertain(&self) -> bool {
-        self.uncertain.is_some()
+        self.uncertain_version.is_some()
     }
 
     /// Returns the newest version that the client may have seen of the current secret.
     pub fn newest_possible(&self) -> u64 {
-        self.version.max(self.uncertain.unwrap_or_default())
+        self.version.max(self.uncertain_version.unwrap_or_default())
     }
 
-    /// Returns `true` if a node at `position` shows a higher version, although it lags behind the node that showed this
-    /// one. That version may be from before the secret was recreated or a snapshot was restored.
+    /// Returns `true` if a higher version comes from a node whose log `position` is behind that of the last seen
+    /// version. The higher version may then be from before the secret was recreated or a snapshot was restored.
     pub fn supersedes(&self, observed: &Observation, position: Option<u64>) -> bool {
         observed.version > self.version && position.is_some_and(|position| position < self.position)
     }
 
+    /// Merges an observation into this state. It never lowers the version.
     fn add(&mut self, observed: &Observation) {
         let Observation { version, created, gone, .. } = *observed;
         if version > self.version {
-            self.version_since = self.revision;
+            self.version_revision = self.revision;
         }
         if version >= self.version {
             self.version = version;
@@ -87,46 +93,50 @@ impl LastSeen {
         }
         // Most secrets never have a deleted version, so avoid storing a state for them.
         if let Some(gone) = gone
-            && (gone || self.state(version).is_some())
+            && (gone || self.deletion_state(version).is_some())
         {
-            self.put_state(version, gone);
+            self.set_deletion_state(version, gone);
         }
     }
 
     /// Returns `true` if `version` was seen as deleted or destroyed.
     pub fn is_gone(&self, version: u64) -> bool {
-        self.state(version) == Some(true)
+        self.deletion_state(version) == Some(true)
     }
 
-    fn state(&self, version: u64) -> Option<bool> {
-        self.states.iter().find(|(known, _)| *known == version).map(|(_, gone)| *gone)
+    /// Returns whether `version` was last seen as deleted, or `None` if that isn't tracked.
+    fn deletion_state(&self, version: u64) -> Option<bool> {
+        self.deletion_states.iter().find(|(known, _)| *known == version).map(|(_, gone)| *gone)
     }
 
-    fn put_state(&mut self, version: u64, gone: bool) {
-        self.states.retain(|(known, _)| *known != version);
-        if self.states.len() >= STATES {
-            self.states.remove(0);
+    fn set_deletion_state(&mut self, version: u64, gone: bool) {
+        self.deletion_states.retain(|(known, _)| *known != version);
+        if self.deletion_states.len() >= MAX_DELETION_STATES {
+            self.deletion_states.remove(0);
         }
-        self.states.push((version, gone));
+        self.deletion_states.push((version, gone));
     }
 
     /// Returns `true` if the result of a request that started at `revision` may describe the secret before it was
     /// recreated.
-    fn may_be_former(&self, observed: &Observation, revision: u64) -> bool {
-        self.former_until > revision && observed.version <= self.former
+    fn may_predate_recreation(&self, observed: &Observation, revision: u64) -> bool {
+        self.recreation_revision > revision && observed.version <= self.version_before_recreation
     }
 
     /// Returns `true` if a result from the leader proves that the secret was recreated since this state.
-    fn is_replaced_by(&self, observed: &Observation, pin: Option<u64>) -> bool {
+    fn is_recreated_in(&self, observed: &Observation, pin: Option<u64>) -> bool {
         let Observation { version, created, .. } = *observed;
-        let is_less = pin.is_none() && version < self.version;
-        let is_another = version > 0 && version == self.version && self.created.is_some() && created != self.created;
-        is_less || is_another
+        // A pinned read returns an old version on purpose, so its lower number proves nothing.
+        let has_lower_version = pin.is_none() && version < self.version;
+        let is_same_version = version > 0 && version == self.version;
+        let has_other_creation_time = self.created.is_some() && created != self.created;
+        has_lower_version || (is_same_version && has_other_creation_time)
     }
 
     /// Returns `true` if the observation contains nothing new.
-    fn knows(&self, observed: &Observation) -> bool {
-        let same_state = observed.gone.is_none_or(|gone| gone == self.state(observed.version).unwrap_or_default());
+    fn includes(&self, observed: &Observation) -> bool {
+        let same_state =
+            observed.gone.is_none_or(|gone| gone == self.deletion_state(observed.version).unwrap_or_default());
         self.version > observed.version
             || (self.version == observed.version && self.created == observed.created && same_state)
     }
@@ -158,45 +168,48 @@ impl SeenVersions {
     /// recreated in the meantime, the result may describe the old secret and is ignored.
     pub fn note(&mut self, key: &str, observed: &Observation, revision: u64) {
         let adds_nothing = |last: &LastSeen| {
-            // Common case: nothing new.
-            last.knows(observed)
-                || (last.revision > revision && observed.version <= last.version)
-                || last.may_be_former(observed, revision)
+            let has_changed_meanwhile = last.revision > revision;
+            let is_outdated = has_changed_meanwhile && observed.version <= last.version;
+            last.includes(observed) || is_outdated || last.may_predate_recreation(observed, revision)
         };
         if self.get(key).is_some_and(adds_nothing) {
-            // Mark the entry as recently used.
-            self.used(key);
-        } else if observed.version > 0
-            && let Some(last) = self.change(key)
-        {
+            // A secret that is read often but never changes must not be evicted.
+            self.touch(key);
+            return;
+        }
+        // Version 0 means "not found", which has nothing to record.
+        if observed.version == 0 {
+            return;
+        }
+        if let Some(last) = self.modify(key) {
             last.add(observed);
         }
     }
 
     /// Records that a node at `position` in the cluster's log showed `version`, if that is still the newest.
     pub fn record_position(&mut self, key: &str, version: u64, position: u64) {
-        if let Some(last) = self.used(key).filter(|last| last.version == version) {
+        if let Some(last) = self.touch(key).filter(|last| last.version == version) {
             last.position = position;
         }
     }
 
     /// Records that `versions` were deleted or destroyed (`gone`), or undeleted.
     pub fn changed(&mut self, key: &str, versions: &[u64], gone: bool) {
-        if let Some(last) = self.change(key) {
-            versions.iter().for_each(|version| last.put_state(*version, gone));
+        if let Some(last) = self.modify(key) {
+            versions.iter().for_each(|version| last.set_deletion_state(*version, gone));
         }
     }
 
     /// Records whether this client is deleting the whole secret, or may have done so.
     pub fn expect_deletion(&mut self, key: &str, is_expected: bool) {
-        if let Some(last) = self.used(key) {
-            last.deleted_at = if is_expected { last.version } else { 0 };
+        if let Some(last) = self.touch(key) {
+            last.version_at_deletion = if is_expected { last.version } else { 0 };
         }
     }
 
     /// Returns `true` if this client deleted the secret after it saw the newest version.
     pub fn is_deletion_expected(&self, key: &str) -> bool {
-        self.get(key).is_some_and(|last| last.deleted_at == last.version)
+        self.get(key).is_some_and(|last| last.version_at_deletion == last.version)
     }
 
     /// Records the result of a strong read that started at `revision`, even if it is older than the stored state. If
@@ -206,39 +219,52 @@ impl SeenVersions {
     /// pinned version implies nothing about the newest one, because old versions are pruned.
     pub fn confirm(&mut self, key: &str, observed: &Observation, pin: Option<u64>, revision: u64) -> Option<u64> {
         let last = self.get(key).cloned().unwrap_or_default();
-        if last.revision > revision {
+        let has_changed_meanwhile = last.revision > revision;
+        if has_changed_meanwhile {
             self.note(key, observed, revision);
-            let may_be_former = last.may_be_former(observed, revision) && !last.knows(observed);
-            // A deletion that was recorded in the meantime may belong to either secret, so the state can't be replaced.
-            let shows_recreation = last.version_since <= revision && last.is_replaced_by(observed, pin);
-            if (may_be_former || shows_recreation)
-                && let Some(last) = self.change(key)
-            {
-                last.uncertain = last.uncertain.max(Some(observed.version));
+            let may_predate_recreation = last.may_predate_recreation(observed, revision) && !last.includes(observed);
+            // A lower version is no sign of a recreation if the higher one was written while this read was in flight.
+            let shows_recreation = last.version_revision <= revision && last.is_recreated_in(observed, pin);
+            // What was recorded meanwhile may belong to the old secret or the new one, so neither state can be trusted.
+            // An uncertain entry admits no response until another strong read has settled it.
+            let is_ambiguous = may_predate_recreation || shows_recreation;
+            let entry = if is_ambiguous { self.modify(key) } else { None };
+            if let Some(last) = entry {
+                last.uncertain_version = last.uncertain_version.max(Some(observed.version));
             }
             return None;
         }
+
         let Observation { version, gone, .. } = *observed;
-        let is_recreated = last.is_replaced_by(observed, pin);
-        let before = last.version;
-        let is_new_version = is_recreated || version > before;
-        let mut new =
-            if is_recreated { LastSeen { former: before.max(last.former), ..LastSeen::default() } } else { last };
+        let is_recreated = last.is_recreated_in(observed, pin);
+        let old_version = last.version;
+        let is_new_version = is_recreated || version > old_version;
+        let mut new = if is_recreated {
+            LastSeen {
+                version_before_recreation: old_version.max(last.version_before_recreation),
+                ..LastSeen::default()
+            }
+        } else {
+            last
+        };
         new.add(observed);
-        // Standbys must reach the index of a strong read or a write anyway.
+        // The position isn't needed here: standbys must reach the index of a strong read or a write anyway.
         new.position = 0;
-        new.uncertain = new.uncertain.filter(|_| pin.is_some());
+        // Only a read of the newest version shows which secret exists now. A pinned read leaves that open.
+        if pin.is_none() {
+            new.uncertain_version = None;
+        }
         if let Some(gone) = gone.filter(|_| is_recreated) {
             // Record the state, so that the old secret's deleted version with the same number isn't taken for this one.
-            new.put_state(version, gone);
+            new.set_deletion_state(version, gone);
         }
-        if let Some(last) = self.change(key) {
+        if let Some(last) = self.modify(key) {
             let revision = last.revision;
-            let former_until = if is_recreated { revision } else { new.former_until };
-            let version_since = if is_new_version { revision } else { new.version_since };
-            *last = LastSeen { revision, former_until, version_since, ..new };
+            let recreation_revision = if is_recreated { revision } else { new.recreation_revision };
+            let version_revision = if is_new_version { revision } else { new.version_revision };
+            *last = LastSeen { revision, recreation_revision, version_revision, ..new };
         }
-        is_recreated.then_some(before)
+        is_recreated.then_some(old_version)
     }
 
     /// Forgets all secrets, because the address now points to a different cluster.
@@ -247,10 +273,10 @@ impl SeenVersions {
     }
 
     /// Returns the entry for `key` for modification, and bumps the revision.
-    fn change(&mut self, key: &str) -> Option<&mut LastSeen> {
+    fn modify(&mut self, key: &str) -> Option<&mut LastSeen> {
         self.revision += 1;
         let revision = self.revision;
-        let last = self.used(key)?;
+        let last = self.touch(key)?;
         last.revision = revision;
         Some(last)
     }
@@ -263,7 +289,7 @@ impl SeenVersions {
     }
 
     /// Returns the entry for `key`, inserting it if needed, and marks it as most recently used.
-    fn used(&mut self, key: &str) -> Option<&mut LastSeen> {
+    fn touch(&mut self, key: &str) -> Option<&mut LastSeen> {
         if self.rows.is_empty() {
             self.rows.resize_with(ROWS, Vec::new);
         }
@@ -271,7 +297,7 @@ impl SeenVersions {
         let entry = match row.iter().position(|(known, _)| **known == *key) {
             Some(index) => row.remove(index),
             None => {
-                row.truncate(ROW - 1);
+                row.truncate(ROW_SIZE - 1);
                 (key.into(), LastSeen::default())
             }
         };
@@ -382,7 +408,11 @@ mod tests {
         table.0.changed("s", &[3, 4], true);
         assert!(!table.admits(data(3), Some(3)) && table.admits(of(4, "old", true), Some(4)));
         table.0.changed("s", &(7..20).collect::<Vec<_>>(), true);
-        assert_eq!((table.last().states.len(), table.last().state(3)), (STATES, None), "only the last are kept");
+        assert_eq!(
+            (table.last().deletion_states.len(), table.last().deletion_state(3)),
+            (MAX_DELETION_STATES, None),
+            "only the last are kept"
+        );
     }
 
     #[test]
@@ -402,7 +432,9 @@ mod tests {
 
     #[test]
     fn write_that_overlaps_noticed_recreation_requires_leader_read() {
-        let (mut table, nothing, written) = (Table::of(&[data(1)]), Observation::default(), of(1, "anew", false));
+        let mut table = Table::of(&[data(1)]);
+        let nothing = Observation::default();
+        let written = of(1, "anew", false);
         let started = table.0.revision();
         assert_eq!(table.confirm(nothing), Some(1));
         table.0.confirm("s", &written, None, started);
@@ -456,12 +488,12 @@ mod tests {
     #[test]
     fn full_table_keeps_recently_used_secrets() {
         let mut table = Table::of(&[data(5)]);
-        for i in 0..2 * ROWS * ROW {
+        for i in 0..2 * ROWS * ROW_SIZE {
             table.0.confirm(&i.to_string(), &data(1), None, table.0.revision());
             assert_eq!(table.last().version, 5);
             table.0.note("s", &data(5), 0);
         }
-        assert!(table.0.rows.iter().all(|row| row.len() <= ROW));
-        assert!(table.0.get(&(2 * ROWS * ROW - 1).to_string()).is_some(), "the newest entry is kept");
+        assert!(table.0.rows.iter().all(|row| row.len() <= ROW_SIZE));
+        assert!(table.0.get(&(2 * ROWS * ROW_SIZE - 1).to_string()).is_some(), "the newest entry is kept");
     }
 }

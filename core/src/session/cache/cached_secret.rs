@@ -77,19 +77,19 @@ impl CachedSecret {
             Data::Keys(keys) => keys.iter().map(|(key, value)| 16 + key.len() + weight(value.expose())).sum(),
             Data::Other(value) => weight(value.expose()),
         };
-        let strings = self.custom_metadata.iter().map(|(key, value)| 48 + key.len() + value.len());
-        size_of::<Self>() + self.created_time.len() + strings.sum::<usize>() + data
+        let metadata = self.custom_metadata.iter().map(|(key, value)| 48 + key.len() + value.len());
+        size_of::<Self>() + self.created_time.len() + metadata.sum::<usize>() + data
     }
 }
 
 fn weight(value: &Value) -> usize {
-    let inside = match value {
+    let heap_size = match value {
         Value::String(text) => text.len(),
         Value::Array(items) => items.iter().map(weight).sum(),
         Value::Object(map) => map.iter().map(|(key, value)| 24 + key.len() + weight(value)).sum(),
         Value::Null | Value::Bool(_) | Value::Number(_) => 0,
     };
-    size_of::<Value>() + inside
+    size_of::<Value>() + heap_size
 }
 
 impl std::fmt::Debug for CachedSecret {

@@ -57,8 +57,8 @@ impl CacheMetrics {
         self.hits += 1;
         self.stale += u64::from(age >= ttl);
         self.hit_age = self.hit_age.saturating_add(age);
-        let class = HIT_AGE_BOUNDS.iter().take_while(|bound| age >= **bound).count();
-        if let Some(count) = self.hit_ages.get_mut(class) {
+        let bucket = HIT_AGE_BOUNDS.iter().take_while(|bound| age >= **bound).count();
+        if let Some(count) = self.hit_ages.get_mut(bucket) {
             *count += 1;
         }
     }

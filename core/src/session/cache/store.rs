@@ -30,15 +30,18 @@ pub(super) struct Record {
     pub pin: u64,
     pub partition: Partition,
     pub entry: Option<Entry>,
-    /// The shared read for this key, and the minimum version that its requester accepts.
+    /// The shared read for this key.
     pub read: SharedRequest<Arc<CachedSecret>>,
+    /// The minimum version that the shared read accepts.
     pub min_version: u64,
-    /// When that read started, and whether it has an extended time limit.
+    /// When the shared read started.
     pub started: Duration,
+    /// Whether the shared read has an extended time limit.
     pub is_extended: bool,
     /// Whether newer state was seen after the read started. If so, no more readers can join it, and its result is
     /// discarded unless it is at least as new.
     pub is_overtaken: bool,
+    /// Whether the entry was served since the clock hand last passed it.
     pub is_used: bool,
 }
 
@@ -51,6 +54,7 @@ pub(super) struct Entry {
     pub refresh_from: Duration,
     /// Whether its last refresh ran out of time.
     pub timed_out: bool,
+    /// The approximate size in bytes, which counts towards `max_bytes`.
     weight: usize,
 }
 
@@ -67,10 +71,11 @@ pub(super) struct Store {
     /// Seeded with a secret, to prevent hash flooding.
     hasher: DefaultHasher,
     records: Vec<Option<Record>>,
+    /// The numbers of the empty slots in `records`.
     free: Vec<u32>,
     table: HashTable<u32>,
     paths: HashTable<PathRecords>,
-    hand: usize,
+    clock_hand: usize,
     sweep_cursor: usize,
     pub entries: usize,
     pub bytes: usize,
@@ -84,7 +89,7 @@ impl Store {
     }
 
     /// Returns an empty store with the same hash seed.
-    pub fn successor(&self) -> Self {
+    pub fn empty_with_same_seed(&self) -> Self {
         Self { hasher: self.hasher.clone(), ..Self::default() }
     }
 
@@ -106,12 +111,12 @@ impl Store {
     }
 
     pub fn find(&self, key: &Key<'_>) -> Option<u32> {
-        let is_it = |number: &u32| {
+        let has_key = |number: &u32| {
             self.get(*number).is_some_and(|record| {
                 *record.path == *key.path && record.pin == key.pin && record.partition == key.partition
             })
         };
-        self.table.find(self.hash(key), is_it).copied()
+        self.table.find(self.hash(key), has_key).copied()
     }
 
     pub fn get(&self, number: u32) -> Option<&Record> {
@@ -123,7 +128,7 @@ impl Store {
     }
 
     /// Returns the record numbers for `path`.
-    pub fn of_path(&self, path: &str) -> Vec<u32> {
+    pub fn records_of(&self, path: &str) -> Vec<u32> {
         let known = self.paths.find(self.hash_path(path), |known| *known.path == *path);
         known.map(|known| known.records.iter().copied().collect()).unwrap_or_default()
     }
@@ -135,7 +140,8 @@ impl Store {
             // The number of records stays far below `u32::MAX`.
             u32::try_from(self.records.len() - 1).unwrap_or(u32::MAX)
         });
-        let (hash, path_hash) = (self.hash(key), self.hash_path(key.path));
+        let hash = self.hash(key);
+        let path_hash = self.hash_path(key.path);
         let path = match self.paths.find_mut(path_hash, |known| *known.path == *key.path) {
             Some(known) => {
                 known.records.insert(number);
@@ -201,7 +207,8 @@ impl Store {
 
     /// Frees a record if it has neither an entry nor an in-flight read.
     pub fn free_if_empty(&mut self, number: u32) {
-        if !self.get(number).is_some_and(|record| record.entry.is_none() && record.read.is_idle()) {
+        let is_empty = self.get(number).is_some_and(|record| record.entry.is_none() && record.read.is_idle());
+        if !is_empty {
             return;
         }
         let Some(record) = self.records.get_mut(number as usize).and_then(Option::take) else { return };
@@ -219,16 +226,19 @@ impl Store {
     }
 
     /// Picks the next entry to evict: one that wasn't used since the hand's last pass and isn't being refreshed. The
-    /// second pass also takes entries that are being refreshed. Never picks `spare`.
-    pub fn victim(&mut self, spare: u32) -> Option<u32> {
+    /// second pass also takes entries that are being refreshed. Never picks `protected`.
+    pub fn victim(&mut self, protected: u32) -> Option<u32> {
         let count = self.records.len();
         for step in 0..=2 * count {
-            let number = u32::try_from(self.hand).unwrap_or_default();
-            self.hand = (self.hand + 1) % count.max(1);
+            let number = u32::try_from(self.clock_hand).unwrap_or_default();
+            self.clock_hand = (self.clock_hand + 1) % count.max(1);
             let Some(record) = self.get_mut(number).filter(|record| record.entry.is_some()) else { continue };
             let was_used = std::mem::take(&mut record.is_used);
-            let stays = was_used || !record.read.is_idle() || number == spare;
-            if !stays || (step > count && number != spare && !was_used) {
+            if was_used || number == protected {
+                continue;
+            }
+            let is_second_pass = step > count;
+            if record.read.is_idle() || is_second_pass {
                 return Some(number);
             }
         }
@@ -236,7 +246,7 @@ impl Store {
     }
 
     /// Advances the cursor of the incremental sweep, and returns its record number.
-    pub fn next(&mut self) -> u32 {
+    pub fn advance_sweep(&mut self) -> u32 {
         self.sweep_cursor = (self.sweep_cursor + 1) % self.records.len().max(1);
         u32::try_from(self.sweep_cursor).unwrap_or_default()
     }
@@ -248,9 +258,11 @@ mod tests {
     use crate::secret::{Secret, SecretValue};
 
     fn secret() -> Arc<CachedSecret> {
-        let (version, created_time) = (1, "2026-01-01T00:00:00Z".to_owned());
+        let version = 1;
+        let created_time = "2026-01-01T00:00:00Z".to_owned();
         let value = SecretValue::from(serde_json::json!({"token": "value"}));
-        let (custom_metadata, expires_at) = (Default::default(), Duration::MAX);
+        let custom_metadata = Default::default();
+        let expires_at = Duration::MAX;
         Arc::new(Secret { version, created_time, custom_metadata, value, expires_at }.into())
     }
 
@@ -267,16 +279,17 @@ mod tests {
     #[test]
     fn freed_record_is_unindexed_and_reused() {
         let mut store = Store::new([7; 16]);
-        let (first, second) = (filled(&mut store, "a", 0), filled(&mut store, "a", 3));
-        assert_eq!(store.of_path("a"), [first, second]);
+        let first = filled(&mut store, "a", 0);
+        let second = filled(&mut store, "a", 3);
+        assert_eq!(store.records_of("a"), [first, second]);
         assert!(store.take(first).is_some());
         store.free_if_empty(first);
         store.free_if_empty(second);
         assert_eq!((store.find(&key("a", 0)), store.find(&key("a", 3))), (None, Some(second)));
-        assert_eq!(store.of_path("a"), [second]);
+        assert_eq!(store.records_of("a"), [second]);
         assert_eq!(filled(&mut store, "b", 0), first);
         assert!(store.take(second).is_some());
         store.free_if_empty(second);
-        assert!(store.of_path("a").is_empty() && store.paths.len() == 1 && store.table.len() == 1);
+        assert!(store.records_of("a").is_empty() && store.paths.len() == 1 && store.table.len() == 1);
     }
 }
