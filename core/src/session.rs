@@ -42,8 +42,8 @@ use token::Tokens;
 use token_bucket::TokenBucket;
 use watches::Watches;
 
-/// Occasional failures are retried immediately, but widespread ones must not double the load on a cluster that is
-/// already overloaded. Each successful request adds a retry, so that waiting requests drain quickly after an outage.
+/// Limits immediate retries, so that widespread failures don't double the load on an overloaded cluster. Each
+/// successful request returns one retry to the budget, so that waiting requests drain quickly after an outage.
 const RETRY_BUDGET: TokenBucket = TokenBucket::new(100, Duration::from_millis(50));
 
 /// The shared state of one client.
@@ -69,6 +69,7 @@ pub(crate) struct Session {
     pub namespace: Option<Arc<str>>,
     /// The setting `headers`.
     pub headers: Vec<Header>,
+    /// Whether the client was closed, after which every step fails.
     pub closed: bool,
     /// Completed shared requests. Their waiters are woken after the lock is released.
     pub finished: Vec<Requester>,
@@ -120,9 +121,10 @@ impl Session {
     /// Records the result of a regular read that started at `revision` and wasn't stale. If the result is newer than
     /// the last seen state, older cache entries are dropped. `by` identifies the shared read that produced the result.
     pub fn note(&mut self, key: &str, observation: &Observation, revision: u64, by: &ReadId) {
-        let before = self.seen.revision();
+        let revision_before = self.seen.revision();
         self.seen.note(key, observation, revision);
-        if self.seen.revision() != before {
+        let is_newer = self.seen.revision() != revision_before;
+        if is_newer {
             self.cache.overtake(key, self.seen.get(key), by);
         }
     }
@@ -155,15 +157,17 @@ impl Session {
             self.seen.note(key, observation, revision);
             return None;
         }
-        let is_expected = self.seen.is_deletion_expected(key);
+        let is_own_deletion = self.seen.is_deletion_expected(key);
         let was_uncertain = self.seen.get(key).is_some_and(LastSeen::is_uncertain);
         let replaced = self.seen.confirm(key, observation, pin, revision);
         let is_uncertain = self.seen.get(key).is_some_and(LastSeen::is_uncertain);
-        // The last poll may describe the secret before it was recreated.
-        if replaced.is_some() || (is_uncertain && !was_uncertain) {
+        let may_be_recreated = replaced.is_some() || (is_uncertain && !was_uncertain);
+        // A watcher's last poll may describe the secret before it was recreated, so poll again.
+        if may_be_recreated {
             self.finished.extend(self.watches.restart(key));
         }
-        replaced.filter(|_| !is_expected)
+        // The caller warns that the version went back, which is no surprise if this client deleted the secret.
+        replaced.filter(|_| !is_own_deletion)
     }
 
     /// Invalidates the cache after this client has changed a secret, or tried to.
@@ -190,6 +194,7 @@ impl Session {
     pub fn close(&mut self) {
         self.closed = true;
         self.finished.extend(self.tokens.forget());
+        // Close both circuit breakers, so that the calls that wait for an outage to end wake up and fail.
         self.served(Needs::Leader);
         self.cache.clear();
         self.finished.extend(self.watches.clear());

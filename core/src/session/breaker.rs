@@ -32,7 +32,7 @@ struct Outage {
     /// The number of probes that may still be sent immediately, one per untried node.
     untried: usize,
     /// The last failure and its node, reported to operations that never get to send.
-    last: (Code, Option<NodeId>),
+    last_failure: (Code, Option<NodeId>),
 }
 
 /// The circuit breakers of one client: one for requests that need the leader, and one for all other requests.
@@ -42,7 +42,7 @@ pub(crate) struct CircuitBreaker {
     leader: Option<Outage>,
     /// When the next probe is due.
     next_probe: Duration,
-    /// The kind of the last probe.
+    /// Which of the two circuits sent the last probe.
     last_probe: Option<Needs>,
 }
 
@@ -56,9 +56,9 @@ impl CircuitBreaker {
 
     /// Decides whether a request may be sent now.
     pub fn may_send(&mut self, needs: Needs, now: Duration) -> Admission {
-        let both_fail = self.any_node.is_some() && self.leader.is_some();
+        let are_both_open = self.any_node.is_some() && self.leader.is_some();
         // If both circuits are open, alternate their probes, so that neither starves.
-        let pause = if both_fail && self.last_probe == Some(needs) { PROBE_INTERVAL } else { Duration::ZERO };
+        let pause = if are_both_open && self.last_probe == Some(needs) { PROBE_INTERVAL } else { Duration::ZERO };
         let next_probe = self.next_probe.saturating_add(pause);
         let Some(outage) = self.outage(needs) else { return Admission::Send };
         if let Some(left) = outage.untried.checked_sub(1) {
@@ -73,16 +73,17 @@ impl CircuitBreaker {
         Admission::SendAsProbe
     }
 
-    /// Records the failure `last` and opens the circuit. `nodes` is the number of configured nodes.
-    pub fn failed(&mut self, needs: Needs, now: Duration, nodes: usize, last: (Code, Option<NodeId>)) {
-        let is_first = self.any_node.is_none() && self.leader.is_none();
+    /// Opens the circuit after a failure. `last_failure` is its code and node, and `nodes` is the number of configured
+    /// nodes.
+    pub fn failed(&mut self, needs: Needs, now: Duration, nodes: usize, last_failure: (Code, Option<NodeId>)) {
+        let were_both_closed = self.any_node.is_none() && self.leader.is_none();
         match self.outage(needs) {
-            Some(outage) => outage.last = last,
+            Some(outage) => outage.last_failure = last_failure,
             outage => {
                 // A single address may be a load balancer, so it gets one immediate retry.
                 let untried = nodes.saturating_sub(1).max(1);
-                *outage = Some(Outage { end: SharedRequest::default(), untried, last });
-                if is_first {
+                *outage = Some(Outage { end: SharedRequest::default(), untried, last_failure });
+                if were_both_closed {
                     // Schedule the probe only for the first outage. Otherwise, intermittent read failures would keep
                     // postponing the probe for the leader.
                     self.next_probe = now.saturating_add(PROBE_INTERVAL);
@@ -106,7 +107,7 @@ impl CircuitBreaker {
     /// Returns the failure that keeps the circuit open, and its node.
     pub fn reason(&self, needs: Needs) -> Option<(Code, Option<NodeId>)> {
         let outage = if needs == Needs::Leader { &self.leader } else { &self.any_node };
-        outage.as_ref().map(|outage| outage.last)
+        outage.as_ref().map(|outage| outage.last_failure)
     }
 
     /// Closes the circuit after a success. A request that needed the leader closes both circuits.

@@ -31,7 +31,7 @@ pub(crate) struct Key {
 }
 
 impl Key {
-    /// The hash needs no seed, because `max_concurrent` bounds the number of flights.
+    /// Hashes the target. Hash flooding is no risk, because `max_concurrent` bounds the number of flights.
     fn hash(&self) -> u64 {
         fnv1a(EMPTY, self.target.as_bytes())
     }
@@ -57,6 +57,7 @@ pub(crate) struct Sender {
 #[derive(Debug)]
 pub(crate) struct Joined {
     pub waiter: Waiter<Response>,
+    /// The longest time to wait.
     pub limit: Duration,
     /// Whether the request was sent after the read began, so that the read may use its response.
     pub is_usable: bool,
@@ -79,24 +80,34 @@ impl Flights {
         self.table.is_empty()
     }
 
-    /// Returns the flight to wait for, if any. The read began after `earlier` flights, and its attempt may take `limit`.
+    /// Returns the flight that a read should wait for, if any. `earlier` is the [count](Self::count) when the read
+    /// began, and `limit` is the time limit of its attempt.
     pub fn join(&mut self, key: &Key, earlier: u64, now: Duration, limit: Duration) -> Option<Joined> {
         if self.is_empty() {
             return None;
         }
-        let of_key = self.table.iter_hash_mut(key.hash()).filter(|flight| flight.key == *key);
-        let flight = of_key.max_by_key(|flight| flight.number)?;
+        let matching = self.table.iter_hash_mut(key.hash()).filter(|flight| flight.key == *key);
+        let flight = matching.max_by_key(|flight| flight.number)?;
         let is_usable = flight.number > earlier;
-        // Don't wait long for a request that is of no use: it may be stuck.
-        let limit =
-            if is_usable { limit } else { flight.sent.saturating_add(MAX_DELAY.min(limit / 4)).saturating_sub(now) };
-        (!limit.is_zero()).then(|| Joined { waiter: flight.request.waiter(), limit, is_usable })
+        let limit = if is_usable {
+            limit
+        } else {
+            // The read can't use this response, and waits only to share the next request. Keep that short: the flight
+            // may be stuck.
+            let wait_until = flight.sent.saturating_add(MAX_DELAY.min(limit / 4));
+            wait_until.saturating_sub(now)
+        };
+        if limit.is_zero() {
+            return None;
+        }
+        Some(Joined { waiter: flight.request.waiter(), limit, is_usable })
     }
 
     /// Records that a read sends its request now.
     pub fn start(&mut self, key: Key, now: Duration) -> Sender {
         self.count += 1;
-        let (hash, number) = (key.hash(), self.count);
+        let hash = key.hash();
+        let number = self.count;
         let flight = Flight { key, hash, number, sent: now, request: SharedRequest::default() };
         self.table.insert_unique(hash, flight, |flight| flight.hash);
         Sender { hash, number }
@@ -106,6 +117,7 @@ impl Flights {
     pub fn end(&mut self, sender: &Sender, response: Option<&Response>) -> Option<Requester<Response>> {
         let entry = self.table.find_entry(sender.hash, |flight| flight.number == sender.number).ok()?;
         let (Flight { mut request, sent, .. }, _) = entry.remove();
+        // Most flights have no waiter. Don't copy the response for them.
         if request.is_idle() {
             return None;
         }

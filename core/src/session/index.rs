@@ -29,9 +29,9 @@ pub(crate) struct IndexTracker {
     /// An index of the same cluster that no node reaches, if `furthest` is in OpenBao's format.
     unreachable: Option<Arc<str>>,
     /// Whether a response lacked the index that a server with indexes would have sent.
-    is_absent: bool,
-    /// Whether the host removes the index from requests.
-    is_removed: bool,
+    server_omits_index: bool,
+    /// Whether the host can't send the index, as on a web page of another origin.
+    is_stripped_by_host: bool,
 }
 
 /// A cluster index as reported by a server.
@@ -43,14 +43,14 @@ pub(crate) struct ClusterIndex {
     index: Option<Index>,
 }
 
-/// What a response's index means for later requests.
+/// Which nodes must reach a response's index before they may serve this client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Evidence {
-    /// Standbys must reach it.
+    /// All nodes must reach it, including standbys.
     Floor,
-    /// Only the leader must have reached it.
+    /// Only the leader must reach it, because it comes from a read at the leader.
     LeaderRead,
-    /// It certainly comes from the leader, so it is accepted even if it is lower, as after a restore.
+    /// All nodes must reach it. It certainly comes from the leader, so it may also lower the index, as after a restore.
     Authoritative,
 }
 
@@ -103,10 +103,12 @@ impl Index {
 
     /// Compares two indexes. The result is `Unknown` if they belong to different clusters.
     fn compared_with(&self, other: &Self) -> Freshness {
-        match self.cluster == other.cluster {
-            false => Freshness::Unknown,
-            true if self.value < other.value => Freshness::Behind,
-            true => Freshness::Fresh,
+        if self.cluster != other.cluster {
+            Freshness::Unknown
+        } else if self.value < other.value {
+            Freshness::Behind
+        } else {
+            Freshness::Fresh
         }
     }
 }
@@ -125,23 +127,19 @@ impl ClusterIndex {
 }
 
 impl IndexTracker {
-    pub fn new(is_removed: bool) -> Self {
-        Self { is_removed, ..Self::default() }
+    pub fn new(is_stripped_by_host: bool) -> Self {
+        Self { is_stripped_by_host, ..Self::default() }
     }
 
     /// Records a response's index, and compares it with `required`, the index that the request required. The new index
     /// replaces the stored one if it is newer, belongs to another cluster, or can't be compared.
     pub fn note(&mut self, text: &str, required: Option<&ClusterIndex>, evidence: Evidence) -> Freshness {
+        // Most responses repeat a stored index. Reusing it avoids decoding and allocating on each read.
         let known = [&self.furthest, &self.floor].into_iter().flatten().find(|known| *known.text == *text);
         let new = match known {
             Some(known) => known.clone(),
-            // Ignore a value that couldn't be sent back verbatim in a header.
-            None if text.is_empty()
-                || text.len() > MAX_INDEX_BYTES
-                || !text.bytes().all(|byte| byte.is_ascii_graphic()) =>
-            {
-                return Freshness::Unknown;
-            }
+            // The index is sent back verbatim, so an invalid header value would break every later request.
+            None if !is_valid_header_value(text) => return Freshness::Unknown,
             None => Arc::new(ClusterIndex { text: text.into(), index: Index::decode(text) }),
         };
         let compare = |old: Option<&ClusterIndex>| match (&new.index, old.and_then(|old| old.index.as_ref())) {
@@ -149,27 +147,37 @@ impl IndexTracker {
             _ => Freshness::Unknown,
         };
         let freshness = compare(required);
+        // If the real leader is behind, the cluster itself went back, as after a restore. Keeping the higher index
+        // would make every response look stale.
         let is_lowered = evidence == Evidence::Authoritative && freshness == Freshness::Behind;
         let replaces = |old: &Option<Arc<ClusterIndex>>| {
-            !old.as_ref().is_some_and(|old| Arc::ptr_eq(old, &new))
-                && (is_lowered || compare(old.as_deref()) != Freshness::Behind)
+            let is_same = old.as_ref().is_some_and(|old| Arc::ptr_eq(old, &new));
+            !is_same && (is_lowered || compare(old.as_deref()) != Freshness::Behind)
         };
-        let mut is_of_other = false;
+
+        let mut is_other_cluster = false;
         if replaces(&self.furthest) {
             let before = self.furthest.as_ref().and_then(|known| known.index.as_ref());
-            is_of_other = matches!((&new.index, before), (Some(new), Some(old)) if new.cluster != old.cluster);
-            if is_of_other || new.index.is_none() || self.unreachable.is_none() {
-                self.unreachable = new.index.as_ref().filter(|_| !self.is_removed).map(Index::highest);
+            is_other_cluster = matches!((&new.index, before), (Some(new), Some(old)) if new.cluster != old.cluster);
+            // The unreachable index names its cluster, and a standby ignores an index of another cluster.
+            let is_unreachable_outdated = is_other_cluster || new.index.is_none() || self.unreachable.is_none();
+            if is_unreachable_outdated {
+                self.unreachable = new.index.as_ref().filter(|_| !self.is_stripped_by_host).map(Index::highest);
             }
             self.furthest = Some(new.clone());
         }
-        if (evidence != Evidence::LeaderRead || is_of_other) && replaces(&self.floor) {
+        // A read at the leader normally leaves the floor alone, but a floor of the previous cluster must not stay.
+        let may_move_floor = evidence != Evidence::LeaderRead || is_other_cluster;
+        if may_move_floor && replaces(&self.floor) {
             self.floor = Some(new.clone());
         }
-        match freshness {
-            _ if is_of_other => Freshness::OtherCluster,
-            _ if is_lowered => Freshness::Fresh,
-            freshness => freshness,
+
+        if is_other_cluster {
+            Freshness::OtherCluster
+        } else if is_lowered {
+            Freshness::Fresh
+        } else {
+            freshness
         }
     }
 
@@ -199,18 +207,22 @@ impl IndexTracker {
 
     /// Records a successful response without an index.
     pub fn note_absence(&mut self) {
-        self.is_absent = true;
+        self.server_omits_index = true;
     }
 
     /// Returns `true` if the server may still turn out to have an index that the host can send.
     pub fn can_be_learned(&self) -> bool {
-        self.is_unknown() && !self.is_removed
+        self.is_unknown() && !self.is_stripped_by_host
     }
 
     /// Returns `true` if no response has shown yet whether the server reports an index.
     pub fn is_unknown(&self) -> bool {
-        self.furthest.is_none() && !self.is_absent
+        self.furthest.is_none() && !self.server_omits_index
     }
+}
+
+fn is_valid_header_value(text: &str) -> bool {
+    (1..=MAX_INDEX_BYTES).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic())
 }
 
 #[cfg(test)]
@@ -231,7 +243,8 @@ mod tests {
 
     #[test]
     fn highest_index_is_kept() {
-        let (nine, ten) = (index("a", "9"), index("a", "10"));
+        let nine = index("a", "9");
+        let ten = index("a", "10");
         assert_eq!(after(&[&nine, &ten]).as_deref(), Some(&*ten), "compared as numbers, not as text");
         assert_eq!(after(&[&ten, &nine]).as_deref(), Some(&*ten));
     }
@@ -274,7 +287,8 @@ mod tests {
 
     #[test]
     fn index_of_other_cluster_replaces_stored_index() {
-        let (old, new) = (index("a", "1000"), index("b", "1"));
+        let old = index("a", "1000");
+        let new = index("b", "1");
         assert_eq!(after(&[&old, &new]).as_deref(), Some(&*new));
     }
 
@@ -287,7 +301,8 @@ mod tests {
 
     #[test]
     fn freshness_is_unknown_unless_indexes_are_comparable() {
-        let (five, opaque) = (index("a", "5"), "opaque");
+        let five = index("a", "5");
+        let opaque = "opaque";
         for (known, response, noted) in [
             (five.as_str(), five.as_str(), Freshness::Fresh),
             (&five, &index("a", "6"), Freshness::Fresh),

@@ -2,19 +2,20 @@
 
 use std::time::Duration;
 
-/// How long a mount counts as KVv1. An upgrade to KVv2 changes what its paths mean.
+/// How long a mount is remembered as KVv1. It is short because an upgrade to KVv2 changes what its paths mean.
 const KV1_TTL: Duration = Duration::from_secs(5);
 
-/// How long a mount counts as rejecting `PATCH`. A policy may grant it at any time.
+/// How long a rejected `PATCH` is remembered. It expires because a policy may grant the capability at any time.
 const REJECTION_TTL: Duration = Duration::from_secs(300);
 
 /// The capacity of the cache. Most clients use one or two mounts.
 const MAX_MOUNTS: usize = 64;
 
-/// The mounts that were looked up: `true` if known to be KVv2, and `false` if the lookup was inconclusive. In that
-/// case, the response to a write reveals the engine.
+/// What the client has learned about the mounts that it uses.
 #[derive(Debug, Default)]
 pub(crate) struct Mounts {
+    /// The mounts that were looked up: `true` if known to be KVv2, and `false` if the lookup was inconclusive. In that
+    /// case, the response to a write reveals the engine.
     kv2: Vec<(Box<str>, bool)>,
     pub kv1: Kv1Mounts,
     pub patches: PatchSupport,
@@ -88,10 +89,12 @@ impl PatchSupport {
         self.note(mount, Some(now));
     }
 
-    /// Records that a `POST` got through where a `PATCH` didn't. If an earlier one did, a lost one only met an outage.
+    /// Records that a `PATCH` failed although the `POST` after it got through. `is_lost` means that it got no response.
     pub fn note_failure(&mut self, mount: &str, is_lost: bool, now: Duration) {
-        if is_lost && self.is_allowed(mount, now) == Some(true) {
-            // Only once: a proxy that drops every PATCH may have been added since.
+        let has_succeeded_before = self.is_allowed(mount, now) == Some(true);
+        if is_lost && has_succeeded_before {
+            // `PATCH` has worked on this mount, so an outage is the likely cause. Forget that success, so that a second
+            // loss counts as a rejection: a proxy that drops every `PATCH` may have been added since.
             self.0.retain(|(known, _)| **known != *mount);
         } else {
             self.reject(mount, now);

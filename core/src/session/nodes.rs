@@ -12,8 +12,8 @@ pub(crate) struct NodeId(usize);
 /// The rank of a node that failed and is suspect.
 const MAX_RANK: u8 = 3;
 
-/// How long reads stay away from their home node after it has failed.
-const HOME_RETRY: Duration = Duration::from_secs(30);
+/// How long reads avoid their home node after it has failed. See [`Nodes::home`].
+const HOME_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// The configured nodes. The client sticks to the node that responded last, because its connection is open. A failed
 /// node is tried last, until the others fail too.
@@ -30,10 +30,10 @@ pub(crate) struct Nodes {
     pub disconnect: Option<Origin>,
     /// `true` until a node responds or the host is notified that none does.
     pub never_responded: bool,
-    /// The node that serves this client's reads with the consistency `session`, once one is drawn.
+    /// The randomly chosen node that serves this client's reads with the consistency `session`.
     home: Option<NodeId>,
-    /// When a read tries that node again, if it has failed.
-    home_retry: Option<Duration>,
+    /// When a read tries the home node again, if it has failed.
+    home_retry_at: Option<Duration>,
 }
 
 #[derive(Debug)]
@@ -45,8 +45,8 @@ struct Node {
     failed: bool,
     has_responded: bool,
     /// When the node's idle connections were last closed.
-    disconnected: Duration,
-    /// Whether it has responded since, so that a connection is probably open.
+    disconnected_at: Duration,
+    /// Whether the node has responded since `disconnected_at`, so that a connection is probably open.
     is_connected: bool,
 }
 
@@ -57,58 +57,59 @@ impl Nodes {
             suspect: false,
             failed: false,
             has_responded: false,
-            disconnected: Duration::ZERO,
+            disconnected_at: Duration::ZERO,
             is_connected: false,
         };
         let list: Vec<_> = origins.map(node).collect();
         let order = (0..list.len()).map(NodeId).collect();
-        Self { list, order, disconnect: None, never_responded: true, home: None, home_retry: None }
+        Self { list, order, disconnect: None, never_responded: true, home: None, home_retry_at: None }
     }
 
     /// Returns the best node that isn't in `tried`.
     pub fn choose(&self, tried: &[NodeId]) -> Option<NodeId> {
-        let left = self.order.iter().copied().filter(|id| !tried.contains(id));
-        left.min_by_key(|id| self.rank(*id))
+        let candidates = self.order.iter().copied().filter(|id| !tried.contains(id));
+        candidates.min_by_key(|id| self.rank(*id))
     }
 
-    /// Returns the node for reads that any node may serve, if it is healthy. The first call's `seed` selects it.
-    ///
-    /// One read at a time returns to a node that has failed. Otherwise all clients would stay where a rolling restart
-    /// left them.
+    /// Returns the client's home node, which serves the reads that any node may serve. The first call's `seed` selects
+    /// it. Returns `None` while that node is unhealthy.
     pub fn home(&mut self, seed: u64, now: Duration) -> Option<NodeId> {
-        let drawn = usize::try_from(seed.checked_rem(self.list.len() as u64)?).ok()?;
-        let home = *self.home.get_or_insert(NodeId(drawn));
+        let random_index = usize::try_from(seed.checked_rem(self.list.len() as u64)?).ok()?;
+        let home = *self.home.get_or_insert(NodeId(random_index));
         if self.is_healthy(home) {
-            self.home_retry = None;
+            self.home_retry_at = None;
             return Some(home);
         }
-        let retry = *self.home_retry.get_or_insert(now.saturating_add(HOME_RETRY));
+        let retry = *self.home_retry_at.get_or_insert(now.saturating_add(HOME_RETRY_DELAY));
         if now < retry || self.is_suspect(home) {
             return None;
         }
-        self.home_retry = Some(now.saturating_add(HOME_RETRY));
+        // Let one read try the failed node again. Otherwise all clients would stay on the nodes that a rolling restart
+        // moved them to.
+        self.home_retry_at = Some(now.saturating_add(HOME_RETRY_DELAY));
         Some(home)
     }
 
     /// Returns the best node that is neither in `tried` nor suspect.
     pub fn choose_trusted(&self, tried: &[NodeId]) -> Option<NodeId> {
-        let left = self.order.iter().copied().filter(|id| !tried.contains(id) && !self.is_suspect(*id));
-        left.min_by_key(|id| self.rank(*id))
+        let candidates = self.order.iter().copied().filter(|id| !tried.contains(id) && !self.is_suspect(*id));
+        candidates.min_by_key(|id| self.rank(*id))
     }
 
     /// Returns the next node to probe during an outage, round-robin and including suspect nodes. Otherwise a client
     /// whose only trusted node is down would never try the others, which may have elected a new leader.
     pub fn next_round_robin(&mut self) -> Option<NodeId> {
         let id = self.order.first().copied()?;
-        self.put_last(id);
+        self.move_to_back(id);
         Some(id)
     }
 
-    /// Records that a request that was `sent` earlier has met a dead connection, so that the others are closed too.
+    /// Has the host close the node's idle connections, because a request that was sent at `sent` met a dead one. A NAT
+    /// may have dropped them all.
     pub fn distrust_connections(&mut self, id: NodeId, sent: Duration, now: Duration) {
-        // An older request says nothing about the connections that were opened since.
-        if let Some(node) = self.list.get_mut(id.0).filter(|node| sent >= node.disconnected) {
-            node.disconnected = now;
+        // A request from before the last disconnect says nothing about the connections that were opened since.
+        if let Some(node) = self.list.get_mut(id.0).filter(|node| sent >= node.disconnected_at) {
+            node.disconnected_at = now;
             node.is_connected = false;
             self.disconnect = Some(node.origin.clone());
         }
@@ -132,8 +133,9 @@ impl Nodes {
 
     /// Returns the node that a redirect for `target` points to. If several share the host, prefers one not in `tried`.
     pub fn redirected(&self, origin: &Origin, path: &str, target: &str, tried: &[NodeId]) -> Option<NodeId> {
-        let meant = self.list.iter().enumerate().filter(|(_, node)| node.origin.matches_redirect(origin, path, target));
-        meant.map(|(index, _)| NodeId(index)).min_by_key(|id| tried.contains(id))
+        let matching =
+            self.list.iter().enumerate().filter(|(_, node)| node.origin.matches_redirect(origin, path, target));
+        matching.map(|(index, _)| NodeId(index)).min_by_key(|id| tried.contains(id))
     }
 
     /// Returns all nodes in the order in which they would be tried.
@@ -142,7 +144,7 @@ impl Nodes {
         (0..=MAX_RANK).flat_map(ranked).collect()
     }
 
-    /// Returns `true` if the node is neither suspect nor has failed its last attempt.
+    /// Returns `true` if the node isn't suspect, and its last attempt didn't fail.
     pub fn is_healthy(&self, id: NodeId) -> bool {
         self.rank(id) == 0
     }
@@ -174,7 +176,8 @@ impl Nodes {
         self.list.get(id.0).is_some_and(|node| node.suspect)
     }
 
-    /// Nodes with a lower rank are tried first.
+    /// Returns 0 for a healthy node, 1 for a suspect one, 2 for a failed one and 3 for both. Lower ranks are tried
+    /// first.
     fn rank(&self, id: NodeId) -> u8 {
         self.list.get(id.0).map_or(MAX_RANK, |node| 2 * u8::from(node.failed) + u8::from(node.suspect))
     }
@@ -183,10 +186,16 @@ impl Nodes {
         self.list.len()
     }
 
-    /// Marks a node as suspect, and returns `true` if it wasn't already. A single address is never marked, because it
-    /// may be a load balancer.
+    /// Marks a node as suspect. Returns `true` if that changed its state.
     pub fn suspect(&mut self, id: NodeId) -> bool {
-        self.list.len() > 1 && self.list.get_mut(id.0).is_some_and(|node| !std::mem::replace(&mut node.suspect, true))
+        // A single address may be a load balancer, so one stale response says nothing about the next.
+        if self.list.len() <= 1 {
+            return false;
+        }
+        let Some(node) = self.list.get_mut(id.0) else { return false };
+        let was_suspect = node.suspect;
+        node.suspect = true;
+        !was_suspect
     }
 
     /// Clears the suspect mark, after the node's response was confirmed.
@@ -218,10 +227,10 @@ impl Nodes {
         if let Some(node) = self.list.get_mut(id.0) {
             node.failed = true;
         }
-        self.put_last(id);
+        self.move_to_back(id);
     }
 
-    fn put_last(&mut self, id: NodeId) {
+    fn move_to_back(&mut self, id: NodeId) {
         self.order.retain(|other| *other != id);
         self.order.push(id);
     }

@@ -26,7 +26,7 @@ struct State {
 
 impl State {
     /// Removes and returns the first waiter that hasn't been cancelled.
-    fn next(&mut self) -> Option<Arc<Signal>> {
+    fn pop_waiter(&mut self) -> Option<Arc<Signal>> {
         loop {
             let signal = self.queue.pop_front()?.upgrade();
             if signal.is_some() {
@@ -64,7 +64,7 @@ impl Semaphore {
             Some(signal)
         };
         drop(state);
-        Slot { slots: self.clone(), signal }
+        Slot { semaphore: self.clone(), signal }
     }
 
     /// Lifts the limit: all current and future waiters get a slot, so that a closed client can reject them.
@@ -72,7 +72,7 @@ impl Semaphore {
         let mut state = self.lock();
         // Effectively unlimited, but low enough that releasing slots can't overflow.
         state.free = usize::MAX / 2;
-        let signals: Vec<_> = std::iter::from_fn(|| state.next()).collect();
+        let signals: Vec<_> = std::iter::from_fn(|| state.pop_waiter()).collect();
         for signal in &signals {
             signal.set();
         }
@@ -85,8 +85,8 @@ impl Semaphore {
     }
 }
 
-/// The maximum number of queued reads of one secret in flight. One more may have bypassed the queue, so seven clients
-/// together stay below OpenBao's limit.
+/// The most reads of one secret that get a slot at a time. One more may bypass the queue, so seven clients send at most
+/// 63, which is below OpenBao's limit of 64 transactions.
 const MAX_READS: usize = 8;
 
 /// Per-secret queues for KVv2 requests: one write and [`MAX_READS`] reads at a time.
@@ -97,12 +97,14 @@ const MAX_READS: usize = 8;
 pub(crate) struct Queues {
     /// The client's overall concurrency limit.
     max_concurrent: usize,
-    /// The queues, by secret and number of slots. The hasher needs no seed, because `max_concurrent` bounds their number.
+    /// The queues, by secret and number of slots. The hasher needs no seed, because `max_concurrent` bounds their
+    /// number.
     map: HashMap<(String, usize), Arc<Semaphore>, BuildHasherDefault<DefaultHasher>>,
     /// How many queues were in use when the unused ones were last removed.
     in_use: usize,
-    /// The queues of whole changes, from their read to their write, by secret.
+    /// The queues for whole read-modify-write operations, by secret.
     changes: BTreeMap<String, Arc<Semaphore>>,
+    /// Like `in_use`, for `changes`.
     changes_in_use: usize,
 }
 
@@ -114,11 +116,12 @@ impl Queues {
     /// Takes a slot for `request`, or joins the queue. Returns `None` if the request needs no slot.
     pub fn queue(&mut self, request: &Request) -> Option<Slot> {
         let count = if request.method.is_read() { MAX_READS } else { 1 };
+        // The client's overall limit already keeps this queue from filling.
         if self.max_concurrent <= count {
             return None;
         }
         let secret = secret_of(&request.target)?;
-        // Waiting until the map has doubled keeps the cost per request constant.
+        // Remove unused queues only when the map has doubled, so that the cost per request stays constant.
         if self.map.len() > 2 * self.in_use {
             self.map.retain(|_, slots| Arc::strong_count(slots) > 1);
             self.in_use = self.map.len();
@@ -126,7 +129,7 @@ impl Queues {
         Some(self.map.entry((secret, count)).or_insert_with(|| Arc::new(Semaphore::new(count))).queue())
     }
 
-    /// Takes the turn to change `secret`, or joins the queue. Returns `None` if operations can't overlap anyway.
+    /// Takes the slot for changing `secret`, or joins the queue. Returns `None` if operations can't overlap anyway.
     pub fn queue_change(&mut self, secret: String) -> Option<Slot> {
         if self.max_concurrent <= 1 {
             return None;
@@ -147,7 +150,7 @@ impl Queues {
 /// A slot, or a position in the queue for one. Released on drop.
 #[derive(Debug)]
 pub(crate) struct Slot {
-    slots: Arc<Semaphore>,
+    semaphore: Arc<Semaphore>,
     /// `None` if a slot was free immediately.
     signal: Option<Arc<Signal>>,
 }
@@ -173,12 +176,15 @@ impl Slot {
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        // Hold the lock throughout, or the slot could be granted after the waiter was cancelled.
-        let mut state = self.slots.lock();
-        if self.signal.take().is_some_and(|signal| !signal.is_set()) {
-            return state.cancel();
+        // Lock before checking the signal. Otherwise a slot could be granted to this waiter right after the check, and
+        // leak.
+        let mut state = self.semaphore.lock();
+        let was_waiting = self.signal.take().is_some_and(|signal| !signal.is_set());
+        if was_waiting {
+            state.cancel();
+            return;
         }
-        let Some(next) = state.next() else {
+        let Some(next) = state.pop_waiter() else {
             state.free += 1;
             return;
         };
@@ -197,7 +203,9 @@ mod tests {
     fn slots_are_granted_in_fifo_order_without_leaks() {
         let slots = Arc::new(Semaphore::new(1));
         let first = slots.queue();
-        let (second, third, fourth) = (slots.queue(), slots.queue(), slots.queue());
+        let second = slots.queue();
+        let third = slots.queue();
+        let fourth = slots.queue();
         assert!(first.is_taken() && !second.is_taken() && !third.is_taken());
         drop(third);
         drop(first);

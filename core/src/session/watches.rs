@@ -21,17 +21,19 @@ const IDLE_POLLS: u32 = 8;
 pub(crate) type Newest = Option<Version>;
 
 #[derive(Debug, Default)]
-struct Watched {
+struct WatchedSecret {
     /// The sequence number and result of the last poll. `None` if there is none yet, or if it failed transiently.
-    outcome: Option<(u64, Result<Newest>)>,
-    /// When the last poll finished, and when the next one is due.
-    last: Duration,
-    next: Duration,
-    /// The in-flight or next poll, and its sequence number.
+    result: Option<(u64, Result<Newest>)>,
+    /// When the last poll finished.
+    last_poll: Duration,
+    /// When the next poll is due.
+    next_poll: Duration,
+    /// The poll in flight, or else the next one.
     poll: SharedRequest,
-    number: u64,
-    /// When this entry may be removed.
-    until: Duration,
+    /// The sequence number of the poll that started last.
+    poll_number: u64,
+    /// When this entry may be removed, unless a watcher uses it again.
+    keep_until: Duration,
 }
 
 /// The state of one watcher.
@@ -60,9 +62,10 @@ pub(crate) enum WatchAction {
 /// The watched secrets of one client.
 #[derive(Debug, Default)]
 pub(crate) struct Watches {
-    secrets: BTreeMap<Arc<str>, Watched>,
+    secrets: BTreeMap<Arc<str>, WatchedSecret>,
     /// The number of entries at which unwatched secrets are removed.
     sweep_at: usize,
+    /// The number of polls started, over all secrets.
     polls: u64,
 }
 
@@ -74,66 +77,76 @@ impl Watches {
         let Watcher { awaits, seen, interval, limit } = watcher;
         self.sweep(now);
         let watched = self.secrets.entry(key.clone()).or_default();
-        watched.until = watched.until.max(now.saturating_add(limit).saturating_add(interval * IDLE_POLLS));
-        // Poll within two of this watcher's intervals, even if the last poller scheduled the next poll for later.
-        let mut next = watched.next.min(watched.last.saturating_add(interval * 2));
-        if let Some((number, outcome)) =
-            watched.outcome.as_ref().filter(|(number, _)| awaits.is_none_or(|first| *number >= first))
-        {
-            // Give a new watcher only a successful result that is less than one interval old. A stored error may be
-            // outdated, for example if a permission has been granted since.
+        let keep_until = now.saturating_add(limit).saturating_add(interval * IDLE_POLLS);
+        watched.keep_until = watched.keep_until.max(keep_until);
+
+        // A watcher with a longer interval may have scheduled the next poll. Wait at most two of this watcher's
+        // intervals.
+        let latest_due = watched.last_poll.saturating_add(interval * 2);
+        let mut due = watched.next_poll.min(latest_due);
+        let unseen = watched.result.as_ref().filter(|(number, _)| awaits.is_none_or(|first| *number >= first));
+        if let Some((number, result)) = unseen {
             let is_recent = match awaits {
-                Some(_) => now < watched.last.saturating_add(interval * 2),
-                None => outcome.is_ok() && now < next.min(watched.last.saturating_add(interval)),
+                Some(_) => now < latest_due,
+                // Give a new watcher only a successful result that is less than one interval old. A stored error may be
+                // outdated, for example if a permission has been granted since.
+                None => result.is_ok() && now < due.min(watched.last_poll.saturating_add(interval)),
             };
-            next = match outcome {
-                // Never postpone the poll: a waiter that is woken by an abandoned poll must find it due.
-                outcome if is_stale(outcome, seen) => next.min(watched.last.saturating_add(STALE_RETRY_DELAY)),
-                outcome if is_recent => return WatchAction::Report(*number, outcome.clone()),
-                _ => now,
-            };
+            if is_stale(result, seen) {
+                // Poll again soon, but never later than planned: a waiter that an abandoned poll wakes must find the
+                // poll due.
+                due = due.min(watched.last_poll.saturating_add(STALE_RETRY_DELAY));
+            } else if is_recent {
+                return WatchAction::Report(*number, result.clone());
+            } else {
+                due = now;
+            }
         }
+
         if let Some((waiter, left)) = watched.poll.in_flight(now) {
-            return WatchAction::Wait(Some(watched.number), waiter, left);
+            return WatchAction::Wait(Some(watched.poll_number), waiter, left);
         }
-        if now < next && !watched.poll.is_abandoned() {
-            // The wait may end early, if a watcher with a shorter interval polls first.
-            return WatchAction::Wait(awaits, watched.poll.waiter(), next.saturating_sub(now));
+        if now < due && !watched.poll.is_abandoned() {
+            // Wait on the shared poll instead of sleeping, because a watcher with a shorter interval may poll first.
+            return WatchAction::Wait(awaits, watched.poll.waiter(), due.saturating_sub(now));
         }
         self.polls += 1;
-        watched.number = self.polls;
+        watched.poll_number = self.polls;
         WatchAction::Poll(self.polls, watched.poll.begin(now, limit))
     }
 
     /// Removes unwatched secrets whenever the map has doubled since the last sweep, which is amortized O(1).
     fn sweep(&mut self, now: Duration) {
         if self.secrets.len() >= self.sweep_at {
-            self.secrets.retain(|_, watched| now < watched.until);
+            self.secrets.retain(|_, watched| now < watched.keep_until);
             self.sweep_at = 2 * self.secrets.len().max(1);
         }
     }
 
-    /// Completes a poll and schedules the next one for `next`. All watchers receive `outcome`. Pass `None` after a
+    /// Completes a poll and schedules the next one for `next`. All watchers receive `result`. Pass `None` after a
     /// transient failure, which also discards the previous result.
     pub fn finish_poll(
         &mut self,
         key: &str,
         requester: &Requester,
-        outcome: Option<Result<Newest>>,
+        result: Option<Result<Newest>>,
         now: Duration,
         next: Duration,
     ) {
+        // Ignore a poll that was cancelled or taken over. Its result may be from before the secret was recreated.
         if let Some(watched) = self.secrets.get_mut(key).filter(|watched| watched.poll.is_owned_by(requester)) {
             watched.poll.finish(requester, None);
-            (watched.last, watched.next) = (now, next);
-            watched.outcome = outcome.map(|outcome| (watched.number, outcome));
+            watched.last_poll = now;
+            watched.next_poll = next;
+            watched.result = result.map(|result| (watched.poll_number, result));
         }
     }
 
     /// Discards the last result and any in-flight poll, because the secret was recreated. The next poll is due now.
     pub fn restart(&mut self, key: &str) -> Option<Requester> {
         let watched = self.secrets.get_mut(key)?;
-        (watched.outcome, watched.next) = (None, Duration::ZERO);
+        watched.result = None;
+        watched.next_poll = Duration::ZERO;
         watched.poll.stop()
     }
 
@@ -144,8 +157,8 @@ impl Watches {
 }
 
 /// Returns `true` if a poll's result is older than the version `seen`.
-fn is_stale(outcome: &Result<Newest>, seen: u64) -> bool {
-    outcome.as_ref().is_ok_and(|newest| newest.as_ref().map_or(0, Version::version) < seen)
+fn is_stale(result: &Result<Newest>, seen: u64) -> bool {
+    result.as_ref().is_ok_and(|newest| newest.as_ref().map_or(0, Version::version) < seen)
 }
 
 #[cfg(test)]
