@@ -41,7 +41,7 @@ pub(crate) struct Login {
     pub is_inline: bool,
 }
 
-/// What is sent to the server, beside the source's value.
+/// The auth method, with the login's parameters other than the secret that the [`Source`] supplies.
 #[derive(Clone, Debug, Default)]
 pub(crate) enum Method {
     #[default]
@@ -61,9 +61,9 @@ pub(crate) enum Method {
     Certificate {
         name: Option<String>,
     },
-    /// The source supplies the body.
+    /// AWS IAM. The source supplies the whole body.
     Aws,
-    /// The source supplies the path and the body.
+    /// A login function. The source supplies the path and the body.
     Request,
 }
 
@@ -72,7 +72,7 @@ impl From<&Credential> for Login {
         let value = |secret: &SecretString| Source::Value(Arc::new(secret.clone()));
         let file = |path: &Arc<str>| Source::Loaded(Loader::File(path.clone()));
         let token = |source| Self { method: Method::Token, source, ..Self::default() };
-        let at =
+        let login_at =
             |mount: &ApiPath, method, source| Self { method, source, mount: Some(mount.clone()), ..Self::default() };
         let app_role = |role_id: &SecretString| Method::AppRole { role_id: role_id.clone() };
         match credential {
@@ -84,25 +84,27 @@ impl From<&Credential> for Login {
                 token(Source::Loaded(Loader::Function(function.clone(), TOKEN_FUNCTION)))
             }
             Credential::HostToken => token(Source::Loaded(Loader::Host(TOKEN_FUNCTION))),
-            Credential::AppRole { mount, role_id, secret_id } => at(mount, app_role(role_id), value(secret_id)),
-            Credential::AppRoleId { mount, role_id } => at(mount, app_role(role_id), Source::None),
-            Credential::WrappedAppRole { mount, role_id, wrapping_token, role, .. } => {
-                at(mount, app_role(role_id), Source::Wrapped { token: wrapping_token.clone(), role: role.clone() })
-            }
+            Credential::AppRole { mount, role_id, secret_id } => login_at(mount, app_role(role_id), value(secret_id)),
+            Credential::AppRoleId { mount, role_id } => login_at(mount, app_role(role_id), Source::None),
+            Credential::WrappedAppRole { mount, role_id, wrapping_token, role, .. } => login_at(
+                mount,
+                app_role(role_id),
+                Source::Wrapped { token: wrapping_token.clone(), role: role.clone() },
+            ),
             Credential::UserPass { mount, name, password, .. } => {
-                at(mount, Method::Password { name: name.clone() }, value(password))
+                login_at(mount, Method::Password { name: name.clone() }, value(password))
             }
             Credential::Jwt { mount, role, jwt, .. } => {
                 let source = match jwt {
                     JwtSource::Text(jwt) => value(jwt),
                     JwtSource::File(path) => file(path),
                 };
-                at(mount, Method::Jwt { role: role.clone() }, source)
+                login_at(mount, Method::Jwt { role: role.clone() }, source)
             }
             Credential::Certificate { mount, name, .. } => {
-                at(mount, Method::Certificate { name: name.clone() }, Source::None)
+                login_at(mount, Method::Certificate { name: name.clone() }, Source::None)
             }
-            Credential::Computed { mount, login } => at(mount, login.0.clone(), login.1.clone()),
+            Credential::Computed { mount, login } => login_at(mount, login.0.clone(), login.1.clone()),
             Credential::Inline(inner, _) => Self { is_inline: true, ..Self::from(&**inner) },
             Credential::Elsewhere(inner, namespace) => {
                 Self { namespace: Some(namespace.clone()), ..Self::from(&**inner) }
@@ -119,9 +121,13 @@ impl Login {
 
     /// Returns the token if the application supplied it as a value.
     pub fn supplied_token(&self) -> Option<&Arc<SecretString>> {
-        if let (Method::Token, Source::Value(token)) = (&self.method, &self.source) { Some(token) } else { None }
+        match (&self.method, &self.source) {
+            (Method::Token, Source::Value(token)) => Some(token),
+            _ => None,
+        }
     }
 
+    /// Returns the loader of the secret, if the next login must load it first.
     pub fn loader(&self) -> Option<&Loader> {
         match &self.source {
             Source::Loaded(loader) | Source::WrappedInFile { file: loader, .. } => Some(loader),
@@ -131,8 +137,10 @@ impl Login {
 
     /// Returns the name that debug output and `describe` show.
     pub fn kind(&self) -> &'static str {
+        if self.is_inline {
+            return "inline";
+        }
         match (&self.method, &self.source) {
-            _ if self.is_inline => "inline",
             (Method::None, _) => "none",
             (Method::AutoAuth, _) => "auto_auth",
             (Method::Token, Source::Loaded(Loader::File(_))) => "token_file",

@@ -15,9 +15,9 @@ use crate::hash::{EMPTY, fnv1a};
 const MAX_SHORT_DELAY: u64 = 30;
 
 /// How long an accepted inline credential is sent with concurrent requests before one request must test it again.
-const TRUST: Duration = Duration::from_secs(5);
+const INLINE_TRUST_PERIOD: Duration = Duration::from_secs(5);
 
-/// What became of an attempt to log in.
+/// The result of a login attempt.
 pub(crate) enum LoginResult {
     Accepted,
     Refused(Refusal),
@@ -30,53 +30,65 @@ pub(crate) enum LoginResult {
 /// An attempt in flight.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Attempt {
-    /// When it became due, if it follows a refusal. The next attempt is then scheduled in advance, because its call may
-    /// be cancelled.
+    /// When the attempt became due, if it follows a refusal. `finish` restores this time, which `begin` has advanced.
     due: Option<Duration>,
+    /// Whether `begin` has already counted the attempt as a failure.
     is_counted: bool,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct LoginBackoff {
     /// Whether the auth method is known to have a lockout.
-    can_lock: bool,
+    has_lockout: bool,
+    /// The last refusal, until a login succeeds or the credential changes.
     refusal: Option<Refusal>,
     /// The failures that the server has counted, or may have.
-    counted: u32,
+    counted_failures: u32,
     /// The number of other refusals. Concurrent ones count as one.
-    uncounted: u32,
+    uncounted_refusals: u32,
     /// When the next attempt may be sent.
-    until: Duration,
+    next_attempt: Duration,
+    /// Until this time, concurrent requests may send an inline credential without a trial.
     trusted_until: Duration,
     /// The hash of the value that was last loaded.
-    loaded: u64,
-    /// Whether a function has ended a backoff with a new value since the last successful login.
+    loaded_hash: u64,
+    /// Whether a new value has ended a backoff since the last successful login.
     was_replaced: bool,
 }
 
 impl LoginBackoff {
     pub fn new(method: &Method) -> Self {
-        Self { can_lock: matches!(method, Method::AppRole { .. } | Method::Password { .. }), ..Self::default() }
+        Self { has_lockout: matches!(method, Method::AppRole { .. } | Method::Password { .. }), ..Self::default() }
     }
 
-    /// Returns `true` if a different value from `loader` would end the backoff. A function may return a new JWT, secret
-    /// ID or one-time code each time, so it can end only the long backoff, and only once.
+    /// Returns `true` if a different value from `loader` would end the backoff.
     pub fn awaits_replacement(&self, loader: &Loader) -> bool {
-        matches!(loader, Loader::File(_)) || (self.risks_lockout() && !self.was_replaced)
+        // A file changes when someone fixes it, so its new value is always worth an attempt.
+        if matches!(loader, Loader::File(_)) {
+            return true;
+        }
+        // A function may return a new JWT, secret ID or one-time code on every call. If each ended the backoff, it
+        // would cause a lockout. So a function ends only the long backoff, and only once.
+        self.risks_lockout() && !self.was_replaced
     }
 
     /// Records the value that `loader` returned, which may end the backoff.
     pub fn loaded(&mut self, loader: &Loader, value: &str) {
         let hash = fnv1a(EMPTY, value.as_bytes());
-        if std::mem::replace(&mut self.loaded, hash) != hash && self.awaits_replacement(loader) {
-            // The server's counter stays, so a second mistake must not start the schedule again.
-            (self.refusal, self.uncounted, self.was_replaced) = (None, 0, true);
+        let has_changed = hash != self.loaded_hash;
+        self.loaded_hash = hash;
+        if has_changed && self.awaits_replacement(loader) {
+            // Keep `counted_failures`: the server's counter isn't reset either, so a second wrong value continues
+            // towards the lockout.
+            self.refusal = None;
+            self.uncounted_refusals = 0;
+            self.was_replaced = true;
         }
     }
 
     /// Returns `true` if one inline request must test the credential before others send it.
     pub fn needs_trial(&self, now: Duration) -> bool {
-        self.refusal.is_some() || (self.can_lock && now >= self.trusted_until)
+        self.refusal.is_some() || (self.has_lockout && now >= self.trusted_until)
     }
 
     /// Returns `true` if another attempt would bring a lockout closer.
@@ -86,80 +98,104 @@ impl LoginBackoff {
 
     /// Returns `true` if a refused credential must not be sent to another node, which might count it.
     pub fn forbids_failover(&self) -> bool {
-        self.can_lock && self.refusal.is_some()
+        self.has_lockout && self.refusal.is_some()
     }
 
-    fn pending(&self, now: Duration) -> Option<&Refusal> {
-        self.refusal.as_ref().filter(|_| now < self.until)
+    /// Returns the last refusal, while its delay lasts.
+    fn active_refusal(&self, now: Duration) -> Option<&Refusal> {
+        self.refusal.as_ref().filter(|_| now < self.next_attempt)
     }
 
     /// Returns the last refusal if it is too early for another attempt.
     pub fn blocks(&self, now: Duration) -> Option<Error> {
-        self.pending(now).map(|refusal| refusal.error.clone())
+        self.active_refusal(now).map(|refusal| refusal.error.clone())
     }
 
     /// Records that an attempt is being sent.
     pub fn begin(&mut self, now: Duration) -> Attempt {
-        let attempt = Attempt { due: self.refusal.as_ref().map(|_| self.until), is_counted: self.risks_lockout() };
-        self.counted = self.counted.saturating_add(attempt.is_counted.into());
+        let attempt =
+            Attempt { due: self.refusal.as_ref().map(|_| self.next_attempt), is_counted: self.risks_lockout() };
+        // Assume that the attempt fails, and schedule the next one now. If its call is cancelled, `finish` never runs.
+        self.counted_failures = self.counted_failures.saturating_add(attempt.is_counted.into());
         self.schedule(now);
         attempt
     }
 
-    /// Records the outcome of an attempt, which followed `lost` uncounted attempts of the same call. Returns the new
-    /// value of `lost`.
-    pub fn finish(&mut self, now: Duration, attempt: Attempt, outcome: LoginResult, lost: u32) -> u32 {
-        if attempt.is_counted && matches!(outcome, LoginResult::Lost) {
+    /// Records the result of an attempt. `lost` is the number of earlier attempts of the same call that got no response
+    /// and aren't counted yet. Returns the new value of `lost`.
+    pub fn finish(&mut self, now: Duration, attempt: Attempt, result: LoginResult, lost: u32) -> u32 {
+        // The server may have counted a lost attempt, so the failure that `begin` assumed stays.
+        if attempt.is_counted && matches!(result, LoginResult::Lost) {
             return lost;
         }
-        self.counted = self.counted.saturating_sub(attempt.is_counted.into());
+        // Undo the failure that `begin` assumed, now that the result is known.
+        self.counted_failures = self.counted_failures.saturating_sub(attempt.is_counted.into());
+        self.next_attempt = attempt.due.unwrap_or(self.next_attempt);
+
         // A response to an attempt that was sent before the last refusal says nothing about the credential now.
         let is_newest = attempt.due.is_some() || self.refusal.is_none();
-        self.until = attempt.due.unwrap_or(self.until);
-        match outcome {
+        match result {
             LoginResult::Accepted if is_newest => {
-                (self.refusal, self.counted, self.uncounted, self.was_replaced) = (None, 0, 0, false);
-                self.trusted_until = now.saturating_add(TRUST);
+                self.refusal = None;
+                self.counted_failures = 0;
+                self.uncounted_refusals = 0;
+                self.was_replaced = false;
+                self.trusted_until = now.saturating_add(INLINE_TRUST_PERIOD);
+                lost
             }
+            // The server counts every wrong password, so such a refusal matters even if it arrives late.
             LoginResult::Refused(refusal) if is_newest || refusal.is_counted => {
-                match refusal.is_counted {
-                    true => self.counted = self.counted.saturating_add(lost + 1),
-                    false => self.uncounted = self.uncounted.saturating_add(1),
+                if refusal.is_counted {
+                    // The lost attempts sent the same wrong credential, so the server may have counted them too.
+                    self.counted_failures = self.counted_failures.saturating_add(lost + 1);
+                    // The refusal shows that the method has a lockout, which isn't known in advance for a login
+                    // function.
+                    self.has_lockout = true;
+                } else {
+                    self.uncounted_refusals = self.uncounted_refusals.saturating_add(1);
                 }
-                self.can_lock |= refusal.is_counted;
                 self.refusal = Some(refusal);
                 self.schedule(now);
-                return 0;
+                0
             }
-            LoginResult::Lost => return lost + 1,
-            _ => {}
+            LoginResult::Lost => lost + 1,
+            LoginResult::Accepted | LoginResult::Refused(_) | LoginResult::Unchecked => lost,
         }
-        lost
     }
 
+    /// Sets the time of the next attempt from the failures so far.
     fn schedule(&mut self, now: Duration) {
-        let seconds = match self.counted {
-            _ if !self.risks_lockout() => MAX_SHORT_DELAY.min((1 << self.uncounted.min(6)) / 2),
-            // A standby may have rejected a credential that it didn't know yet.
-            1 => 2,
-            2 => 118,
-            // Long enough for OpenBao to reset its counter, and for a lockout to end.
-            _ => 16 * 60,
+        let seconds = if self.risks_lockout() {
+            match self.counted_failures {
+                // Retry soon after the first failure: a standby may have rejected a secret ID that it didn't know yet.
+                1 => 2,
+                2 => 118,
+                // Wait longer than the 15 minutes after which OpenBao resets its counter and ends a lockout.
+                _ => 16 * 60,
+            }
+        } else {
+            // 1 s after the first refusal, doubling with each further one.
+            let exponential = (1 << self.uncounted_refusals.min(6)) / 2;
+            MAX_SHORT_DELAY.min(exponential)
         };
-        self.until = now.saturating_add(Duration::from_secs(seconds));
+        self.next_attempt = now.saturating_add(Duration::from_secs(seconds));
     }
 
     /// Adds the time of the next attempt to a login error, and the lockout if the auth method has one.
     pub fn explain(&self, now: Duration, error: Error) -> Error {
-        let Some(refusal) = self.pending(now).filter(|_| error.code() == Code::AuthenticationFailed) else {
+        let Some(refusal) = self.active_refusal(now).filter(|_| error.code() == Code::AuthenticationFailed) else {
             return error;
         };
-        let wait = self.until.saturating_sub(now);
+        let wait = self.next_attempt.saturating_sub(now);
+        // Round up, so that a caller that waits this long doesn't come too early.
         let seconds = wait.as_secs() + u64::from(wait.subsec_nanos() > 0);
-        let lockout = match (refusal.is_counted, self.can_lock && refusal.is_forbidden) {
-            (true, _) => ", to avoid a lockout",
-            (_, true) => "; this may be a lockout after failed logins by any client: see sys/locked-users",
-            _ => "",
+        let may_be_locked_out = self.has_lockout && refusal.is_forbidden;
+        let lockout = if refusal.is_counted {
+            ", to avoid a lockout"
+        } else if may_be_locked_out {
+            "; this may be a lockout after failed logins by any client: see sys/locked-users"
+        } else {
+            ""
         };
         let reason = error.reason().unwrap_or_default();
         let reason = format!("{reason}; the next login attempt is in {seconds} s{lockout}");

@@ -37,11 +37,12 @@ impl Login {
         }
     }
 
-    /// Validates the source's value, which `key` names.
+    /// Validates the source's value. Errors name the setting `key`.
     pub(super) fn check_value(&self, key: &str, value: &SecretString) -> Result<()> {
         match self.method {
             Method::Token => check_token(key, value),
             Method::Password { .. } => check_password(key, value),
+            // The value is a JSON document, which is validated when the request is built.
             Method::Aws | Method::Request => Ok(()),
             _ => check_secret(key, value),
         }

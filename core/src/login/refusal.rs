@@ -1,5 +1,5 @@
-//! Why a login failed. OpenBao responds with 400 both to a wrong password and while LDAP is down, so only the message
-//! tells them apart. It may quote the credential, and is never shown.
+//! Why a login failed. OpenBao responds with 400 both to a wrong password and while LDAP is down, so only its message
+//! tells them apart. That message is never shown, because it may quote the credential.
 
 use self::Cause::{Counted, Outage, Rejected};
 use super::Method;
@@ -18,10 +18,10 @@ enum Cause {
     Rejected(&'static str),
 }
 
-const NO_LDAP: Cause = Outage("the server can't reach its LDAP directory");
-const NO_KEYS: Cause = Outage("the server can't get the keys of the JWT's issuer");
-const NO_STS: Cause = Outage("AWS STS is unavailable, or throttles the server");
-const NO_ROLE: Cause = Rejected("the auth method has no role of that name");
+const LDAP_UNREACHABLE: Cause = Outage("the server can't reach its LDAP directory");
+const JWT_KEYS_UNAVAILABLE: Cause = Outage("the server can't get the keys of the JWT's issuer");
+const STS_UNAVAILABLE: Cause = Outage("AWS STS is unavailable, or throttles the server");
+const UNKNOWN_ROLE: Cause = Rejected("the auth method has no role of that name");
 const NOT_CONFIGURED: Cause = Rejected("the auth method isn't configured yet: write its config");
 
 /// Phrases of the auth methods' messages. The first match applies.
@@ -30,20 +30,20 @@ const CAUSES: &[(&str, Cause)] = &[
     ("invalid secret id", Counted),
     ("invalid username or password", Counted),
     ("invalid credentials", Counted),
-    ("failed to connect to LDAP server", NO_LDAP),
+    ("failed to connect to LDAP server", LDAP_UNREACHABLE),
     ("ldap operation failed", Counted),
     ("Okta auth failed", Counted),
     ("access denied by the authentication server", Counted),
-    ("error connecting to host", NO_LDAP),
-    ("LDAP Result Code 200", NO_LDAP),
-    ("fetching keys", NO_KEYS),
-    ("keyset configuration error", NO_KEYS),
-    ("upstream request: error making request", NO_STS),
-    ("upstream request: received error code 5", NO_STS),
-    ("Throttling", NO_STS),
-    // These quote the role's name, which could contain any of the phrases below.
-    ("invalid role name", NO_ROLE),
-    ("could not be found", NO_ROLE),
+    ("error connecting to host", LDAP_UNREACHABLE),
+    ("LDAP Result Code 200", LDAP_UNREACHABLE),
+    ("fetching keys", JWT_KEYS_UNAVAILABLE),
+    ("keyset configuration error", JWT_KEYS_UNAVAILABLE),
+    ("upstream request: error making request", STS_UNAVAILABLE),
+    ("upstream request: received error code 5", STS_UNAVAILABLE),
+    ("Throttling", STS_UNAVAILABLE),
+    // These two quote the role's name. Keep them above the rest, or a role named `audience` would match another phrase.
+    ("invalid role name", UNKNOWN_ROLE),
+    ("could not be found", UNKNOWN_ROLE),
     ("could not load backend configuration", NOT_CONFIGURED),
     ("could not load configuration", NOT_CONFIGURED),
     ("service account name not authorized", Rejected("the role's bound_service_account_names lacks the pod's account")),
@@ -66,9 +66,9 @@ const NEEDS_MFA: &str = "the login requires a second factor (MFA), which a clien
 #[derive(Debug)]
 pub(crate) struct Refusal {
     pub error: Error,
-    /// Whether it counts towards a lockout.
+    /// Whether the refusal counts towards a lockout.
     pub is_counted: bool,
-    /// Whether its status is 403, which a lockout causes.
+    /// Whether the status is 403, which is how the server responds to a locked user.
     pub is_forbidden: bool,
 }
 
@@ -99,6 +99,7 @@ pub(crate) fn explain_bare_denial(method: &Method, error: Error) -> Error {
 pub(crate) fn of_login(spec: &RequestSpec, response: &Response, failure: Option<ErrorResponse>) -> Option<Refusal> {
     let refused = || Error::new(Code::AuthenticationFailed).about(spec.path().to_owned());
     let Some(failure) = failure else {
+        // A login that needs a second factor has a successful status, but no token.
         let needs_mfa = response.value().ok()?.expose().pointer("/auth/mfa_requirement")?.is_object();
         return needs_mfa.then(|| Refusal {
             error: refused().because(NEEDS_MFA),
@@ -106,17 +107,20 @@ pub(crate) fn of_login(spec: &RequestSpec, response: &Response, failure: Option<
             is_forbidden: false,
         });
     };
-    let (error, cause) = (failure.into_error(spec, response.status()), cause(response));
+    let error = failure.into_error(spec, response.status());
+    let cause = cause(response);
     if !matches!(error.code(), Code::AuthenticationFailed | Code::RequestRejected | Code::PermissionDenied) {
         return None;
     }
     let error = match cause {
         Some(Rejected(reason)) => refused().because(format!("the login was refused: {reason}")),
         _ if error.code() == Code::AuthenticationFailed => error,
-        // Each auth method has its own message. The request is well-formed, so blame the credential.
+        // The message is unknown, since each auth method has its own. The request is well-formed, so blame the
+        // credential.
         _ => refused().because("the login was refused: the server doesn't accept the role or its credential"),
     };
-    // The response to an inline `HEAD` request has no message.
-    let is_counted = matches!(cause, Some(Counted)) || (response.status() == 400 && response.body().is_empty());
+    // The response to an inline `HEAD` request has no body to classify. Assume a wrong password, to avoid a lockout.
+    let is_unexplained = response.status() == 400 && response.body().is_empty();
+    let is_counted = matches!(cause, Some(Counted)) || is_unexplained;
     Some(Refusal { error, is_counted, is_forbidden: response.status() == 403 })
 }

@@ -38,6 +38,7 @@ impl Login {
         match &self.source {
             Source::None => self.request(None),
             Source::Value(value) => self.request(Some(value)),
+            // Check which role the wrapping token was issued for before unwrapping it, in case someone has swapped it.
             Source::Wrapped { token, role: Some(_) } => lookup_creation_path(token).map(LoginStep::Send),
             Source::Wrapped { token, role: None } => unwrap_secret_id(token.clone()).map(LoginStep::Send),
             Source::Loaded(loader) | Source::WrappedInFile { file: loader, .. } => Ok(LoginStep::Load(loader.clone())),
@@ -48,6 +49,7 @@ impl Login {
     pub fn on_loaded(&mut self, value: SecretString) -> Result<LoginStep> {
         if let Source::WrappedInFile { file, role } = &mut self.source {
             check_token(file.name(), &value)?;
+            // A wrapping token works only once, so the file isn't read again for later logins.
             self.source = Source::Wrapped { token: Arc::new(value), role: role.take() };
             return self.begin();
         }
@@ -66,6 +68,7 @@ impl Login {
                 if let (Some(mount), Some(role)) = (&self.mount, &role) {
                     check_creation_path(mount, role, &path)?;
                 }
+                // The check has passed. Clear the role, so that `begin` continues with the unwrap.
                 *role = None;
             }
             (LoginResponse::SecretId(id), source @ Source::Wrapped { .. }) => *source = Source::Value(Arc::new(id)),
@@ -78,11 +81,12 @@ impl Login {
     /// Builds the login with the source's `value`: a request of its own, or the headers of inline authentication.
     fn request(&self, value: Option<&SecretString>) -> Result<LoginStep> {
         let failed = |reason| Err(Error::new(Code::AuthenticationFailed).because(reason));
-        let (source, value) = (self.loader().map_or("", Loader::name), value.map(ExposeSecret::expose_secret));
+        let source = self.loader().map_or("", Loader::name);
+        let value = value.map(ExposeSecret::expose_secret);
         let json =
             || from_json(value.unwrap_or_default().as_bytes()).map_err(|_| invalid(source, "its result isn't JSON"));
         let mut path = format!("auth/{}/login", self.mount.as_ref().map_or("", ApiPath::wire));
-        let subject = match &self.method {
+        let identity = match &self.method {
             Method::None => return failed("the client has no credential"),
             Method::AutoAuth | Method::Token => {
                 return failed("the token is no longer valid, and the client has no credential to log in again");
@@ -100,7 +104,8 @@ impl Login {
                 return post(path.wire(), &body);
             }
         };
-        let parameters: Vec<_> = subject.into_iter().chain(value.map(|it| (self.method.parameter(), it))).collect();
+        let secret = value.map(|value| (self.method.parameter(), value));
+        let parameters: Vec<_> = identity.into_iter().chain(secret).collect();
         if self.is_inline { inline(path, &parameters) } else { post(&path, &Fields(&parameters)) }
     }
 }
@@ -111,7 +116,8 @@ fn split_request(mut request: SecretValue) -> Result<(ApiPath, SecretValue), &'s
     let path = path.filter(|path| path.wire().strip_prefix("auth/").is_some_and(|rest| rest.contains('/')));
     let path = path.ok_or("it must return a path below auth/, such as auth/gcp/login")?;
     let body = request.expose_mut().get_mut("body").filter(|body| body.is_object());
-    Ok((path, body.ok_or("it must return an object as the body")?.take().into()))
+    let body = body.ok_or("it must return an object as the body")?;
+    Ok((path, body.take().into()))
 }
 
 /// Posts `body` to a login endpoint. It is safe to retry: a second login only creates a second token, which expires
@@ -121,6 +127,7 @@ fn post(path: &str, body: &impl Serialize) -> Result<LoginStep> {
     Ok(LoginStep::Send(call.unauthenticated().bypassing_cache()))
 }
 
+/// Encodes a login as the headers of inline authentication, which take the place of a token.
 fn inline(path: String, parameters: &[(&str, &str)]) -> Result<LoginStep> {
     let mut headers = vec![Header::secret("x-vault-inline-auth-path", Arc::new(path.into()))];
     for (name, (key, value)) in INLINE_PARAMETERS.into_iter().zip(parameters) {
@@ -130,6 +137,7 @@ fn inline(path: String, parameters: &[(&str, &str)]) -> Result<LoginStep> {
     Ok(LoginStep::Done(LeasedProof::lasting(Proof::Inline(headers.into()))))
 }
 
+/// Extracts the token and its lease from the response to a login.
 fn parse(spec: &RequestSpec, response: ServerResponse) -> Result<LoginResponse> {
     match refusal::of_login(spec, &response.response, response.error_response) {
         Some(refusal) if response.in_doubt && refusal.is_counted => {
@@ -141,6 +149,7 @@ fn parse(spec: &RequestSpec, response: ServerResponse) -> Result<LoginResponse> 
     }
     let (token, lease, num_uses, accessor) = response.auth_as(spec, |mut auth| {
         let lease: Renewal = auth.parse()?;
+        // OpenBao reports 0 for a token with unlimited uses.
         let num_uses = auth.get("num_uses").filter(|uses| *uses > 0);
         let accessor = auth.get::<String>("accessor").filter(|accessor| !accessor.is_empty());
         let Value::String(token) = auth.take("client_token").take() else { return None };

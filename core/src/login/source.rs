@@ -19,8 +19,9 @@ pub(crate) const TOKEN_FUNCTION: &str = "the function that returns the token";
 pub(crate) const JWT_FUNCTION: &str = "the function that returns the JWT";
 pub(crate) const LOGIN_FUNCTION: &str = "the login function";
 
-/// The first and the longest pause between requests to an identity service that is unavailable.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(4));
+/// The bounds of the pause between requests to an unavailable identity service, which doubles with each failure.
+const MIN_PAUSE: Duration = Duration::from_millis(250);
+const MAX_PAUSE: Duration = Duration::from_secs(4);
 
 type TokenFuture = Pin<Box<dyn Future<Output = Result<SecretString, Failure>> + Send>>;
 
@@ -35,7 +36,7 @@ impl TokenFunction {
         T: Into<SecretString>,
         E: fmt::Display,
     {
-        // A panic in the callback can't corrupt the client's state.
+        // Asserting unwind safety is sound here, because a panic in the callback can't corrupt the client's state.
         let function = std::panic::AssertUnwindSafe(function);
         let call = move || -> TokenFuture {
             let token = (*function)();
@@ -58,12 +59,12 @@ pub(crate) enum Source {
     #[default]
     None,
     Value(Arc<SecretString>),
-    /// A token that wraps the value, and the role that it must be checked against. The first login unwraps it.
+    /// A wrapping token that the first login unwraps. If `role` is set, the token must have been issued for that role.
     Wrapped {
         token: Arc<SecretString>,
         role: Option<Mount>,
     },
-    /// A file with such a token. The first login reads it.
+    /// A file with a wrapping token. The first login reads it.
     WrappedInFile {
         file: Loader,
         role: Option<Mount>,
@@ -75,9 +76,9 @@ pub(crate) enum Source {
 #[derive(Clone, Debug)]
 pub(crate) enum Loader {
     File(Arc<str>),
-    /// A function, and its name.
+    /// An application's function, and its name in errors.
     Function(TokenFunction, &'static str),
-    /// A function that the host owns, and its name.
+    /// A function that the host calls, and its name in errors.
     Host(&'static str),
     Identity(Arc<IdentityToken>),
     Aws(Arc<AwsLogin>),
@@ -96,24 +97,28 @@ impl Loader {
 
     /// Loads the value within `limit`. An identity service is retried, because it may start after the application.
     pub async fn load(&self, host: &impl Host, limit: Duration) -> Result<SecretString> {
-        let mut outage = None;
+        let mut last_outage = None;
         let attempts = async {
-            let mut pause = PAUSES.0;
+            let mut pause = MIN_PAUSE;
             loop {
-                match self.attempt(host).await {
-                    Err(failure) if self.is_service() && is_outage(&failure) => outage = Some(failure),
+                match self.load_once(host).await {
+                    Err(failure) if self.is_identity_service() && is_outage(&failure) => last_outage = Some(failure),
                     result => return result,
                 }
                 host.sleep(pause).await;
-                pause = PAUSES.1.min(pause * 2);
+                pause = MAX_PAUSE.min(pause * 2);
             }
         };
         let result = within(host, limit, attempts).await;
-        let late = || Err(outage.unwrap_or_else(|| Failure::new(FailureKind::Timeout, "timed out")));
-        result.unwrap_or_else(late).map(|value| trim(&value)).map_err(|failure| self.error(failure))
+        // After a timeout, report the service's last failure if there is one, because it names the cause.
+        let timed_out = || Err(last_outage.unwrap_or_else(|| Failure::new(FailureKind::Timeout, "timed out")));
+        match result.unwrap_or_else(timed_out) {
+            Ok(value) => Ok(trim(&value)),
+            Err(failure) => Err(self.error(failure)),
+        }
     }
 
-    async fn attempt(&self, host: &impl Host) -> Result<SecretString, Failure> {
+    async fn load_once(&self, host: &impl Host) -> Result<SecretString, Failure> {
         match self {
             Self::File(_) | Self::Host(_) => host.load(self.name()).await,
             Self::Function(function, _) => function.0().await,
@@ -122,17 +127,21 @@ impl Loader {
         }
     }
 
-    fn is_service(&self) -> bool {
+    fn is_identity_service(&self) -> bool {
         matches!(self, Self::Identity(_) | Self::Aws(_))
     }
 
     fn error(&self, failure: Failure) -> Error {
-        let code = match self {
-            Self::File(_) => Code::InvalidSetting,
-            _ if failure.kind() == FailureKind::Timeout => Code::DeadlineExceeded,
-            _ if !self.is_service() => Code::LocalIo,
-            _ if is_outage(&failure) => Code::ServerUnreachable,
-            _ => Code::AuthenticationFailed,
+        let code = if matches!(self, Self::File(_)) {
+            Code::InvalidSetting
+        } else if failure.kind() == FailureKind::Timeout {
+            Code::DeadlineExceeded
+        } else if !self.is_identity_service() {
+            Code::LocalIo
+        } else if is_outage(&failure) {
+            Code::ServerUnreachable
+        } else {
+            Code::AuthenticationFailed
         };
         let error = Error::new(code).about(self.name().to_owned());
         failure.advice.into_iter().fold(error, Error::with_advice).because(failure.into_reason())
