@@ -16,21 +16,23 @@ use crate::uri::tenant::TenantGuard;
 
 const HOUR: Duration = Duration::from_secs(3600);
 pub(crate) const DAY: Duration = Duration::from_secs(86_400);
-const DEADLINE: RangeInclusive<Duration> = Duration::from_nanos(1)..=DAY;
-const RENEWAL: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_secs(30 * 86_400);
+const DEADLINE_RANGE: RangeInclusive<Duration> = Duration::from_nanos(1)..=DAY;
+const RENEWAL_THRESHOLD_RANGE: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_secs(30 * 86_400);
 /// The parameter that lists the tenant's mounts.
-const MOUNTS: &str = "allowed_mounts";
+const MOUNTS_OPTION: &str = "allowed_mounts";
 
 /// The settings collected so far, with the keys that set them for use in errors and warnings.
 #[derive(Clone, Debug)]
 pub(super) struct Draft {
     pub values: Values,
     urls: Vec<Origin>,
+    /// The variable or option that set `urls`.
     urls_key: String,
     pub login: LoginSettings,
     /// A client certificate whose key isn't set yet. If no key follows, the certificate's PEM text must contain one.
     pub certificate: Option<RawSetting>,
     warnings: Vec<Warning>,
+    /// The variable or option that turned TLS verification on or off.
     verify_key: String,
     pub tenant_id: String,
     mounts: Vec<String>,
@@ -75,6 +77,7 @@ impl Draft {
             }
             self.put_client_certificate((key, key), certificate.pem(), certificate.pem())?;
         }
+        // `Draft::cache` starts with a TTL of zero, so zero means that only another cache option was set.
         if self.values.cache.is_some_and(|cache| cache.ttl.is_zero()) {
             return Err(invalid("cache_ttl", "cache_stale_if_error is set without it"));
         }
@@ -95,6 +98,34 @@ impl Draft {
             });
         };
         let login = Login::from(&credential);
+        self.check_secrets_api(&login)?;
+        let tenant = self.tenant_guard()?;
+        self.warnings.extend(ignored_token);
+        let nodes = self.take_nodes()?;
+        if !self.values.tls.verify {
+            let state = if self.verify_key.ends_with("SKIP_VERIFY") { "on" } else { "off" };
+            let text = format!(
+                "{} is {state}: others on the network can pose as OpenBao; set a private CA instead",
+                self.verify_key
+            );
+            self.warnings.push(Warning::new(WarningCode::TlsNotVerified, text));
+        }
+        if self.values.is_via_secrets_api {
+            // Disable the token lookup and renewal, which work only for OpenBao tokens, not for access tokens.
+            self.values.renewal_threshold = Duration::ZERO;
+        }
+        Ok(Settings {
+            nodes,
+            credential: Some(credential),
+            credential_kind: login.kind(),
+            tenant,
+            values: self.values,
+            warnings: self.warnings,
+        })
+    }
+
+    /// Rejects the settings that a Secrets API client can't use, and those that only it can.
+    fn check_secrets_api(&self, login: &Login) -> Result<()> {
         if self.values.is_via_secrets_api {
             if login.logs_in() || login.is_inline {
                 return Err(invalid("secrets_api", "it needs an access token, not an OpenBao login"));
@@ -108,21 +139,29 @@ impl Draft {
         } else if self.values.dpop_key.is_some() {
             return Err(invalid("dpop_key", "it is for a Secrets API, and secrets_api isn't set"));
         }
-        let tenant = match TenantGuard::new(&self.tenant_id, &self.mounts) {
-            Ok(guard) if self.mounts_in_code => guard.listed_in(MOUNTS),
+        Ok(())
+    }
+
+    fn tenant_guard(&self) -> Result<TenantGuard> {
+        let guard = match TenantGuard::new(&self.tenant_id, &self.mounts) {
+            // The guard's errors name `TENANT_ALLOWED_MOUNTS`, which would mislead if the mounts were set in code.
+            Ok(guard) if self.mounts_in_code => guard.listed_in(MOUNTS_OPTION),
             Err(error) if self.mounts_in_code && error.subject() != Some("TENANT_ID") => {
-                return Err(error.about(MOUNTS));
+                return Err(error.about(MOUNTS_OPTION));
             }
             guard => guard?,
         };
-        let tenant = if self.values.is_via_secrets_api { tenant.left_to_server() } else { tenant };
-        let mut warnings = self.warnings;
-        warnings.extend(ignored_token);
-        let mut nodes: Vec<Origin> = Vec::with_capacity(self.urls.len());
-        for node in self.urls {
+        Ok(if self.values.is_via_secrets_api { guard.left_to_server() } else { guard })
+    }
+
+    /// Returns the nodes without duplicates, and warns of those that are reached over the network without TLS.
+    fn take_nodes(&mut self) -> Result<Vec<Origin>> {
+        let urls = std::mem::take(&mut self.urls);
+        let mut nodes: Vec<Origin> = Vec::with_capacity(urls.len());
+        for node in urls {
             if nodes.contains(&node) {
                 let text = format!("{} contains {node} twice; the second is ignored", self.urls_key);
-                warnings.push(Warning::new(WarningCode::DuplicateNode, text));
+                self.warnings.push(Warning::new(WarningCode::DuplicateNode, text));
                 continue;
             }
             if node.scheme() == super::Scheme::Http && !node.is_loopback() {
@@ -133,35 +172,22 @@ impl Draft {
                     "{}: {node} is used without TLS: others on the network can read tokens and secrets",
                     self.urls_key
                 );
-                warnings.push(Warning::new(WarningCode::PlainHttp, text));
+                self.warnings.push(Warning::new(WarningCode::PlainHttp, text));
             }
             nodes.push(node);
         }
-        if !self.values.tls.verify {
-            let state = if self.verify_key.ends_with("SKIP_VERIFY") { "on" } else { "off" };
-            let text = format!(
-                "{} is {state}: others on the network can pose as OpenBao; set a private CA instead",
-                self.verify_key
-            );
-            warnings.push(Warning::new(WarningCode::TlsNotVerified, text));
-        }
-        if self.values.is_via_secrets_api {
-            // Disable the token lookup and renewal, which work only for OpenBao tokens, not for access tokens.
-            self.values.renewal_threshold = Duration::ZERO;
-        }
-        let credential_kind = login.kind();
-        Ok(Settings { nodes, credential: Some(credential), credential_kind, tenant, values: self.values, warnings })
+        Ok(nodes)
     }
 
     /// Parses and sets the option `name`.
     pub fn put_option(&mut self, name: &str, raw: RawSetting) -> Result<()> {
         let setting = SETTINGS.iter().find(|setting| setting.name == name);
-        self.put(setting.ok_or_else(|| unknown(name))?, raw)
+        self.put(setting.ok_or_else(|| unknown_setting(name))?, raw)
     }
 
     /// Parses and applies the value of a variable or option.
     pub fn put(&mut self, setting: &Setting, raw: RawSetting) -> Result<()> {
-        let set = setting.set.ok_or_else(|| unknown(setting.name))?;
+        let set = setting.set.ok_or_else(|| unknown_setting(setting.name))?;
         self.warn_of_other_product(&raw.key);
         set(self, raw)
     }
@@ -185,7 +211,8 @@ impl Draft {
     /// Sets the address of a Secrets API, and discards the OpenBao login settings, which don't apply to it.
     pub fn put_secrets_api(&mut self, url: &str) -> Result<()> {
         self.values.is_via_secrets_api = true;
-        self.login.credential = std::mem::take(&mut self.login).credential;
+        let old_login = std::mem::take(&mut self.login);
+        self.login.credential = old_login.credential;
         self.put_urls("secrets_api", [url].into_iter())
     }
 
@@ -208,12 +235,15 @@ impl Draft {
         Ok(())
     }
 
-    pub fn put_client_certificate(&mut self, keys: (&str, &str), certificate: Pem, key: Pem) -> Result<()> {
-        let (certificate, key) = (checked_pem(keys.0, certificate)?, checked_pem(keys.1, key)?);
-        self.warn_of_other_product(keys.0);
+    /// Sets the client certificate and its key. `settings` names the variable or option of each, for errors.
+    pub fn put_client_certificate(&mut self, settings: (&str, &str), certificate: Pem, key: Pem) -> Result<()> {
+        let (certificate_setting, key_setting) = settings;
+        let certificate = checked_pem(certificate_setting, certificate)?;
+        let key = checked_pem(key_setting, key)?;
+        self.warn_of_other_product(certificate_setting);
         self.certificate = None;
         self.values.tls.client = Some(ClientCertificate { certificate, key });
-        self.values.tls.client_settings = (keys.0.to_owned(), keys.1.to_owned());
+        self.values.tls.client_settings = (certificate_setting.to_owned(), key_setting.to_owned());
         Ok(())
     }
 
@@ -237,13 +267,17 @@ impl Draft {
     }
 
     pub fn put_timeout(&mut self, raw: &RawSetting) -> Result<()> {
-        let (key, value, deadline) = (&raw.key, raw.value.as_str(), raw.parse(parse::seconds)?);
+        let key = &raw.key;
+        let value = raw.value.as_str();
+        let deadline = raw.parse(parse::seconds)?;
         // Like the Go client, keep the default timeout if this variable is zero.
         if deadline.is_zero() && key.ends_with("CLIENT_TIMEOUT") {
             return Ok(());
         }
         self.put_deadline(key, deadline)?;
-        if deadline > HOUR && !value.ends_with(|c: char| c.is_ascii_alphabetic()) {
+        let has_unit = value.ends_with(|c: char| c.is_ascii_alphabetic());
+        // `OPENBAO_TIMEOUT=30000` was probably meant as milliseconds, and would let a call hang for eight hours.
+        if deadline > HOUR && !has_unit {
             let text = format!("{key} is {value} seconds, more than an hour: it doesn't count milliseconds");
             self.warnings.push(Warning::new(WarningCode::LongTimeout, text));
         }
@@ -252,12 +286,13 @@ impl Draft {
 
     pub fn put_deadline(&mut self, key: &str, deadline: Duration) -> Result<()> {
         self.values.deadline =
-            within(key, &DEADLINE, deadline, "a deadline must be above 0 and at most 86400 seconds")?;
+            within(key, &DEADLINE_RANGE, deadline, "a deadline must be above 0 and at most 86400 seconds")?;
         Ok(())
     }
 
     pub fn put_renewal_threshold(&mut self, key: &str, threshold: Duration) -> Result<()> {
-        self.values.renewal_threshold = within(key, &RENEWAL, threshold, "it must be at most 2592000 seconds")?;
+        self.values.renewal_threshold =
+            within(key, &RENEWAL_THRESHOLD_RANGE, threshold, "it must be at most 2592000 seconds")?;
         Ok(())
     }
 
@@ -304,7 +339,7 @@ fn checked_pem(key: &str, pem: Pem) -> Result<Pem> {
     }
 }
 
-fn unknown(name: &str) -> Error {
+fn unknown_setting(name: &str) -> Error {
     invalid(name, "there is no such setting")
 }
 

@@ -14,7 +14,8 @@ const MAX_HEADERS: usize = 32;
 const MAX_BYTES: usize = 32 * 1024;
 
 /// The headers that baokit sets, besides `X-Vault-…`.
-const OWN: [&str; 6] = ["accept-encoding", "content-type", "dpop", "traceparent", "user-agent", "x-requested-with"];
+const RESERVED_HEADERS: [&str; 6] =
+    ["accept-encoding", "content-type", "dpop", "traceparent", "user-agent", "x-requested-with"];
 
 const SYNTAX: &str = r#"it must be a JSON object of strings, such as {"CF-Access-Client-Id": "…"}"#;
 
@@ -26,6 +27,7 @@ impl Draft {
         self.values.headers.clear();
         for (name, value) in fields {
             let value = value.as_str().ok_or_else(|| invalid(&raw.key, SYNTAX))?;
+            // Header names are case-insensitive, so `X-Key` would silently replace `x-key`.
             if self.values.headers.iter().any(|known| known.name().eq_ignore_ascii_case(name)) {
                 return Err(invalid(&raw.key, "two names differ only in case"));
             }
@@ -36,11 +38,11 @@ impl Draft {
 
     /// Adds a header, or replaces the one of that name. Errors name the setting `key`.
     pub(super) fn put_header(&mut self, key: &str, name: &str, value: SecretString) -> Result<()> {
-        // The error omits an invalid name, which may be a misplaced secret.
+        // Don't quote an invalid name in the error: it may be a secret that was put in the wrong place.
         let header = Header::custom(name, value)
             .map_err(|error| invalid(key, format!("a header is rejected: {}", error.reason().unwrap_or_default())))?;
         let name = header.name();
-        if name.starts_with("x-vault-") || OWN.contains(&name) {
+        if name.starts_with("x-vault-") || RESERVED_HEADERS.contains(&name) {
             return Err(invalid(key, format!("baokit sets {name} itself")));
         }
         let headers = &mut self.values.headers;

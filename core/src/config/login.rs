@@ -29,9 +29,11 @@ pub(super) struct LoginSettings {
     pub jwt_function: Option<Loader>,
     /// Whether the credential is sent with every request.
     pub inline: bool,
-    /// The URL and the token that GitHub Actions gives to a job.
-    pub github: (Option<RawSetting>, Option<RawSetting>),
-    /// The prefix with which errors name a missing variable.
+    /// The URL from which a GitHub Actions job gets its identity token.
+    pub github_url: Option<RawSetting>,
+    /// The bearer token for `github_url`.
+    pub github_token: Option<RawSetting>,
+    /// The prefix of variable names in errors, such as `OPENBAO`.
     pub prefix: &'static str,
 }
 
@@ -45,6 +47,7 @@ impl LoginSettings {
     }
 
     pub fn put(&mut self, name: &'static str, raw: RawSetting) -> Result<()> {
+        // A credential in code must win, even if the table of precedence ranks one from the environment higher.
         if !raw.is_variable() && is_credential(name) {
             self.override_variables(name);
         }
@@ -56,20 +59,33 @@ impl LoginSettings {
     /// Replaces all settings, except `inline` and a login namespace from code, which apply to any credential.
     pub fn put_credential(&mut self, credential: Credential) {
         self.values.retain(|(name, raw)| *name == "auth_namespace" && !raw.is_variable());
-        (self.credential, self.jwt_function) = (Some(credential), None);
+        self.credential = Some(credential);
+        self.jwt_function = None;
     }
 
     /// Discards the credentials from the environment, because `setting` supplies one in code. Keeps the variables that
     /// `setting` needs to be complete.
     pub fn override_variables(&mut self, setting: &str) {
-        let (keeps_method, partner) = match setting {
-            _ if SECRET_ID_SOURCES.contains(&setting) => (true, "role_id"),
-            "password_file" => (true, "username"),
-            "username" | "password" => (self.method() == "ldap", ""),
-            _ => (matches!(setting, "token_file" | "id_token" | "identity"), ""),
+        let is_secret_id_source = SECRET_ID_SOURCES.contains(&setting);
+        // Whether the variables for the method, role, mount and namespace still apply.
+        let keeps_auth_variables = match setting {
+            "password_file" | "token_file" | "id_token" | "identity" => true,
+            "username" | "password" => self.method() == "ldap",
+            _ => is_secret_id_source,
         };
-        let is_kept =
-            |name: &str| if name.starts_with("auth_") { keeps_method } else { name == partner || !is_credential(name) };
+        // The other half of the credential, which may still come from the environment.
+        let companion = match setting {
+            "password_file" => Some("username"),
+            _ if is_secret_id_source => Some("role_id"),
+            _ => None,
+        };
+        let is_kept = |name: &str| {
+            if name.starts_with("auth_") {
+                keeps_auth_variables
+            } else {
+                companion == Some(name) || !is_credential(name)
+            }
+        };
         self.values.retain(|(name, raw)| !raw.is_variable() || is_kept(name));
         self.credential = None;
     }
@@ -85,55 +101,75 @@ impl LoginSettings {
     /// OpenBao token, which must not be sent as the JWT.
     pub fn take_cli_token_file(&mut self) -> Option<RawSetting> {
         let has_jwt = self.method() == "kubernetes" || (self.method() == "jwt" && self.has("id_token"));
-        let is_file = |raw: &RawSetting| matches!(raw.key.as_str(), "BAO_TOKEN_PATH" | "VAULT_TOKEN_PATH");
-        let position = self.values.iter().position(|(_, raw)| has_jwt && is_file(raw))?;
-        Some(self.values.remove(position).1)
+        if !has_jwt {
+            return None;
+        }
+        let is_cli_token_file = |raw: &RawSetting| matches!(raw.key.as_str(), "BAO_TOKEN_PATH" | "VAULT_TOKEN_PATH");
+        let position = self.values.iter().position(|(_, raw)| is_cli_token_file(raw))?;
+        let (_, raw) = self.values.remove(position);
+        Some(raw)
     }
 
-    /// Returns the credential, and a warning if it displaces the environment's token. Without any, returns `AutoAuth`
-    /// if the node is an agent, and `None` otherwise.
+    /// Returns the credential, and a warning if it displaces the environment's token. If no credential is set, returns
+    /// `AutoAuth` if the node is an agent, and `None` otherwise.
     pub fn resolve(&self, is_agent: bool) -> Result<Option<(Credential, Option<Warning>)>> {
         self.reject_unused()?;
         let method = self.method();
         let mut rows = ROWS.iter().filter(|row| self.selects(row, &method));
         let Some(row) = rows.next() else {
-            return match (method.as_str(), self.get("auth_method")) {
-                (_, None) if is_agent => Ok(Some((self.complete(Credential::AutoAuth)?, None))),
-                (_, None) if self.has("auth_role") => Err(self.missing("auth_method")),
-                (_, None) if self.inline => Err(invalid("inline", "set a credential first")),
-                (_, None) => Ok(None),
-                ("approle", _) => Err(self.missing("role_id")),
-                ("token", _) => Err(self.missing("token")),
-                ("jwt", _) => {
-                    Err(Error::new(Code::MissingSetting).about(format!("{}_TOKEN_FILE, with the JWT", self.prefix)))
-                }
-                ("oidc", Some(raw)) => {
-                    Err(invalid(&raw.key, "single sign-on needs a browser").with_advice(self.stored_login_advice()))
-                }
-                (_, Some(raw)) => Err(invalid(&raw.key, UNKNOWN_METHOD)),
-            };
+            let credential = self.default_credential(&method, is_agent)?;
+            return Ok(credential.map(|credential| (credential, None)));
         };
-        if let Some(partners) = row.allows_only {
+        // An exclusive login beside another login is ambiguous. Fail, rather than guess which identity was meant.
+        if let Some(companions) = row.exclusive_except {
             let in_code = self.values.iter().filter(|(name, raw)| !raw.is_variable() && is_credential(name));
             let in_code = in_code.map(|(name, _)| *name).chain(self.credential.as_ref().map(|_| CREDENTIAL));
-            let mut others = rows.filter(|other| other.allows_only.is_some()).map(|other| other.setting).chain(in_code);
-            if let Some(other) = others.find(|name| *name != row.setting && !partners.contains(name)) {
+            let mut others =
+                rows.filter(|other| other.exclusive_except.is_some()).map(|other| other.setting).chain(in_code);
+            let conflict = others.find(|name| *name != row.setting && !companions.contains(name));
+            if let Some(other) = conflict {
                 let reason = format!("{} selects another login: remove one of them", self.key(other));
                 return Err(invalid(self.key(row.setting), reason));
             }
         }
+        // An auth method's default mount is its name.
         let Some(mount) = row.methods.iter().find(|known| method.is_empty() || method == **known) else {
-            return Err(invalid(
-                self.key(row.setting),
-                format!("it needs the auth method {}", row.methods.join(" or ")),
-            ));
+            let reason = format!("it needs the auth method {}", row.methods.join(" or "));
+            return Err(invalid(self.key(row.setting), reason));
         };
-        Ok(Some((self.complete((row.build)(self, mount)?)?, self.displaced_by(row, &method))))
+        let credential = (row.build)(self, mount)?;
+        let credential = self.apply_options(credential)?;
+        Ok(Some((credential, self.displacement_warning(row, &method))))
+    }
+
+    /// Handles settings that match no row: returns an agent's auto-auth, `None`, or an error that says what is missing.
+    fn default_credential(&self, method: &str, is_agent: bool) -> Result<Option<Credential>> {
+        let Some(raw_method) = self.get("auth_method") else {
+            if is_agent {
+                return self.apply_options(Credential::AutoAuth).map(Some);
+            }
+            if self.has("auth_role") {
+                return Err(self.missing("auth_method"));
+            }
+            if self.inline {
+                return Err(invalid("inline", "set a credential first"));
+            }
+            return Ok(None);
+        };
+        Err(match method {
+            "approle" => self.missing("role_id"),
+            "token" => self.missing("token"),
+            "jwt" => Error::new(Code::MissingSetting).about(format!("{}_TOKEN_FILE, with the JWT", self.prefix)),
+            "oidc" => {
+                invalid(&raw_method.key, "single sign-on needs a browser").with_advice(self.stored_login_advice())
+            }
+            _ => invalid(&raw_method.key, UNKNOWN_METHOD),
+        })
     }
 
     /// Returns `true` if `row` applies, or if its setting contradicts `method` and mustn't be ignored.
     fn selects(&self, row: &Row, method: &str) -> bool {
-        let fits = if method.is_empty() { row.is_inferred } else { row.methods.contains(&method) };
+        let suits_method = if method.is_empty() { row.is_inferred } else { row.methods.contains(&method) };
         match (row.setting, self.get(row.setting)) {
             (CREDENTIAL, _) => matches!(
                 (method, &self.credential),
@@ -141,37 +177,46 @@ impl LoginSettings {
             ),
             (JWT_FUNCTION, _) => self.jwt_function.is_some(),
             (_, None) => false,
-            // Half an AppRole is a mistake, unless the token is chosen by name.
+            // A secret ID without a role ID is a mistake, so select its row, which reports it. The exception is a token
+            // with `auth_method=token`.
             ("secret_id", Some(_)) if !self.has("role_id") => method != "token" || !self.has("token"),
-            // The variable belongs to `password_file`.
+            // `OPENBAO_USERNAME` only completes `password_file`, and selects no login by itself.
             ("username", Some(raw)) => !raw.is_variable(),
-            // Another tool's variable for the method must not replace the workload's identity with another login.
+            // Another tool may have set a variable such as `VAULT_AUTH_METHOD=kubernetes`. That must not silently
+            // replace the workload's identity with another login.
             ("identity", Some(raw))
                 if raw.is_variable() && self.get("auth_method").is_some_and(RawSetting::is_variable) =>
             {
                 !matches!(method, "token" | "none")
             }
-            (_, Some(raw)) => fits || (row.is_inferred && row.allows_only.is_some() && !raw.is_variable()),
+            (_, Some(raw)) => {
+                // Select an exclusive login in code even if it doesn't suit the method, so that `resolve` reports the
+                // conflict.
+                let is_exclusive_in_code = row.is_inferred && row.exclusive_except.is_some() && !raw.is_variable();
+                suits_method || is_exclusive_in_code
+            }
         }
     }
 
-    /// Returns a warning if `row` takes precedence over the environment's token or secret ID. A named method is no
-    /// surprise, unless it is AppRole.
-    fn displaced_by(&self, row: &Row, method: &str) -> Option<Warning> {
+    /// Returns a warning if `row` takes precedence over the environment's token or secret ID. Except for AppRole, there
+    /// is no warning if `auth_method` is set, since that choice is explicit.
+    fn displacement_warning(&self, row: &Row, method: &str) -> Option<Warning> {
         let (displaced, login) = match row.setting {
             "secret_id" | "secret_id_file" => (self.get("token"), format!("the AppRole ({})", self.key("role_id"))),
-            setting if method.is_empty() && row.allows_only.is_some() => {
+            setting if method.is_empty() && row.exclusive_except.is_some() => {
                 (self.get("token").or(self.get("secret_id")), self.key(setting).to_owned())
             }
             _ => return None,
         };
-        let text = format!("{} is ignored: {login} is used instead", displaced.filter(|raw| raw.is_variable())?.key);
+        let displaced = displaced.filter(|raw| raw.is_variable())?;
+        let text = format!("{} is ignored: {login} is used instead", displaced.key);
         Some(Warning::new(WarningCode::TokenIgnored, text))
     }
 
-    /// Rejects an option that the login doesn't use. A variable may be meant for another process.
+    /// Rejects an option in code that the login doesn't use. Variables are allowed: they may be for another process.
     fn reject_unused(&self) -> Result<()> {
-        let (identity, is_aws) = (self.get("identity"), self.method() == "aws");
+        let identity = self.get("identity");
+        let is_aws = self.method() == "aws";
         let is_azure = identity.is_some_and(|identity| identity.value.eq_ignore_ascii_case("azure"));
         for (setting, is_used, reason) in [
             ("identity_audience", identity.is_some(), "identity isn't set"),
@@ -188,7 +233,7 @@ impl LoginSettings {
     }
 
     /// Applies the mount, `inline` and the login's namespace, and validates the result.
-    fn complete(&self, credential: Credential) -> Result<Credential> {
+    fn apply_options(&self, credential: Credential) -> Result<Credential> {
         let has_own_path = matches!(Login::from(&credential).method, Method::Request);
         let credential = match self.get("auth_mount") {
             Some(mount) if has_own_path => return Err(invalid(&mount.key, "a login function returns its own path")),
@@ -247,12 +292,13 @@ impl LoginSettings {
         self.get(name).ok_or_else(|| self.missing(name))
     }
 
-    /// Returns the setting `name`, which `by` can't do without.
-    fn partner(&self, name: &str, by: &str) -> Result<&RawSetting> {
-        self.get(name).ok_or_else(|| match self.get(by).filter(|raw| raw.is_variable()) {
+    /// Returns the setting `name`, which the setting `required_by` requires.
+    fn require_for(&self, name: &str, required_by: &str) -> Result<&RawSetting> {
+        self.get(name).ok_or_else(|| match self.get(required_by).filter(|raw| raw.is_variable()) {
+            // Use the same prefix: if `VAULT_SECRET_ID` is set, report `VAULT_ROLE_ID` as missing.
             Some(raw) => Error::new(Code::MissingSetting)
-                .about(raw.sibling(&by.to_ascii_uppercase(), &name.to_ascii_uppercase())),
-            None => invalid(name, format!("{} is set without it", self.key(by))),
+                .about(raw.sibling(&required_by.to_ascii_uppercase(), &name.to_ascii_uppercase())),
+            None => invalid(name, format!("{} is set without it", self.key(required_by))),
         })
     }
 
@@ -267,6 +313,7 @@ impl LoginSettings {
 pub(super) fn namespace(text: &str) -> Result<Option<String>, &'static str> {
     let path = text.strip_prefix('/').unwrap_or(text);
     let path = path.strip_suffix('/').unwrap_or(path);
+    // An empty string and `/` are the root namespace, but `//` is invalid.
     if path.is_empty() && text.len() < 2 {
         return Ok(None);
     }

@@ -95,20 +95,21 @@ impl Variables<'_> {
     }
 
     /// Returns the first non-empty variable `name` under any prefix.
-    ///
-    /// As in the official client, an empty variable with that client's prefix masks the other product's variable. But
-    /// an empty address or credential counts as unset, because Docker Compose expands an unset `${…}` to an empty
-    /// string.
     fn first_non_empty(&self, name: &str) -> Option<RawSetting> {
-        let hides = !matches!(name, "URL" | "TOKEN" | "ROLE_ID" | "SECRET_ID");
-        for (index, prefix) in self.prefixes.iter().enumerate() {
-            let found = self.get(format!("{prefix}_{name}"));
-            let is_empty = found.as_ref().is_some_and(|found| found.value.is_empty());
-            let found = match found.filter(|_| !is_empty) {
-                None if name == "URL" && index > 0 => self.non_empty(&format!("{prefix}_ADDR")),
-                found => found,
-            };
-            if found.is_some() || (hides && index == 1 && is_empty) {
+        // As in the official client, an empty `BAO_NAMESPACE` masks `VAULT_NAMESPACE`. An empty address or credential
+        // masks nothing, because Docker Compose expands an unset `${…}` to an empty string.
+        let can_mask = !matches!(name, "URL" | "TOKEN" | "ROLE_ID" | "SECRET_ID");
+        let [own, official, _] = self.prefixes;
+        for prefix in self.prefixes {
+            let variable = self.get(format!("{prefix}_{name}"));
+            let is_empty = variable.as_ref().is_some_and(|variable| variable.value.is_empty());
+            let mut found = variable.filter(|_| !is_empty);
+            // The official clients call the address `BAO_ADDR` and `VAULT_ADDR`.
+            if found.is_none() && name == "URL" && prefix != own {
+                found = self.non_empty(&format!("{prefix}_ADDR"));
+            }
+            let masks_other_product = can_mask && prefix == official && is_empty;
+            if found.is_some() || masks_other_product {
                 return found;
             }
         }
@@ -123,6 +124,7 @@ impl Variables<'_> {
     /// Returns the first variable `name` under any prefix, even if it is empty.
     fn first_set(&self, name: &str) -> Option<RawSetting> {
         let [own, official, other] = self.prefixes;
+        // A client for Vault still reads numbers and booleans from `OPENBAO_…`.
         [own, official, "OPENBAO", other].iter().find_map(|prefix| self.get(format!("{prefix}_{name}")))
     }
 
@@ -153,12 +155,17 @@ pub(super) fn read(draft: &mut Draft, lookup: Lookup<'_>) -> Result<()> {
 
 fn read_plain(draft: &mut Draft, lookup: Lookup<'_>) -> Result<()> {
     let own = variable_prefix(draft.values.provider)?;
-    let official = if draft.values.provider == Provider::HashiCorp { ["VAULT", "BAO"] } else { ["BAO", "VAULT"] };
-    let variables = Variables { lookup, prefixes: [own, official[0], official[1]] };
+    let prefixes = match draft.values.provider {
+        Provider::HashiCorp => [own, "VAULT", "BAO"],
+        _ => [own, "BAO", "VAULT"],
+    };
+    let variables = Variables { lookup, prefixes };
     for setting in SETTINGS {
         (setting.read)(draft, &variables, setting)?;
     }
     for (name, instead) in WITHOUT_EFFECT {
+        // A feature that is turned off needs no warning. But `MAX_RETRIES=0` asks for no retries, and baokit still
+        // retries.
         let is_off = |value: &str| name != "MAX_RETRIES" && parse::go_boolean(value) == Ok(false);
         if let Some(RawSetting { key, .. }) = variables.first_non_empty(name).filter(|found| !is_off(&found.value)) {
             draft.ignore(&key, instead);
@@ -171,12 +178,13 @@ fn read_plain(draft: &mut Draft, lookup: Lookup<'_>) -> Result<()> {
 pub(super) fn read_first(draft: &mut Draft, variables: &Variables<'_>, setting: &Setting) -> Result<()> {
     let Some(found) = variables.first(setting.variables, setting.kind) else { return Ok(()) };
     let own = variables.prefixes[0];
-    // Many systems set VAULT_AUTH_PATH and similar variables for other applications. Ignore them if there is a token
-    // or an AppRole.
     let is_set = |name| variables.non_empty(&format!("{own}_{name}")).is_some();
-    let is_used = || draft.login.has_credential() && !is_set("IDENTITY") && !is_set("PASSWORD_FILE");
-    if setting.name.starts_with("auth_") && is_used() && !found.key.starts_with(own) {
-        if setting.name != "auth_role" && !matches!(found.value.as_str(), "token" | "approle") {
+    let uses_token_or_app_role = || draft.login.has_credential() && !is_set("IDENTITY") && !is_set("PASSWORD_FILE");
+    // CI systems export `VAULT_AUTH_PATH` and `VAULT_AUTH_METHOD` for other tools. They must not redirect the login of
+    // a token or an AppRole.
+    if setting.name.starts_with("auth_") && uses_token_or_app_role() && !found.key.starts_with(own) {
+        let is_harmless = setting.name == "auth_role" || matches!(found.value.as_str(), "token" | "approle");
+        if !is_harmless {
             draft.ignore(&found.key, &format!("with a token or an AppRole, only {own}_AUTH_* is used"));
         }
         return Ok(());
@@ -188,21 +196,22 @@ pub(super) fn read_first(draft: &mut Draft, variables: &Variables<'_>, setting: 
 pub(super) fn read_own(draft: &mut Draft, variables: &Variables<'_>, setting: &Setting) -> Result<()> {
     let name = setting.variables.first().map(|name| name.replacen('*', variables.prefixes[0], 1));
     let Some(found) = name.and_then(|name| variables.non_empty(&name)) else { return Ok(()) };
-    // An entry point may have read the file into the variable, or unwrapped the secret ID itself.
-    if let Some(value) =
-        draft.login.get("secret_id").filter(|_| super::login::SECRET_ID_SOURCES.contains(&setting.name))
-    {
-        let reason = format!("{} is used instead", value.key);
+    let is_secret_id_source = super::login::SECRET_ID_SOURCES.contains(&setting.name);
+    // A secret ID in a variable wins over its file: a container's entry point may have read or unwrapped the file
+    // already.
+    if is_secret_id_source && let Some(secret_id) = draft.login.get("secret_id") {
+        let reason = format!("{} is used instead", secret_id.key);
         draft.ignore(&found.key, &reason);
         return Ok(());
     }
     draft.put(setting, found)
 }
 
-/// Also reads the variables of GitHub Actions, because `identity` may be set later, in code.
+/// Reads `identity`, and the variables of GitHub Actions.
 pub(super) fn read_identity(draft: &mut Draft, variables: &Variables<'_>, setting: &Setting) -> Result<()> {
-    let (url, token) = ("ACTIONS_ID_TOKEN_REQUEST_URL", "ACTIONS_ID_TOKEN_REQUEST_TOKEN");
-    draft.login.github = (variables.non_empty(url), variables.non_empty(token));
+    // Read these even if the variable for `identity` is unset, because code may set the option later.
+    draft.login.github_url = variables.non_empty("ACTIONS_ID_TOKEN_REQUEST_URL");
+    draft.login.github_token = variables.non_empty("ACTIONS_ID_TOKEN_REQUEST_TOKEN");
     read_own(draft, variables, setting)
 }
 
@@ -234,18 +243,20 @@ fn address(draft: &mut Draft, variables: &Variables<'_>) -> Option<RawSetting> {
     }
     let url = variables.first_non_empty("URL");
     let is_openbao = |found: &Option<RawSetting>| found.as_ref().is_some_and(|found| found.key.starts_with("BAO_"));
-    if own == "HASHICORP" && is_openbao(&agent) && !is_openbao(&url) { url.or(agent) } else { agent.or(url) }
+    let prefers_server = own == "HASHICORP" && is_openbao(&agent) && !is_openbao(&url);
+    if prefers_server { url.or(agent) } else { agent.or(url) }
 }
 
 pub(super) fn read_client_certificate(draft: &mut Draft, variables: &Variables<'_>, _: &Setting) -> Result<()> {
     let pem = |names| variables.first(names, Kind::Text).map(|found| (found.file_or_pem(), found));
     let missing = |key: String| Err(Error::new(Code::MissingSetting).about(key));
     match (pem(CLIENT_CERT), pem(CLIENT_KEY)) {
-        (Some((certificate, first)), Some((key, second))) => {
-            draft.put_client_certificate((&first.key, &second.key), certificate, key)
+        (Some((certificate, certificate_variable)), Some((key, key_variable))) => {
+            draft.put_client_certificate((&certificate_variable.key, &key_variable.key), certificate, key)
         }
         (Some((Pem::Text(_), found)), None) if !found.has_private_key() => missing(found.key.replace("CERT", "KEY")),
-        // Assume that the certificate comes with its key. If it is a file, the host checks this.
+        // Without a variable for the key, expect it in the certificate's PEM. Core can't read a file, so the host
+        // checks that.
         (Some((both, found)), None) => draft.put_client_certificate((&found.key, &found.key), both.clone(), both),
         (None, Some((_, found))) => missing(found.key.replace("KEY", "CERT")),
         (None, None) => Ok(()),

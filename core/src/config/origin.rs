@@ -8,11 +8,11 @@ use std::sync::Arc;
 use crate::error::{Code, Error, Reason, Result};
 
 /// The maximum length of a DNS name, in bytes.
-const MAX_HOST: usize = 253;
+const MAX_HOST_BYTES: usize = 253;
 /// The maximum length of a DNS label, in bytes.
-const MAX_LABEL: usize = 63;
+const MAX_LABEL_BYTES: usize = 63;
 /// The prefix of a Unix socket address.
-const SOCKET: &str = "unix://";
+const SOCKET_PREFIX: &str = "unix://";
 
 /// The address of a node: `scheme://host:port`, with a path prefix if OpenBao is behind a reverse proxy, or
 /// `unix:///path` for the socket of an agent or proxy.
@@ -74,7 +74,7 @@ impl Origin {
     /// paths (`/v1`, `/ui/…`), non-ASCII names (use Punycode), a trailing dot, and IPv4 notations that parsers disagree
     /// on. The error gives the reason but not the input, which could contain a password.
     pub fn parse(text: &str) -> Result<Self> {
-        if let Some(path) = text.strip_prefix(SOCKET) {
+        if let Some(path) = text.strip_prefix(SOCKET_PREFIX) {
             if !path.starts_with('/') || path.ends_with('/') || path.contains(char::is_control) {
                 return Err(invalid_url(
                     "a socket needs unix:// and an absolute path, as in unix:///run/openbao/agent.sock",
@@ -82,6 +82,7 @@ impl Origin {
             }
             return Ok(Self { text: text.into(), port: Scheme::Http.default_port(), scheme: Scheme::Http });
         }
+        // Some env files keep a trailing comment in the value, as in `https://bao:8200 # production`.
         if text.contains([' ', '\t']) {
             return Err(invalid_url("a URL must not contain whitespace; a comment needs a line of its own"));
         }
@@ -115,7 +116,7 @@ impl Origin {
     /// Returns the path of the node's Unix socket, if any. Sockets use HTTP without TLS.
     #[must_use]
     pub fn socket(&self) -> Option<&str> {
-        self.text.strip_prefix(SOCKET)
+        self.text.strip_prefix(SOCKET_PREFIX)
     }
 
     /// Returns the reverse proxy's path prefix, such as `/openbao`. It is usually empty, and OpenBao never sees it.
@@ -147,7 +148,9 @@ impl Origin {
     /// on this node. OpenBao doesn't know the path prefix, so a redirect may omit it.
     pub(crate) fn matches_redirect(&self, origin: &Self, path: &str, target: &str) -> bool {
         let prefix = self.prefix();
-        self.text.strip_suffix(prefix) == Some(origin.as_str()) && path.strip_prefix(prefix).unwrap_or(path) == target
+        let is_same_origin = self.text.strip_suffix(prefix) == Some(origin.as_str());
+        let unprefixed_path = path.strip_prefix(prefix).unwrap_or(path);
+        is_same_origin && unprefixed_path == target
     }
 
     /// Returns the port, even if it is the scheme's default.
@@ -171,10 +174,12 @@ impl Origin {
 fn split(text: &str) -> Result<(Origin, &str)> {
     const SCHEMES: &str = "a URL must begin with https:// or http://, or with unix:// for a socket";
     let (scheme, rest) = text.split_once("://").ok_or_else(|| invalid_url(SCHEMES))?;
-    let scheme = match () {
-        () if scheme.eq_ignore_ascii_case("https") => Scheme::Https,
-        () if scheme.eq_ignore_ascii_case("http") => Scheme::Http,
-        () => return Err(invalid_url(SCHEMES)),
+    let scheme = if scheme.eq_ignore_ascii_case("https") {
+        Scheme::Https
+    } else if scheme.eq_ignore_ascii_case("http") {
+        Scheme::Http
+    } else {
+        return Err(invalid_url(SCHEMES));
     };
     let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
     let (authority, rest) = rest.split_at_checked(end).unwrap_or((rest, ""));
@@ -185,8 +190,9 @@ fn split(text: &str) -> Result<(Origin, &str)> {
         Some(bracketed) => {
             let (address, port) =
                 bracketed.split_once(']').ok_or_else(|| invalid_url("the IPv6 address has no closing bracket"))?;
-            (v6(address).map_err(invalid_url)?, port)
+            (canonical_ipv6(address).map_err(invalid_url)?, port)
         }
+        // In `::1:8200`, the last group could be the port or a part of the address, so IPv6 needs brackets.
         None if is_bare_ipv6(authority) => return Err(Error::new(Code::InvalidSetting).with_reason(Reason::BareIpv6)),
         None => {
             let end = authority.find(':').unwrap_or(authority.len());
@@ -209,11 +215,12 @@ fn prefix(rest: &str) -> Result<&str, &'static str> {
         return Err("a node URL must not have a query or fragment");
     }
     let path = rest.strip_suffix('/').unwrap_or(rest);
-    let legal = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~!$&'()*+,;=:@".contains(&byte);
-    let plain = |segment: &str| !matches!(segment, "" | "." | "..") && segment.bytes().all(legal);
-    if !path.split('/').skip(1).all(plain) {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~!$&'()*+,;=:@".contains(&byte);
+    let is_plain = |segment: &str| !matches!(segment, "" | "." | "..") && segment.bytes().all(is_allowed);
+    if !path.split('/').skip(1).all(is_plain) {
         return Err("a URL path must be plain names separated by single slashes, without escapes");
     }
+    // The client appends `/v1/…` itself, so `https://bao:8200/v1` or an address copied from the web UI would get 404s.
     if path.ends_with("/v1") || path == "/ui" || path.starts_with("/ui/") {
         return Err("/v1 and /ui are OpenBao's own paths: remove them and everything after them");
     }
@@ -226,7 +233,7 @@ fn is_bare_ipv6(authority: &str) -> bool {
     is_address(authority) || authority.rsplit_once(':').is_some_and(|(address, _port)| is_address(address))
 }
 
-fn v6(address: &str) -> Result<String, &'static str> {
+fn canonical_ipv6(address: &str) -> Result<String, &'static str> {
     let address: Ipv6Addr = address.parse().map_err(|_| "not an IPv6 address (zones are not supported)")?;
     Ok(format!("[{address}]"))
 }
@@ -236,32 +243,33 @@ fn v6(address: &str) -> Result<String, &'static str> {
 /// WHATWG URL parsers treat any host that ends in a number as IPv4, in one of many notations (`127.1`, `0x7f.1`).
 /// Only dotted decimal is accepted here, so that all parsers agree.
 pub(super) fn name_or_v4(name: &str) -> Result<String, &'static str> {
-    let legal = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
-    if name.is_empty() || name.len() > MAX_HOST {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
+    if name.is_empty() || name.len() > MAX_HOST_BYTES {
         return Err("a host must be 1 to 253 bytes long");
     }
     for label in name.split('.') {
-        if label.is_empty() || label.len() > MAX_LABEL {
+        if label.is_empty() || label.len() > MAX_LABEL_BYTES {
             return Err("the host has an empty or overlong label (a trailing dot is not supported)");
         }
-        if !label.bytes().all(legal) {
+        if !label.bytes().all(is_allowed) {
             return Err("a host may contain only ASCII letters, digits, dots, - and _; use Punycode for others");
         }
     }
     let name = name.to_ascii_lowercase();
     let last = name.rsplit('.').next().unwrap_or_default();
     let digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
-    let hexadecimal = |text: &str| text.bytes().all(|byte| byte.is_ascii_hexdigit());
-    let numeric = digits(last) || last.strip_prefix("0x").is_some_and(hexadecimal);
-    if numeric && name.parse::<Ipv4Addr>().is_err() {
+    let is_hexadecimal = |text: &str| text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let ends_in_number = digits(last) || last.strip_prefix("0x").is_some_and(is_hexadecimal);
+    if ends_in_number && name.parse::<Ipv4Addr>().is_err() {
         return Err("an IPv4 address must be four decimal numbers without leading zeros");
     }
     Ok(name)
 }
 
 fn port_number(digits: &str) -> Option<u16> {
-    let plain = !digits.starts_with('0') && digits.bytes().all(|byte| byte.is_ascii_digit());
-    if plain { digits.parse().ok() } else { None }
+    // `parse` alone would also accept `0`, `+80` and `080`.
+    let is_plain = !digits.starts_with('0') && digits.bytes().all(|byte| byte.is_ascii_digit());
+    if is_plain { digits.parse().ok() } else { None }
 }
 
 fn invalid_url(reason: &'static str) -> Error {

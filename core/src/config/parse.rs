@@ -11,11 +11,13 @@ use crate::error::{Code, Error};
 pub fn boolean(text: &str) -> Result<bool, &'static str> {
     const TRUE: [&str; 4] = ["true", "1", "yes", "on"];
     const FALSE: [&str; 4] = ["false", "0", "no", "off"];
-    let among = |words: [&str; 4]| words.iter().any(|word| text.eq_ignore_ascii_case(word));
-    match (among(TRUE), among(FALSE)) {
-        (true, _) => Ok(true),
-        (_, true) => Ok(false),
-        _ => Err("a boolean must be true or false, 1 or 0, yes or no, on or off, without whitespace"),
+    let is_one_of = |words: [&str; 4]| words.iter().any(|word| text.eq_ignore_ascii_case(word));
+    if is_one_of(TRUE) {
+        Ok(true)
+    } else if is_one_of(FALSE) {
+        Ok(false)
+    } else {
+        Err("a boolean must be true or false, 1 or 0, yes or no, on or off, without whitespace")
     }
 }
 
@@ -41,10 +43,12 @@ pub fn seconds(text: &str) -> Result<Duration, &'static str> {
     if let Some(time) = plain_seconds(text) {
         return Ok(time);
     }
-    let (mut rest, mut sum) = (text, Duration::ZERO);
+    let mut rest = text;
+    let mut sum = Duration::ZERO;
+    // Each round consumes one number and its unit: `1h`, and then `30m`.
     while !rest.is_empty() {
-        let (number, behind) = split(rest, |c| !c.is_ascii_digit() && c != '.');
-        let (unit, next) = split(behind, |c| c.is_ascii_digit());
+        let (number, after_number) = split(rest, |c| !c.is_ascii_digit() && c != '.');
+        let (unit, next) = split(after_number, |c| c.is_ascii_digit());
         let factor = match unit {
             "ms" | "s" => 1,
             "m" => 60,
@@ -66,6 +70,7 @@ pub fn seconds_text(seconds: f64) -> String {
     format!("{:.9}", if (0.0..1e9).contains(&seconds) { seconds } else { 1e9 })
 }
 
+/// Splits `text` before the first character for which `end` returns `true`, or at its end.
 fn split(text: &str, end: fn(char) -> bool) -> (&str, &str) {
     text.split_at_checked(text.find(end).unwrap_or(text.len())).unwrap_or((text, ""))
 }
@@ -76,6 +81,7 @@ fn plain_seconds(text: &str) -> Option<Duration> {
     if !is_whole(whole) || !(1..=9).contains(&decimals.len()) || !is_digits(decimals) {
         return None;
     }
+    // Pad the decimals to nanoseconds: the `5` of `2.5` becomes `500000000`.
     Some(Duration::new(whole.parse().ok()?, format!("{decimals:0<9}").parse().ok()?))
 }
 
@@ -97,10 +103,13 @@ pub fn plain(text: &str) -> Result<&str, &'static str> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text).trim_end_matches(['\r', '\n']);
     let bare = text.trim_matches([' ', '\t']);
     for quote in ['"', '\''] {
-        let (begins, ends, count) = (bare.starts_with(quote), bare.ends_with(quote), bare.matches(quote).count());
+        let begins = bare.starts_with(quote);
+        let ends = bare.ends_with(quote);
+        let count = bare.matches(quote).count();
         if begins && ends && count == 2 {
             return Ok(bare.trim_matches(quote));
         }
+        // In `a "b"`, the final quote has a partner and belongs to the value. In `"secret`, one is missing.
         if (begins || ends) && count % 2 == 1 {
             return Err("it has a quote on one side only");
         }
@@ -128,6 +137,7 @@ pub fn with_plain_values<T>(
             }
         }
     });
+    // `read` saw a malformed value as unset, and may have failed because of that. Report the real cause instead.
     first_error.into_inner().map_or(read, Err)
 }
 

@@ -32,19 +32,24 @@ impl Proxy {
     /// # Errors
     /// [`Code::InvalidSetting`] if the URL is invalid. The error doesn't include the input.
     pub fn parse(text: &str) -> Result<Self> {
-        let refused = || {
+        let invalid_proxy = || {
             Error::new(Code::InvalidSetting)
                 .because("a proxy must be http://host:port or http://user:password@host:port")
         };
         let (scheme, rest) = text.split_once("://").unwrap_or(("http", text));
-        let (user, host) = rest.rsplit_once('@').map_or(("", rest), |(_, host)| rest.split_at(rest.len() - host.len()));
+        // Split at the last `@`, since a password may contain one. `userinfo` includes that `@`, or is empty.
+        let (userinfo, host) = match rest.rsplit_once('@') {
+            Some((_, host)) => rest.split_at(rest.len() - host.len()),
+            None => ("", rest),
+        };
         let address = Origin::parse(&format!("{scheme}://{host}"))
-            .map_err(|error| if error.has_reason(&Reason::BareIpv6) { error } else { refused() })?;
-        let escaped = user.bytes().all(|byte| byte.is_ascii_graphic() && !b"/?#".contains(&byte));
-        if !escaped || address.socket().is_some() || !address.prefix().is_empty() {
-            return Err(refused());
+            .map_err(|error| if error.has_reason(&Reason::BareIpv6) { error } else { invalid_proxy() })?;
+        // In `http://user:pa/ss@host`, a URL parser ends the authority at the `/` and takes `user` for the host.
+        let is_escaped = userinfo.bytes().all(|byte| byte.is_ascii_graphic() && !b"/?#".contains(&byte));
+        if !is_escaped || address.socket().is_some() || !address.prefix().is_empty() {
+            return Err(invalid_proxy());
         }
-        let url = address.as_str().replacen("://", &format!("://{user}"), 1);
+        let url = address.as_str().replacen("://", &format!("://{userinfo}"), 1);
         Ok(Self { address, url: url.into() })
     }
 

@@ -17,6 +17,7 @@ pub(super) const CREDENTIAL: &str = "another credential in code";
 /// Builds a credential, given the name of its auth method.
 type Build = fn(&LoginSettings, &str) -> Result<Credential>;
 
+/// One login that the settings can select.
 pub(super) struct Row {
     /// The setting that selects the login.
     pub setting: &'static str,
@@ -24,62 +25,66 @@ pub(super) struct Row {
     pub methods: &'static [&'static str],
     /// Whether it applies without `auth_method`.
     pub is_inferred: bool,
-    /// If set, any other credential in code is an error, as is a second row of this kind.
-    pub allows_only: Option<&'static [&'static str]>,
+    /// Set if the login is exclusive: any credential in code other than these is an error, as is a second exclusive
+    /// login.
+    pub exclusive_except: Option<&'static [&'static str]>,
     description: &'static str,
     pub build: Build,
 }
 
 pub(super) const ROWS: &[Row] = &[
-    row("secret_id_file", &["approle"], "AppRole, with `role_id`", secret_id_file).only_with(&["role_id"]),
-    row("password_file", &["userpass", "ldap"], "A password, with `username`", password_file).only_with(&["username"]),
-    row("identity", &["jwt"], "A cloud's identity token", identity).only_with(&[]),
-    row(JWT_FUNCTION, &["jwt", "kubernetes"], "Its JWT", jwt_function).only_with(&[]),
-    row("auth_method", &["aws"], "AWS IAM", aws).named().only_with(&[]),
-    row("wrapped_secret_id", &["approle"], "AppRole, with `role_id`", wrapped_secret_id).only_with(&["role_id"]),
+    row("secret_id_file", &["approle"], "AppRole, with `role_id`", secret_id_file).exclusive(&["role_id"]),
+    row("password_file", &["userpass", "ldap"], "A password, with `username`", password_file).exclusive(&["username"]),
+    row("identity", &["jwt"], "A cloud's identity token", identity).exclusive(&[]),
+    row(JWT_FUNCTION, &["jwt", "kubernetes"], "Its JWT", jwt_function).exclusive(&[]),
+    row("auth_method", &["aws"], "AWS IAM", aws).explicit().exclusive(&[]),
+    row("wrapped_secret_id", &["approle"], "AppRole, with `role_id`", wrapped_secret_id).exclusive(&["role_id"]),
     row("wrapped_secret_id_file", &["approle"], "AppRole, with `role_id`", wrapped_secret_id_file)
-        .only_with(&["role_id"]),
-    row("username", &["userpass", "ldap"], "In code: with `password`", password).only_with(&["password", "role_id"]),
-    row("password", &["userpass", "ldap"], "An error without `username`", password).only_with(&[]),
+        .exclusive(&["role_id"]),
+    row("username", &["userpass", "ldap"], "In code: with `password`", password).exclusive(&["password", "role_id"]),
+    row("password", &["userpass", "ldap"], "An error without `username`", password).exclusive(&[]),
     row(CREDENTIAL, &["token", "approle"], "That credential", credential),
     row("secret_id", &["approle"], "AppRole, with `role_id`", secret_id),
     row("role_id", &["approle"], "AppRole without a secret ID; an error unless the method is named", role_id),
     row("token", &["token"], "The token", |it, _| it.secret("token", check_token).map(Credential::Token)),
     row("token_file", &["token"], "The token in the file", |it, _| path(it, "token_file").map(Credential::token_file)),
-    row("token_file", &["jwt", "kubernetes"], "The JWT in the file", jwt_file).named(),
+    row("token_file", &["jwt", "kubernetes"], "The JWT in the file", jwt_file).explicit(),
     row("id_token", &["jwt"], "The JWT", |it, _| Credential::jwt(role(it)?, it.require("id_token")?.secret())),
-    row("auth_method", &["kubernetes"], "The pod's service account token", jwt_file).named(),
+    row("auth_method", &["kubernetes"], "The pod's service account token", jwt_file).explicit(),
     row("auth_method", &["cert"], "The client certificate", |it, _| Credential::certificate(it.text("auth_role")))
-        .named(),
-    row("auth_method", &["none"], "An agent's own token", |_, _| Ok(Credential::AutoAuth)).named(),
+        .explicit(),
+    row("auth_method", &["none"], "An agent's own token", |_, _| Ok(Credential::AutoAuth)).explicit(),
 ];
 
 const fn row(setting: &'static str, methods: &'static [&'static str], description: &'static str, build: Build) -> Row {
-    Row { setting, methods, is_inferred: true, allows_only: None, description, build }
+    Row { setting, methods, is_inferred: true, exclusive_except: None, description, build }
 }
 
 impl Row {
-    const fn named(self) -> Self {
+    /// Makes the row apply only if `auth_method` names one of its methods.
+    const fn explicit(self) -> Self {
         Self { is_inferred: false, ..self }
     }
 
-    const fn only_with(self, partners: &'static [&'static str]) -> Self {
-        Self { allows_only: Some(partners), ..self }
+    /// Makes the row exclusive. Only `companions` may be set with it.
+    const fn exclusive(self, companions: &'static [&'static str]) -> Self {
+        Self { exclusive_except: Some(companions), ..self }
     }
 }
 
 /// Returns the table in Markdown. It is public only for the manual's generator.
 #[must_use]
 pub fn precedence_table() -> String {
-    let lines = ROWS.iter().map(|row| {
+    let mut table = "| setting | `auth_method` | login | exclusive |\n|---|---|---|---|\n".to_owned();
+    for row in ROWS {
+        // A name with a space, such as "the JWT function", is a description and not a setting.
         let setting = if row.setting.contains(' ') { row.setting.to_owned() } else { format!("`{}`", row.setting) };
         let unset = if row.is_inferred { "unset, " } else { "" };
-        let exclusive = if row.allows_only.is_some() { "yes" } else { "no" };
-        format!("| {setting} | {unset}`{}` | {} | {exclusive} |\n", row.methods.join("`, `"), row.description)
-    });
-    lines.fold("| setting | `auth_method` | login | exclusive |\n|---|---|---|---|\n".to_owned(), |all, line| {
-        all + &line
-    })
+        let exclusive = if row.exclusive_except.is_some() { "yes" } else { "no" };
+        let methods = row.methods.join("`, `");
+        table += &format!("| {setting} | {unset}`{methods}` | {} | {exclusive} |\n", row.description);
+    }
+    table
 }
 
 fn role(settings: &LoginSettings) -> Result<&str> {
@@ -95,7 +100,7 @@ fn credential(settings: &LoginSettings, _: &str) -> Result<Credential> {
 }
 
 fn secret_id(settings: &LoginSettings, _: &str) -> Result<Credential> {
-    settings.partner("role_id", "secret_id")?;
+    settings.require_for("role_id", "secret_id")?;
     Credential::app_role(settings.secret("role_id", check_secret)?, settings.secret("secret_id", check_secret)?)
 }
 
@@ -103,10 +108,12 @@ fn role_id(settings: &LoginSettings, _: &str) -> Result<Credential> {
     let role_id = settings.require("role_id")?;
     if !settings.has("auth_method") {
         // The secret ID was probably forgotten, so don't fall back to a token.
-        settings.partner("secret_id", "role_id").map_err(|error| match role_id.is_variable() {
-            true => error.because("a role without secret IDs needs AUTH_METHOD=approle"),
-            false => error.because("role_id is set without it; a role without secret IDs needs auth_method approle"),
-        })?;
+        let reason = if role_id.is_variable() {
+            "a role without secret IDs needs AUTH_METHOD=approle"
+        } else {
+            "role_id is set without it; a role without secret IDs needs auth_method approle"
+        };
+        settings.require_for("secret_id", "role_id").map_err(|error| error.because(reason))?;
     }
     Credential::app_role_id(role_id.secret())
 }
@@ -117,12 +124,12 @@ fn secret_id_file(settings: &LoginSettings, mount: &str) -> Result<Credential> {
 }
 
 fn wrapped_secret_id(settings: &LoginSettings, _: &str) -> Result<Credential> {
-    let role_id = settings.partner("role_id", "wrapped_secret_id")?.secret();
+    let role_id = settings.require_for("role_id", "wrapped_secret_id")?.secret();
     Credential::wrapped_app_role(role_id, settings.secret("wrapped_secret_id", check_token)?, role(settings).ok())
 }
 
 fn wrapped_secret_id_file(settings: &LoginSettings, mount: &str) -> Result<Credential> {
-    let method = Method::AppRole { role_id: settings.partner("role_id", "wrapped_secret_id_file")?.secret() };
+    let method = Method::AppRole { role_id: settings.require_for("role_id", "wrapped_secret_id_file")?.secret() };
     let file = Loader::File(path(settings, "wrapped_secret_id_file")?);
     let role = role(settings).ok().map(Mount::one_name).transpose()?;
     Credential::with_source(mount, method, Source::WrappedInFile { file, role })
@@ -133,7 +140,9 @@ fn username(settings: &LoginSettings) -> Result<Mount> {
 }
 
 fn password(settings: &LoginSettings, mount: &str) -> Result<Credential> {
-    let (name, password) = (settings.partner("username", "password")?, settings.partner("password", "username")?);
+    let name = settings.require_for("username", "password")?;
+    let password = settings.require_for("password", "username")?;
+    // Validate the name here, so that the error names its setting.
     username(settings)?;
     Credential::user_pass(&name.value, password.secret())?.at(mount)
 }
@@ -156,13 +165,14 @@ fn jwt_function(settings: &LoginSettings, mount: &str) -> Result<Credential> {
 fn identity(settings: &LoginSettings, mount: &str) -> Result<Credential> {
     let audience = settings.text("identity_audience").filter(|audience| !audience.is_empty());
     let audience = audience.as_deref().ok_or_else(|| settings.missing("identity_audience"));
-    let (identity, url) = (settings.require("identity")?, settings.text("identity_url"));
+    let identity = settings.require("identity")?;
+    let url = settings.text("identity_url");
     let token = match identity.value.to_ascii_lowercase().as_str() {
         "gcp" => IdentityToken::google(url.as_deref(), audience?),
         "azure" => IdentityToken::azure(url.as_deref(), audience?, settings.text("identity_client_id").as_deref()),
         "github" => {
-            let (url, token) = &settings.github;
-            let Some((url, token)) = settings.get("identity_url").or(url.as_ref()).zip(token.as_ref()) else {
+            let url = settings.get("identity_url").or(settings.github_url.as_ref());
+            let Some((url, token)) = url.zip(settings.github_token.as_ref()) else {
                 let error = Error::new(Code::MissingSetting).about("ACTIONS_ID_TOKEN_REQUEST_TOKEN");
                 return Err(error.because("GitHub sets it in a job with the permission `id-token: write`"));
             };
@@ -176,7 +186,11 @@ fn identity(settings: &LoginSettings, mount: &str) -> Result<Credential> {
 }
 
 fn aws(settings: &LoginSettings, mount: &str) -> Result<Credential> {
-    let [role, region, server_id, metadata_url] =
-        ["auth_role", "aws_region", "aws_server_id", "identity_url"].map(|name| settings.text(name));
-    Credential::computed(mount, Method::Aws, Loader::Aws(Arc::new(AwsLogin { role, region, server_id, metadata_url })))
+    let login = AwsLogin {
+        role: settings.text("auth_role"),
+        region: settings.text("aws_region"),
+        server_id: settings.text("aws_server_id"),
+        metadata_url: settings.text("identity_url"),
+    };
+    Credential::computed(mount, Method::Aws, Loader::Aws(Arc::new(login)))
 }
