@@ -11,7 +11,8 @@
 //! | a connection is returned | [`check_in`](PoolCredential::check_in) |
 //! | every [`MAINTENANCE_INTERVAL`] | close the idle connections before [`oldest_generation`](PoolCredential::oldest_generation), and run any [`ownership_check`](PoolCredential::ownership_check) |
 //!
-//! The queries are PostgreSQL's. On MySQL and MariaDB, use the driver's ping as the check, and skip the ownership check.
+//! The queries are PostgreSQL's. On MySQL and MariaDB, use the driver's ping as the check, and skip the ownership
+//! check.
 //!
 //! ```text
 //! one user serves ──it is replaced──► the old user serves, and checkouts probe the new one
@@ -53,7 +54,7 @@ pub const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The most logins for one connection.
 pub const MAX_LOGINS: u32 = 30;
 
-/// The time between two logins of a user that may not be replicated yet.
+/// The time between two login attempts of a new user that may not have reached a replica yet.
 const REPLICATION_PAUSE: Duration = Duration::from_millis(500);
 
 /// A kept credential as one connection pool uses it. Threads may share it, but pools may not: a user that one database
@@ -125,7 +126,8 @@ impl<H: Host + Clone> PoolCredential<H> {
         let rules = kept.rules();
         let users = Mutex::new(Users::new(rules));
         let pool = Self { kept, rules, users, ownership: Mutex::default(), epoch: AtomicUsize::new(1) };
-        // Remember the value now, in case it expires before the first connection. The first call reports an error.
+        // Record the value now, in case it expires before the first connection. Ignore an error: the pool's first call
+        // gets it.
         drop(pool.users());
         pool
     }
@@ -206,7 +208,11 @@ impl<H: Host + Clone> PoolCredential<H> {
             rejected.map_or(Recovery::Refresh, |login| users.reject(login.generation(), now))
         };
         let count = attempts.count.fetch_add(1, Ordering::Relaxed) + 1;
-        let is_second_refresh = recovery == Recovery::Refresh && attempts.has_refreshed.swap(true, Ordering::Relaxed);
+        // Each connection may replace the credential once. Further replacements would only pile up database users.
+        let is_second_refresh = match recovery {
+            Recovery::Refresh => attempts.has_refreshed.swap(true, Ordering::Relaxed),
+            Recovery::Retry | Recovery::Wait => false,
+        };
         if count >= MAX_LOGINS || is_second_refresh {
             let error = Error::new(Code::CredentialExpired).about(self.kept.uri());
             let advice = "check the role's creation statements, pg_hba.conf and the database's replication";
@@ -226,11 +232,12 @@ impl<H: Host + Clone> PoolCredential<H> {
     /// Those of [`Kept::current`].
     pub fn check_out(&self, login: &Login) -> Result<Checkout> {
         let (users, now) = self.users()?;
-        if login.generation() < users.oldest(now) && self.rules.is_active(Rule::RetiredUsersAreClosed) {
+        let is_retired = login.generation() < users.oldest_generation(now);
+        if is_retired && self.rules.is_active(Rule::RetiredUsersAreClosed) {
             return Ok(Checkout::Close);
         }
         let is_due = login.begin_check(self.epoch());
-        // OpenBao may drop an expired user at any time.
+        // OpenBao may drop an expired user at any time, so check its connection before every use.
         let is_expired = users.is_expired(now) && self.rules.is_active(Rule::ExpiredUsersAreChecked);
         Ok(if is_due || is_expired { Checkout::Check } else { Checkout::Use })
     }
@@ -238,7 +245,10 @@ impl<H: Host + Clone> PoolCredential<H> {
     /// Returns `true` if a returned connection needs the [check](Checkout::Check) now, because one of its queries was
     /// denied. If its user is gone, the other connections would each fail a query before its next checkout.
     pub fn check_in(&self, login: &Login) -> bool {
-        login.is_denied() && self.rules.is_active(Rule::DenialsAreChecked) && login.begin_check(self.epoch())
+        if !login.is_denied() || !self.rules.is_active(Rule::DenialsAreChecked) {
+            return false;
+        }
+        login.begin_check(self.epoch())
     }
 
     /// Records that [`CHECK_QUERY`] failed on a connection. The others probably have the same user, so each is checked
@@ -254,7 +264,7 @@ impl<H: Host + Clone> PoolCredential<H> {
     /// # Errors
     /// Those of [`Kept::current`].
     pub fn oldest_generation(&self) -> Result<u64> {
-        self.users().map(|(users, now)| users.oldest(now))
+        self.users().map(|(users, now)| users.oldest_generation(now))
     }
 
     /// Returns the serving user if it is leased, and it is time to find out whether it owns any objects.
@@ -274,8 +284,9 @@ impl<H: Host + Clone> PoolCredential<H> {
     /// Records the result of an [ownership check](PoolCredential::ownership_check), and
     /// [warns](Notice::UserOwnsObjects) once if the user owns any objects.
     pub fn record_ownership(&self, login: &Login, session_user: &str, objects: u64) {
-        // A proxy may connect all users as a permanent one, which may own the tables.
-        if objects == 0 || session_user != login.username() {
+        // A database proxy may map every login to one permanent user, which is allowed to own the tables.
+        let is_other_user = session_user != login.username();
+        if objects == 0 || is_other_user {
             return;
         }
         let is_first = self.schedule().take_warning();
@@ -288,14 +299,16 @@ impl<H: Host + Clone> PoolCredential<H> {
         self.ownership.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the users, updated from the handle, and the time.
+    /// Locks the users and updates them from the kept credential. Also returns the current time.
     fn users(&self) -> Result<(MutexGuard<'_, Users>, Duration)> {
         let now = self.kept.host().now().monotonic;
-        // Don't lock yet: this may log a warning, and the log's handler may use the pool.
+        // Read the credential before locking. Reading it may log a warning, and a log handler that uses the pool would
+        // deadlock.
         let current = self.kept.current_until(now);
         let mut users = self.lock();
         match current {
             Ok((value, use_until)) => users.update(value, use_until, now),
+            // During a long outage, the last user may still work, so keep it instead of failing every connection.
             Err(error) if error.code() == Code::CredentialExpired => users.expire(now),
             Err(error) => return Err(error),
         }

@@ -7,23 +7,23 @@ use crate::error::{Code, Error, Result};
 use crate::session::kept::KeptValue;
 
 /// The SQLSTATEs of a rejected login.
-const REJECTED: [&str; 2] = ["28000", "28P01"];
+const REJECTED_LOGIN_SQLSTATES: [&str; 2] = ["28000", "28P01"];
 
 /// The SQLSTATE of most of PgBouncer's errors.
 const PROTOCOL_VIOLATION: &str = "08P01";
 
 /// The SQLSTATEs of a missing grant and of an unknown role, which an open connection gets after its user was dropped.
-const DENIALS: [&str; 2] = ["42501", "42704"];
+const DENIED_QUERY_SQLSTATES: [&str; 2] = ["42501", "42704"];
 
-/// The epoch of a connection that had a query denied. A pool's epochs start at 1.
-const DENIED: usize = 0;
+/// The value of `checked_epoch` after a denied query. A pool's epochs start at 1, so this always makes a check due.
+const DENIED_EPOCH: usize = 0;
 
 /// The user and password of one connection. The pool stores it for as long as that connection is open.
 #[derive(Debug)]
 pub struct Login {
     value: Arc<KeptValue>,
     /// The pool's epoch in which the connection was last known to work.
-    checked: AtomicUsize,
+    checked_epoch: AtomicUsize,
 }
 
 impl Login {
@@ -32,7 +32,7 @@ impl Login {
             let error = Error::new(Code::WrongType).because("the kept value needs the strings username and password");
             return Err(error.with_advice("keep a database role, or a secret with both keys"));
         }
-        Ok(Self { value, checked: AtomicUsize::new(epoch) })
+        Ok(Self { value, checked_epoch: AtomicUsize::new(epoch) })
     }
 
     /// Returns the user's name.
@@ -56,20 +56,20 @@ impl Login {
     /// Records a failed query. Returns `true` if it was denied: then either the query is wrong or the user was revoked,
     /// and a check tells which.
     pub fn query_failed(&self, sqlstate: &str) -> bool {
-        let is_denial = DENIALS.contains(&sqlstate);
+        let is_denial = DENIED_QUERY_SQLSTATES.contains(&sqlstate);
         if is_denial {
-            self.checked.store(DENIED, Ordering::Release);
+            self.checked_epoch.store(DENIED_EPOCH, Ordering::Release);
         }
         is_denial
     }
 
     pub(super) fn is_denied(&self) -> bool {
-        self.checked.load(Ordering::Acquire) == DENIED
+        self.checked_epoch.load(Ordering::Acquire) == DENIED_EPOCH
     }
 
     /// Marks the connection as checked in `epoch`. Returns `true` if it wasn't yet.
     pub(super) fn begin_check(&self, epoch: usize) -> bool {
-        self.checked.swap(epoch, Ordering::AcqRel) != epoch
+        self.checked_epoch.swap(epoch, Ordering::AcqRel) != epoch
     }
 }
 
@@ -81,11 +81,12 @@ pub fn is_rejected_login(sqlstate: Option<&str>, message: &str) -> bool {
         let after_name = line.split_once("role \"").map(|(_, rest)| rest).unwrap_or_default();
         after_name.contains("\" does not exist") || after_name.contains("\" is not permitted to log in")
     };
-    // With "to database", the password was accepted.
+    // In `Access denied for user 'u'@'%' to database 'app'`, the password was accepted and only a grant is missing.
     let is_denied_by_mysql = message.contains("Access denied for user") && !message.contains(" to database ");
     match sqlstate {
+        // PgBouncer uses this code for unrelated errors too, so only the message identifies a rejected login.
         Some(PROTOCOL_VIOLATION) => message.contains("authentication failed"),
-        Some(sqlstate) => REJECTED.contains(&sqlstate),
+        Some(sqlstate) => REJECTED_LOGIN_SQLSTATES.contains(&sqlstate),
         None => {
             message.contains("password authentication failed")
                 || message.lines().any(is_about_role)

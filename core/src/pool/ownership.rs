@@ -1,6 +1,7 @@
 //! Detects that a temporary user owns database objects, and decides when to look for them.
 //!
-//! PostgreSQL can't drop such a user, and denies its successor access to those objects. That may be a day later.
+//! PostgreSQL can't drop such a user, and denies the next user access to its objects. Without a warning, that shows
+//! only when the credential is replaced, perhaps a day later.
 
 use std::time::Duration;
 
@@ -40,11 +41,11 @@ impl Schedule {
     pub fn take(&mut self, generation: u64, now: Duration) -> bool {
         if generation != self.generation {
             self.generation = generation;
-            self.wait(FIRST_PAUSE, now);
+            self.schedule_after(FIRST_PAUSE, now);
         }
         let is_due = now >= self.due && !self.has_warned;
         if is_due {
-            self.wait(self.pause.saturating_mul(3).min(MAX_PAUSE), now);
+            self.schedule_after(self.pause.saturating_mul(3).min(MAX_PAUSE), now);
         }
         is_due
     }
@@ -54,7 +55,7 @@ impl Schedule {
         !std::mem::replace(&mut self.has_warned, true)
     }
 
-    fn wait(&mut self, pause: Duration, now: Duration) {
+    fn schedule_after(&mut self, pause: Duration, now: Duration) {
         self.pause = pause;
         self.due = now.saturating_add(pause);
     }

@@ -38,8 +38,8 @@ pub(super) struct Users {
     latest: Option<User>,
     /// The last accepted user, until `latest` is accepted.
     previous: Option<User>,
-    /// Until then, a rejection of `latest` may only mean that it hasn't been replicated.
-    pending_until: Duration,
+    /// Until this time, a rejection of `latest` may only mean that it hasn't reached the replica yet.
+    replication_deadline: Duration,
     next_probe: Duration,
 }
 
@@ -48,28 +48,37 @@ impl Users {
         Self { rules, ..Self::default() }
     }
 
-    /// Records the handle's valid value.
+    /// Records the kept credential's current value, which may be a new user.
     pub fn update(&mut self, value: Arc<KeptValue>, use_until: Duration, now: Duration) {
         match &mut self.latest {
-            Some(latest) if latest.is(value.generation) => return latest.use_until = use_until,
-            // Another thread has recorded a later reading.
+            Some(latest) if latest.has_generation(value.generation) => {
+                latest.use_until = use_until;
+                return;
+            }
+            // The value was read before the lock was taken, and another thread has recorded a newer one since.
             Some(latest) if latest.value.generation > value.generation => return,
             _ => {}
         }
+        // The outgoing user was revoked, so it must not keep serving until the new one logs in.
         if value.reason == ChangeReason::Revoked {
             self.expire(now);
         }
         let replaced = self.latest.replace(User { value, use_until, is_accepted: false });
-        // Remember a user that isn't accepted too, because its first login may be in flight.
-        if replaced.as_ref().is_some_and(|user| user.is_accepted) || self.serving_previous(now).is_none() {
+        let was_accepted = replaced.as_ref().is_some_and(|user| user.is_accepted);
+        // Keep the replaced user even if it isn't accepted yet, because its first login may be in flight. But such a
+        // user must not displace one that is known to work.
+        if was_accepted || self.serving_previous(now).is_none() {
             self.previous = replaced;
         }
-        (self.pending_until, self.next_probe) = (now.saturating_add(REPLICATION_LIMIT), now);
+        self.replication_deadline = now.saturating_add(REPLICATION_LIMIT);
+        self.next_probe = now;
     }
 
     /// Records that the latest user is no longer valid.
     pub fn expire(&mut self, now: Duration) {
-        self.latest.iter_mut().for_each(|latest| latest.use_until = latest.use_until.min(now));
+        if let Some(latest) = &mut self.latest {
+            latest.use_until = latest.use_until.min(now);
+        }
     }
 
     /// Returns the user that new connections log in with, or `None` if there has never been one.
@@ -83,7 +92,7 @@ impl Users {
     }
 
     /// Returns the generation of the serving user. All earlier ones are retired.
-    pub fn oldest(&self, now: Duration) -> u64 {
+    pub fn oldest_generation(&self, now: Duration) -> u64 {
         self.serving_user(now).map_or(0, |user| user.value.generation)
     }
 
@@ -97,34 +106,46 @@ impl Users {
         if self.serving_previous(now).is_none() || now < self.next_probe {
             return None;
         }
-        // If logins hang, a probe each second would occupy one connection of the pool after the other.
+        // Allow for the probe's timeout. If logins hang, a new probe each second would tie up the pool's connections
+        // one by one.
         self.next_probe = now.saturating_add(PROBE_TIMEOUT + PROBE_INTERVAL);
         self.latest.as_ref().map(|latest| latest.value.clone())
     }
 
+    /// Records that a probe has failed, and schedules the next one.
     pub fn end_probe(&mut self, now: Duration) {
         self.next_probe = now.saturating_add(PROBE_INTERVAL);
     }
 
+    /// Records that the user `generation` has logged in. If it is the latest, that retires the previous one.
     pub fn accept(&mut self, generation: u64) {
-        if let Some(latest) = self.latest.as_mut().filter(|latest| latest.is(generation)) {
-            (latest.is_accepted, self.previous, self.pending_until) = (true, None, Duration::ZERO);
-        } else if let Some(previous) = self.previous.as_mut().filter(|previous| previous.is(generation)) {
+        if let Some(latest) = self.latest.as_mut().filter(|latest| latest.has_generation(generation)) {
+            latest.is_accepted = true;
+            self.previous = None;
+            self.replication_deadline = Duration::ZERO;
+        } else if let Some(previous) = self.previous.as_mut().filter(|previous| previous.has_generation(generation)) {
             previous.is_accepted = true;
         }
     }
 
+    /// Records that the database has rejected the user `generation`, and returns what to do about it.
     pub fn reject(&mut self, generation: u64, now: Duration) -> Recovery {
-        if self.serving_previous(now).is_some_and(|previous| previous.is(generation)) {
-            // It was revoked, and probably its successor too.
-            (self.previous, self.pending_until) = (None, Duration::ZERO);
+        if self.serving_previous(now).is_some_and(|previous| previous.has_generation(generation)) {
+            // A user that worked before was revoked, and probably its successor too. Don't wait for that one to be
+            // replicated.
+            self.previous = None;
+            self.replication_deadline = Duration::ZERO;
         }
-        let Some(latest) = self.latest.as_mut().filter(|latest| latest.is(generation)) else { return Recovery::Retry };
+        // The rejected user was an older one, so the latest is still worth an attempt.
+        let Some(latest) = self.latest.as_mut().filter(|latest| latest.has_generation(generation)) else {
+            return Recovery::Retry;
+        };
         latest.is_accepted = false;
         self.end_probe(now);
         if self.serving_previous(now).is_some() {
             Recovery::Retry
-        } else if now < self.pending_until && self.rules.is_active(Rule::NewUsersAreAwaited) {
+        } else if now < self.replication_deadline && self.rules.is_active(Rule::NewUsersAreAwaited) {
+            // Replacing a user that hasn't reached the replica would only create another that hasn't either.
             Recovery::Wait
         } else {
             Recovery::Refresh
@@ -135,6 +156,7 @@ impl Users {
         self.serving_previous(now).or(self.latest.as_ref())
     }
 
+    /// Returns the previous user, as long as it is known to work and hasn't expired.
     fn serving_previous(&self, now: Duration) -> Option<&User> {
         let serves = |user: &&User| user.is_accepted && now < user.use_until;
         self.previous.as_ref().filter(serves).filter(|_| self.rules.is_active(Rule::PreviousUserServes))
@@ -142,7 +164,7 @@ impl Users {
 }
 
 impl User {
-    fn is(&self, generation: u64) -> bool {
+    fn has_generation(&self, generation: u64) -> bool {
         self.value.generation == generation
     }
 }
