@@ -132,7 +132,18 @@ fn newer<'c>(it: &CheckedOp<'c, '_>) -> Option<&'c Observation<'c>> {
     let is_pinned_fallback = matches!(it.op.kind, Kind::ReadPinned(_)) && freshness::fell_back(it);
     let seen = seen_of_key(it, it.op.start).filter(|seen| !is_pinned_fallback || seen.is_deletion);
     let newest = seen.max_by_key(|seen| seen.entry);
-    newest.filter(|newest| !it.matches_since(newest.entry))
+    newest.filter(|newest| !it.matches_since(newest.entry) && !is_gone_since(it, newest.entry))
+}
+
+/// Returns `true` if the read found its version deleted, and the same version is the newest and has no data in a state
+/// from entry `seen` on. The client remembers that a version is gone, but not whether it was deleted or destroyed.
+fn is_gone_since(it: &CheckedOp<'_, '_>, seen: usize) -> bool {
+    let served = it.requests().filter_map(|sent| sent.source?.length.checked_sub(1)).last();
+    let Some(served) = served.filter(|_| it.op.code() == Some("SECRET_DELETED")) else { return false };
+    let (timeline, key) = (&it.case.timeline, &it.op.key);
+    (seen..it.op.end_length).any(|pos| {
+        timeline.newest(key, pos) == timeline.newest(key, served) && timeline.holds(key, pos, None).is_none()
+    })
 }
 
 /// Returns `true` if the client can detect that the result is older than the entry `seen`: the result is from the
