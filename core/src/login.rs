@@ -89,7 +89,7 @@ impl From<&Credential> for Login {
             Credential::WrappedAppRole { mount, role_id, wrapping_token, role, .. } => login_at(
                 mount,
                 app_role(role_id),
-                Source::Wrapped { token: wrapping_token.clone(), role: role.clone() },
+                Source::Wrapped { token: wrapping_token.clone(), role: role.clone(), read_from: None },
             ),
             Credential::UserPass { mount, name, password, .. } => {
                 login_at(mount, Method::Password { name: name.clone() }, value(password))

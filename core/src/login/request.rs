@@ -39,18 +39,18 @@ impl Login {
             Source::None => self.request(None),
             Source::Value(value) => self.request(Some(value)),
             // Check which role the wrapping token was issued for before unwrapping it, in case someone has swapped it.
-            Source::Wrapped { token, role: Some(_) } => lookup_creation_path(token).map(LoginStep::Send),
-            Source::Wrapped { token, role: None } => unwrap_secret_id(token.clone()).map(LoginStep::Send),
+            Source::Wrapped { token, role: Some(_), .. } => lookup_creation_path(token).map(LoginStep::Send),
+            Source::Wrapped { token, role: None, .. } => unwrap_secret_id(token.clone()).map(LoginStep::Send),
             Source::Loaded(loader) | Source::WrappedInFile { file: loader, .. } => Ok(LoginStep::Load(loader.clone())),
         }
     }
 
     /// Returns the step after [`LoginStep::Load`].
     pub fn on_loaded(&mut self, value: SecretString) -> Result<LoginStep> {
-        if let Source::WrappedInFile { file, role } = &mut self.source {
+        if let Source::WrappedInFile { file, role } = &self.source {
             check_token(file.name(), &value)?;
-            // A wrapping token works only once, so the file isn't read again for later logins.
-            self.source = Source::Wrapped { token: Arc::new(value), role: role.take() };
+            let read_from = Some(Box::new(self.source.clone()));
+            self.source = Source::Wrapped { token: Arc::new(value), role: role.clone(), read_from };
             return self.begin();
         }
         self.check_value(self.loader().map_or("", Loader::name), &value)?;
@@ -76,6 +76,15 @@ impl Login {
             _ => {}
         }
         self.begin()
+    }
+
+    /// Discards a wrapping token that the server has rejected, if its file may get another.
+    pub fn discard_wrapping_token(&mut self) {
+        if let Source::Wrapped { read_from, .. } = &mut self.source
+            && let Some(file) = read_from.take()
+        {
+            self.source = *file;
+        }
     }
 
     /// Builds the login with the source's `value`: a request of its own, or the headers of inline authentication.

@@ -63,6 +63,8 @@ pub(crate) enum Source {
     Wrapped {
         token: Arc<SecretString>,
         role: Option<Mount>,
+        /// The source that the token was read from, if it came from a file.
+        read_from: Option<Box<Self>>,
     },
     /// A file with a wrapping token. The first login reads it.
     WrappedInFile {

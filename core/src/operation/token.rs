@@ -126,7 +126,7 @@ impl<H: Host> Client<H> {
     ///
     /// It looks the token up first, because an Agent or Proxy may replace it with its own, which other applications use.
     ///
-    /// Endpoint: `POST auth/token/revoke-self`.
+    /// Endpoints: `GET auth/token/lookup-self`, `POST auth/token/revoke-self`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};

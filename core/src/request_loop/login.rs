@@ -179,14 +179,19 @@ impl LoginRun {
                     }
                 };
                 self.sent = request.sent;
-                match result {
+                let is_spent = result.as_ref().is_err_and(|error| error.code() == Code::WrappingTokenSpent);
+                let next = match result {
                     result if session.tokens.unwraps(&call.spec) => {
                         step_after_unwrap(session, result, request.in_doubt)
                     }
                     // Another call may have unwrapped the secret ID in the meantime. If so, use it.
-                    Err(error) if error.code() == Code::WrappingTokenSpent => session.tokens.unwrapped().ok_or(error),
+                    Err(error) if is_spent => session.tokens.unwrapped().ok_or(error),
                     result => result.and_then(|result| session.tokens.login.on_response(result)),
+                };
+                if is_spent {
+                    session.tokens.login.discard_wrapping_token();
                 }
+                next
             }
         };
         self.begin(session, now, parent, next)
@@ -252,6 +257,9 @@ fn step_after_unwrap(session: &mut Session, result: Result<LoginResponse>, in_do
             let reason = "this client may have unwrapped it itself: an earlier response was lost";
             Err(error.because(reason))
         }
+        Err(error) if error.code() == Code::WrappingTokenSpent => Err(error.with_hint(
+            "a plain secret ID is rejected like this too, as is any token behind an Agent that forces its own",
+        )),
         Err(error) => Err(error),
     }
 }

@@ -278,6 +278,26 @@ fn spent_wrapping_token_fails_without_retry() {
 }
 
 #[test]
+fn file_with_a_wrapping_token_is_read_until_one_is_unwrapped() {
+    let mut server = wrapping("");
+    let world = World::new(move |seen| match seen.token.as_deref() {
+        Some("expired") => errors(400, "wrapping token is not valid or does not exist"),
+        _ => server(seen),
+    });
+    let client =
+        world.client(World::settings(1).option("role_id", "role").option("wrapped_secret_id_file", "/run/wrapped"));
+    world.put_file("/run/wrapped", "expired");
+    assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::WrappingTokenSpent);
+    world.put_file("/run/wrapped", CANARY_WRAP);
+    world.run(client.read(URI)).unwrap();
+
+    world.put_file("/run/wrapped", "expired");
+    world.pass(3600);
+    world.run(client.read(URI)).unwrap();
+    assert_eq!(world.targets().iter().filter(|target| *target == UNWRAP).count(), 2);
+}
+
+#[test]
 fn lost_unwrap_response_is_indeterminate_and_not_retried() {
     let mut lost = false;
     let mut server = wrapping("");
