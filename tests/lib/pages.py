@@ -20,8 +20,8 @@ PACKAGE_READMES = [
 
 
 def shell_blocks(page: Path) -> list[str]:
-    """Returns the `sh` blocks that aren't marked as not run."""
-    return [code for mark, _, language, code in BLOCK.findall(page.read_text()) if language == "sh" and mark != "not run:"]
+    """Returns the `sh` blocks that are neither marked as not run, nor quoted from a file, which has its own test."""
+    return [code for mark, _, language, code in BLOCK.findall(page.read_text()) if language == "sh" and not mark]
 
 
 def printed(code: str) -> list[str]:

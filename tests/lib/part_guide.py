@@ -4,6 +4,7 @@ import base64
 import json
 import shlex
 import sys
+import tempfile
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -28,6 +29,10 @@ RUST = ROOT / "examples" / "quickstart" / "examples"
 JAVA = ROOT / "examples" / "java" / "src" / "main" / "java"
 # The quoted Rust examples that run on the dev server, and their Java classes.
 COMPILED = {"rotate": "Rotate", "rotate_with": "RotateWith", "database": "Database"}
+TASKS = ROOT / "examples" / "tasks"
+# The examples that the task guides quote in all four languages. The dev server lacks the engines of the second list.
+KV_TASKS = ["read_write", "list_secrets", "roll_back", "delete_secret", "watch_secret"]
+ENGINE_TASKS = ["encrypt_field", "issue_certificate"]
 SERVICE_ACCOUNT = "system:serviceaccount:default:my-app"
 
 
@@ -43,9 +48,10 @@ def guide(part: Part) -> None:
         for package in ("python", "wasm"):
             # The first uses an in-memory server, and the second the reader's own.
             _examples(part, ROOT / package / "README.md", [devserver, *commands.TWO_VARIABLES], folder, env, count=2)
-        rust = built.programs("connect", *COMPILED, kind="--example") / "examples"
+        rust = built.programs("connect", *COMPILED, *KV_TASKS, *ENGINE_TASKS, kind="--example") / "examples"
         for name in COMPILED:
             _compiled(part, RUST / f"{name}.rs", [devserver, rust / name])
+        _tasks(part, devserver, rust, folder, env)
         python, js = (code for _, _, language, code in pages.BLOCK.findall(CONNECT.read_text()) if language in ("python", "js"))
         checks = {python: _save(folder, "python", python), js: _save(folder, "js", js)}
         _connect(part, folder, env, checks | {(RUST / "connect.rs").read_text(): [str(rust / "connect")]})
@@ -54,20 +60,58 @@ def guide(part: Part) -> None:
 def java(part: Part) -> None:
     """Runs the guide's Java classes, for the suite that has the jar. Connect gets connect.md's AppRole on a real server."""
     command = jvm.application(part, ROOT / "examples" / "java", "example-java")
+    devserver = built.program("baokit-devserver")
     for name in COMPILED.values():
-        _compiled(part, JAVA / f"{name}.java", [built.program("baokit-devserver"), *command, name])
+        _compiled(part, JAVA / f"{name}.java", [devserver, *command, name])
     *_, policy, approle, _, _ = pages.shell_blocks(CONNECT)
     script = f"PATH={shlex.quote(str(servers.BAO.parent))}:$PATH\nbao auth enable approle\n{policy}{approle}"
-    with servers.real_server() as url:
-        env = {"BAO_ADDR": url, "BAO_TOKEN": "root", "TENANT_ALLOWED_MOUNTS": "secret"}
+    with tempfile.TemporaryDirectory() as folder, _server_with_engines(part, Path(folder)) as root:
+        for name in KV_TASKS + ENGINE_TASKS:
+            java_class = name.title().replace("_", "")
+            server = [devserver] if name in KV_TASKS else []
+            _compiled(part, JAVA / f"{java_class}.java", [*server, *command, java_class], None if server else root, Path(folder))
+        env = root | {"TENANT_ALLOWED_MOUNTS": "secret"}
         _compiled(part, JAVA / "Connect.java", ["bash", "-ec", script + shlex.join([*command, "Connect"])], env)
 
 
-def _compiled(part: Part, source: Path, command: list[str | Path], env: dict[str, str] | None = None) -> None:
+def _tasks(part: Part, devserver: Path, rust: Path, folder: Path, env: dict[str, str]) -> None:
+    """Runs the task guides' Python, JavaScript and Rust in a clone, and checks the table of policies."""
+    # Node finds the clone's npm package only if it doesn't follow the link to the checkout.
+    tasks = folder / TASKS.relative_to(ROOT)
+    with _server_with_engines(part, folder) as root:
+        for name in KV_TASKS + ENGINE_TASKS:
+            programs: dict[Path, list[str | Path]] = {
+                TASKS / f"{name}.py": [sys.executable, tasks / f"{name}.py"],
+                TASKS / f"{name}.mjs": ["node", "--preserve-symlinks-main", tasks / f"{name}.mjs"],
+                RUST / f"{name}.rs": [rust / name],
+            }
+            for source, command in programs.items():
+                if name in KV_TASKS:
+                    _compiled(part, source, [devserver, *command], env, folder)
+                else:
+                    _compiled(part, source, command, env | root, folder)
+        policies: list[str | Path] = [sys.executable, ROOT / "tests" / "lib" / "guide_policies.py"]
+        part.check("the table of docs/guide/policies.md", policies, timeout=120, env=env | root)
+
+
+@contextmanager
+def _server_with_engines(part: Part, folder: Path) -> Iterator[dict[str, str]]:
+    """Starts a real server, sets up transit and PKI with the guide's commands, and yields the root's variables."""
+    with servers.real_server() as url:
+        root = {"BAO_ADDR": url, "BAO_TOKEN": "root"}
+        for script in sorted(TASKS.glob("*.sh")):
+            command = ["bash", "-ec", f"PATH={shlex.quote(str(servers.BAO.parent))}:$PATH\n{script.read_text()}"]
+            part.check(str(script.relative_to(ROOT)), command, timeout=60, env=root, cwd=folder)
+        yield root
+
+
+def _compiled(
+    part: Part, source: Path, command: list[str | Path], env: dict[str, str] | None = None, folder: Path = ROOT
+) -> None:
     """Runs a quoted file, and checks the output that its comments promise."""
     expected = pages.printed(source.read_text())
     expect = partial(commands.lacks, expected) if expected else lambda _: "the file has no `prints` comment"
-    part.check(str(source.relative_to(ROOT)), command, timeout=60, env=env, expect=expect)
+    part.check(str(source.relative_to(ROOT)), command, timeout=60, env=env, cwd=folder, expect=expect)
 
 
 def _examples(

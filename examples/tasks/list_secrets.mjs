@@ -1,0 +1,25 @@
+// Lists, searches and moves secrets.
+
+import { Client } from "baokit";
+
+const client = Client.fromEnv(process.env, { allowedMounts: ["secret"] });
+await client.write("openbao+kv2://secret/app/api#token", "one");
+await client.write("openbao+kv2://secret/app/db/main#password", "two");
+
+// List one folder.
+console.log((await client.list("openbao+kv2://secret/app/")).names); // prints [ 'api', 'db/' ]
+
+// List its subfolders too.
+console.log((await client.kv2("secret").scan("app/")).names); // prints [ 'api', 'db/main' ]
+
+// Search by name.
+for (const uri of (await client.search("openbao+kv2://secret/", "main")).uris) {
+  console.log(uri); // prints openbao+kv2://secret/app/db/main
+}
+
+// Copy one secret, and rename another.
+await client.copy("openbao+kv2://secret/app/api", "openbao+kv2://secret/new/api");
+await client.move("openbao+kv2://secret/app/db/main", "openbao+kv2://secret/new/db");
+console.log((await client.list("openbao+kv2://secret/new/")).names); // prints [ 'api', 'db' ]
+
+client.close();

@@ -1,0 +1,22 @@
+"""Lists, searches and moves secrets."""
+
+from baokit import Client
+
+with Client.from_env(allowed_mounts=["secret"]) as client:
+    client.write("openbao+kv2://secret/app/api#token", "one")
+    client.write("openbao+kv2://secret/app/db/main#password", "two")
+
+    # List one folder.
+    print(list(client.list("openbao+kv2://secret/app/")))  # prints ['api', 'db/']
+
+    # List its subfolders too.
+    print(list(client.kv2("secret").scan("app/")))  # prints ['api', 'db/main']
+
+    # Search by name.
+    for uri in client.search("openbao+kv2://secret/", "main").uris:
+        print(uri)  # prints openbao+kv2://secret/app/db/main
+
+    # Copy one secret, and rename another.
+    client.copy("openbao+kv2://secret/app/api", "openbao+kv2://secret/new/api")
+    client.move("openbao+kv2://secret/app/db/main", "openbao+kv2://secret/new/db")
+    print(list(client.list("openbao+kv2://secret/new/")))  # prints ['api', 'db']

@@ -1,0 +1,2 @@
+bao secrets enable transit
+bao write -f transit/keys/customers

@@ -1,0 +1,188 @@
+"""Checks the table of docs/guide/policies.md: each row's policy allows its task, and no capability in it is spare.
+
+The suite `guide` runs this with the Python package, as the root of a real server that has the guide's engines.
+"""
+
+import os
+import re
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from pathlib import Path
+
+from baokit import BaokitError, Client
+from baokit.testing import DevServer
+
+PAGE = (Path(__file__).resolve().parents[2] / "docs" / "guide" / "policies.md").read_text()
+ROW = re.compile(r"^\| \[(.+?)\].* \| (`.*` on `.*`) \|$", re.MULTILINE)
+MOUNTS = ["secret", "openbao+transit:transit", "openbao+pki:pki", "openbao+database:database"]
+FOLDER = "openbao+kv2://secret/app/"
+URI = f"{FOLDER}api"
+DESTINATION = "openbao+kv2://secret/new/api"
+DATABASE_TASK = "Get and revoke database credentials"
+
+# A capability and its path.
+Grant = tuple[str, str]
+# Takes the client with the policy, and the root client.
+Task = Callable[[Client, Client], object]
+
+
+class IncompleteError(Exception):
+    """The call succeeded, but a denied request made it skip part of the task."""
+
+
+def require(is_complete: bool) -> None:
+    if not is_complete:
+        raise IncompleteError
+
+
+def write(client: Client, root: Client) -> None:
+    root.kv2("secret").destroy_secret("app/api")
+    client.write(URI, {"token": "one"})
+    client.rotate(URI, {"token": "two"})
+    client.write(URI, client.read(f"{URI}?version=1").expose())
+
+
+def list_recursively(client: Client, _: Client) -> None:
+    require("db/main" in client.kv2("secret").scan("app/"))
+    require(len(client.search(FOLDER, "main").uris) == 1)
+
+
+def undelete(client: Client, root: Client) -> None:
+    root.delete(URI)
+    client.undelete(URI, [2])
+    root.read(URI)
+
+
+def keep(client: Client, _: Client) -> None:
+    with client.keep(URI) as kept:
+        kept.current()
+
+
+def watch(client: Client, _: Client) -> None:
+    change = next(client.watch(URI))
+    client.read(URI, min_version=change.version)
+
+
+def encrypt(client: Client, _: Client) -> None:
+    key = client.transit("openbao+transit://transit/customers")
+    key.decrypt(key.encrypt(b"value"))
+
+
+def issue(client: Client, _: Client) -> None:
+    client.issue("openbao+pki://pki/web", "app.example.com")
+    with client.keep("openbao+pki://pki/web", "app.example.com") as kept:
+        kept.current()
+
+
+def revoke_certificate(client: Client, root: Client) -> None:
+    issued = root.issue("openbao+pki://pki/web", "app.example.com")
+    client.request("POST", "pki/revoke", {"serial_number": issued.serial_number})
+
+
+def lease(client: Client, _: Client) -> None:
+    uri = "openbao+database://database/app"
+    lease_id = client.lease(uri).lease_id
+    client.renew_lease(uri, lease_id)
+    client.revoke_lease(uri, lease_id)
+
+
+TASKS: dict[str, Task] = {
+    "Read a secret": lambda client, _: (client.read(URI), client.read(f"{URI}?version=1")),
+    "Write a secret": write,
+    "Update or remove one key": lambda client, _: (client.write(f"{URI}#user", "app"), client.patch(URI, {"token": None})),
+    "Rotate with crash recovery": lambda client, _: require(client.rotate_with(f"{URI}#token", client.rotation()).is_recorded),
+    "List a folder": lambda client, _: require("api" in client.list(FOLDER)),
+    "List recursively, or search by name": list_recursively,
+    "List the keys of a secret": lambda client, _: client.kv2("secret").subkeys("app/api"),
+    "Copy a secret": lambda client, _: client.copy(URI, DESTINATION),
+    "Move a secret": lambda client, _: client.move(URI, DESTINATION),
+    "List versions": lambda client, _: (client.versions(URI), client.metadata(URI)),
+    "Change metadata": lambda client, _: client.kv2("secret").patch_metadata("app/api", max_versions=50),
+    "Delete a secret": lambda client, _: client.delete(URI),
+    "Delete a version by number": lambda client, _: client.delete(f"{URI}?version=1"),
+    "Undelete a version": undelete,
+    "Destroy a version": lambda client, _: client.destroy(URI, [1]),
+    "Destroy a whole secret": lambda client, _: client.kv2("secret").destroy_secret("app/api"),
+    "Keep a secret up to date": keep,
+    "Watch a secret": watch,
+    "Encrypt and decrypt": encrypt,
+    "Rotate an encryption key": lambda client, _: client.request("POST", "transit/keys/customers/rotate"),
+    "Issue or renew a certificate": issue,
+    "Revoke a certificate": revoke_certificate,
+    DATABASE_TASK: lease,
+}
+# What the page's read-only policy allows.
+READ_ONLY = {
+    "Read a secret",
+    "List a folder",
+    "List recursively, or search by name",
+    "List versions",
+    "Keep a secret up to date",
+    "Watch a secret",
+}
+
+
+def parse(cell: str) -> list[Grant]:
+    rules = (rule.replace("`", "").split(" on ") for rule in cell.split("<br>"))
+    return [(capability, path) for capabilities, path in rules for capability in capabilities.split(", ")]
+
+
+def policy(grants: list[Grant]) -> str:
+    """Returns a rule for each grant. OpenBao merges the rules of one path."""
+    rules = [f'path "{path}" {{ capabilities = ["{capability}"] }}' for capability, path in grants]
+    # OpenBao rejects an empty policy.
+    return "\n".join(rules) or 'path "unused" { capabilities = ["read"] }'
+
+
+def allows(root: Client, url: str, rules: str, task: Task) -> bool:
+    """Runs a task on new secrets, with a token that has only `rules` and the default policy."""
+    kv2 = root.kv2("secret")
+    for path in ("app/api", "new/api"):
+        kv2.destroy_secret(path)
+    for path in ("app/api", "app/api", "app/db/main"):
+        kv2.write(path, {"token": "old"})
+    root.request("PUT", "sys/policies/acl/task", {"policy": rules})
+    created = root.request("POST", "auth/token/create", {"policies": ["task"], "ttl": "1h"}).expose()
+    env = {"OPENBAO_URL": url, "OPENBAO_TOKEN": created["auth"]["client_token"]}
+    with Client.from_env(env, allowed_mounts=MOUNTS) as client, suppress(IncompleteError):
+        try:
+            task(client, root)
+            return True
+        except BaokitError as error:
+            if error.code != "PERMISSION_DENIED":
+                raise
+    return False
+
+
+def check_row(root: Client, url: str, title: str, grants: list[Grant]) -> Iterator[str]:
+    if not allows(root, url, policy(grants), TASKS[title]):
+        yield f"{title}: the policy doesn't allow it"
+    for grant in grants:
+        if allows(root, url, policy([other for other in grants if other != grant]), TASKS[title]):
+            yield f"{title}: it doesn't need {' on '.join(grant)}"
+
+
+def problems() -> Iterator[str]:
+    rows = {title: parse(cell) for title, cell in ROW.findall(PAGE)}
+    if rows.keys() != TASKS.keys():
+        yield f"the table and TASKS differ in {sorted(rows.keys() ^ TASKS.keys())}"
+        return
+
+    # A real server would need a database to create a user.
+    with DevServer() as server, Client.from_env(server.env) as root:
+        root.request("POST", "sys/mounts/database", {"type": "database"})
+        root.request("POST", "database/roles/app", {"default_ttl": "10m"})
+        yield from check_row(root, server.env["OPENBAO_URL"], DATABASE_TASK, rows.pop(DATABASE_TASK))
+
+    url = os.environ["BAO_ADDR"]
+    (read_only,) = re.findall(r"```hcl\n(.*?)```", PAGE, re.DOTALL)
+    with Client.from_env(allowed_mounts=MOUNTS) as root:
+        for title, grants in rows.items():
+            yield from check_row(root, url, title, grants)
+            if allows(root, url, read_only, TASKS[title]) != (title in READ_ONLY):
+                yield f"{title}: the read-only policy must {'allow' if title in READ_ONLY else 'deny'} it"
+
+
+if __name__ == "__main__":
+    sys.exit("\n".join(problems()) or 0)
