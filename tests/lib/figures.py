@@ -15,6 +15,14 @@ BENCH = ROOT / "tests" / "bench"
 BASELINE, FIGURES = BENCH / "baseline.json", BENCH / "figures.json"
 # The workloads in the README, and those that the plot omits.
 HEADLINE = ["one read at a time", "start to first secret"]
+# The README's rows: each language beside the clients that its users would otherwise choose.
+HEADLINE_PEERS = [
+    ("Rust", "vaultrs"),
+    ("Python", "hvac"),
+    ("JavaScript", "node-vault"),
+    ("Kotlin", "Spring Vault"),
+    ("Kotlin", "vault-java-driver"),
+]
 UNPLOTTED = ["one write at a time", "`read_many` of 30"]
 SERVICE = "Secrets API"
 # The workloads that exist only to check how the cost grows.
@@ -218,12 +226,11 @@ def _module(figures: dict[str, Any]) -> str:
 
 
 def _headline(figures: dict[str, Any]) -> str:
-    def ratios(cells: dict[str, Any]) -> str:
-        return "; ".join(f"{ratio:.2f} × {peer}" for peer, ratio in _peer_ratios(cells).items())  # noqa: RUF001
+    def row(language: str, peer: str) -> list[str]:
+        workloads = figures["groups"][language]["workloads"]
+        return [language, peer, *(f"{workloads[title][peer]['ratio']:.2f}" for title in HEADLINE)]
 
-    languages = {title: group["workloads"] for title, group in figures["groups"].items() if HEADLINE[0] in group["workloads"]}
-    rows = [(title, *(ratios(workloads[it]) for it in HEADLINE)) for title, workloads in languages.items()]
-    table = _table([("baokit's time (lower is better)", *HEADLINE), *rows])
+    table = _table([("baokit in", "compared with", *HEADLINE), *(row(*it) for it in HEADLINE_PEERS)])
     return f"{table}\n\n{_module(figures)} [Performance](docs/performance.md) has more figures, and the method."
 
 
