@@ -9,6 +9,7 @@ from urllib.parse import quote, unquote
 
 import repository
 import site_links
+import site_llms
 import site_references
 import site_search
 import site_tabs
@@ -60,7 +61,7 @@ def build(part: Part) -> bool:
     # mkdocstrings looks for ruff on the PATH.
     environment = {"PYTHONPATH": str(packages), "PATH": f"{packages / 'bin'}{os.pathsep}{os.environ['PATH']}"}
     environment["PYTHONDONTWRITEBYTECODE"] = "1"
-    _copy_pages(part)
+    sources = _copy_pages(part)
     site_references.python(part, PAGES / "api" / "python", environment)
 
     config = (CONFIG / "zensical.toml").read_text()
@@ -78,19 +79,26 @@ def build(part: Part) -> bool:
     if not part.check("zensical", command, cwd=WORK, env=environment, expect=site_references.warnings):
         return False
     (WORK / "html").rename(SITE)
-    site_search.add_other_names(SITE)
+    site_search.adjust(SITE)
+    site_llms.write(SITE, config, sources)
     # These need the site's URL, which isn't known here.
     for name in ("404.html", "sitemap.xml"):
         (SITE / name).unlink()
     return True
 
 
-def _copy_pages(part: Part) -> None:
-    """Copies the Markdown files and their images, and points links to any other file at the repository."""
+def _copy_pages(part: Part) -> dict[str, str]:
+    """Copies the Markdown files and their images, and points links to any other file at the repository.
+
+    Returns each file's text by its name, with those links but without the site generator's syntax.
+    """
+    sources = {}
     missing: list[str] = []
     malformed = []
     for page in (ROOT / name for name in repository.files("*.md", ":!.github")):
-        text = TABLE_ROW.sub(_unescape_pipes, _relink(page, missing))
+        source = _relink(page, missing)
+        sources[str(page.relative_to(ROOT))] = source
+        text = TABLE_ROW.sub(_unescape_pipes, source)
         try:
             text = site_tabs.convert(text)
         except ValueError as error:
@@ -98,6 +106,7 @@ def _copy_pages(part: Part) -> None:
         _copy_of(page).write_text(FRONT_MATTER.get(page.relative_to(ROOT).parts[0], "") + text)
     part.verdict("language tabs are well-formed", "\n".join(malformed))
     part.verdict("links to source files resolve", "\n".join(missing))
+    return sources
 
 
 def _relink(page: Path, missing: list[str]) -> str:

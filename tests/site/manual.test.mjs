@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { after, test } from "node:test";
 import { close, FILES, LAPTOP, newPage, PAGES, PHONE, SERVED, search, visit } from "./browser.mjs";
 import { layoutProblems } from "./layout-problems.mjs";
@@ -11,6 +11,25 @@ const REFERENCES = ["settings", "secrets-api-settings", "errors", "warnings"];
 const ALWAYS_SEARCHED = ["TENANT_MOUNT_MISMATCH", "CREDENTIAL_EXPIRED", "OPENBAO_CACERT"];
 const SEED = "1";
 const SAMPLE = 20;
+// What a reader types, and the guide that must be the first result.
+const TASKS = {
+  "delete a secret": "delete",
+  "restore deleted secret": "delete",
+  "remove a key": "delete",
+  "list secrets": "list",
+  "rename a secret": "list",
+  "previous version": "versions",
+  "roll back": "versions",
+  "update one key": "read-write",
+  "secret exists": "read-write",
+  "cache secrets": "read-write",
+  watch: "watch",
+  "reload secret": "watch",
+  encrypt: "encrypt",
+  "renew certificate": "certificates",
+  "read-only policy": "policies",
+  "rotate password": "rotate",
+};
 
 const html = (name) => readFileSync(new URL(name, FILES), "utf8");
 
@@ -46,6 +65,39 @@ test("a definition is among the first three search results", async () => {
   }
   await page.close();
   assert.deepEqual(missed, []);
+});
+
+test("a task finds its guide first, and a Python name still finds the reference", async () => {
+  const page = await newPage(LAPTOP);
+  await visit(page, "index.html");
+  const missed = [];
+  for (const [query, guide] of Object.entries(TASKS)) {
+    const [first] = await search(page, query);
+    if (!first.startsWith(`docs/guide/${guide}.html`)) missed.push(`${query} finds ${first}`);
+  }
+  assert.deepEqual(missed, []);
+  assert.ok((await search(page, "AsyncKv2.subkeys")).includes("api/python/baokit.html#baokit.AsyncKv2.subkeys"));
+  await page.close();
+});
+
+test("the chosen theme overrides the system's, also in charts and on the next page", async () => {
+  const page = await newPage(LAPTOP, { colorScheme: "light" });
+  const chartScheme = () => page.$eval("article img", (image) => getComputedStyle(image).colorScheme);
+  await visit(page, "index.html");
+  assert.equal(await chartScheme(), "light");
+  await page.getByTitle("Switch to the light theme").click();
+  await page.getByTitle("Switch to the dark theme").click();
+  await page.locator("body[data-md-color-scheme=slate]").waitFor();
+  await visit(page, "docs/performance.html");
+  assert.equal(await chartScheme(), "dark");
+  await page.close();
+});
+
+test("llms.txt links to the Markdown of every page of the manual", () => {
+  const links = Array.from(html("llms.txt").matchAll(/^- \[.+?\]\((.+?)\)/gm), ([, link]) => link);
+  assert.deepEqual(links.filter((link) => !existsSync(new URL(link, FILES))), []);
+  const linked = links.map((link) => link.replace("README.md", "index.md").replace(/md$/, "html"));
+  assert.deepEqual(PAGES.filter((name) => !name.startsWith("api/") && !linked.includes(name)), []);
 });
 
 test("nothing is split, cut off or illegible, on a laptop or a phone", async () => {

@@ -13,11 +13,8 @@ from pathlib import Path
 import griffe  # type: ignore[import-not-found]
 
 ROOT = Path(__file__).resolve().parents[2]
-# The search ranks the manual above these pages.
 PAGE = """---
 title: {module}
-search:
-  boost: 0.3
 ---
 
 ::: {module}
