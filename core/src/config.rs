@@ -35,6 +35,7 @@ mod login;
 mod lookup;
 mod options;
 mod origin;
+#[cfg_attr(not(semver_checks), doc(hidden))]
 pub mod parse;
 mod proxy;
 #[doc(hidden)]
@@ -51,7 +52,7 @@ pub use self::builder::{Builder, FromSettings, SettingsBuilder};
 pub use self::cache::CacheConfig;
 pub use self::consistency::Consistency;
 // Released code may use this name.
-#[doc(hidden)]
+#[cfg_attr(not(semver_checks), doc(hidden))]
 pub use self::credential::NonExhaustive as Gate;
 pub use self::credential::{ComputedLogin, Credential, JwtSource, LoginRequest, SERVICE_ACCOUNT_TOKEN};
 pub use self::dpop_key::DpopKey;
@@ -268,7 +269,7 @@ impl Settings {
         self.values.renewal_threshold
     }
 
-    /// Whether the host runs [`Client::keep_token_alive`](crate::Client::keep_token_alive) in the background.
+    /// Whether the host runs `Client::keep_token_alive` in the background.
     #[must_use]
     pub fn keeps_token_alive(&self) -> bool {
         self.values.keep_token_alive

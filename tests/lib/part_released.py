@@ -39,7 +39,7 @@ def released(part: Part) -> None:
 
 
 def _items(part: Part) -> None:
-    """Compares the rustdoc JSON of both commits with cargo-semver-checks."""
+    """Compares the rustdoc JSON of both commits with cargo-semver-checks. tests/lib/rustdoc includes hidden, stable items."""
     executable = tools.crate("cargo-semver-checks")
     if "docs" not in part.finished:
         built.documentation(part)
