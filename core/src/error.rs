@@ -13,6 +13,8 @@ use std::time::Duration;
 
 use zeroize::Zeroizing;
 
+use crate::http::Failure;
+
 /// The result type of baokit's functions.
 ///
 /// ```
@@ -284,6 +286,9 @@ impl fmt::Display for Code {
 ///     "SECRET_NOT_FOUND: secret/app/api; check the path and that the mount is KVv2, or write the secret first",
 /// );
 /// ```
+///
+/// If a request got no response, [`source`](std::error::Error::source) is an [`http::Failure`](Failure) with the
+/// message of the operating system or the TLS library. The HTTP library's own error is omitted, because it has the URL.
 #[derive(Clone)]
 pub struct Error(Box<Inner>);
 
@@ -300,6 +305,7 @@ struct Inner {
     attempts: u32,
     retry_after: Option<Duration>,
     response: Option<Arc<RawResponse>>,
+    source: Option<Failure>,
 }
 
 /// Why an operation failed. Reasons that code matches on have their own variant, so that their wording can change.
@@ -359,8 +365,18 @@ impl Error {
     /// Creates an error with this code and no details.
     #[must_use]
     pub fn new(code: Code) -> Self {
-        let (subject, reason, hint, advice, node, response) = (None, None, None, None, None, None);
-        Self(Box::new(Inner { code, subject, reason, hint, advice, node, attempts: 0, retry_after: None, response }))
+        Self(Box::new(Inner {
+            code,
+            subject: None,
+            reason: None,
+            hint: None,
+            advice: None,
+            node: None,
+            attempts: 0,
+            retry_after: None,
+            response: None,
+            source: None,
+        }))
     }
 
     /// Sets the affected key, path or host. Never pass a secret value or a token.
@@ -430,6 +446,12 @@ impl Error {
         self
     }
 
+    /// Attaches the transport failure that caused the error.
+    pub(crate) fn with_source(mut self, failure: Failure) -> Self {
+        self.0.source = Some(failure);
+        self
+    }
+
     /// Removes the attached response, for use when a later attempt got no response.
     pub(crate) fn without_response(mut self) -> Self {
         self.0.response = None;
@@ -439,10 +461,6 @@ impl Error {
     /// Returns the body of the response that caused the error.
     pub(crate) fn response_body(&self) -> Option<&[u8]> {
         self.0.response.as_deref().map(|response| response.body.as_slice())
-    }
-
-    pub(crate) fn response_status(&self) -> Option<u16> {
-        self.0.response.as_deref().map(|response| response.status)
     }
 
     /// Extracts the response that caused the error. Returns `Err(self)` if no response is attached.
@@ -466,6 +484,51 @@ impl Error {
     #[must_use]
     pub fn code(&self) -> Code {
         self.0.code
+    }
+
+    /// Returns `true` if the secret, key, version or path doesn't exist, or is deleted or destroyed.
+    ///
+    /// It is `false` for [`Code::MountNotFound`], so that a wrong mount isn't mistaken for an absent optional secret.
+    ///
+    /// ```
+    /// # use baokit_core_testing::{run, server};
+    /// # run(async {
+    /// # let client = server();
+    /// let optional = match client.read("openbao+kv2://secret/app/api#token").await {
+    ///     Ok(secret) => Some(secret),
+    ///     Err(error) if error.is_not_found() => None,
+    ///     Err(error) => return Err(error),
+    /// };
+    /// assert!(optional.is_none());
+    /// # Ok(())
+    /// # });
+    /// ```
+    #[must_use]
+    pub fn is_not_found(&self) -> bool {
+        matches!(
+            self.code(),
+            Code::NotFound
+                | Code::SecretNotFound
+                | Code::SecretDeleted
+                | Code::SecretDestroyed
+                | Code::FragmentNotFound
+                | Code::VersionNotFound
+                | Code::VersionDeleted
+                | Code::VersionDestroyed
+        )
+    }
+
+    /// The HTTP status of the server's error response. It is `None` if there was no response, or if the client
+    /// determined the error itself, as for a missing key. For a status to respond with, use [`Code::http_status`].
+    #[doc(alias("http_status", "status_code"))]
+    #[must_use]
+    pub fn status(&self) -> Option<u16> {
+        if let Some(response) = &self.0.response {
+            return Some(response.status);
+        }
+        // OpenBao reports an absent secret or version with 404. Operations interpret that response and don't keep it.
+        let is_absent = self.is_not_found() && self.code() != Code::FragmentNotFound;
+        is_absent.then_some(404)
     }
 
     /// The affected key, path or host, if known.
@@ -548,4 +611,8 @@ impl fmt::Debug for Error {
     }
 }
 
-impl std::error::Error for Error {}
+impl std::error::Error for Error {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        Some(self.0.source.as_ref()?)
+    }
+}

@@ -113,6 +113,7 @@ impl<H: Host> Client<H> {
 
     /// The host that performs the client's I/O.
     #[must_use]
+    #[cfg_attr(not(semver_checks), doc(hidden))]
     pub fn host(&self) -> &H {
         &self.host
     }

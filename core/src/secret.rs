@@ -7,7 +7,7 @@ mod deserialize;
 mod json;
 mod redacted;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::time::Duration;
 
@@ -39,6 +39,43 @@ use crate::error::{Code, Error, Result};
 pub struct SecretValue(Value);
 
 impl SecretValue {
+    /// Converts your own type into a value that can be written. Unlike with `serde_json::to_value`, a [`Redacted`]
+    /// field keeps its real value.
+    ///
+    /// ```
+    /// # use baokit_core as baokit;
+    /// # use baokit_core_testing::{run, server};
+    /// # run(async {
+    /// # let client = server();
+    /// # let uri = "openbao+kv2://secret/app/db";
+    /// # client.write(uri, serde_json::json!({"user": "app", "password": "hunter2"})).await?;
+    /// use baokit::{Redacted, SecretValue};
+    ///
+    /// #[derive(serde::Serialize, serde::Deserialize)]
+    /// struct Database {
+    ///     user: String,
+    ///     password: Redacted,
+    /// }
+    ///
+    /// let mut database: Database = client.read(uri).await?.deserialize()?;
+    /// database.user = "billing".to_owned();
+    /// client.write(uri, SecretValue::from_serialize(&database)?).await?;
+    /// assert_eq!(client.read(uri).await?.expose_field("password")?, "hunter2");
+    /// # Ok(())
+    /// # });
+    /// ```
+    ///
+    /// Every `Redacted` that this thread serialises during the call is exposed, so a handwritten `Serialize` must not
+    /// also log one.
+    ///
+    /// # Errors
+    /// [`Code::InvalidValue`] if the value can't be represented as JSON. The error doesn't quote the value.
+    #[doc(alias("to_value", "from_struct"))]
+    pub fn from_serialize<T: Serialize + ?Sized>(value: &T) -> Result<Self> {
+        let _exposure = redacted::Exposure::begin();
+        serde_json::to_value(value).map(Self).map_err(|_| json::unserialisable())
+    }
+
     /// Returns the underlying JSON value.
     #[must_use]
     pub fn expose(&self) -> &Value {
@@ -53,6 +90,15 @@ impl SecretValue {
         self.0
             .as_str()
             .ok_or_else(|| Error::new(Code::WrongType).because(format!("the value is {}, not a string", kind(&self.0))))
+    }
+
+    /// Returns a string field of an object, such as `password`.
+    ///
+    /// # Errors
+    /// [`Code::WrongType`] if the value has no such string.
+    pub fn expose_field(&self, name: &str) -> Result<&str> {
+        let field = self.0.get(name).and_then(Value::as_str);
+        field.ok_or_else(|| Error::new(Code::WrongType).because(format!("the value has no string \"{name}\"")))
     }
 
     /// Deserializes the value into your own type, which may borrow strings instead of copying them.
@@ -113,22 +159,22 @@ pub(crate) fn require_depth(value: &SecretValue, levels: usize) -> Result<()> {
 /// Rejects integers that wouldn't survive a round trip through KVv2. OpenBao stores numbers as `float64`, which is
 /// exact up to 2^53, and returns the fewest digits that identify the float.
 pub(crate) fn require_exact(value: &SecretValue) -> Result<()> {
-    let Some(pointer) = first_inexact(&value.0) else { return Ok(()) };
+    let is_inexact = |leaf: &Value| leaf.as_number().is_some_and(|number| !is_exact(number));
+    let Some(pointer) = find_leaf(&value.0, is_inexact) else { return Ok(()) };
     let reason = format!(
         "OpenBao can't store the integer beyond 2^53 exactly at '{pointer}' of the value; write it as a string"
     );
     Err(Error::new(Code::InvalidValue).because(reason))
 }
 
-/// The JSON pointer of the first integer that KVv2 would change.
-fn first_inexact(value: &Value) -> Option<String> {
+/// Returns the JSON pointer of the first scalar that `matches` accepts.
+fn find_leaf(value: &Value, matches: fn(&Value) -> bool) -> Option<String> {
     match value {
-        Value::Number(number) => (!is_exact(number)).then(String::new),
         Value::Array(items) => {
-            items.iter().enumerate().find_map(|(i, item)| Some(pointer_to(&i.to_string(), &first_inexact(item)?)))
+            items.iter().enumerate().find_map(|(i, item)| Some(pointer_to(&i.to_string(), &find_leaf(item, matches)?)))
         }
-        Value::Object(map) => map.iter().find_map(|(name, item)| Some(pointer_to(name, &first_inexact(item)?))),
-        _ => None,
+        Value::Object(map) => map.iter().find_map(|(name, item)| Some(pointer_to(name, &find_leaf(item, matches)?))),
+        leaf => matches(leaf).then(String::new),
     }
 }
 
@@ -208,6 +254,22 @@ impl From<Map<String, Value>> for SecretValue {
     fn from(map: Map<String, Value>) -> Self {
         Self(Value::Object(map))
     }
+}
+
+impl<K: Into<String>, V: Into<SecretValue>, S> From<HashMap<K, V, S>> for SecretValue {
+    fn from(map: HashMap<K, V, S>) -> Self {
+        object_from(map)
+    }
+}
+
+impl<K: Into<String>, V: Into<SecretValue>> From<BTreeMap<K, V>> for SecretValue {
+    fn from(map: BTreeMap<K, V>) -> Self {
+        object_from(map)
+    }
+}
+
+fn object_from<K: Into<String>, V: Into<SecretValue>>(fields: impl IntoIterator<Item = (K, V)>) -> SecretValue {
+    json_object(fields.into_iter().map(|(name, value)| (name, value.into().take()))).into()
 }
 
 impl From<String> for SecretValue {
@@ -343,6 +405,21 @@ impl Secret {
     /// [`Code::WrongType`] if it isn't a string: a whole secret is a map, so read with a fragment.
     pub fn expose_str(&self) -> Result<&str> {
         self.value.expose_str()
+    }
+
+    /// Returns a string field of a whole secret, such as `password`.
+    ///
+    /// ```
+    /// let secret = baokit_core::Secret::new(1, serde_json::json!({"user": "app", "port": 5432}));
+    /// assert_eq!(secret.expose_field("user")?, "app");
+    /// assert!(secret.expose_field("port").is_err());
+    /// # Ok::<(), baokit_core::Error>(())
+    /// ```
+    ///
+    /// # Errors
+    /// [`Code::WrongType`] if the secret has no such string.
+    pub fn expose_field(&self, name: &str) -> Result<&str> {
+        self.value.expose_field(name)
     }
 
     /// Deserializes into your own type: the whole secret, or one value if the URI had a fragment. See

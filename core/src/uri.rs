@@ -125,7 +125,7 @@ impl SecretUri {
         self.provider
     }
 
-    /// The mount, as accepted by [`Client::kv2_read`](crate::Client::kv2_read) and similar methods.
+    /// The mount, as accepted by `Client::kv2`.
     ///
     /// It is the first segment, unless the tenant guard or [`ParseOptions::mounts`] lists a multi-segment mount.
     #[must_use]
@@ -133,7 +133,7 @@ impl SecretUri {
         in_path_notation(self.mount_wire(), Context::Mount)
     }
 
-    /// The path in the mount, as accepted by [`Client::kv2_read`](crate::Client::kv2_read) and similar methods.
+    /// The path in the mount, as accepted by `Kv2::read` and similar methods.
     #[must_use]
     pub fn path(&self) -> Cow<'_, str> {
         in_path_notation(self.path_wire(), Context::Secret)

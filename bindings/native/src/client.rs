@@ -1,6 +1,7 @@
 //! The Rust client, which runs the core client on the native host. This module has its constructors and the methods
-//! that differ from the core's, except for `watch`, which is in [`crate::watch`].
+//! that aren't about secrets, which are in [`operations`].
 
+mod operations;
 mod send;
 
 use std::fmt;
@@ -18,13 +19,13 @@ use secrecy::SecretString;
 use crate::host::NativeHost;
 use crate::keep::{AbortOnDrop, keep_token_alive};
 use crate::kv2::Kv2;
-use crate::pages::Pages;
 pub use send::Request;
 
-/// The operator API. See [`Client::sys`](baokit_core::Client::sys) and each method for examples.
+/// The operator API. See [`Client::sys`] and each method for examples.
 pub type Sys<'a> = baokit_core::Sys<'a, NativeHost>;
 
-/// A transit key. See [`Client::transit`](baokit_core::Client::transit).
+/// A transit key with its options, which borrows the client. See [`Client::transit`].
+/// [`TransitKey`](crate::TransitKey) owns its client instead.
 pub type Transit<'a> = baokit_core::Transit<'a, NativeHost>;
 
 /// A builder for a [`Client`]. See [`baokit_core::config::Builder`] for the settings.
@@ -37,7 +38,7 @@ pub type Transit<'a> = baokit_core::Transit<'a, NativeHost>;
 ///     .url("https://openbao.internal:8200")
 ///     .kubernetes("app")
 ///     .allowed_mounts(["secret"])
-///     .deadline(Duration::from_secs(10))
+///     .timeout(Duration::from_secs(10))
 ///     .build()?;
 /// assert_eq!(client.settings().nodes().len(), 1);
 /// # Ok(())
@@ -61,14 +62,17 @@ pub type Builder = baokit_core::config::Builder<Client>;
 /// # }
 /// ```
 ///
-/// Most operations come from [`baokit_core::Client`] through `Deref`. They are listed below the inherent methods.
+/// Create one with [`Client::from_env`] or [`Client::builder`]. The main operations are listed first. The others come
+/// from [`baokit_core::Client`] through `Deref`.
 #[derive(Clone)]
 pub struct Client(Arc<Shared>);
 
+#[derive(Clone)]
 struct Shared {
     core: Arc<baokit_core::Client<NativeHost>>,
     /// The task of `keep_token_alive`, which ends with the last clone.
     token_upkeep: Option<Arc<AbortOnDrop>>,
+    allows_redacted_text: bool,
 }
 
 impl Client {
@@ -76,7 +80,17 @@ impl Client {
         core: Arc<baokit_core::Client<NativeHost>>,
         token_upkeep: Option<Arc<AbortOnDrop>>,
     ) -> Self {
-        Self(Arc::new(Shared { core, token_upkeep }))
+        Self(Arc::new(Shared { core, token_upkeep, allows_redacted_text: false }))
+    }
+
+    /// Returns a clone that runs its operations on `core`.
+    fn with_core(&self, core: baokit_core::Client<NativeHost>) -> Self {
+        Self(Arc::new(Shared { core: Arc::new(core), ..Shared::clone(&self.0) }))
+    }
+
+    /// Rejects a value with the placeholder of a `Redacted` field, unless [`Client::allow_redacted_text`] was called.
+    pub(crate) fn reject_placeholder(&self, value: &SecretValue) -> Result<()> {
+        if self.0.allows_redacted_text { Ok(()) } else { value.reject_placeholder() }
     }
 
     pub(crate) fn core(&self) -> &Arc<baokit_core::Client<NativeHost>> {
@@ -114,7 +128,7 @@ impl Client {
     /// let client = baokit::Client::builder_from_env()
     ///     .url("https://openbao.internal:8200")
     ///     .kubernetes("app") // overrides a token or AppRole from the environment
-    ///     .deadline(Duration::from_secs(10))
+    ///     .timeout(Duration::from_secs(10))
     ///     .build();
     /// # let _ = client;
     /// ```
@@ -122,7 +136,9 @@ impl Client {
         Builder::from_env(Provider::OpenBao)
     }
 
-    /// Returns a [`Builder`] for configuring a client in code.
+    /// Returns a [`Builder`] for configuring a client in code. It also sets the login, such as [`Builder::app_role`];
+    /// the client logs in on its first operation.
+    #[doc(alias("login", "connect"))]
     pub fn builder() -> Builder {
         Builder::new(Provider::OpenBao)
     }
@@ -204,19 +220,11 @@ impl Client {
     /// ```
     #[must_use]
     pub fn timeout(&self, timeout: Duration) -> Self {
-        Self::from_parts(Arc::new(self.core().timeout(timeout)), self.token_upkeep())
+        self.with_core(self.core().timeout(timeout))
     }
 
-    /// See [`baokit_core::Client::with_tenant`].
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_tenant(&self, tenant: TenantGuard) -> Self {
-        Self::from_parts(Arc::new(self.core().with_tenant(tenant)), self.token_upkeep())
-    }
-
-    /// Lists a folder (`openbao+kv2://secret/app/`) page by page. An empty folder is not an error.
-    ///
-    /// Endpoint: `LIST mount/metadata/folder`, with `after` and `limit`.
+    /// Returns a clone whose `write` and `patch` accept the string `[redacted]`, also through [`Client::kv2`]. Use it
+    /// for data that doesn't come from your own structs, such as a user's input or a copy of another secret.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -224,20 +232,22 @@ impl Client {
     /// # let server = baokit_devserver::DevServer::start().await?;
     /// # let builder = baokit::Client::builder().url(server.url()).token(server.root_token());
     /// # let client = builder.allowed_mounts(["secret"]).build()?;
-    /// # client.write("openbao+kv2://secret/app/api#token", "one").await?;
-    /// let mut pages = client.list("openbao+kv2://secret/app/")?.limit(100);
-    /// while let Some(names) = pages.next().await? {
-    ///     assert_eq!(names, ["api"]);
-    /// }
+    /// let uri = "openbao+kv2://secret/app/logs#mask";
+    /// assert!(client.write(uri, "[redacted]").await.is_err());
+    /// client.allow_redacted_text().write(uri, "[redacted]").await?;
     /// # Ok(())
     /// # }
     /// ```
-    ///
-    /// # Errors
-    /// URI syntax errors and [`TenantMountMismatch`](crate::Code::TenantMountMismatch). See [`Pages::next`] for request
-    /// errors.
-    pub fn list(&self, prefix: impl AsRef<str>) -> Result<Pages> {
-        Ok(Pages::new(self.clone(), self.core().list(prefix)?))
+    #[must_use]
+    pub fn allow_redacted_text(&self) -> Self {
+        Self(Arc::new(Shared { allows_redacted_text: true, ..Shared::clone(&self.0) }))
+    }
+
+    /// See [`baokit_core::Client::with_tenant`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_tenant(&self, tenant: TenantGuard) -> Self {
+        self.with_core(self.core().with_tenant(tenant))
     }
 
     /// Returns a handle to the KVv2 engine at `mount`, bypassing URIs and the tenant guard. Sends no request: with an

@@ -76,9 +76,8 @@ pub type PoolCredential = baokit_core::pool::PoolCredential<NativeHost>;
 
 /// A credential that the client keeps valid. Clones are the same handle: closing one closes all.
 ///
-/// `current`, `refresh` and `close` come from [`baokit_core::Kept`] through `Deref`. Call `close` before the runtime
-/// shuts down. Dropping the last handle leaves the revocation to the background task, so at the end of `main` the
-/// leases usually remain until they expire.
+/// Call [`close`](Kept::close) before the runtime shuts down. Dropping the last handle leaves the revocation to the
+/// background task, so at the end of `main` the leases usually remain until they expire.
 #[derive(Clone)]
 pub struct Kept(Arc<Shared>);
 
@@ -94,6 +93,22 @@ impl Kept {
     pub fn start(kept: baokit_core::Kept<NativeHost>) -> Result<Self> {
         runtime("keep")?.spawn(kept.upkeep());
         Ok(Self(Arc::new(Shared { core: Arc::new(kept), files: Mutex::default() })))
+    }
+
+    /// Returns the valid value, without a request. See [`baokit_core::Kept::current`] for the errors.
+    pub fn current(&self) -> Result<Arc<KeptValue>> {
+        self.0.core.current()
+    }
+
+    /// Reports that the value was rejected, for example by the database, and waits for a new one. See
+    /// [`baokit_core::Kept::refresh`] for the limits and errors.
+    pub async fn refresh(&self) -> Result<Arc<KeptValue>> {
+        self.0.core.refresh().await
+    }
+
+    /// Closes the handle. Closing the last one for its URI revokes the leases; see [`baokit_core::Kept::close`].
+    pub async fn close(&self) {
+        self.0.core.close().await;
     }
 
     /// Waits for a later generation than `seen`, like [`baokit_core::Kept::next_change`], and then until the files of

@@ -7,7 +7,7 @@ mod builders;
 
 use baokit_core::{Entry, Kv2Config, Metadata, MetadataChange, ReadOptions, Result, Scan, SecretValue, Versions};
 
-pub use self::builders::{Patch, Read, Subkeys, Write, WriteMetadata};
+pub use self::builders::{PatchBuilder, ReadBuilder, Subkeys, WriteBuilder, WriteMetadata};
 use crate::client::Client;
 use crate::pages::Pages;
 
@@ -78,8 +78,8 @@ impl Kv2 {
     /// # Errors
     /// As [`Client::read_with`](baokit_core::Client::read_with).
     #[must_use = "a read does nothing until it is awaited"]
-    pub fn read(&self, path: impl Into<String>) -> Read {
-        Read { kv2: self.clone(), path: path.into(), version: None, options: ReadOptions::new() }
+    pub fn read(&self, path: impl Into<String>) -> ReadBuilder {
+        ReadBuilder { kv2: self.clone(), path: path.into(), version: None, options: ReadOptions::new() }
     }
 
     /// Reads a secret's keys without their values, as an object with null leaves. Await the builder, optionally after
@@ -125,11 +125,11 @@ impl Kv2 {
     /// [`CasConflict`](crate::Code::CasConflict) if `cas` isn't the current version;
     /// [`CasRequired`](crate::Code::CasRequired) if the mount or key requires `cas`;
     /// [`InvalidValue`](crate::Code::InvalidValue) and [`ValueTooLarge`](crate::Code::ValueTooLarge) as for
-    /// [`Client::write`](baokit_core::Client::write); [`Indeterminate`](crate::Code::Indeterminate) if the write was
+    /// [`Client::write`]; [`Indeterminate`](crate::Code::Indeterminate) if the write was
     /// sent but its outcome is unknown.
     #[must_use = "a write does nothing until it is awaited"]
-    pub fn write(&self, path: impl Into<String>, data: impl Into<SecretValue>) -> Write {
-        Write { kv2: self.clone(), path: path.into(), data: data.into(), cas: None }
+    pub fn write(&self, path: impl Into<String>, data: impl Into<SecretValue>) -> WriteBuilder {
+        WriteBuilder { kv2: self.clone(), path: path.into(), data: data.into(), cas: None }
     }
 
     /// Applies a JSON merge patch (RFC 7396) to the newest version: null removes a key, objects are merged, and other
@@ -155,11 +155,11 @@ impl Kv2 {
     /// ```
     ///
     /// # Errors
-    /// As [`Client::patch`](baokit_core::Client::patch); [`CasConflict`](crate::Code::CasConflict) if `cas` isn't the
+    /// As [`Client::patch`]; [`CasConflict`](crate::Code::CasConflict) if `cas` isn't the
     /// current version.
     #[must_use = "a patch does nothing until it is awaited"]
-    pub fn patch(&self, path: impl Into<String>, changes: impl Into<SecretValue>) -> Patch {
-        Patch { kv2: self.clone(), path: path.into(), changes: changes.into(), cas: None }
+    pub fn patch(&self, path: impl Into<String>, changes: impl Into<SecretValue>) -> PatchBuilder {
+        PatchBuilder { kv2: self.clone(), path: path.into(), changes: changes.into(), cas: None }
     }
 
     /// Soft-deletes `versions`, which can be undeleted later. Endpoint: `POST mount/delete/path`.
@@ -268,9 +268,9 @@ impl Kv2 {
         self.client.kv2_destroy(&self.mount, path, versions).await
     }
 
-    /// Permanently deletes a key with all its versions and metadata. A missing key is not an error.
+    /// Permanently deletes a secret with all its versions and metadata. A missing secret is not an error.
     ///
-    /// Endpoint: `DELETE mount/metadata/path`, never retried, since a delayed request could delete a recreated key.
+    /// Endpoint: `DELETE mount/metadata/path`, never retried, since a delayed request could delete a recreated secret.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -279,7 +279,7 @@ impl Kv2 {
     /// # let client = baokit::Client::builder().url(server.url()).token(server.root_token()).build()?;
     /// # let kv2 = client.kv2("secret");
     /// # kv2.write("app/api", serde_json::json!({})).await?;
-    /// kv2.delete_key("app/api").await?;
+    /// kv2.destroy_secret("app/api").await?;
     /// assert_eq!(kv2.metadata("app/api").await.unwrap_err().code(), baokit::Code::SecretNotFound);
     /// # Ok(())
     /// # }
@@ -287,6 +287,13 @@ impl Kv2 {
     ///
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied); [`Indeterminate`](crate::Code::Indeterminate).
+    #[doc(alias("delete_key", "delete_metadata"))]
+    pub async fn destroy_secret(&self, path: &str) -> Result<()> {
+        self.client.kv2_delete_key(&self.mount, path).await
+    }
+
+    /// The earlier name of [`Kv2::destroy_secret`]. It deletes the whole secret, not one key.
+    #[cfg_attr(not(semver_checks), doc(hidden))]
     pub async fn delete_key(&self, path: &str) -> Result<()> {
         self.client.kv2_delete_key(&self.mount, path).await
     }

@@ -28,7 +28,7 @@
 //!
 //! - A [`Client`] is cheap to clone and `Send + Sync`. It needs a tokio runtime with timers and I/O enabled, such as
 //!   that of `#[tokio::main]`. Its futures can be dropped at any time.
-//! - It logs in, retries and fails over automatically until the operation's deadline ([`Builder::deadline`]). It never
+//! - It logs in, retries and fails over automatically until the operation times out ([`Builder::timeout`]). It never
 //!   retries a write that could take effect twice.
 //! - URIs are restricted to [`Builder::allowed_mounts`] (`TENANT_ALLOWED_MOUNTS`), which is empty by default.
 //!   [`Client::kv2`] and [`Client::request`] accept any mount.
@@ -40,19 +40,22 @@
 //! |---|---|
 //! | settings | [`Client::from_env`], [`Client::builder_from_env`], [`Client::builder`]; all variables in `docs/settings.md` of the repository |
 //! | node address: `https://host:port`, with a path prefix, or a Unix socket | [`Builder::url`], [`Origin`] |
-//! | private CA, TLS server name, proxy | [`Builder::ca_pem`], [`Builder::ca_path`], [`Builder::tls_server_name`], [`Builder::proxy`] |
+//! | private CA, TLS server name, proxy | [`Builder::ca_pem`], [`Builder::ca_file`], [`Builder::tls_server_name`], [`Builder::proxy`] |
 //! | log in with AppRole, using a plain or wrapped secret ID | [`Builder::app_role`], [`Builder::wrapped_secret_id`] |
-//! | … with a token, a token file or a token callback | [`Builder::token`], [`Builder::token_file`], [`Builder::token_from`] |
-//! | … with Kubernetes, a JWT, username and password, or a TLS certificate | [`Builder::kubernetes`], [`Builder::jwt`], [`Builder::jwt_file`], [`Builder::userpass`], [`Builder::certificate`] |
+//! | … with a token, a token file or a token callback | [`Builder::token`], [`Builder::secret_token`], [`Builder::token_path`], [`Builder::token_from`] |
+//! | … with Kubernetes, a JWT, username and password, or a TLS certificate | [`Builder::kubernetes`], [`Builder::jwt`], [`Builder::jwt_path`], [`Builder::userpass`], [`Builder::certificate`] |
+//! | … with a cloud's identity | [`Builder::aws`] (feature `aws`), [`Builder::gcp`], [`Builder::azure`], [`Builder::github_actions`] |
 //! | … inline on every request, so that the server stores no token | [`Builder::inline`] |
 //! | … at a non-default auth mount | [`Builder::credential`] and [`Credential::at`] |
 //! | the client's own token | [`Client::lookup_self`], [`Client::renew_self`], [`Client::revoke_self`], [`Client::close`] |
 //! | read | [`Client::read`]; at least a given version, or from the leader: [`Client::read_with`]; by a parsed URI: [`Client::read_uri`] |
-//! | … several secrets at once | [`read_many`](baokit_core::Client::read_many) |
-//! | … into your own struct | [`Secret::deserialize`], [`Redacted`] |
+//! | … several secrets at once | [`Client::read_many`] |
+//! | … one field, or into your own struct | [`Secret::expose_field`], [`Secret::deserialize`], [`Redacted`] |
+//! | … if it may be missing | [`Error::is_not_found`] |
 //! | … in tests without a server | [`Secret::new`] |
 //! | write, patch, delete | [`Client::write`], [`Client::patch`], [`Client::delete`] |
-//! | versions | [`Client::versions`], [`Client::undelete`], [`Client::destroy`] |
+//! | … your own struct | [`SecretValue::from_serialize`] |
+//! | versions | [`Client::versions`], [`Client::undelete`], [`Client::destroy`]; erase a whole secret: [`Kv2::destroy_secret`] |
 //! | metadata | [`Client::metadata`], [`Client::set_owner`] |
 //! | list and search | [`Client::list`], whose [`Pages::all`] fetches all names; [`Client::search`] |
 //! | copy and move | [`Client::copy`], [`Client::move_to`]; with all versions: [`Client::copy_with`], [`Client::move_with`] |
@@ -60,11 +63,11 @@
 //! | rotate | [`Client::rotate`]; resumable after a crash: [`Client::rotate_with`]; together with an external system, such as a database: [`Client::rotate_applied`] |
 //! | the full KVv2 API by mount and path: `cas`, subkeys, `metadata_cas`, detailed lists, scans, mount configuration | [`Client::kv2`], [`Kv2`] |
 //! | caching | [`Builder::cache`], [`CacheConfig`], [`Client::cache_metrics`]; per caller: [`Partition`] |
-//! | database credentials that stay valid | [`Client::keep`], [`Kept`]; by hand: [`lease`](baokit_core::Client::lease) |
+//! | database credentials that stay valid | [`Client::keep`], [`Kept`]; by hand: [`Client::lease`] |
 //! | … without an async `main` | "Synchronous applications" under [`Client::keep`] |
 //! | … in a connection pool | the crate `baokit-postgres` for sqlx and deadpool-postgres; [`Kept::for_pool`] and [`pool`] for others |
 //! | certificates that stay valid | [`Client::keep_certificate`], [`Kept::resolver`], [`Kept::write_pem`] |
-//! | encrypt and sign | [`transit`](baokit_core::Client::transit), [`Transit`] |
+//! | encrypt and sign | [`Client::transit_key`], [`TransitKey`]; options and batches: [`Transit`] |
 //! | other dynamic secrets and their leases | [`Client::request`], [`Reply`]; [`Sys::renew_lease`], [`Sys::revoke_lease`], [`Sys::lookup_lease`] |
 //! | raw requests, with status, headers and body | [`Client::send`], [`Request`], [`Response`] |
 //! | operate a cluster: seal, Raft, mounts, policies, AppRole, wrapping | [`Client::sys`], [`Sys`], [`sys`] |
@@ -126,7 +129,8 @@
 //!   [`Code::RedirectRefused`], [`Code::PathRewritten`];
 //! - a write was sent, but its outcome is unknown: [`Code::Indeterminate`].
 //!
-//! [`Code`] lists them all.
+//! [`Code`] lists them all. [`Error::is_not_found`] and [`Error::is_retryable`] group them, and [`Error::status`] is the
+//! HTTP status of the response.
 //!
 //! # Notation
 //!
@@ -158,28 +162,16 @@
 //! request. Logs never contain a token, a header or a body. [`observe::Tracing`] adds spans.
 //!
 //! [`Client::cache_metrics`]: baokit_core::Client::cache_metrics
-//! [`Client::copy`]: baokit_core::Client::copy
 //! [`Client::copy_with`]: baokit_core::Client::copy_with
-//! [`Client::delete`]: baokit_core::Client::delete
-//! [`Client::destroy`]: baokit_core::Client::destroy
 //! [`Client::lookup_self`]: baokit_core::Client::lookup_self
-//! [`Client::metadata`]: baokit_core::Client::metadata
-//! [`Client::move_to`]: baokit_core::Client::move_to
 //! [`Client::move_with`]: baokit_core::Client::move_with
-//! [`Client::patch`]: baokit_core::Client::patch
-//! [`Client::read`]: baokit_core::Client::read
 //! [`Client::read_uri`]: baokit_core::Client::read_uri
-//! [`Client::read_with`]: baokit_core::Client::read_with
 //! [`Client::renew_self`]: baokit_core::Client::renew_self
-//! [`Client::rotate`]: baokit_core::Client::rotate
 //! [`Client::rotate_applied`]: baokit_core::Client::rotate_applied
-//! [`Client::rotate_with`]: baokit_core::Client::rotate_with
-//! [`Client::search`]: baokit_core::Client::search
 //! [`Client::set_owner`]: baokit_core::Client::set_owner
-//! [`Client::sys`]: baokit_core::Client::sys
-//! [`Client::undelete`]: baokit_core::Client::undelete
-//! [`Client::versions`]: baokit_core::Client::versions
-//! [`Client::write`]: baokit_core::Client::write
+
+// Shows which feature an item needs, on docs.rs and on the site.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[cfg(not(any(feature = "ring", feature = "aws-lc-rs")))]
 compile_error!("baokit needs a TLS crypto provider: enable the feature `aws-lc-rs` or `ring`");
@@ -199,6 +191,7 @@ mod kv2;
 mod pages;
 mod tls;
 mod transfer;
+mod transit;
 mod watch;
 
 pub use baokit_core::config::{
@@ -221,8 +214,13 @@ pub use baokit_core::{config, http, identity, pool, reference, sys, uri};
 pub use client::{Builder, Client, Request, Sys, Transit};
 pub use host::NativeHost;
 pub use keep::{CertificateFile, CertificateResolver, Kept, PoolCredential};
-pub use kv2::{Kv2, Patch, Read, Subkeys, Write, WriteMetadata};
+pub use kv2::{Kv2, PatchBuilder, ReadBuilder, Subkeys, WriteBuilder, WriteMetadata};
+// Released code may use these names. In the reference's search, they would rank above the methods.
+#[cfg_attr(not(semver_checks), doc(hidden))]
+pub use kv2::{PatchBuilder as Patch, ReadBuilder as Read, WriteBuilder as Write};
 pub use pages::Pages;
+pub use secrecy::SecretString;
 #[cfg(feature = "service")]
 pub use service::{Caller, Enforcer, SecretsApi};
+pub use transit::TransitKey;
 pub use watch::Watch;

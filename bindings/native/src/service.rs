@@ -17,6 +17,9 @@ use std::io;
 use std::ops::Deref;
 use std::sync::Arc;
 
+// If it were inlined, `Strategy::read` would rank above `Client::read` in the reference's search.
+#[doc(no_inline)]
+pub use baokit_service::providers;
 pub use baokit_service::*;
 use tokio::sync::watch;
 use zeroize::Zeroizing;

@@ -1,5 +1,8 @@
 //! The builder for client settings.
 
+mod cloud;
+mod paths;
+
 use std::fmt::Display;
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -46,7 +49,7 @@ pub trait FromSettings: Sized {
 ///     .namespace("team")
 ///     .allowed_mounts(["secret"])
 ///     .tenant_id("billing")
-///     .deadline(Duration::from_secs(10))
+///     .timeout(Duration::from_secs(10))
 ///     .renewal_threshold(Duration::from_secs(60))
 ///     .pool_size(4)
 ///     .max_concurrent(200)
@@ -117,9 +120,15 @@ impl<T> Builder<T> {
     }
 
     /// Sets a token that was obtained elsewhere. The client renews it while it is in use (see [`Credential::Token`]),
-    /// but can't get another one once it has expired.
+    /// but can't get another one once it has expired. For a `SecretString`, use [`secret_token`](Self::secret_token).
     pub fn token(self, token: impl Into<String>) -> Self {
         self.credential(Credential::token(token.into()))
+    }
+
+    /// Like [`token`](Self::token), but takes a `SecretString`. For other logins, pass one to a constructor of
+    /// [`Credential`], and the result to [`credential`](Self::credential).
+    pub fn secret_token(self, token: SecretString) -> Self {
+        self.credential(Credential::token(token))
     }
 
     /// Logs in with AppRole at its default mount, `auth/approle`. Endpoint: `POST auth/approle/login`.
@@ -129,6 +138,7 @@ impl<T> Builder<T> {
     /// let built = builder.url("https://openbao.internal:8200").app_role("role-id", "secret-id").build();
     /// # assert!(built.is_ok());
     /// ```
+    #[doc(alias = "approle")]
     pub fn app_role(self, role_id: impl Into<String>, secret_id: impl Into<String>) -> Self {
         self.try_credential(Credential::app_role(role_id.into(), secret_id.into()))
     }
@@ -185,7 +195,8 @@ impl<T> Builder<T> {
         self.ca(Pem::Text(pem.into().into()))
     }
 
-    /// Sets the private CA from a file or directory, which the host reads when it creates the client.
+    /// Sets the private CA from a file or directory, which the host reads when it creates the client. For a `Path`, use
+    /// [`ca_file`](Self::ca_file).
     pub fn ca_path(self, path: impl Into<String>) -> Self {
         self.ca(Pem::File(path.into()))
     }
@@ -244,9 +255,14 @@ impl<T> Builder<T> {
         self.attempt(|draft| draft.put_header("headers", name, value.into()))
     }
 
-    /// Sets the deadline for a whole operation, including retries and logins: 30 s by default, above 0 and at most a
+    /// Sets the timeout for a whole operation, including retries and logins: 30 s by default, above 0 and at most a
     /// day. When it passes, the operation fails with [`DeadlineExceeded`](crate::Code::DeadlineExceeded), or with the
     /// error that it was retrying.
+    pub fn timeout(self, timeout: Duration) -> Self {
+        self.attempt(|draft| draft.put_deadline("timeout", timeout))
+    }
+
+    /// The earlier name of [`timeout`](Self::timeout).
     pub fn deadline(self, deadline: Duration) -> Self {
         self.attempt(|draft| draft.put_deadline("deadline", deadline))
     }
@@ -335,7 +351,8 @@ impl<T> Builder<T> {
     }
 
     /// Reads the token from a file that another process, such as OpenBao's agent, keeps up to date. The file is read on
-    /// the first operation and again when the server rejects the token. See [`Credential::token_file`].
+    /// the first operation and again when the server rejects the token. See [`Credential::token_file`]. For a `Path`,
+    /// use [`token_path`](Self::token_path).
     ///
     /// ```
     /// # let builder = baokit_core::Settings::builder(baokit_core::uri::Provider::OpenBao);
@@ -392,6 +409,7 @@ impl<T> Builder<T> {
     }
 
     /// Like [`Self::jwt_from`], but the host owns the function, and calls it in [`Host::load`](crate::Host::load).
+    #[cfg_attr(not(semver_checks), doc(hidden))]
     pub fn host_jwt(self) -> Self {
         self.jwt_source(Loader::Host(JWT_FUNCTION))
     }
@@ -427,7 +445,8 @@ impl<T> Builder<T> {
     }
 
     /// Logs in at `auth/jwt` with a JWT that is read from a file on each login. Endpoint: `POST auth/jwt/login`. If the
-    /// file can't be read, the operation fails with [`InvalidSetting`](crate::Code::InvalidSetting).
+    /// file can't be read, the operation fails with [`InvalidSetting`](crate::Code::InvalidSetting). For a `Path`, use
+    /// [`jwt_path`](Self::jwt_path).
     ///
     /// ```
     /// # let builder = baokit_core::Settings::builder(baokit_core::uri::Provider::OpenBao);

@@ -39,6 +39,7 @@ pub const SERVICE_ACCOUNT_TOKEN: &str = "/var/run/secrets/kubernetes.io/servicea
 /// # }
 /// ```
 #[derive(Clone)]
+#[doc(alias("login", "auth"))]
 #[non_exhaustive]
 pub enum Credential {
     /// No credential, for unauthenticated calls such as unsealing.

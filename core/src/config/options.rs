@@ -96,6 +96,7 @@ impl<T> Builder<T> {
     ///
     /// # Errors
     /// The first error from `lookup`. Invalid settings are reported by [`Builder::build`].
+    #[cfg_attr(not(semver_checks), doc(hidden))]
     pub fn from_options<E>(options: Options, lookup: impl Fn(&str) -> Result<Option<String>, E>) -> Result<Self, E> {
         let whole = |number: Option<f64>| number.map(|number| number.to_string());
         let flag = |flag: Option<bool>| flag.map(|flag| flag.to_string());
@@ -139,6 +140,7 @@ impl<T> Builder<T> {
     ///
     /// # Errors
     /// The first error from `lookup`. Invalid settings are reported by [`Builder::build`].
+    #[cfg_attr(not(semver_checks), doc(hidden))]
     pub fn from_environment<E>(
         provider: Option<&str>,
         lookup: impl Fn(&str) -> Result<Option<String>, E>,

@@ -213,9 +213,9 @@ pub(super) fn of_failure(spec: &RequestSpec, failure: Failure) -> AttemptError {
         FailureKind::NotTls => "the port doesn't use TLS: use http://, or the TLS port".into(),
         FailureKind::NotHttp => "the server's response isn't HTTP: if it is a TLS port, use https://".into(),
         _ if is_unfinished_transfer => "the deadline passed before the transfer was complete".into(),
-        _ => failure.into_reason(),
+        _ => failure.clone().into_reason(),
     };
-    let error = Error::new(code).about(spec.path().to_owned()).with_reason(to_reason(reason));
+    let error = Error::new(code).about(spec.path().to_owned()).with_reason(to_reason(reason)).with_source(failure);
     let error = match advice {
         Some(advice) => error.with_advice(advice),
         None => error,

@@ -80,7 +80,7 @@ pub fn to_json(value: &impl Serialize) -> Result<Zeroizing<Vec<u8>>> {
 }
 
 /// Omits serde's message, which may quote the value.
-fn unserialisable() -> Error {
+pub(super) fn unserialisable() -> Error {
     Error::new(Code::InvalidValue).because("the value can't be written as JSON")
 }
 

@@ -1,14 +1,24 @@
 //! A secret value that stays redacted when it is serialised.
 
+use std::cell::Cell;
 use std::ops::Deref;
 
 use serde::{Deserialize, Serialize, Serializer};
 
-use super::SecretValue;
+use super::{MAX_DEPTH, SecretValue, find_leaf, is_nested_within};
+use crate::error::{Code, Error, Result};
+
+const PLACEHOLDER: &str = "[redacted]";
+
+thread_local! {
+    /// Whether an [`Exposure`] exists on this thread. serde has no way to pass an option to a field's `Serialize`.
+    static IS_EXPOSED: Cell<bool> = const { Cell::new(false) };
+}
 
 /// A [`SecretValue`] that serialises as `[redacted]`, for structs that are logged or forwarded as JSON.
 ///
-/// To store the value, use [`SecretValue`] itself: a `Redacted` would be stored as the string `[redacted]`.
+/// To store such a struct, convert it with [`SecretValue::from_serialize`], which keeps the real value. `json!` and
+/// `serde_json::to_value` produce the placeholder, which the Rust client's `write` and `patch` reject.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -43,7 +53,7 @@ impl Deref for Redacted {
 
 impl Serialize for Redacted {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str("[redacted]")
+        if IS_EXPOSED.get() { self.0.serialize(serializer) } else { serializer.serialize_str(PLACEHOLDER) }
     }
 }
 
@@ -56,5 +66,46 @@ impl From<SecretValue> for Redacted {
 impl From<Redacted> for SecretValue {
     fn from(value: Redacted) -> Self {
         value.0
+    }
+}
+
+impl From<&Redacted> for SecretValue {
+    fn from(value: &Redacted) -> Self {
+        value.0.clone()
+    }
+}
+
+/// A guard that makes [`Redacted`] serialise its real value on this thread. Dropping it ends that, also in a panic.
+pub(super) struct Exposure {
+    was_exposed: bool,
+}
+
+impl Exposure {
+    pub fn begin() -> Self {
+        Self { was_exposed: IS_EXPOSED.replace(true) }
+    }
+}
+
+impl Drop for Exposure {
+    fn drop(&mut self) {
+        IS_EXPOSED.set(self.was_exposed);
+    }
+}
+
+impl SecretValue {
+    /// Fails if any string in the value is the placeholder of a [`Redacted`]. It is public for the Rust client, and
+    /// isn't part of the stable API.
+    #[doc(hidden)]
+    pub fn reject_placeholder(&self) -> Result<()> {
+        // Searching a very deep value could overflow the stack, and every write rejects it anyway.
+        if !is_nested_within(self.expose(), MAX_DEPTH) {
+            return Ok(());
+        }
+        let Some(pointer) = find_leaf(self.expose(), |leaf| leaf == PLACEHOLDER) else { return Ok(()) };
+        let subject = if pointer.is_empty() { "the value".to_owned() } else { format!("the value at '{pointer}'") };
+        let error = Error::new(Code::InvalidValue).about(subject);
+        Err(error.because("it is the placeholder of a Redacted, and would replace the real value").with_advice(
+            "convert a struct with SecretValue::from_serialize; to store this very text, use Client::allow_redacted_text",
+        ))
     }
 }

@@ -63,14 +63,14 @@ impl SecretPrefix {
         self.wildcard
     }
 
-    /// The mount, in the form that [`Client::kv2_list`](crate::Client::kv2_list) accepts. See
+    /// The mount, in the form that `Client::kv2` accepts. See
     /// [`SecretUri::mount`](super::SecretUri::mount).
     #[must_use]
     pub fn mount(&self) -> Cow<'_, str> {
         in_path_notation(self.mount_wire(), Context::Mount)
     }
 
-    /// The path in the mount, in the form that [`Client::kv2_list`](crate::Client::kv2_list) accepts. It has no
+    /// The path in the mount, in the form that `Kv2::list` accepts. It has no
     /// trailing slash, and is empty at the mount's root.
     #[must_use]
     pub fn path(&self) -> Cow<'_, str> {

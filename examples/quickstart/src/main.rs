@@ -84,7 +84,7 @@ async fn run() -> Result<()> {
 
 /// Connects to the server from the environment, or starts an in-memory one.
 async fn connect() -> Result<(Client, Option<DevServer>)> {
-    match Client::builder_from_env().allowed_mounts(["secret"]).deadline(Duration::from_secs(5)).build() {
+    match Client::builder_from_env().allowed_mounts(["secret"]).timeout(Duration::from_secs(5)).build() {
         // No server is configured.
         Err(error) if error.code() == Code::MissingSetting && error.subject() == Some("OPENBAO_URL") => {}
         client => return Ok((client?, None)),

@@ -26,14 +26,14 @@ type Boxed<T> = Pin<Box<dyn Future<Output = Result<T>> + Send>>;
 /// ```
 #[derive(Clone, Debug)]
 #[must_use = "a read does nothing until it is awaited"]
-pub struct Read {
+pub struct ReadBuilder {
     pub(super) kv2: Kv2,
     pub(super) path: String,
     pub(super) version: Option<u64>,
     pub(super) options: ReadOptions,
 }
 
-impl Read {
+impl ReadBuilder {
     /// Reads `version` instead of the newest. Versions start at 1.
     pub fn version(mut self, version: u64) -> Self {
         self.version = Some(version);
@@ -53,7 +53,7 @@ impl Read {
     }
 }
 
-impl IntoFuture for Read {
+impl IntoFuture for ReadBuilder {
     type Output = Result<Secret>;
     type IntoFuture = Boxed<Secret>;
 
@@ -79,14 +79,14 @@ impl IntoFuture for Read {
 /// ```
 #[derive(Clone, Debug)]
 #[must_use = "a write does nothing until it is awaited"]
-pub struct Write {
+pub struct WriteBuilder {
     pub(super) kv2: Kv2,
     pub(super) path: String,
     pub(super) data: SecretValue,
     pub(super) cas: Option<u64>,
 }
 
-impl Write {
+impl WriteBuilder {
     /// Enables check-and-set: writes only if `version` is the current version. Use 0 to create a new secret.
     ///
     /// This also makes the write safe to retry. Without it, the write is sent once, and fails with
@@ -97,13 +97,16 @@ impl Write {
     }
 }
 
-impl IntoFuture for Write {
+impl IntoFuture for WriteBuilder {
     type Output = Result<Written>;
     type IntoFuture = Boxed<Written>;
 
     fn into_future(self) -> Self::IntoFuture {
         let Self { kv2: Kv2 { client, mount }, path, data, cas } = self;
-        Box::pin(async move { client.kv2_write(&mount, &path, &data, cas).await })
+        Box::pin(async move {
+            client.reject_placeholder(&data)?;
+            client.kv2_write(&mount, &path, &data, cas).await
+        })
     }
 }
 
@@ -124,7 +127,7 @@ impl IntoFuture for Write {
 #[derive(Clone, Debug)]
 #[must_use = "a read does nothing until it is awaited"]
 pub struct Subkeys {
-    pub(super) read: Read,
+    pub(super) read: ReadBuilder,
     pub(super) depth: u64,
 }
 
@@ -147,7 +150,7 @@ impl IntoFuture for Subkeys {
     type IntoFuture = Boxed<Secret>;
 
     fn into_future(self) -> Self::IntoFuture {
-        let Self { read: Read { kv2: Kv2 { client, mount }, path, version, options }, depth } = self;
+        let Self { read: ReadBuilder { kv2: Kv2 { client, mount }, path, version, options }, depth } = self;
         Box::pin(async move { client.kv2_subkeys(&mount, &path, version, depth, options).await })
     }
 }
@@ -168,14 +171,14 @@ impl IntoFuture for Subkeys {
 /// ```
 #[derive(Clone, Debug)]
 #[must_use = "a patch does nothing until it is awaited"]
-pub struct Patch {
+pub struct PatchBuilder {
     pub(super) kv2: Kv2,
     pub(super) path: String,
     pub(super) changes: SecretValue,
     pub(super) cas: Option<u64>,
 }
 
-impl Patch {
+impl PatchBuilder {
     /// Enables check-and-set: patches only if `version` is the current version, and doesn't retry on a conflict.
     /// Without it, the patch restarts on a conflict, for up to eight attempts.
     pub fn cas(mut self, version: u64) -> Self {
@@ -184,13 +187,16 @@ impl Patch {
     }
 }
 
-impl IntoFuture for Patch {
+impl IntoFuture for PatchBuilder {
     type Output = Result<Change>;
     type IntoFuture = Boxed<Change>;
 
     fn into_future(self) -> Self::IntoFuture {
         let Self { kv2: Kv2 { client, mount }, path, changes, cas } = self;
-        Box::pin(async move { client.kv2_patch(&mount, &path, &changes, cas).await })
+        Box::pin(async move {
+            client.reject_placeholder(&changes)?;
+            client.kv2_patch(&mount, &path, &changes, cas).await
+        })
     }
 }
 

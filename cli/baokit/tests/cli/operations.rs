@@ -38,6 +38,17 @@ fn read_piped_into_write_round_trips() {
 }
 
 #[test]
+fn placeholder_of_the_rust_client_is_ordinary_text() {
+    let fixture = Fixture::new();
+    shell(&fixture, &format!("printf '[redacted]' | $0 write {KEY}")).success();
+    shell(&fixture, &format!("printf '[redacted]' | $0 patch {SECRET}#mask")).success();
+    assert_eq!(fixture.get("app/db"), json!({"password": "[redacted]", "mask": "[redacted]"}));
+
+    fixture.run(&["rollback", SECRET, "1"]).success();
+    assert_eq!(fixture.get("app/db"), json!({"password": "[redacted]"}));
+}
+
+#[test]
 fn json_round_trips_with_its_types() {
     let fixture = Fixture::new();
     let data = json!({"port": 5432, "empty": "", "nested": {"list": [true, 1.5]}, "odd": "\u{9b}\u{202e}\n"});

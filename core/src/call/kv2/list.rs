@@ -92,7 +92,7 @@ impl Folder {
 }
 
 /// An entry of a folder: a subfolder, or a secret with its metadata if a detailed list was requested.
-/// See [`Client::kv2_list_detailed`](crate::Client::kv2_list_detailed).
+/// See `Kv2::list_detailed`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Entry {

@@ -86,6 +86,7 @@ impl Credential {
     ///
     /// # Errors
     /// Never fails in practice.
+    #[cfg_attr(not(semver_checks), doc(hidden))]
     pub fn host_login() -> Result<Self> {
         Self::computed("login", Method::Request, Loader::Host(LOGIN_FUNCTION))
     }

@@ -19,6 +19,8 @@ use crate::uri::path::{Mount, SecretPath};
 
 /// Operations by mount and path, for the language bindings. In Rust, use `Kv2` of the `baokit` crate, which documents
 /// their errors and has examples.
+// Applications call these through the `Kv2` type of their language.
+#[cfg_attr(not(semver_checks), doc(hidden))]
 impl<H: Host> Client<H> {
     /// Reads the given version of a secret, or the newest one. Endpoint: `GET mount/data/path`.
     pub async fn kv2_read(

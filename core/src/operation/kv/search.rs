@@ -52,7 +52,7 @@ impl<H: Host> Client<H> {
     ///
     /// Endpoints: `LIST mount/detailed-metadata/folder`, page by page. If that is denied, or there are many small
     /// folders, one `SCAN mount/detailed-metadata/folder`. If that is denied too, the keys are listed as in
-    /// [`Client::kv2_scan`], and `GET mount/metadata/path` fetches the owners of up to 1000 secrets whose path doesn't
+    /// `Kv2::scan`, and `GET mount/metadata/path` fetches the owners of up to 1000 secrets whose path doesn't
     /// match.
     ///
     /// ```

@@ -301,6 +301,7 @@ impl<H: Host> Client<H> {
     /// # Errors
     /// [`Code::InvalidValue`] if a whole secret isn't an object, or if the value couldn't be read back unchanged: it is
     /// nested deeper than [`MAX_DEPTH`] levels, or contains an integer beyond 2^53.
+    #[cfg_attr(not(semver_checks), doc(hidden))]
     pub fn check_value(&self, uri: &SecretUri, value: &SecretValue) -> Result<()> {
         match uri.fragment() {
             Some(_) => require_round_trip(value, MAX_DEPTH - 1, uri),

@@ -2,7 +2,9 @@
 
 use std::fmt;
 
-use crate::error::{Code, Error, Result};
+use serde::Deserialize;
+
+use crate::error::Result;
 use crate::secret::SecretValue;
 
 /// One value of a credential that the client keeps valid.
@@ -25,10 +27,17 @@ impl KeptValue {
     /// Returns a string field of the value, such as `password`.
     ///
     /// # Errors
-    /// [`Code::WrongType`] if the value has no such string.
+    /// [`WrongType`](crate::Code::WrongType) if the value has no such string.
     pub fn expose_field(&self, name: &str) -> Result<&str> {
-        let field = self.value.expose().get(name).and_then(serde_json::Value::as_str);
-        field.ok_or_else(|| Error::new(Code::WrongType).because(format!("the value has no string \"{name}\"")))
+        self.value.expose_field(name)
+    }
+
+    /// Deserializes the value into your own type. See [`SecretValue::deserialize`].
+    ///
+    /// # Errors
+    /// [`WrongType`](crate::Code::WrongType), which names the field and never the value.
+    pub fn deserialize<'a, T: Deserialize<'a>>(&'a self) -> Result<T> {
+        self.value.deserialize()
     }
 }
 

@@ -230,5 +230,5 @@ fn item_responses(mut document: Object, count: usize) -> Option<Vec<SecretValue>
 
 /// Returns `true` if one item caused the rejection of a whole request.
 fn is_about_one_item(error: &Error) -> bool {
-    error.code() == Code::RequestRejected && error.response_status() == Some(500)
+    error.code() == Code::RequestRejected && error.status() == Some(500)
 }

@@ -1,0 +1,262 @@
+//! The client's main operations. Core implements them, but rustdoc's search doesn't find methods behind `Deref`.
+
+use baokit_core::{
+    Certificate, CertificateRequest, Change, Copied, Leased, Metadata, ReadOptions, Result, Rotated, Rotation, Search,
+    Secret, SecretValue, Versions,
+};
+
+use super::{Client, Sys};
+use crate::pages::Pages;
+
+impl Client {
+    /// Reads a secret, or one key if the URI has a fragment. Returns the newest version unless `?version=` pins one. If
+    /// there is none, the error [`is_not_found`](crate::Error::is_not_found).
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let server = baokit_devserver::DevServer::start().await?;
+    /// # let builder = baokit::Client::builder().url(server.url()).token(server.root_token());
+    /// # let client = builder.allowed_mounts(["secret"]).build()?;
+    /// # client.write("openbao+kv2://secret/app/db", serde_json::json!({"user": "app", "password": "one"})).await?;
+    /// let password = client.read("openbao+kv2://secret/app/db#password").await?;
+    /// assert_eq!(password.expose_str()?, "one");
+    ///
+    /// let database = client.read("openbao+kv2://secret/app/db").await?;
+    /// assert_eq!(database.expose_field("user")?, "app"); // or `deserialize` into your own struct
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// See [`baokit_core::Client::read`] for the endpoints and errors.
+    #[doc(alias("get", "fetch"))]
+    pub async fn read(&self, uri: impl AsRef<str>) -> Result<Secret> {
+        self.core().read_with(uri.as_ref(), ReadOptions::new()).await
+    }
+
+    /// Writes a new version of a secret: the whole secret, or one key if the URI has a fragment.
+    ///
+    /// The value can be a string, a map or JSON. Convert a struct with [`SecretValue::from_serialize`]. The string
+    /// `[redacted]` anywhere in the value fails with [`InvalidValue`](crate::Code::InvalidValue), because it is the
+    /// placeholder of a [`Redacted`](crate::Redacted) field. [`Client::allow_redacted_text`] turns that off.
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let server = baokit_devserver::DevServer::start().await?;
+    /// # let builder = baokit::Client::builder().url(server.url()).token(server.root_token());
+    /// # let client = builder.allowed_mounts(["secret"]).build()?;
+    /// use std::collections::HashMap;
+    ///
+    /// client.write("openbao+kv2://secret/app/db", HashMap::from([("user", "app"), ("password", "one")])).await?;
+    /// let change = client.write("openbao+kv2://secret/app/db#password", "two").await?; // keeps `user`
+    /// assert_eq!(change.new_version, 2);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// See [`baokit_core::Client::write`] for the endpoints and errors.
+    #[doc(alias("put", "set"))]
+    pub async fn write(&self, uri: impl AsRef<str>, value: impl Into<SecretValue>) -> Result<Change> {
+        let value = value.into();
+        self.reject_placeholder(&value)?;
+        self.core().write(uri, value).await
+    }
+
+    /// Merges changes into the newest version of a secret (RFC 7396). Null removes a key. Like [`Client::write`], it
+    /// rejects the string `[redacted]`.
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let server = baokit_devserver::DevServer::start().await?;
+    /// # let builder = baokit::Client::builder().url(server.url()).token(server.root_token());
+    /// # let client = builder.allowed_mounts(["secret"]).build()?;
+    /// # client.write("openbao+kv2://secret/app/db", serde_json::json!({"user": "app", "password": "one"})).await?;
+    /// client.patch("openbao+kv2://secret/app/db", serde_json::json!({"host": "db", "user": null})).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// See [`baokit_core::Client::patch`] for the endpoints and errors.
+    #[doc(alias("update", "remove_key"))]
+    pub async fn patch(&self, uri: impl AsRef<str>, changes: impl Into<SecretValue>) -> Result<Change> {
+        let changes = changes.into();
+        self.reject_placeholder(&changes)?;
+        self.core().patch(uri, changes).await
+    }
+
+    /// Replaces a value, and fails on a concurrent write, so that two rotations can't both succeed. It creates a
+    /// missing key or secret; [`Client::rotate_existing`] fails instead.
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let server = baokit_devserver::DevServer::start().await?;
+    /// # let builder = baokit::Client::builder().url(server.url()).token(server.root_token());
+    /// # let client = builder.allowed_mounts(["secret"]).build()?;
+    /// # client.write("openbao+kv2://secret/app/db", serde_json::json!({"user": "app", "password": "one"})).await?;
+    /// let change = client.rotate("openbao+kv2://secret/app/db#password", "two").await?;
+    /// assert_eq!((change.old_version, change.new_version), (1, 2));
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// See [`baokit_core::Client::rotate`] for the endpoints and errors.
+    pub async fn rotate(&self, uri: impl AsRef<str>, value: impl Into<SecretValue>) -> Result<Change> {
+        self.core().rotate(uri, value).await
+    }
+
+    /// Lists a folder (`openbao+kv2://secret/app/`) page by page. An empty folder is not an error.
+    ///
+    /// Endpoint: `LIST mount/metadata/folder`, with `after` and `limit`.
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let server = baokit_devserver::DevServer::start().await?;
+    /// # let builder = baokit::Client::builder().url(server.url()).token(server.root_token());
+    /// # let client = builder.allowed_mounts(["secret"]).build()?;
+    /// # client.write("openbao+kv2://secret/app/api#token", "one").await?;
+    /// let mut pages = client.list("openbao+kv2://secret/app/")?.limit(100);
+    /// while let Some(names) = pages.next().await? {
+    ///     assert_eq!(names, ["api"]);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// URI syntax errors and [`TenantMountMismatch`](crate::Code::TenantMountMismatch). See [`Pages::next`] for request
+    /// errors.
+    pub fn list(&self, prefix: impl AsRef<str>) -> Result<Pages> {
+        Ok(Pages::new(self.clone(), self.core().list(prefix)?))
+    }
+
+    /// Deletes the newest version of a secret, or the one that `?version=` pins. [`Client::undelete`] restores it. To
+    /// remove one key, use [`Client::patch`]; to erase the whole secret,
+    /// [`Kv2::destroy_secret`](crate::Kv2::destroy_secret).
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// # let server = baokit_devserver::DevServer::start().await?;
+    /// # let builder = baokit::Client::builder().url(server.url()).token(server.root_token());
+    /// # let client = builder.allowed_mounts(["secret"]).build()?;
+    /// # client.write("openbao+kv2://secret/app/db", serde_json::json!({"user": "app", "password": "one"})).await?;
+    /// let uri = "openbao+kv2://secret/app/db";
+    /// client.delete(uri).await?;
+    /// assert!(client.read(uri).await.is_err_and(|error| error.is_not_found()));
+    /// client.undelete(uri, &[1]).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// See [`baokit_core::Client::delete`] for the endpoints and errors.
+    #[doc(alias = "remove")]
+    pub async fn delete(&self, uri: impl AsRef<str>) -> Result<()> {
+        self.core().delete(uri).await
+    }
+
+    /// Restores deleted versions of a secret.
+    ///
+    /// See [`baokit_core::Client::undelete`] for the endpoints and errors.
+    pub async fn undelete(&self, uri: impl AsRef<str>, versions: &[u64]) -> Result<()> {
+        self.core().undelete(uri, versions).await
+    }
+
+    /// Permanently destroys the data of versions.
+    ///
+    /// See [`baokit_core::Client::destroy`] for the endpoints and errors.
+    pub async fn destroy(&self, uri: impl AsRef<str>, versions: &[u64]) -> Result<()> {
+        self.core().destroy(uri, versions).await
+    }
+
+    /// Lists the versions of a secret, oldest first, without their data.
+    ///
+    /// See [`baokit_core::Client::versions`] for the endpoints and errors.
+    #[doc(alias = "history")]
+    pub async fn versions(&self, uri: impl AsRef<str>) -> Result<Versions> {
+        self.core().versions(uri).await
+    }
+
+    /// Reads the metadata of a secret: its versions, settings and `custom_metadata`.
+    ///
+    /// See [`baokit_core::Client::metadata`] for the endpoints and errors.
+    pub async fn metadata(&self, uri: impl AsRef<str>) -> Result<Metadata> {
+        self.core().metadata(uri).await
+    }
+
+    /// Reads a secret like [`Client::read`], but requires a minimum version or an up-to-date response from the leader.
+    ///
+    /// See [`baokit_core::Client::read_with`] for the endpoints and errors.
+    pub async fn read_with(&self, uri: impl AsRef<str>, options: ReadOptions) -> Result<Secret> {
+        self.core().read_with(uri, options).await
+    }
+
+    /// Reads several secrets or keys concurrently, and returns one result per URI, in order.
+    ///
+    /// See [`baokit_core::Client::read_many`] for the endpoints and errors.
+    pub async fn read_many(&self, uris: &[impl AsRef<str>]) -> Result<Vec<Result<Secret>>> {
+        self.core().read_many(uris).await
+    }
+
+    /// Replaces a value like [`Client::rotate`], but fails if the key or secret doesn't exist.
+    ///
+    /// See [`baokit_core::Client::rotate_existing`] for an example and the errors.
+    pub async fn rotate_existing(&self, uri: impl AsRef<str>, value: impl Into<SecretValue>) -> Result<Change> {
+        self.core().rotate_existing(uri, value).await
+    }
+
+    /// Rotates a secret to exactly one new version, even if it is interrupted and resumed.
+    /// [`rotation`](baokit_core::Client::rotation) creates the argument, which generates the value by default.
+    ///
+    /// See [`baokit_core::Client::rotate_with`] for the endpoints and errors.
+    pub async fn rotate_with(&self, uri: impl AsRef<str>, rotation: &Rotation) -> Result<Rotated> {
+        self.core().rotate_with(uri, rotation).await
+    }
+
+    /// Copies the data of a secret to a new version at another path.
+    ///
+    /// See [`baokit_core::Client::copy`] for the endpoints and errors.
+    pub async fn copy(&self, from: impl AsRef<str>, to: impl AsRef<str>, overwrite: bool) -> Result<Copied> {
+        self.core().copy(from, to, overwrite).await
+    }
+
+    /// Copies a secret's newest version to another path, and then deletes that version.
+    ///
+    /// See [`baokit_core::Client::move_to`] for the endpoints and errors.
+    #[doc(alias = "rename")]
+    pub async fn move_to(&self, from: impl AsRef<str>, to: impl AsRef<str>, overwrite: bool) -> Result<Copied> {
+        self.core().move_to(from, to, overwrite).await
+    }
+
+    /// Finds the secrets below a prefix whose path or owner contains `text`.
+    ///
+    /// See [`baokit_core::Client::search`] for the endpoints and errors.
+    pub async fn search(&self, prefix: impl AsRef<str>, text: &str) -> Result<Search> {
+        self.core().search(prefix, text).await
+    }
+
+    /// Creates a database user (`openbao+database://database/app`). [`Client::keep`] also renews and replaces it.
+    ///
+    /// See [`baokit_core::Client::lease`] for the endpoints and errors.
+    pub async fn lease(&self, uri: impl AsRef<str>) -> Result<Leased> {
+        self.core().lease(uri).await
+    }
+
+    /// Issues a certificate from a PKI role (`openbao+pki://pki/web`). [`Client::keep_certificate`] also replaces it
+    /// before it expires.
+    ///
+    /// See [`baokit_core::Client::issue`] for the endpoints and errors.
+    pub async fn issue(&self, uri: impl AsRef<str>, request: &CertificateRequest) -> Result<Certificate> {
+        self.core().issue(uri, request).await
+    }
+
+    /// Returns the operator API: node status, unsealing, Raft, mounts, policies and AppRole.
+    ///
+    /// See [`baokit_core::Client::sys`] for an example.
+    pub fn sys(&self) -> Sys<'_> {
+        self.core().sys()
+    }
+}
