@@ -116,7 +116,7 @@ def test_kv2_updates_data_versions_and_metadata_by_path(calls: tuple[Any, Wait],
     (entry,) = wait(kv2.list_detailed(folder.split("/")[0] + "/"))
     assert entry.name == "app"
 
-    wait(kv2.delete_key(path))
+    wait(kv2.destroy_secret(path))
     assert code_of(wait, kv2.metadata, path) == "SECRET_NOT_FOUND"
 
 
@@ -191,3 +191,10 @@ def test_type_errors_name_argument(client: Client) -> None:
         with pytest.raises(TypeError, match=message) as caught:
             call()
         assert hasattr(caught.value, "code")
+
+
+def test_placeholder_of_the_rust_client_is_ordinary_text(calls: tuple[Any, Wait], path: str) -> None:
+    client, wait = calls
+    wait(client.write(f"openbao+kv2://secret/{path}", {"a": "[redacted]"}, timeout=5))
+    wait(client.kv2("secret").patch(path, {"b": "[redacted]"}))
+    assert wait(client.read(f"openbao+kv2://secret/{path}")).expose() == {"a": "[redacted]", "b": "[redacted]"}

@@ -198,6 +198,7 @@ impl Operation {
     fn name(&self) -> &str {
         match self.method.as_str() {
             "next_version" => "watch",
+            "kv2_delete_key" => "destroy_secret",
             name => name.strip_prefix("kv2_").unwrap_or(name),
         }
     }
@@ -353,6 +354,8 @@ impl Language {
                 // Kotlin's `read_detailed` is `read` with fewer native calls, and `send_with` is `send` with a record.
                 let method = match method {
                     "send_with" => "send",
+                    // The earlier name, which released code still calls.
+                    "delete_key" => "destroy_secret",
                     "transit_with" => "transit",
                     method => method.trim_end_matches("_detailed"),
                 };

@@ -250,6 +250,7 @@ class Kv2 {
   delete(path, options) { return this.#run("delete", path, options); }
   undelete(path, versions, options) { return this.#run("undelete", path, versions, options); }
   destroy(path, versions, options) { return this.#run("destroy", path, versions, options); }
+  destroySecret(path, options) { return this.#run("destroySecret", path, options); }
   deleteKey(path, options) { return this.#run("deleteKey", path, options); }
   versions(path, options) { return this.#run("versions", path, options); }
   metadata(path, options) { return this.#run("metadata", path, options); }

@@ -381,6 +381,13 @@ impl Kv2 {
     }
 
     /// Permanently deletes a secret, with all its versions and metadata.
+    #[wasm_bindgen(js_name = destroySecret, unchecked_return_type = "Promise<void>")]
+    pub fn destroy_secret(&self, path: &Path, options: Option<CallOptions>) -> Promise {
+        let path = path.text()?;
+        self.run(options, |core, mount| async move { js_result(core.kv2_delete_key(&mount, &path).await) })
+    }
+
+    /// The earlier name of `destroySecret`. It deletes the whole secret, not one key.
     #[wasm_bindgen(js_name = deleteKey, unchecked_return_type = "Promise<void>")]
     pub fn delete_key(&self, path: &Path, options: Option<CallOptions>) -> Promise {
         let path = path.text()?;

@@ -432,6 +432,7 @@ test("no method sends anything under a signal that is aborted already", async ()
       readMany: [[URI]], keep: [URI], lease: [URI], renewLease: [URI, "a"], revokeLease: [URI, "a"], issue: [URI, "a"],
       rotateApplied: [URI, undefined, { apply() {}, test() {}, undo() {} }] },
     Kv2: { read: ["a"], write: ["a", {}], delete: ["a"], versions: ["a"], list: ["a"], patch: ["a", {}], undelete: ["a", [1]], destroy: ["a", [1]], deleteKey: ["a"],
+      destroySecret: ["a"],
       metadata: ["a"], subkeys: ["a"], scan: ["a"], config: [], writeConfig: [{}], writeMetadata: ["a", {}], patchMetadata: ["a", {}], listDetailed: ["a"] },
   };
   // What sends nothing, whatever becomes of it.
@@ -693,7 +694,7 @@ test("a secret by mount and path, from its first version to its end", async () =
   for (const wrong of [{ maxVersion: 1 }, { maxVersions: "1" }, { customMetadata: { a: 1 } }]) {
     assert.equal(await code(() => kv2.patchMetadata("app/api", wrong)), "INVALID_VALUE");
   }
-  await kv2.deleteKey("app/api");
+  await kv2.destroySecret("app/api");
   assert.equal(await code(() => kv2.metadata("app/api")), "SECRET_NOT_FOUND");
 });
 

@@ -166,6 +166,12 @@ impl Kv2 {
 
     /// Permanently deletes a secret with all its versions and metadata.
     #[uniffi::method(default(timeout = None))]
+    pub async fn destroy_secret(&self, path: String, timeout: Option<Seconds>) -> Result<()> {
+        self.client.run(self.client.core(timeout).kv2_delete_key(&self.mount, &path)).await
+    }
+
+    /// The earlier name of `destroySecret`. It deletes the whole secret, not one key.
+    #[uniffi::method(default(timeout = None))]
     pub async fn delete_key(&self, path: String, timeout: Option<Seconds>) -> Result<()> {
         self.client.run(self.client.core(timeout).kv2_delete_key(&self.mount, &path)).await
     }

@@ -423,11 +423,15 @@ class AsyncKv2:
         """
     async def delete_key(self, /, path: str, *, timeout: float | timedelta | None = None) -> None:
         """
-        Permanently deletes a secret with all its versions and metadata.
+        The earlier name of destroy_secret. It deletes the whole secret, not one key.
         """
     async def destroy(self, /, path: str, versions: Iterable[int], *, timeout: float | timedelta | None = None) -> None:
         """
         Permanently destroys the data of the given versions.
+        """
+    async def destroy_secret(self, /, path: str, *, timeout: float | timedelta | None = None) -> None:
+        """
+        Permanently deletes a secret with all its versions and metadata.
         """
     async def list(self, /, folder: str | None = None, *, timeout: float | timedelta | None = None) -> Names:
         """
@@ -1117,11 +1121,15 @@ class Kv2:
         """
     def delete_key(self, /, path: str, *, timeout: float | timedelta | None = None) -> None:
         """
-        Permanently deletes a secret with all its versions and metadata.
+        The earlier name of destroy_secret. It deletes the whole secret, not one key.
         """
     def destroy(self, /, path: str, versions: Iterable[int], *, timeout: float | timedelta | None = None) -> None:
         """
         Permanently destroys the data of the given versions.
+        """
+    def destroy_secret(self, /, path: str, *, timeout: float | timedelta | None = None) -> None:
+        """
+        Permanently deletes a secret with all its versions and metadata.
         """
     def list(self, /, folder: str | None = None, *, timeout: float | timedelta | None = None) -> Names:
         """

@@ -169,7 +169,7 @@ class OpenBaoVaultStrategy(_OnClient):
         """Soft-deletes the latest version. With `destroy`, permanently deletes all versions and the metadata."""
         if destroy:
             uri = self._admit(path)
-            await self._client.kv2(uri.mount).delete_key(uri.path)
+            await self._client.kv2(uri.mount).destroy_secret(uri.path)
         else:
             await self._client.delete(_uri(path))
 

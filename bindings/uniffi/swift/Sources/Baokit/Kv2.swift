@@ -70,6 +70,11 @@ public struct Kv2: Sendable {
     }
 
     /// Permanently deletes a secret with all its versions and metadata.
+    public func destroySecret(path: String, timeout: Seconds? = nil) async throws {
+        try await run { try await $0.destroySecret(path: path, timeout: timeout) }
+    }
+
+    /// The earlier name of `destroySecret`. It deletes the whole secret, not one key.
     public func deleteKey(path: String, timeout: Seconds? = nil) async throws {
         try await run { try await $0.deleteKey(path: path, timeout: timeout) }
     }

@@ -80,7 +80,7 @@ class JavaOperationsTest {
         kv.undelete("app/api", 2);
         kv.destroy("app/api", 1, 2);
         assertTrue(kv.versions("app/api").getVersions().stream().allMatch(Results.Version::getDestroyed));
-        kv.deleteKey("app/api");
+        kv.destroySecret("app/api");
         assertEquals("SECRET_NOT_FOUND", codeOf(() -> kv.read("app/api")));
     }
 

@@ -92,7 +92,7 @@ class OperationsTest {
             assertEquals(1UL, kv2.read("app/api", version = 1U).use { it.version })
             kv2.destroy("app/api", listOf(1U))
             assertEquals(listOf(true, false), kv2.metadata("app/api").versions.map { it.destroyed })
-            kv2.deleteKey("app/api")
+            kv2.destroySecret("app/api")
             assertEquals("SECRET_NOT_FOUND", codeOf { kv2.read("app/api") })
         }
 

@@ -74,7 +74,7 @@ final class ClientTests: XCTestCase {
         let (detailed, scanned) = (try await kv2.listDetailed(folder: folder), try await kv2.scan(folder: folder))
         XCTAssertEqual(detailed.entries.map(\.metadata?.currentVersion), [2])
         XCTAssertEqual(scanned.names, ["db"])
-        try await kv2.deleteKey(path: path)
+        try await kv2.destroySecret(path: path)
         try await assertFails("SECRET_NOT_FOUND") { try await kv2.versions(path: path) }
 
         try await kv2.writeConfig(config: Kv2Config(maxVersions: 20))

@@ -53,6 +53,10 @@ public class Kv2 internal constructor(private val native: NativeKv2) {
         native.destroy(pathText(path), versions, timeout)
 
     /** Permanently deletes a secret with all its versions and metadata. */
+    public suspend fun destroySecret(path: String, timeout: Duration? = null): Unit =
+        native.destroySecret(pathText(path), timeout)
+
+    /** The earlier name of `destroySecret`. It deletes the whole secret, not one key. */
     public suspend fun deleteKey(path: String, timeout: Duration? = null): Unit = native.deleteKey(pathText(path), timeout)
 
     /** Lists the versions of a secret, oldest first, without their data. */
