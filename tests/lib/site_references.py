@@ -47,7 +47,7 @@ def rust(part: Part, folder: Path) -> None:
     target = tools.target_folder() / "site-rust"
     # `-Zrustdoc-map` links other crates' items to docs.rs. Enabling it recompiles dependencies, hence the separate folder.
     env = {"RUSTC_BOOTSTRAP": "1", "CARGO_TARGET_DIR": str(target)}
-    env["RUSTDOCFLAGS"] = "-D warnings -Zunstable-options --enable-index-page"
+    env["RUSTDOCFLAGS"] = "-D warnings -Zunstable-options --enable-index-page --cfg docsrs"
     packages = [word for name in CRATES for word in ("-p", name)]
     scope = ["--locked", "--lib", *packages, "--features", "baokit/aws,baokit/axum,baokit/doctor,baokit/opentelemetry"]
     # rustdoc links to another of our crates only if its folder exists, and Cargo removes that while it documents the crate.
@@ -60,6 +60,7 @@ def rust(part: Part, folder: Path) -> None:
     if checked and part.check("rustdoc", document, env=env, expect=warnings):
         shutil.copytree(target / "doc", folder)
         _add_missing_scripts(folder)
+        part.check("a search finds the main methods first", ["node", Path(__file__).with_name("rustdoc_search.mjs"), folder])
 
 
 def _add_missing_scripts(folder: Path) -> None:
