@@ -15,7 +15,8 @@ HEADING = re.compile(r"^#{1,6} +(.+?) *#*$", re.MULTILINE)
 # Design notes that are not part of the repository.
 ELSEWHERE = r"\b(design|contract|guide)\.md\b|\.\./shared/"
 PACKAGE_READMES = [
-    f"{folder}/README.md" for folder in ("bindings/native", "python", "wasm", "bindings/uniffi", "bindings/uniffi/swift")
+    f"{folder}/README.md"
+    for folder in ("bindings/native", "bindings/postgres", "python", "wasm", "bindings/uniffi", "bindings/uniffi/swift")
 ]
 
 

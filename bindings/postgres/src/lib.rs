@@ -1,5 +1,11 @@
 //! PostgreSQL connection pools that log in with a [kept credential](baokit::Client::keep), and follow its replacements.
 //!
+//! ```toml
+//! [dependencies]
+//! baokit = { path = "../baokit/bindings/native" }
+//! baokit-postgres = { path = "../baokit/bindings/postgres", features = ["sqlx"] } # or "deadpool"
+//! ```
+//!
 //! | pool | feature | function |
 //! |---|---|---|
 //! | `sqlx::PgPool` | `sqlx` | `sqlx::connect` |
@@ -10,6 +16,9 @@
 //! queries in flight. [`baokit::pool`] has the rules.
 //!
 //! At exit, close the pool, and then the credential's handle.
+
+// Shows which feature an item needs, on docs.rs.
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[cfg(feature = "deadpool")]
 pub mod deadpool;
