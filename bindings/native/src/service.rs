@@ -17,9 +17,6 @@ use std::io;
 use std::ops::Deref;
 use std::sync::Arc;
 
-// If it were inlined, `Strategy::read` would rank above `Client::read` in the reference's search.
-#[doc(no_inline)]
-pub use baokit_service::providers;
 pub use baokit_service::*;
 use tokio::sync::watch;
 use zeroize::Zeroizing;
@@ -39,6 +36,13 @@ pub use yaml::parse_yaml;
 
 use crate::host::NativeHost;
 use crate::keep::AbortOnDrop;
+
+/// Providers other than OpenBao. To add one, implement [`Strategy`](baokit_service::providers::Strategy).
+pub mod providers {
+    // If these were inlined, `Strategy::read` would rank above `Client::read` in the reference's search.
+    #[doc(no_inline)]
+    pub use baokit_service::providers::*;
+}
 
 /// The Secrets API, backed by an [`Enforcer`] and served by [`crate::axum::router`]. Clones share their state.
 #[derive(Clone)]
