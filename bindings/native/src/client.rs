@@ -223,8 +223,8 @@ impl Client {
         self.with_core(self.core().timeout(timeout))
     }
 
-    /// Returns a clone whose `write` and `patch` accept the string `[redacted]`, also through [`Client::kv2`]. Use it
-    /// for data that doesn't come from your own structs, such as a user's input or a copy of another secret.
+    /// Returns a clone whose `write`, `patch` and `rotate` accept the string `[redacted]`, also through [`Client::kv2`].
+    /// Use it for data that doesn't come from your own structs, such as a user's input or a copy of another secret.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]

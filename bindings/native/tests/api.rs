@@ -48,6 +48,8 @@ async fn write_and_patch_reject_the_placeholder() {
     for error in [
         client.write(DATABASE, &value).await.unwrap_err(),
         client.patch(DATABASE, &value).await.unwrap_err(),
+        client.rotate(DATABASE, &value).await.unwrap_err(),
+        client.rotate_existing(DATABASE, &value).await.unwrap_err(),
         kv2.write("app/db", &value).await.unwrap_err(),
         kv2.patch("app/db", &value).await.unwrap_err(),
     ] {

@@ -80,8 +80,7 @@ impl Base {
         } else {
             let admitted = client.settings().tenant().admit(uri.clone())?;
             let uri = admitted.uri();
-            let kv2 = client.allow_redacted_text().kv2(uri.mount());
-            kv2.write(uri.path(), data).cas(version).await.map(|new| (version, new.version()))
+            client.kv2(uri.mount()).write(uri.path(), data).cas(version).await.map(|new| (version, new.version()))
         };
         match result {
             Ok((replaced, _)) if replaced != version => Ok(Outcome::Overwrote { replaced }),

@@ -87,6 +87,8 @@ impl Options {
         {
             client = login.client(self.follows_login)?.unwrap_or(client);
         }
+        // The command's values come from its user, and never from a struct with a `Redacted` field.
+        client = client.allow_redacted_text();
         if let (Some(file), Some(seed)) = (&self.seed, self.seeder) {
             seed(&client, file).await?;
         }

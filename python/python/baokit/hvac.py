@@ -61,6 +61,7 @@ class RawAdapter(hvac.adapters.RawAdapter):  # type: ignore[misc]
     _on_client: Callable[[Client], object] | None = None
     _client: Client | None = None
     token: str | None
+    """The token that hvac sends with each request."""
 
     def __init__(
         self,

@@ -87,7 +87,7 @@ impl Client {
     }
 
     /// Replaces a value, and fails on a concurrent write, so that two rotations can't both succeed. It creates a
-    /// missing key or secret; [`Client::rotate_existing`] fails instead.
+    /// missing key or secret; [`Client::rotate_existing`] fails instead. Like [`Client::write`], it rejects `[redacted]`.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -104,6 +104,8 @@ impl Client {
     ///
     /// See [`baokit_core::Client::rotate`] for the endpoints and errors.
     pub async fn rotate(&self, uri: impl AsRef<str>, value: impl Into<SecretValue>) -> Result<Change> {
+        let value = value.into();
+        self.reject_placeholder(&value)?;
         self.core().rotate(uri, value).await
     }
 
@@ -205,6 +207,8 @@ impl Client {
     ///
     /// See [`baokit_core::Client::rotate_existing`] for an example and the errors.
     pub async fn rotate_existing(&self, uri: impl AsRef<str>, value: impl Into<SecretValue>) -> Result<Change> {
+        let value = value.into();
+        self.reject_placeholder(&value)?;
         self.core().rotate_existing(uri, value).await
     }
 

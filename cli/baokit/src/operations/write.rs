@@ -64,7 +64,7 @@ pub struct Transfer {
 pub async fn write(client: &Client, Arguments { uri, input, format }: &Arguments) -> Result<()> {
     let value = input.replacement(uri)?;
     let keys = members(value.expose()).map(|(key, _)| key.clone()).collect();
-    let change = client.allow_redacted_text().write(uri, value).await?;
+    let change = client.write(uri, value).await?;
     format.print(&json!(change), &wrote(change.new_version))?;
     if let Some(note) = describe_removed(client, &parse(uri)?, &change, &keys).await {
         output::note(note);
@@ -102,7 +102,7 @@ async fn describe_removed(
 
 pub async fn patch(client: &Client, Arguments { uri, input, format }: &Arguments) -> Result<()> {
     // A response of OpenBao isn't unwrapped here, so that there is a way to store data of that shape.
-    let change = client.allow_redacted_text().patch(uri, without_own_envelope(input.value(uri)?)).await?;
+    let change = client.patch(uri, without_own_envelope(input.value(uri)?)).await?;
     format.print(&json!(change), &wrote(change.new_version))
 }
 
