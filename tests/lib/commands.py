@@ -23,11 +23,11 @@ OWN_TESTS = {
     "cli/secrets-api/README.md": "cli/secrets-api/tests/readme.rs",
     "docs/guide/command.md": "cli/baokit/tests/cli/guide.rs",
     "docs/guide/connect.md": "tests/lib/part_guide.py",
-    "docs/guide/django.md": "tests/django/test_guide.py",
+    "docs/guide/django.md": "tests/frameworks/django/test_guide.py",
     "docs/guide/secrets-api.md": "cli/secrets-api/tests/readme.rs",
     "docs/guide/spring-boot.md": "tests/lib/part_spring.py",
     **{f"docs/install/{name}.md": "tests/lib/part_install.py" for name in ("javascript", "kotlin", "python")},
-    "docs/kubernetes.md": "tests/kubernetes/page.py",
+    "docs/kubernetes.md": "tests/deployment/kubernetes/page.py",
     "docs/production.md": "tests/lib/part_production.py",
     "examples/deploy/README.md": "tests/lib/part_deploy.py",
 }

@@ -70,7 +70,7 @@ def java(processor: Processor) -> list[str | Path]:
 
 def _wide_readdir(processor: Processor) -> Path:
     """Builds the library that a 32-bit JVM needs in the emulator, and returns its path."""
-    source = ROOT / "tests" / "processors" / "readdir.c"
+    source = ROOT / "tests" / "platforms" / "processors" / "readdir.c"
     toolchain(processor)
 
     def build(folder: Path) -> None:

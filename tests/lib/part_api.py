@@ -9,7 +9,7 @@ from children import ROOT, server
 from ports import free_port
 from report import Part
 
-OPENAPI = ROOT / "tests" / "openapi"
+OPENAPI = ROOT / "tests" / "service" / "openapi"
 
 
 def identity(part: Part) -> None:

@@ -18,7 +18,7 @@ from ports import free_port
 from report import Part
 from servers import wait_for
 
-EXAMPLES, APPS, FAILOVER = ROOT / "examples", ROOT / "tests" / "apps", ROOT / "tests" / "failover"
+EXAMPLES, APPS, FAILOVER = ROOT / "examples", ROOT / "tests" / "platforms" / "apps", ROOT / "tests" / "platforms" / "failover"
 LIMIT = 180
 NEW_VALUE = r"[\w+/-]{32}"
 DESKTOP_OUTPUT = rf"""

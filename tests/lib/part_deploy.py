@@ -18,7 +18,7 @@ from report import Part
 from servers import BAO, request
 
 DEPLOY = ROOT / "examples" / "deploy"
-PINNED = ROOT / "tests" / "proxies"
+PINNED = ROOT / "tests" / "deployment" / "proxies"
 
 
 def deploy(part: Part) -> None:

@@ -10,7 +10,7 @@ from children import ROOT
 from part_flow import BINDING, debug_package
 from report import Part, says
 
-TESTS = ROOT / "tests" / "django"
+TESTS = ROOT / "tests" / "frameworks" / "django"
 HARNESS = ROOT / "tests" / "pools" / "harness"
 
 

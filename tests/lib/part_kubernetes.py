@@ -1,4 +1,4 @@
-"""The `kubernetes` suite. tests/kubernetes/README.md says what is real in it."""
+"""The `kubernetes` suite. tests/deployment/kubernetes/README.md says what is real in it."""
 
 import os
 import sys
@@ -29,7 +29,7 @@ def kubernetes(part: Part) -> None:
         "SERVERS": str(ROOT / "tests" / "openbao" / ".servers"),
         "CHART": str(_chart(path)),
     }
-    pytest = [sys.executable, "-B", "-m", "pytest", "-q", "-p", "no:cacheprovider", "tests/kubernetes"]
+    pytest = [sys.executable, "-B", "-m", "pytest", "-q", "-p", "no:cacheprovider", "tests/deployment/kubernetes"]
     part.pytest("the page, and failures of its deployment", [*ISOLATED, *pytest], env=env)
 
 

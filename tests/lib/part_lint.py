@@ -19,7 +19,7 @@ MAVEN = ["mvn", "--batch-mode", "--quiet", "--no-transfer-progress", "-Dstyle.co
 BUILT_IMPORT = re.compile(r"TS2307: Cannot find module '[./]+/wasm/")
 WORKFLOW_TOOLS = {"actionlint": "1.7.12", "shellcheck": "0.11.0", "zizmor": "1.23.1"}
 JAVA_FORMAT = "com.google.googlejavaformat:google-java-format:1.28.0:jar:all-deps"
-JAVA_FOLDERS = ("bindings/spring-boot/", "examples/spring-boot/", "tests/spring/")
+JAVA_FOLDERS = ("bindings/spring-boot/", "examples/spring-boot/", "tests/frameworks/spring/")
 
 
 def new_files(*endings: str) -> list[str]:
@@ -43,8 +43,8 @@ def others(part: Part) -> None:
     files = new_files(".js", ".mjs", ".ts")
     modules = tools.node_tools()
     part.check("biome", [modules / ".bin" / "biome", "lint", "--config-path", LINT, *files])
-    # Tests and examples import the built package, so they are compiled by the suites that run them.
-    source = [name for name in files if "test" not in name and not name.startswith("examples/")]
+    # Tests, examples and the site's scripts import built or installed packages, so the suites that run them check them.
+    source = [name for name in files if "test" not in name and not name.startswith(("examples/", "site/"))]
     tsc = [modules / ".bin" / "tsc", "--noEmit", "--strict", "--allowJs", "--checkJs", "--skipLibCheck", "--pretty", "false"]
     target = ["--target", "esnext", "--module", "nodenext", "--lib", "esnext,dom", "--types", ""]
     part.verdict("tsc", _tsc_errors(*run([*tsc, *target, *source], timeout=300, quiet=True)))

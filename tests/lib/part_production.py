@@ -1,6 +1,6 @@
 """The `production` suite: runs the shell blocks of docs/production.md verbatim against real servers.
 
-The scripts in tests/production simulate the hosts.
+The scripts in tests/deployment/production simulate the hosts.
 """
 
 import os
@@ -18,7 +18,7 @@ import pages
 from children import ROOT, run
 from report import Part
 
-PAGE, HOSTS = ROOT / "docs" / "production.md", ROOT / "tests" / "production"
+PAGE, HOSTS = ROOT / "docs" / "production.md", ROOT / "tests" / "deployment" / "production"
 SERVERS = ROOT / "tests" / "openbao" / ".servers"
 # The page upgrades from the first version to the second.
 VERSIONS = ("2.6.2", "2.7.2")

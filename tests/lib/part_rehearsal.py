@@ -27,7 +27,7 @@ from part_release import LIMIT, OUT, lacks
 from ports import free_port
 from report import Part, says
 
-FIXTURES = ROOT / "tests" / "release"
+FIXTURES = ROOT / "release" / "tools"
 VERSION = repository.version()
 # release.yml stamps the packages with this URL. A local build has none.
 URL = "{GITHUB_SERVER_URL}/{GITHUB_REPOSITORY}".format_map(os.environ) if "GITHUB_REPOSITORY" in os.environ else ""

@@ -253,5 +253,5 @@ def remapped_paths() -> dict[str, str]:
 
 def builders() -> dict[str, str]:
     """Returns an environment with maturin, Zig and auditwheel."""
-    folder = tools.python_packages(ROOT / "tests" / "release" / "requirements.txt")
+    folder = tools.python_packages(ROOT / "release" / "tools" / "requirements.txt")
     return {"PATH": f"{folder / 'bin'}:{os.environ['PATH']}", "PYTHONPATH": str(folder), **remapped_paths()}

@@ -11,7 +11,7 @@ from part_flow import with_hvac_and_fastapi
 
 def service(part):
     """policy enforcement and the Secrets API with curl, Cerbos, Envoy and a real OpenBao"""
-    envoy = tools.python_packages(ROOT / "tests" / "proxies" / "requirements.txt") / "envoy" / "_bin" / "envoy"
+    envoy = tools.python_packages(ROOT / "tests" / "deployment" / "proxies" / "requirements.txt") / "envoy" / "_bin" / "envoy"
     with_pdp = {"CERBOS": str(tools.cerbos()), "ENVOY": str(envoy)}
     # They have parts of their own.
     others = ["--skip=opa", "--skip=identity_provider"]

@@ -67,8 +67,8 @@ def build(part: Part) -> bool:
     config = (CONFIG / "zensical.toml").read_text()
     pages = {str(file.relative_to(PAGES)) for file in PAGES.rglob("*.md")}
     listed = set(re.findall(r'"([^"\n]+\.md)"', config))
-    errors = [f"add {name} to `nav` in tests/site/zensical.toml" for name in sorted(pages - listed)]
-    errors += [f"{name} doesn't exist: remove it from tests/site/zensical.toml" for name in sorted(listed - pages)]
+    errors = [f"add {name} to `nav` in site/zensical.toml" for name in sorted(pages - listed)]
+    errors += [f"{name} doesn't exist: remove it from site/zensical.toml" for name in sorted(listed - pages)]
     part.verdict("the navigation lists every page", "\n".join(errors))
 
     shutil.copy(CONFIG / "zensical.toml", WORK)

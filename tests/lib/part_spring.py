@@ -13,7 +13,7 @@ import repository
 from children import ROOT, CannotRun
 from report import Part, says
 
-TESTS = ROOT / "tests" / "spring"
+TESTS = ROOT / "tests" / "frameworks" / "spring"
 EXAMPLE = ROOT / "examples" / "spring-boot"
 GUIDE = ROOT / "docs" / "guide" / "spring-boot.md"
 JAR = Path("target") / "notes.jar"

@@ -38,7 +38,7 @@ def vault_aws(part: Part) -> None:
 
 def browser(part: Part) -> None:
     """`baokit login` in headless Chromium and by device code, with oidc-provider, OpenBao and Vault"""
-    _pytest(part, "the browser login", [ROOT / "tests" / "browser-login"], env={"OIDC_PROVIDER": str(tools.oidc_provider())})
+    _pytest(part, "the browser login", [ROOT / "tests" / "logins" / "browser"], env={"OIDC_PROVIDER": str(tools.oidc_provider())})
 
 
 def _pytest(

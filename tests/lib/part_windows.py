@@ -1,6 +1,6 @@
 """The suite `windows`: cross-compiles the command, the Python module and the jar, and tests them under Wine.
 
-The tests are in tests/windows, and run on Python for Windows. Everything that is built is in target/windows, except
+The tests are in tests/platforms/windows, and run on Python for Windows. Everything that is built is in target/windows, except
 the jar.
 """
 
@@ -24,7 +24,7 @@ from report import Part
 
 TARGET = "x86_64-pc-windows-gnu"
 COMPILER = "x86_64-w64-mingw32-gcc"
-TESTS = ROOT / "tests" / "windows"
+TESTS = ROOT / "tests" / "platforms" / "windows"
 BUILD = ROOT / "target" / "windows"
 BINARIES = BUILD / TARGET / "quick"
 PACKAGES = BUILD / "packages"
@@ -61,7 +61,7 @@ def windows(part: Part) -> None:
             "TEST_TLS_CA": _windows_path(ca),
         }
         command = ["wine", runtimes / "python.exe", "-m", "pytest", "-q", "-p", "no:cacheprovider", "-p", "baokit._pytest"]
-        part.pytest("tests/windows", [*command, "."], cwd=TESTS, env=env, timeout=900)
+        part.pytest("tests/platforms/windows", [*command, "."], cwd=TESTS, env=env, timeout=900)
         # Their real servers would need a launcher for Windows.
         on_dev_server = ["-k", "not 2.7.2 and not 2.6.2", *PORTABLE_TESTS]
         part.pytest("python/tests", [*command, *on_dev_server], cwd=ROOT / "python", env=env, timeout=900)

@@ -14,7 +14,7 @@ from children import ROOT, run
 from part_lint import EXEMPT
 from report import COLOUR, LIMIT, Part
 
-CONFIG = ROOT / "tests" / "site"
+CONFIG = ROOT / "site"
 WORK = ROOT / "target" / "site-build"
 
 CRATES = ("baokit", "baokit-core", "baokit-service", "baokit-devserver")

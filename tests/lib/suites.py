@@ -11,6 +11,7 @@ import part_api
 import part_apps
 import part_cli
 import part_clusters
+import part_coverage
 import part_deploy
 import part_django
 import part_flow
@@ -71,10 +72,10 @@ JS = API + "bindings/codegen wasm examples/edge examples/quickstart.mjs tests/ve
 FFI = RUST + "bindings/codegen bindings/uniffi tests/vectors "
 EVERY_LANGUAGE = PYTHON + JS + FFI
 POOLS = CLUSTER + "bindings/postgres tests/pools "
-SPRING = FFI + "bindings/spring-boot examples/spring-boot tests/spring tests/pools docs/guide/spring-boot.md "
-DJANGO = PYTHON + "examples/django tests/django tests/pools docs/guide/django.md "
+SPRING = FFI + "bindings/spring-boot examples/spring-boot tests/frameworks/spring tests/pools docs/guide/spring-boot.md "
+DJANGO = PYTHON + "examples/django tests/frameworks/django tests/pools docs/guide/django.md "
 WORKSPACE = "*.rs *.toml "
-PUBLISHING = "bindings/postgres bindings/spring-boot release tests/release examples "
+PUBLISHING = "bindings/postgres bindings/spring-boot release examples "
 REGISTRIES = "Linux x86-64 Maven Node curl gh gpg"
 
 # Suites that run one after the other run in this order.
@@ -92,26 +93,26 @@ MORE = {
     "chaos": Suite(part_clusters.chaos, "clusters", "OpenBao HAProxy Go", CLUSTER + PYTHON, IDLE),
     "ha-cluster": Suite(part_clusters.ha_cluster, "clusters", "OpenBao HAProxy openssl", CLUSTER + "examples/quickstart", IDLE),
     "openbao": Suite(part_clusters.openbao, "clusters", "OpenBao OpenBao-2.6.1 HAProxy", RUST + "tests/vectors docs", IDLE),
-    "identity": Suite(part_api.identity, "services", "OpenBao HAProxy Maven Node curl", API + "tests/identity", IDLE),
+    "identity": Suite(part_api.identity, "services", "OpenBao HAProxy Maven Node curl", API + "tests/service/identity", IDLE),
     "postgres": Suite(part_pools.postgres, "services", "OpenBao PostgreSQL", POOLS + "examples/rotate-postgres docs", IDLE),
     "cli-tools": Suite(part_cli.cli_tools, "services", "Linux OpenBao HAProxy Node openssl systemd", CLI, IDLE),
     "deploy": Suite(
-        part_deploy.deploy, "services", "Linux OpenBao openssl systemd", API + "examples/deploy tests/proxies docs", IDLE
+        part_deploy.deploy, "services", "Linux OpenBao openssl systemd", API + "examples/deploy tests/deployment/proxies docs", IDLE
     ),
     "vault": Suite(part_vault.vault, "services", "Linux OpenBao conda slapd", CLI + "tests/vault tests/vectors", IDLE),
     "production": Suite(
         part_production.production, "clusters", "OpenBao HAProxy curl jq openssl",
-        CLUSTER + EVERY_LANGUAGE + "docs/production.md examples/quickstart tests/production", LIGHT,
+        CLUSTER + EVERY_LANGUAGE + "docs/production.md examples/quickstart tests/deployment/production", LIGHT,
     ),
     "cli-psql": Suite(part_cli.psql, "services", "OpenBao HAProxy PostgreSQL", CLI + POOLS, LIGHT),
     "service": Suite(
         part_service.service, "services", "Linux x86-64 OpenBao Node curl",
-        API + PYTHON + "docs examples/crudservice examples/deploy tests/pdp tests/proxies", LIGHT,
+        API + PYTHON + "docs examples/crudservice examples/deploy tests/service/pdp tests/deployment/proxies", LIGHT,
     ),
     "lint-others": Suite(part_lint.others, "checks", "Maven Node Go", "*.js *.mjs *.ts *.kt *.java *.go tests/lint", BUSY),
     "build": Suite(part_rust.build, "rust", "", WORKSPACE, BUSY),
     "docs": Suite(part_rust.docs, "rust", "", "*", BUSY),
-    "openapi": Suite(part_api.openapi, "python", "Python-3.11", API + "tests/openapi", BUSY),
+    "openapi": Suite(part_api.openapi, "python", "Python-3.11", API + "tests/service/openapi", BUSY),
     "logins": Suite(part_cli.logins, "python", "Python-3.11", CLI + "tests/logins", BUSY),
     "uniffi": Suite(part_uniffi.uniffi, "jvm", "OpenBao Maven", FFI + "examples/java examples/kotlin tests/telemetry docs", BUSY),
     "python": Suite(part_python.python, "python", "OpenBao", PYTHON + "examples/crudservice tests/telemetry docs", BUSY),
@@ -147,23 +148,24 @@ NIGHTLY = {
     "msrv": Suite(part_rust.msrv, "compile", "", WORKSPACE),
     "ring": Suite(part_rust.ring, "compile", "", PYTHON + FFI),
     "fuzz": Suite(part_rust.fuzz, "compile", "", CORE + "tests/fuzz tests/inputs"),
-    "hydra": Suite(part_api.hydra, "servers", "Go curl", API + "tests/identity"),
-    "opa": Suite(part_service.opa, "servers", "OpenBao Go curl", API + "tests/pdp"),
-    "proxies": Suite(part_deploy.proxies, "servers", "OpenBao HAProxy Go", CLUSTER + "tests/proxies"),
+    "coverage": Suite(part_coverage.coverage, "coverage", "conda", CORE + "tests/simulation"),
+    "hydra": Suite(part_api.hydra, "servers", "Go curl", API + "tests/service/identity"),
+    "opa": Suite(part_service.opa, "servers", "OpenBao Go curl", API + "tests/service/pdp"),
+    "proxies": Suite(part_deploy.proxies, "servers", "OpenBao HAProxy Go", CLUSTER + "tests/deployment/proxies"),
     "kubernetes": Suite(
         part_kubernetes.kubernetes, "kubernetes", "Linux x86-64 OpenBao conda bubblewrap curl jq openssl",
-        API + PYTHON + "docs/kubernetes.md examples/crudservice examples/deploy tests/kubernetes",
+        API + PYTHON + "docs/kubernetes.md examples/crudservice examples/deploy tests/deployment/kubernetes",
     ),
     "vault-aws": Suite(part_vault.vault_aws, "servers", "Linux Python-3.11 conda", CLI + "tests/vault tests/logins"),
-    "browser": Suite(part_vault.browser, "servers", "OpenBao Node conda chromium", CLI + "tests/browser-login tests/identity"),
+    "browser": Suite(part_vault.browser, "servers", "OpenBao Node conda chromium", CLI + "tests/logins/browser tests/service/identity"),
     "simulation-long": Suite(part_rust.simulation_long, "simulation", "", CORE + "tests/simulation"),
     "chaos-long": Suite(part_clusters.chaos_long, "chaos", "OpenBao HAProxy Go", CLUSTER),
     "pythons": Suite(part_python.all_pythons, "python", "OpenBao", PYTHON),
     "runtimes": Suite(part_wasm.all_runtimes, "javascript", "OpenBao Node", JS),
     "install": Suite(part_install.install, "install", "Maven Node", EVERY_LANGUAGE + "docs/install"),
     "rehearsal": Suite(part_rehearsal.rehearsal, "rehearsal", REGISTRIES, EVERY_LANGUAGE + PUBLISHING),
-    "manual": Suite(part_site.manual, "site", "Python-3.11 Node chromium", "*.md docs python tests/site"),
-    "site": Suite(part_site.site, "site", "Python-3.11 Maven Node", EVERY_LANGUAGE + "*.md tests/site"),
+    "manual": Suite(part_site.manual, "site", "Python-3.11 Node chromium", "*.md docs python site"),
+    "site": Suite(part_site.site, "site", "Python-3.11 Maven Node", EVERY_LANGUAGE + "*.md site"),
     "pools-long": Suite(part_pools.pools_long, "pools", "OpenBao HAProxy PostgreSQL Maven Node", POOLS + EVERY_LANGUAGE),
     "mariadb": Suite(part_pools.mariadb, "pools", "Linux OpenBao MariaDB Maven", POOLS + PYTHON + FFI),
     "django-pool": Suite(part_django.django_pool, "pools", "OpenBao PostgreSQL", DJANGO),
@@ -175,17 +177,17 @@ NIGHTLY = {
     "slow-links-mobile": Suite(part_slow.slow_links_mobile, "apps", "Linux OpenBao Maven", FFI + "tests/parity"),
     "apps": Suite(
         part_apps.apps, "apps", "Linux Maven Node",
-        FFI + API + "examples/app-backend examples/desktop examples/swift-cli tests/apps",
+        FFI + API + "examples/app-backend examples/desktop examples/swift-cli tests/platforms/apps",
     ),
-    "failover": Suite(part_apps.failover, "apps", "Linux OpenBao HAProxy Maven", FFI + CLUSTER + "tests/failover"),
+    "failover": Suite(part_apps.failover, "apps", "Linux OpenBao HAProxy Maven", FFI + CLUSTER + "tests/platforms/failover"),
     "robolectric": Suite(part_android.robolectric, "android", "Linux x86-64 Maven conda", FFI),
     "android": Suite(part_android.android, "android", "Maven conda", FFI),
     "targets": Suite(part_mobile.targets, "android", "", FFI),
-    "windows": Suite(part_windows.windows, "windows", "Linux x86-64 OpenBao Maven conda", PYTHON + FFI + "tests/windows"),
+    "windows": Suite(part_windows.windows, "windows", "Linux x86-64 OpenBao Maven conda", PYTHON + FFI + "tests/platforms/windows"),
     "macos": Suite(part_macos.macos, "compile", "", WORKSPACE),
-    "armv7": Suite(part_processors.armv7, "processors", "Linux x86-64 Maven", FFI + "tests/processors"),
+    "armv7": Suite(part_processors.armv7, "processors", "Linux x86-64 Maven", FFI + "tests/platforms/processors"),
     "aarch64": Suite(part_processors.aarch64, "processors", "Linux x86-64 OpenBao Maven conda", PYTHON + FFI),
-    "musl": Suite(part_processors.musl, "processors", "Linux x86-64 Maven conda", FFI + "tests/processors"),
+    "musl": Suite(part_processors.musl, "processors", "Linux x86-64 Maven conda", FFI + "tests/platforms/processors"),
     "sizes-limit": Suite(part_sizes.sizes_limit, "apps", "Linux Maven Node", EVERY_LANGUAGE),
     "times": Suite(part_rust.times, "benchmarks", "", RUST + "tests/bench"),
     "peers": Suite(part_rust.peers, "benchmarks", "OpenBao HAProxy Maven Node", EVERY_LANGUAGE + "tests/bench"),

@@ -69,12 +69,12 @@ def node_tools():
 
 def oidc_provider():
     """The node_modules with oidc-provider, an identity provider."""
-    return npm_packages("oidc-provider", ROOT / "tests" / "identity" / "oidc-provider")
+    return npm_packages("oidc-provider", ROOT / "tests" / "service" / "identity" / "oidc-provider")
 
 
 def cerbos():
     """The program of Cerbos, a PDP, in the version and with the hash of its lock file."""
-    return npm_packages("cerbos", ROOT / "tests" / "pdp" / "cerbos") / "@cerbos" / "cerbos-linux-x64" / "cerbos-linux-x64"
+    return npm_packages("cerbos", ROOT / "tests" / "service" / "pdp" / "cerbos") / "@cerbos" / "cerbos-linux-x64" / "cerbos-linux-x64"
 
 
 def opa():
@@ -89,7 +89,7 @@ def opa():
 def hydra():
     """The program of Ory Hydra, an identity provider, which Go compiles."""
     system_package("go", "golang-go")
-    pinned = ROOT / "tests" / "identity" / "hydra" / "go.mod"
+    pinned = ROOT / "tests" / "service" / "identity" / "hydra" / "go.mod"
 
     def install(folder):
         shutil.copy(pinned, folder)

@@ -15,7 +15,7 @@
     <maven.compiler.release>17</maven.compiler.release>
     <kotlin.version>2.2.21</kotlin.version>
     <okhttp.version>4.12.0</okhttp.version>
-    <!-- The oldest supported version. tests/spring uses the latest. -->
+    <!-- The oldest supported version. tests/frameworks/spring uses the latest. -->
     <opentelemetry.version>1.49.0</opentelemetry.version>
   </properties>
 

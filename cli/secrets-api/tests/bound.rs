@@ -148,7 +148,7 @@ struct Envoy(Child, u16);
 impl Envoy {
     fn start(folder: &TempDir, server: &Certificate, ca: &str, service: &Service, forward: &str) -> Self {
         let port = baokit_openbao::free_address().unwrap().port();
-        let mut config = include_str!("../../../tests/proxies/envoy.yaml").to_owned();
+        let mut config = include_str!("../../../tests/deployment/proxies/envoy.yaml").to_owned();
         for (name, value) in [
             ("$LISTEN", port.to_string()),
             ("$CERTIFICATE", server.certificate.clone()),

@@ -1,4 +1,4 @@
-//! Real identity providers, configured with the clients and scopes in `tests/identity`.
+//! Real identity providers, configured with the clients and scopes in `tests/service/identity`.
 
 use std::net::TcpStream;
 use std::os::unix::process::CommandExt;
@@ -35,7 +35,7 @@ impl IdentityProvider {
         let keycloak = Self::start(command, port, format!("{address}/realms/acme"), endpoint("acme"));
         let login = "grant_type=password&client_id=admin-cli&username=admin&password=admin";
         let admin = format!("Authorization: Bearer {}", token(&["--data", login, &endpoint("master")]));
-        let realm = format!("@{}", root().join("tests/identity/keycloak.json").display());
+        let realm = format!("@{}", root().join("tests/service/identity/keycloak.json").display());
         let json = "Content-Type: application/json";
         let created = slow_curl(&["-H", &admin, "-H", json, "--data", &realm, &format!("{address}/admin/realms")]);
         assert_eq!(created.0, 201, "{}", created.1);
@@ -50,7 +50,7 @@ impl IdentityProvider {
     pub fn oidc_provider() -> Self {
         let (port, mut command) = (free_port(), Command::new("node"));
         command
-            .arg(root().join("tests/identity/oidc-provider.mjs"))
+            .arg(root().join("tests/service/identity/oidc-provider.mjs"))
             .arg(variable("OIDC_PROVIDER"))
             .arg(port.to_string());
         let address = format!("http://127.0.0.1:{port}");

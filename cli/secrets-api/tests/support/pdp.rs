@@ -89,7 +89,7 @@ impl State {
     }
 }
 
-/// A real PDP process that runs the policy in `tests/pdp`. It is killed on drop.
+/// A real PDP process that runs the policy in `tests/service/pdp`. It is killed on drop.
 pub struct ExternalPdp {
     child: Child,
     port: u16,
@@ -110,7 +110,7 @@ impl ExternalPdp {
                 format!("--set=server.grpcListenAddr=127.0.0.1:{other}"),
             ]
         };
-        Self::start("CERBOS", "tests/pdp/cerbos", "", arguments)
+        Self::start("CERBOS", "tests/service/pdp/cerbos", "", arguments)
     }
 
     /// Starts the OPA binary in `$OPA`, with its update check disabled.
@@ -120,7 +120,7 @@ impl ExternalPdp {
             let rest = ["--skip-version-check", "--log-level=error", "secret.rego"].map(str::to_owned);
             ["run".to_owned(), "--server".to_owned(), address].into_iter().chain(rest).collect()
         };
-        Self::start("OPA", "tests/pdp/opa", "/v0/data", arguments)
+        Self::start("OPA", "tests/service/pdp/opa", "/v0/data", arguments)
     }
 
     fn start(variable: &str, folder: &str, path: &'static str, arguments: impl Fn(u16) -> Vec<String>) -> Self {

@@ -1,7 +1,7 @@
 //! Kills the leader under load from a driver: a client in another language, run as a child process.
 //!
 //! The driver only executes operations; the load, the history and the checks are here. The protocol is described in
-//! `tests/failover/README.md`.
+//! `tests/platforms/failover/README.md`.
 
 use std::collections::{BTreeMap, HashMap};
 use std::process::Stdio;

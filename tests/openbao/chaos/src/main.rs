@@ -80,7 +80,7 @@ enum Command {
         #[arg(long, default_value_t = 100)]
         kills: usize,
     },
-    /// Repeatedly kill the leader under load from a client in another language; see tests/failover
+    /// Repeatedly kill the leader under load from a client in another language; see tests/platforms/failover
     Driver {
         /// Number of kills
         #[arg(long, default_value_t = 5)]

@@ -37,7 +37,7 @@ const html = (name) => readFileSync(new URL(name, FILES), "utf8");
 function definitions() {
   const found = new Map();
   for (const page of REFERENCES) {
-    const text = readFileSync(new URL(`../../docs/${page}.md`, import.meta.url), "utf8");
+    const text = readFileSync(new URL(`../docs/${page}.md`, import.meta.url), "utf8");
     for (const [, heading, body] of text.matchAll(/^### `(\w+)`\n(.*?)(?=^#|^<!--)/gms)) {
       const others = body.match(/^- \*\*(Option|Aliases|If unset).*/gm)?.join().match(/(?<=`)\w+(?=`)/g) ?? [];
       for (const name of [heading, ...others]) {
@@ -167,7 +167,7 @@ test("copying a wrapped code block yields its source", async () => {
   const page = await newPage(PHONE, { permissions: ["clipboard-read", "clipboard-write"] });
   await visit(page, "index.html");
   await page.locator("article pre button").first().click();
-  const source = readFileSync(new URL("../../README.md", import.meta.url), "utf8").match(/```python\n(.*?)\n```/s)[1];
+  const source = readFileSync(new URL("../README.md", import.meta.url), "utf8").match(/```python\n(.*?)\n```/s)[1];
   assert.equal((await page.evaluate(() => navigator.clipboard.readText())).trimEnd(), source);
 });
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import griffe  # type: ignore[import-not-found]
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[1]
 PAGE = """---
 title: {module}
 ---

@@ -21,7 +21,7 @@ from database_roles import POLICY, SWITCHING_ROLE, create_role
 from openbao_server import OpenBao
 from postgres_server import Postgres
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 COMMANDS, OFFLINE = re.findall(r"^```sh\n(.*?)^```", (ROOT / "docs/guide/django.md").read_text(), re.MULTILINE | re.DOTALL)
 # A replacement starts when a third of the TTL is left, so a busy machine has 4 s for it.
 TTL = 12

@@ -7,6 +7,6 @@ import PackageDescription
 let package = Package(
     name: "failover-driver",
     platforms: [.macOS(.v13)],
-    dependencies: [.package(path: "../../../target/swift/baokit")],
+    dependencies: [.package(path: "../../../../target/swift/baokit")],
     targets: [.executableTarget(name: "failover-driver", dependencies: [.product(name: "Baokit", package: "baokit")])]
 )

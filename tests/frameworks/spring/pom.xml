@@ -71,7 +71,7 @@
   </dependencies>
 
   <build>
-    <directory>${project.basedir}/../../target/spring-tests/${boot.version}</directory>
+    <directory>${project.basedir}/../../../target/spring-tests/${boot.version}</directory>
     <plugins>
       <plugin>
         <artifactId>maven-resources-plugin</artifactId>

@@ -10,7 +10,7 @@ import { extname } from "node:path";
 // Unlike `import`, `require` looks in NODE_PATH.
 const { chromium } = createRequire(import.meta.url)("playwright-core");
 
-export const FILES = new URL("../../target/site/", import.meta.url);
+export const FILES = new URL("../target/site/", import.meta.url);
 export const PAGES = readdirSync(FILES, { recursive: true }).filter((name) => name.endsWith(".html"));
 export const LAPTOP = { width: 1280, height: 800 };
 export const PHONE = { width: 390, height: 844 };

@@ -13,7 +13,7 @@
     <kotlin.compiler.jvmTarget>17</kotlin.compiler.jvmTarget>
     <kotlin.version>2.2.21</kotlin.version>
     <!-- Build next to the library's output to keep the source tree clean. -->
-    <baokit.build>${project.basedir}/../../../target/uniffi</baokit.build>
+    <baokit.build>${project.basedir}/../../../../target/uniffi</baokit.build>
   </properties>
 
   <dependencies>
