@@ -86,3 +86,11 @@ jobs:
           if-no-files-found: ignore
           overwrite: true
           retention-days: 7
+      - name: Keep the coverage report
+        if: contains(inputs.suites, 'coverage')
+        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: coverage
+          path: target/coverage
+          overwrite: true
+          retention-days: 7
