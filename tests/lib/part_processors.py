@@ -124,7 +124,8 @@ def _java_on_musl(part: Part, folder: Path) -> Command:
     # The JVM's libraries also depend on glibc's loader by name.
     names = folder / "ld-linux-x86-64.so.2"
     build = ["cc", "-shared", "-fPIC", "-nostdlib", "-fno-builtin", "-fno-stack-protector", f'-DJDK="{commands.parent}"']
-    part.require("glibc's names for the JVM", [*build, "-o", names, ROOT / "tests" / "platforms" / "processors" / "glibc_names.c"])
+    source = ROOT / "tests" / "platforms" / "processors" / "glibc_names.c"
+    part.require("glibc's names for the JVM", [*build, "-o", names, source])
     libraries = _joined([folder, home / "lib" / "server", home / "lib"])
     loader: Command = [MUSL_LOADER, "--preload", names, "--library-path", libraries]
     return [*loader, home / "bin" / "java", *jvm.OPTIONS, "--enable-native-access=ALL-UNNAMED"]

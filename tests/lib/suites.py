@@ -97,7 +97,8 @@ MORE = {
     "postgres": Suite(part_pools.postgres, "services", "OpenBao PostgreSQL", POOLS + "examples/rotate-postgres docs", IDLE),
     "cli-tools": Suite(part_cli.cli_tools, "services", "Linux OpenBao HAProxy Node openssl systemd", CLI, IDLE),
     "deploy": Suite(
-        part_deploy.deploy, "services", "Linux OpenBao openssl systemd", API + "examples/deploy tests/deployment/proxies docs", IDLE
+        part_deploy.deploy, "services", "Linux OpenBao openssl systemd",
+        API + "examples/deploy tests/deployment/proxies docs", IDLE,
     ),
     "vault": Suite(part_vault.vault, "services", "Linux OpenBao conda slapd", CLI + "tests/vault tests/vectors", IDLE),
     "production": Suite(
@@ -157,7 +158,9 @@ NIGHTLY = {
         API + PYTHON + "docs/kubernetes.md examples/crudservice examples/deploy tests/deployment/kubernetes",
     ),
     "vault-aws": Suite(part_vault.vault_aws, "servers", "Linux Python-3.11 conda", CLI + "tests/vault tests/logins"),
-    "browser": Suite(part_vault.browser, "servers", "OpenBao Node conda chromium", CLI + "tests/logins/browser tests/service/identity"),
+    "browser": Suite(
+        part_vault.browser, "servers", "OpenBao Node conda chromium", CLI + "tests/logins/browser tests/service/identity"
+    ),
     "simulation-long": Suite(part_rust.simulation_long, "simulation", "", CORE + "tests/simulation"),
     "chaos-long": Suite(part_clusters.chaos_long, "chaos", "OpenBao HAProxy Go", CLUSTER),
     "pythons": Suite(part_python.all_pythons, "python", "OpenBao", PYTHON),
@@ -183,7 +186,9 @@ NIGHTLY = {
     "robolectric": Suite(part_android.robolectric, "android", "Linux x86-64 Maven conda", FFI),
     "android": Suite(part_android.android, "android", "Maven conda", FFI),
     "targets": Suite(part_mobile.targets, "android", "", FFI),
-    "windows": Suite(part_windows.windows, "windows", "Linux x86-64 OpenBao Maven conda", PYTHON + FFI + "tests/platforms/windows"),
+    "windows": Suite(
+        part_windows.windows, "windows", "Linux x86-64 OpenBao Maven conda", PYTHON + FFI + "tests/platforms/windows"
+    ),
     "macos": Suite(part_macos.macos, "compile", "", WORKSPACE),
     "armv7": Suite(part_processors.armv7, "processors", "Linux x86-64 Maven", FFI + "tests/platforms/processors"),
     "aarch64": Suite(part_processors.aarch64, "processors", "Linux x86-64 OpenBao Maven conda", PYTHON + FFI),

@@ -226,7 +226,8 @@ class Sources(unittest.TestCase):
                 self.assertEqual(cloud.identity, None if setup.error else setup.identity, result.stderr)
                 self.assertLessEqual(cloud.paths, allowed)
                 self.assertIn(setup.error, result.stderr)
-                self.assertEqual("AWS_PROFILE" in result.stderr and "is ignored" in result.stderr, name == "both profile variables")
+                has_warning = "AWS_PROFILE" in result.stderr and "is ignored" in result.stderr
+                self.assertEqual(has_warning, name == "both profile variables")
                 self.assertNotIn("canary", result.stdout + result.stderr)
 
 
