@@ -252,7 +252,7 @@ pub const SETTINGS: &[Setting] = &[
         .get(|settings| settings.pool_size().into()),
     Setting::new("renewal_threshold", Load, Seconds)
         .doc("How long before expiry a login's token is renewed, capped at a third of its lease. A token that you \
-              supply is renewed halfway through its lease, or never if this is 0")
+              supply is renewed halfway through its lease instead. With 0, a supplied token is never renewed")
         .variables(&["*_TOKEN_RENEWAL_THRESHOLD"])
         .default(Literal("600s"))
         .set(|draft, raw| draft.put_renewal_threshold(&raw.key, raw.parse(parse::seconds)?))
