@@ -486,9 +486,10 @@ impl Error {
         self.0.code
     }
 
-    /// Returns `true` if the secret, key, version or path doesn't exist, or is deleted or destroyed.
+    /// Returns `true` if the secret, key or version doesn't exist, or is deleted or destroyed.
     ///
-    /// It is `false` for [`Code::MountNotFound`], so that a wrong mount isn't mistaken for an absent optional secret.
+    /// It is `false` for [`Code::MountNotFound`] and [`Code::NotFound`], so that a wrong mount or namespace isn't
+    /// mistaken for an absent optional secret. A KVv2 URI for a KVv1 mount can look absent, though.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -507,8 +508,7 @@ impl Error {
     pub fn is_not_found(&self) -> bool {
         matches!(
             self.code(),
-            Code::NotFound
-                | Code::SecretNotFound
+            Code::SecretNotFound
                 | Code::SecretDeleted
                 | Code::SecretDestroyed
                 | Code::FragmentNotFound
@@ -519,7 +519,8 @@ impl Error {
     }
 
     /// The HTTP status of the server's error response. It is `None` if there was no response, or if the client
-    /// determined the error itself, as for a missing key. For a status to respond with, use [`Code::http_status`].
+    /// determined the error itself, as for a missing key. A rejected item of a transit batch has 400. For a status to
+    /// respond with, use [`Code::http_status`].
     #[doc(alias("http_status", "status_code"))]
     #[must_use]
     pub fn status(&self) -> Option<u16> {

@@ -65,6 +65,9 @@ impl SecretValue {
     /// # });
     /// ```
     ///
+    /// `write` replaces the whole secret: it drops the keys that your type lacks, and overwrites a concurrent change. To
+    /// keep them, `patch` only the fields that you changed.
+    ///
     /// Every `Redacted` that this thread serialises during the call is exposed, so a handwritten `Serialize` must not
     /// also log one.
     ///

@@ -137,7 +137,7 @@ impl Client {
     }
 
     /// Returns a [`Builder`] for configuring a client in code. It also sets the login, such as [`Builder::app_role`];
-    /// the client logs in on its first operation.
+    /// the client logs in on its first operation. Set [`Builder::allowed_mounts`] too, or every URI is rejected.
     #[doc(alias("login", "connect"))]
     pub fn builder() -> Builder {
         Builder::new(Provider::OpenBao)

@@ -60,7 +60,7 @@
 //! | list and search | [`Client::list`], whose [`Pages::all`] fetches all names; [`Client::search`] |
 //! | copy and move | [`Client::copy`], [`Client::move_to`]; with all versions: [`Client::copy_with`], [`Client::move_with`] |
 //! | wait for new versions | [`Client::watch`] |
-//! | rotate | [`Client::rotate`]; resumable after a crash: [`Client::rotate_with`]; together with an external system, such as a database: [`Client::rotate_applied`] |
+//! | rotate | [`Client::rotate`]; to a generated value, and resumable after a crash: [`Client::rotate_with`]; together with an external system, such as a database: [`Client::rotate_applied`] |
 //! | the full KVv2 API by mount and path: `cas`, subkeys, `metadata_cas`, detailed lists, scans, mount configuration | [`Client::kv2`], [`Kv2`] |
 //! | caching | [`Builder::cache`], [`CacheConfig`], [`Client::cache_metrics`]; per caller: [`Partition`] |
 //! | database credentials that stay valid | [`Client::keep`], [`Kept`]; by hand: [`Client::lease`] |

@@ -245,6 +245,8 @@ async fn cloud_login_fetches_a_token_for_its_audience() {
             _ => None,
         };
         let builder = SettingsBuilder::from_lookup(Provider::OpenBao, environment).url(&server.url);
+        // It must also replace an earlier one in code.
+        let builder = builder.option("token", "earlier").option("auth_mount", "earlier");
         let builder = login(builder, "app", "bao").option("identity_url", &identity.url);
         let error = Client::new(builder.build().unwrap()).unwrap().lookup_self().await.unwrap_err();
 

@@ -63,6 +63,17 @@ impl LoginSettings {
         self.jwt_function = None;
     }
 
+    /// Discards any earlier login, because a cloud login in code replaces it. Keeps the options of cloud logins.
+    pub fn prepare_cloud_login(&mut self) {
+        self.values.retain(|(name, raw)| match *name {
+            "aws_region" | "aws_server_id" | "identity_client_id" | "identity_url" => true,
+            "auth_namespace" => !raw.is_variable(),
+            _ => false,
+        });
+        self.credential = None;
+        self.jwt_function = None;
+    }
+
     /// Discards the credentials from the environment, because `setting` supplies one in code. Keeps the variables that
     /// `setting` needs to be complete.
     pub fn override_variables(&mut self, setting: &str) {

@@ -71,7 +71,10 @@ impl Login {
                 // The check has passed. Clear the role, so that `begin` continues with the unwrap.
                 *role = None;
             }
-            (LoginResponse::SecretId(id), source @ Source::Wrapped { .. }) => *source = Source::Value(Arc::new(id)),
+            // The source is the file again if another call found the token spent while this response was on its way.
+            (LoginResponse::SecretId(id), source @ (Source::Wrapped { .. } | Source::WrappedInFile { .. })) => {
+                *source = Source::Value(Arc::new(id));
+            }
             // Another call has unwrapped the secret ID in the meantime.
             _ => {}
         }

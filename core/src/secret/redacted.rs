@@ -18,7 +18,7 @@ thread_local! {
 /// A [`SecretValue`] that serialises as `[redacted]`, for structs that are logged or forwarded as JSON.
 ///
 /// To store such a struct, convert it with [`SecretValue::from_serialize`], which keeps the real value. `json!` and
-/// `serde_json::to_value` produce the placeholder, which the Rust client's `write` and `patch` reject.
+/// `serde_json::to_value` produce the placeholder, which the Rust client's `write`, `patch` and `rotate` reject.
 ///
 /// ```
 /// # use baokit_core as baokit;

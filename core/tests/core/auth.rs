@@ -490,6 +490,25 @@ fn invalid_credentials_are_rejected_at_build_time() {
 }
 
 #[test]
+fn late_unwrap_response_is_kept_after_another_call_found_the_files_token_spent() {
+    let world = World::new(wrapping(""));
+    let settings = World::settings(1).option("role_id", "role").option("wrapped_secret_id_file", "/run/wrapped");
+    let client = world.client(settings);
+    world.put_file("/run/wrapped", CANARY_WRAP);
+    let mut first = Box::pin(client.read(URI));
+    for _ in 0..10 {
+        if world.targets().is_empty() {
+            world.poll_once(&mut first);
+        }
+    }
+    // The first task isn't polled until its lease on the login has expired.
+    world.pass(7);
+    assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::WrappingTokenSpent);
+    drop(world.run(first));
+    world.run(client.read(URI)).unwrap();
+}
+
+#[test]
 fn login_is_sent_once_if_other_task_takes_over_during_unwrap() {
     let (spent, mut logins) = (std::cell::Cell::new(false), 0);
     let world = World::new(move |seen| match seen.target.as_str() {

@@ -84,7 +84,7 @@ pub async fn seed(client: &Client, file: &Path) -> Result<()> {
     let format = format.ok_or_else(|| Error::usage("--seed needs a .json, .yaml or .yml file"))?;
     let input = decode::read(file, format)?;
     let settings = client.settings();
-    let client = client.with_tenant(TenantGuard::new(settings.tenant().tenant(), [SEED_MOUNT])?);
+    let client = client.with_tenant(TenantGuard::new(settings.tenant().tenant(), [SEED_MOUNT])?).allow_redacted_text();
     let location = Location::parse(&client, &format!("{}://{SEED_MOUNT}/", settings.provider().as_str()))?;
     let secrets = assign::secrets(&client, &location, input, &format::Options::default())
         .await

@@ -42,9 +42,7 @@ impl<T> Builder<T> {
     }
 
     fn cloud_login(mut self, method: &str, role: &str) -> Self {
-        // As with the other logins, this one replaces an earlier credential and the environment's login.
-        self.draft.login.override_variables("auth_method");
-        self.draft.login.jwt_function = None;
+        self.draft.login.prepare_cloud_login();
         self.option("auth_method", method).option("auth_role", role)
     }
 }

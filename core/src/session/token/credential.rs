@@ -58,7 +58,8 @@ impl Tokens {
 
     /// Returns `true` if `spec` unwraps the secret ID, the only login step that can't be retried.
     pub fn unwraps(&self, spec: &RequestSpec) -> bool {
-        matches!(self.login.source, Source::Wrapped { .. }) && spec.replay == Replay::Unsafe
+        matches!(self.login.source, Source::Wrapped { .. } | Source::WrappedInFile { .. })
+            && spec.replay == Replay::Unsafe
     }
 
     /// Returns `true` if the application supplied the token as a value.

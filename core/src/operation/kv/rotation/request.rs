@@ -75,7 +75,8 @@ impl Rotation {
         &self.op
     }
 
-    /// Rotates to this value instead of a generated one.
+    /// Rotates to this value instead of a generated one. It is stored as given, even the placeholder of a
+    /// [`Redacted`](crate::Redacted) field, so convert a struct with [`SecretValue::from_serialize`].
     pub fn value(self, value: impl Into<SecretValue>) -> Self {
         Self { given: Some(value.into()), generator: Generator::new(), make: None, ..self }
     }
