@@ -175,11 +175,11 @@ impl<H: Host> Client<H> {
 
     /// Starts an operation: sets the deadline, and queues for a slot under the concurrency limit.
     fn begin(&self) -> Operation<'_, H> {
-        self.begin_by(self.host.now().monotonic.saturating_add(self.timeout))
+        self.begin_with_deadline(self.host.now().monotonic.saturating_add(self.timeout))
     }
 
     /// Like [`Self::begin`], with an explicit deadline.
-    fn begin_by(&self, deadline: Duration) -> Operation<'_, H> {
+    fn begin_with_deadline(&self, deadline: Duration) -> Operation<'_, H> {
         let slot = self.queue(&self.slots);
         Operation { client: self, node: None, shared_read: ReadId::default(), deadline, attempt_limit: None, slot }
     }
@@ -191,7 +191,7 @@ impl<H: Host> Client<H> {
     }
 
     /// Waits until `slot` is acquired. Fails with `DeadlineExceeded` if `deadline` passes first.
-    async fn take(&self, slot: Option<&Slot>, deadline: Duration) -> Result<()> {
+    async fn wait_for_slot(&self, slot: Option<&Slot>, deadline: Duration) -> Result<()> {
         let Some(slot) = slot else { return Ok(()) };
         let is_acquired = slot.take(&self.host, deadline).await;
         if is_acquired {
@@ -293,35 +293,35 @@ struct Operation<'a, H> {
     /// The shared read that this operation performs, if any.
     shared_read: ReadId,
     deadline: Duration,
-    /// Replaces the first time limit of each attempt.
+    /// Overrides the initial time limit of each attempt.
     attempt_limit: Option<Duration>,
     slot: Option<Slot>,
 }
 
 impl<H: Host> Operation<'_, H> {
-    /// Waits for the operation's slot, as sending a request does implicitly. If a response will be validated against
-    /// session state, call this before reading that state, because it may change during the wait.
-    async fn enter(&self) -> Result<()> {
-        self.client.take(self.slot.as_ref(), self.deadline).await
+    /// Waits for the operation's slot. Sending a request does this implicitly. Call it explicitly before reading
+    /// session state that a response will be validated against, because the state may change during the wait.
+    async fn acquire_slot(&self) -> Result<()> {
+        self.client.wait_for_slot(self.slot.as_ref(), self.deadline).await
     }
 
     /// Returns a sub-operation that takes at most `limit`, and is pinned to `node` if one is given. It runs in this
     /// operation's slot.
-    fn limited(&self, node: Option<NodeId>, limit: Duration) -> Self {
+    fn sub_operation(&self, node: Option<NodeId>, limit: Duration) -> Self {
         let deadline = self.deadline.min(self.now().saturating_add(limit));
         Self { client: self.client, node, shared_read: ReadId::default(), deadline, attempt_limit: None, slot: None }
     }
 
     /// Returns a sub-operation whose attempts time out after `limit`, even if they can't be repeated. It runs in this
-    /// operation's slot, which must be [taken](Self::enter).
+    /// operation's slot, which must already be [acquired](Self::acquire_slot).
     fn with_attempt_limit(&self, limit: Duration) -> Self {
-        Self { attempt_limit: Some(limit), ..self.limited(self.node, Duration::MAX) }
+        Self { attempt_limit: Some(limit), ..self.sub_operation(self.node, Duration::MAX) }
     }
 
     /// Returns a sub-operation for a change that can't be repeated. Its attempt times out early enough for a read to
     /// check whether the change was applied.
-    async fn keeping_time_to_check(&self) -> Result<Self> {
-        self.enter().await?;
+    async fn reserve_time_for_check(&self) -> Result<Self> {
+        self.acquire_slot().await?;
         let left = self.deadline.saturating_sub(self.now());
         Ok(self.with_attempt_limit(Timeouts::limit_before_check(left)))
     }
@@ -354,7 +354,7 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Returns a guard that invalidates the cached secret at `at` when dropped. Hold it while changing the secret.
-    fn changes(&self, at: Address<'_>) -> CacheInvalidation<'_> {
+    fn invalidate_on_drop(&self, at: Address<'_>) -> CacheInvalidation<'_> {
         CacheInvalidation { shared: &self.client.shared, key: Some(at.key()) }
     }
 

@@ -30,15 +30,16 @@ impl<H: Host> Client<H> {
         self.span(action.operation_name(), &uri.to_string()).run(self.begin().call_engine(uri, action, body)).await
     }
 
-    pub(super) fn admit_engine(&self, engine: Engine, uri: &str) -> Result<EngineUri> {
+    pub(super) fn parse_engine_uri(&self, engine: Engine, uri: &str) -> Result<EngineUri> {
         self.check_provider(Provider::OpenBao)?;
         self.settings.tenant().admit_engine(engine, uri)
     }
 
-    /// Admits a role of the database engine, or of any other engine with leases, which a Secrets API doesn't serve.
-    pub(super) fn admit_leased(&self, uri: &str) -> Result<EngineUri> {
+    /// Parses and checks the URI of a role that issues leases. Through a Secrets API, only the database engine is
+    /// accepted.
+    pub(super) fn parse_lease_uri(&self, uri: &str) -> Result<EngineUri> {
         let is_other = matches!(Engine::split(uri), Some((Engine::Lease, _))) && !self.settings.is_via_secrets_api();
-        self.admit_engine(if is_other { Engine::Lease } else { Engine::Database }, uri)
+        self.parse_engine_uri(if is_other { Engine::Lease } else { Engine::Database }, uri)
     }
 }
 
@@ -66,7 +67,8 @@ impl<H: Host> Operation<'_, H> {
             // A standby would rewrap with its own newest key version, which the caller may be about to retire.
             Box::pin(self.send_read(&call.spec, Route::LeaderIfFound, None)).await?
         } else if action.uses_newest_key() {
-            // A standby keeps its cached keys when it receives a snapshot, so its newest version may no longer exist.
+            // A standby keeps its cached keys after a snapshot restore, so it could use a key version that no longer
+            // exists.
             Box::pin(self.send_read(&call.spec, Route::Read, None)).await?
         } else {
             self.send_request(call.spec.clone(), Routing::default()).await?
@@ -79,7 +81,7 @@ impl<H: Host> Operation<'_, H> {
             response = Box::pin(self.confirm_rejection(&call.spec, response)).await?;
         }
         let result = call.parse(response.0).map_err(|error| match error.code() {
-            // The usual advice names KVv2's paths.
+            // Replace the default advice, which refers to KVv2 paths.
             Code::PermissionDenied => error.with_advice("grant the capability on this path"),
             _ => error,
         });

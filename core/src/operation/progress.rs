@@ -1,6 +1,7 @@
 //! Explains the timeout of an operation that needs many requests.
 //!
-//! The last request's own error would blame the node, although the deadline only happened to fall on that request.
+//! Without this, the error would name the node as the cause, although the last request merely happened to be in flight
+//! at the deadline.
 
 use std::time::Duration;
 
@@ -8,10 +9,11 @@ use super::{Operation, PAUSE};
 use crate::error::{Code, Error, RAISE_TIMEOUT};
 use crate::host::Host;
 
-/// The longest silence that counts as a slow step. An earlier step may have been slow only because it had to log in.
+/// The longest wait for a response that still counts as normal progress. The slowest step alone is a poor limit,
+/// because it may have included a login.
 const MAX_SILENCE: Duration = Duration::from_secs(5);
 
-/// The pace of an operation's steps.
+/// Tracks how long an operation's steps take.
 pub(super) struct Progress<'a, H> {
     operation: &'a Operation<'a, H>,
     /// When the last step finished.

@@ -42,7 +42,7 @@ impl<H: Host> Operation<'_, H> {
     pub(super) async fn fetch(&self, spec: &Arc<RequestSpec>) -> Result<CallResponse> {
         // Arbitrary writes, such as disabling a mount, can affect any secret. Token operations can't.
         let may_change_secrets = !spec.method.is_read() && !spec.path().starts_with("auth/token/");
-        let _changes = may_change_secrets.then(|| CacheInvalidation { shared: &self.client.shared, key: None });
+        let _invalidation = may_change_secrets.then(|| CacheInvalidation { shared: &self.client.shared, key: None });
         let may_route_to_leader = self.node.is_none() && !spec.is_about_node() && !spec.is_for_secrets_api();
         let result = if may_route_to_leader && spec.is_read() {
             self.send_read(spec, Route::Read, None).await
@@ -90,7 +90,7 @@ impl<H: Host> Operation<'_, H> {
 
     /// Runs the request loop for one request, and returns the unparsed response.
     pub(super) async fn send_request(&self, spec: Arc<RequestSpec>, routing: Routing) -> Result<CallResponse> {
-        self.enter().await?;
+        self.acquire_slot().await?;
         let Client { host, shared, .. } = self.client;
         self.client.check_backend(&spec)?;
         let mut run = CallRun::new(spec, self.node, self.deadline, shared.next_seed(host));
@@ -100,10 +100,10 @@ impl<H: Host> Operation<'_, H> {
         Ok((response, run.summary()))
     }
 
-    /// Like [`Self::send`] to the leader, for a change that can't be repeated. If `is_checkable`, it keeps time for a
-    /// read that finds out whether the change was applied.
+    /// Like [`Self::send`] to the leader, for a change that can't be repeated. If `is_checkable`, reserves time for a
+    /// read that checks whether the change was applied.
     pub(super) async fn send_once<T>(&self, call: &Call<T>, is_checkable: bool) -> Result<(T, CallSummary)> {
-        let checked = if is_checkable { Some(self.keeping_time_to_check().await?) } else { None };
+        let checked = if is_checkable { Some(self.reserve_time_for_check().await?) } else { None };
         checked.as_ref().unwrap_or(self).send(call, Route::Leader).await
     }
 

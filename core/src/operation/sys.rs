@@ -126,8 +126,8 @@ impl<'a, H: Host> Sys<'a, H> {
     /// Runs a call. Node-specific calls skip the concurrency limit, because the operations that hold the slots may be
     /// waiting for that node to be unsealed.
     pub(super) async fn run<T>(self, call: Call<T>) -> Result<T> {
-        let is_aside = call.spec.is_node_status || self.node.is_some();
-        let operation = if is_aside { self.client.begin_without_slot() } else { self.client.begin() };
+        let skips_limit = call.spec.is_node_status || self.node.is_some();
+        let operation = if skips_limit { self.client.begin_without_slot() } else { self.client.begin() };
         Operation { node: self.node, ..operation }.run(call).await
     }
 

@@ -11,15 +11,16 @@ use crate::call::{self, Call};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 
-/// How long a failure is reported if the check can't test the login itself. After that, a request must get its chance.
+/// How long `check_login` reports an old failure if it can't retry the login itself. After that it succeeds, so that a
+/// real request can attempt the login.
 const MAX_FAILURE_AGE: Duration = Duration::from_secs(30);
 
 /// Why a token is revoked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Revocation {
-    /// The application asked for it, whichever token the server sees.
+    /// The application called `revoke_self`. The token is revoked even if a proxy has substituted its own.
     Requested,
-    /// The client cleans up after its login, and must not affect any other token.
+    /// The application called `log_out`. Only the token from the client's own login may be revoked.
     OwnLogin,
 }
 
@@ -43,7 +44,7 @@ impl<H: Host> Client<H> {
     /// [`PermissionDenied`](crate::Code::PermissionDenied) if the token lacks the default policy.
     pub async fn lookup_self(&self) -> Result<TokenInfo> {
         let work = async {
-            let call = self.about_token(call::auth::lookup_self());
+            let call = self.in_login_namespace(call::auth::lookup_self());
             self.begin().run(call).await
         };
         self.span("lookup_self", "").run(work).await
@@ -69,7 +70,7 @@ impl<H: Host> Client<H> {
     pub async fn renew_self(&self, increment: Option<u64>) -> Result<Renewal> {
         let work = async {
             let sent = self.host.now().monotonic;
-            let call = self.about_token(call::auth::renew_self(increment)?);
+            let call = self.in_login_namespace(call::auth::renew_self(increment)?);
             let operation = self.begin();
             let (response, run) = operation.fetch(&call.spec).await?;
             let (renewal, run) = operation.name_node_on_error(call.parse(response), run)?;
@@ -150,18 +151,19 @@ impl<H: Host> Client<H> {
     }
 
     /// Directs a call about the client's own token to the namespace that issued the token.
-    pub(super) fn about_token<T>(&self, call: Call<T>) -> Call<T> {
+    pub(super) fn in_login_namespace<T>(&self, call: Call<T>) -> Call<T> {
         self.shared.with(|session| session.tokens.in_login_namespace(call))
     }
 
-    /// Fails if the last login did. It then attempts another within `limit`, if cancelling that is harmless. With
-    /// `keep_token_alive`, it also fails until the first login has succeeded. It is public for the Secrets API, and
-    /// isn't part of the stable API.
+    /// Fails if the last login failed. In that case it first retries the login for at most `limit`, provided that the
+    /// login is safe to cancel. With `keep_token_alive`, it also fails until the first login has succeeded. It is
+    /// public for the Secrets API, and isn't part of the stable API.
     #[doc(hidden)]
     pub async fn check_login(&self, limit: Duration) -> Result<()> {
-        let operation = self.begin_without_slot().limited(None, limit);
+        let operation = self.begin_without_slot().sub_operation(None, limit);
         let failure = || operation.session(|session| session.tokens.failure.clone());
-        // The background task attempts that login. Without this check, a rollout with a wrong role would succeed.
+        // Fail until the background task has completed the first login. Otherwise a deployment with a wrong role would
+        // pass its readiness check.
         if self.settings.keeps_token_alive() && operation.session(|session| session.tokens.awaits_first_login()) {
             let pending = || {
                 let error = Error::new(Code::AuthenticationFailed).because("the first login hasn't finished yet");
@@ -169,16 +171,18 @@ impl<H: Host> Client<H> {
             };
             return Err(failure().map_or_else(pending, |(error, _)| error));
         }
-        let (Some((error, time)), now) = (failure(), operation.now()) else { return Ok(()) };
+        let last_failure = failure();
+        let now = operation.now();
+        let Some((error, time)) = last_failure else { return Ok(()) };
         let (is_blocked, may_cancel) = operation
             .session(|session| (session.tokens.backoff.blocks(now).is_some(), session.tokens.may_cancel_login()));
         // During the backoff, an attempt only checks whether the credential's file has changed.
         if is_blocked || may_cancel {
-            drop(operation.run(self.about_token(call::auth::lookup_self())).await);
+            drop(operation.run(self.in_login_namespace(call::auth::lookup_self())).await);
             let Some((newer, _)) = failure() else { return Ok(()) };
-            // The check's own attempts must not prolong the failure.
+            // Restore the original failure time, so that this check's own attempts don't extend `MAX_FAILURE_AGE`.
             operation.session(|session| session.tokens.failure.iter_mut().for_each(|it| *it = (error.clone(), time)));
-            // A login that is merely slow can succeed for a caller with more time.
+            // Ignore a timeout: a slow login may still succeed for a caller with a longer deadline.
             if newer.code() != Code::DeadlineExceeded {
                 return Err(newer);
             }
@@ -190,18 +194,19 @@ impl<H: Host> Client<H> {
 impl<H: Host> Operation<'_, H> {
     async fn revoke_token(&self, token: Arc<SecretString>, kind: Revocation) -> Result<()> {
         if kind == Revocation::OwnLogin {
-            let lookup = self.client.about_token(call::auth::lookup_self()).with_token(token.clone());
+            let lookup = self.client.in_login_namespace(call::auth::lookup_self()).with_token(token.clone());
             let seen = self.run(lookup).await?;
             let is_other = self.session(|session| session.tokens.accessor().is_some_and(|own| own != seen.accessor()));
             if seen.is_batch && !is_other {
                 return Ok(());
             }
-            // An Agent that forces its token removes the accessor from the response. Other proxies show their own.
+            // An Agent that forces its token removes the accessor from the response. Other proxies return the accessor
+            // of their own token.
             if is_other || seen.accessor().is_empty() {
                 return Err(replaced_token());
             }
         }
-        self.run(self.client.about_token(call::auth::revoke_self()).with_token(token)).await
+        self.run(self.client.in_login_namespace(call::auth::revoke_self()).with_token(token)).await
     }
 }
 

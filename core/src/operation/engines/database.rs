@@ -44,7 +44,7 @@ impl<H: Host> Client<H> {
     /// exist until its lease expires.
     pub async fn lease(&self, uri: impl AsRef<str>) -> Result<Leased> {
         let uri = uri.as_ref();
-        self.span("lease", uri).run(async { self.begin().lease(&self.admit_leased(uri)?).await }).await
+        self.span("lease", uri).run(async { self.begin().lease(&self.parse_lease_uri(uri)?).await }).await
     }
 
     /// Renews a lease of the role `uri` for `increment` from now, by default the role's TTL.
@@ -66,7 +66,7 @@ impl<H: Host> Client<H> {
     ) -> Result<Lease> {
         let uri = uri.as_ref();
         self.span("renew_lease", uri)
-            .run(async { self.begin().renew_lease(&self.admit_leased(uri)?, lease_id, increment).await })
+            .run(async { self.begin().renew_lease(&self.parse_lease_uri(uri)?, lease_id, increment).await })
             .await
     }
 
@@ -80,7 +80,7 @@ impl<H: Host> Client<H> {
     pub async fn revoke_lease(&self, uri: impl AsRef<str>, lease_id: &str) -> Result<()> {
         let uri = uri.as_ref();
         self.span("revoke_lease", uri)
-            .run(async { self.begin().revoke_lease(&self.admit_leased(uri)?, lease_id).await })
+            .run(async { self.begin().revoke_lease(&self.parse_lease_uri(uri)?, lease_id).await })
             .await
     }
 }
@@ -152,7 +152,7 @@ impl<H: Host> Operation<'_, H> {
 
     async fn revoke(&self, lease_id: &str, call: Call<SecretValue>) -> Result<()> {
         match self.run_on_engine(EngineAction::RevokeLease, call).await {
-            // With the ID in the path, a policy can allow revocation for one role only.
+            // Retry with the ID in the path: a policy that limits revocation to one role allows only that form.
             Err(denial) if denial.code() == Code::PermissionDenied => {
                 let path =
                     lease_id.split('/').map(escape).fold("sys/leases/revoke".to_owned(), |path, it| path + "/" + &it);
@@ -168,12 +168,12 @@ impl EngineUri {
     /// Rejects other roles' leases, which the tenant guard and the Secrets API's permit don't cover. It is public for the
     /// Secrets API, and isn't part of the stable API.
     ///
-    /// Returns the start of the mount that the ID omits, such as `team/`. It must be the lease's namespace, which only a
-    /// lookup can verify.
+    /// Returns the prefix of the mount path that is missing from the ID, such as `team/`. The prefix must be the
+    /// lease's namespace, which the caller can only verify by looking up the lease.
     #[doc(hidden)]
     pub fn check_lease(&self, lease_id: &str) -> Result<String> {
-        // A lease ID is the path that issued it, and one more segment. In a namespace, the path is relative to it, and
-        // the segment ends in a dot and the namespace's ID.
+        // A lease ID has the form `database/creds/app/ID`. In a namespace, the path is relative to the namespace, and
+        // the last segment is `ID.NAMESPACE_ID`.
         let (path, id) = lease_id.rsplit_once('/').unwrap_or_default();
         let is_namespace = |start: &&str| start.ends_with('/') && id.contains('.') && path.contains("/creds/");
         let creds = self.path("creds");

@@ -18,7 +18,7 @@ use crate::session::kept::upkeep::{Step, Upkeep};
 use crate::session::kept::{Entry, KeptValue, Source};
 use crate::uri::Engine;
 
-/// The longest that a caller spends on a renewal or a read while the value is still valid.
+/// The maximum time that a caller spends on a renewal or a read while the value is still valid.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(2);
 
 /// How long [`Kept::close`] waits for the revocation, so that an outage doesn't hold up a shutdown.
@@ -41,11 +41,11 @@ impl<H: Host + Clone> Client<H> {
         let uri = uri.as_ref();
         let work = async {
             let source = match Engine::split(uri) {
-                None => Source::Secret(self.admit(uri)?.uri().clone()),
+                None => Source::Secret(self.parse_uri(uri)?.uri().clone()),
                 Some((Engine::Pki, _)) => {
                     return Err(Error::new(Code::InvalidValue).because("a certificate needs a common name"));
                 }
-                Some(_) => Source::Database(self.admit_leased(uri)?),
+                Some(_) => Source::Database(self.parse_lease_uri(uri)?),
             };
             self.keep_from(source).await
         };
@@ -59,8 +59,9 @@ impl<H: Host + Clone> Client<H> {
     /// Those of [`Client::issue`].
     pub async fn keep_certificate(&self, uri: impl AsRef<str>, request: &CertificateRequest) -> Result<Kept<H>> {
         let uri = uri.as_ref();
-        let work =
-            async { self.keep_from(Source::Certificate(self.admit_engine(Engine::Pki, uri)?, request.body()?)).await };
+        let work = async {
+            self.keep_from(Source::Certificate(self.parse_engine_uri(Engine::Pki, uri)?, request.body()?)).await
+        };
         self.span("keep", uri).run(work).await
     }
 
@@ -88,14 +89,13 @@ pub struct Kept<H> {
 impl<H: Host + Clone> Kept<H> {
     /// Returns the valid value, without a request.
     ///
-    /// # Errors
-    /// [`CredentialExpired`](Code::CredentialExpired) if it couldn't be renewed or replaced in time, as in a long outage
-    /// or after a suspension; the upkeep's last error if retrying can't fix it, such as
+    /// # Errors [`CredentialExpired`](Code::CredentialExpired) if it couldn't be renewed or replaced in time, as in a
+    /// long outage or after a suspension; the upkeep's last error if retrying can't fix it, such as
     /// [`SecretDeleted`](Code::SecretDeleted); [`ClientClosed`](Code::ClientClosed). The upkeep continues after an
-    /// error, and [`Kept::refresh`] waits for it.
+    /// error, and [`Kept::refresh`] waits for its next result.
     ///
-    /// If [`Kept::upkeep`] was dropped or is no longer polled, `CredentialExpired` names that cause. A KVv2 secret then
-    /// fails with it too, once its next read is overdue.
+    /// If the [`Kept::upkeep`] future was dropped or is no longer polled, the `CredentialExpired` error says so. In
+    /// that case, even a KVv2 secret fails with `CredentialExpired` once its next read is overdue.
     pub fn current(&self) -> Result<Arc<KeptValue>> {
         self.current_with(self.task.now(), |value, _| value)
     }
@@ -107,7 +107,7 @@ impl<H: Host + Clone> Kept<H> {
 
     fn current_with<T>(&self, now: Duration, map: impl Fn(Arc<KeptValue>, &Upkeep) -> T) -> Result<T> {
         let value = |upkeep: &Upkeep, stall| {
-            self.if_closed(upkeep).unwrap_or_else(|| upkeep.current(now, stall)).map(|value| map(value, upkeep))
+            self.error_if_closed(upkeep).unwrap_or_else(|| upkeep.current(now, stall)).map(|value| map(value, upkeep))
         };
         let on_time = self.task.entry.with(|state| (!state.upkeep.is_overdue(now)).then(|| value(&state.upkeep, None)));
         on_time.unwrap_or_else(|| {
@@ -190,7 +190,7 @@ impl<H: Host + Clone> Kept<H> {
     /// trying until the client's deadline, and then leaves the lease to expire.
     pub async fn close_within(&self, timeout: Duration) {
         if !self.release() {
-            // End this handle's calls that are still waiting.
+            // Wake this handle's pending calls, so that they see that it is closed.
             return self.task.entry.with(|state| state.upkeep.has_changed = true);
         }
         if !self.task.entry.source.has_leases() {
@@ -209,22 +209,22 @@ impl<H: Host + Clone> Kept<H> {
         deadline: Duration,
         mut result: impl FnMut(&mut Upkeep, Duration) -> Option<Result<T>>,
     ) -> Result<T> {
-        let result = |upkeep: &mut Upkeep, now| self.if_closed(upkeep).or_else(|| result(upkeep, now));
+        let result = |upkeep: &mut Upkeep, now| self.error_if_closed(upkeep).or_else(|| result(upkeep, now));
         self.task.run_until(role, deadline, result).await
     }
 
-    fn if_closed<T>(&self, upkeep: &Upkeep) -> Option<Result<T>> {
+    fn error_if_closed<T>(&self, upkeep: &Upkeep) -> Option<Result<T>> {
         self.is_closed.load(Ordering::Acquire).then(|| Err(upkeep.closed()))
     }
 
     /// Returns the background task that keeps the credential valid. The host spawns it for each new handle, without
     /// letting it keep the process alive.
     ///
-    /// It ends immediately if another one is running for the same credential, and otherwise when the last handle or the
-    /// client is closed.
+    /// The task exits immediately if another task is running for the same credential. Otherwise it runs until the last
+    /// handle or the client is closed.
     pub fn upkeep(&self) -> impl Future<Output = ()> + use<H> {
         let Task { client, entry } = &self.task;
-        // Other handles depend on it, so use the configured deadline instead of this caller's.
+        // Other handles depend on this task, so use the configured deadline instead of this caller's.
         Task { client: client.timeout(client.settings.deadline()), entry: entry.clone() }.into_background()
     }
 }
@@ -264,9 +264,10 @@ struct Task<H> {
 enum Role {
     /// The background task.
     Runner,
-    /// It runs jobs only if there is no background task, because a cancelled job can leave an orphan.
+    /// An application call. It runs jobs only if there is no background task, because cancelling the call in the middle
+    /// of a job can leave an orphaned lease.
     Caller,
-    /// A caller that is content with the current value, and so spends little time on a renewal.
+    /// Like `Caller`, but the current value is acceptable, so a renewal is limited to [`CATCH_UP_LIMIT`].
     CatchUp,
 }
 

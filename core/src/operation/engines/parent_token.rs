@@ -10,10 +10,10 @@ use crate::operation::{Client, Operation};
 use crate::session::leases::ParentToken;
 use crate::session::token::{Generation, Refresh};
 
-/// The most refreshes of a token in a row. If `max_ttl` caps the renewal, the second refresh logs in again.
+/// The maximum number of consecutive token refreshes. If `max_ttl` caps the renewal, the second refresh logs in again.
 const MAX_REFRESHES: usize = 2;
 
-/// The bounds of the time between two checks of an idle client's token.
+/// The minimum and maximum time between two checks of an idle client's token.
 const MIN_PAUSE: Duration = Duration::from_millis(500);
 const MAX_PAUSE: Duration = Duration::from_secs(3600);
 
@@ -90,8 +90,8 @@ impl<H: Host> Operation<'_, H> {
                 is_needed.then(|| session.tokens.refresh(now))
             });
             match refresh {
-                // A proxy with auto-auth renews its own token so late that a lease would be replaced in each token
-                // period. Renew the token through the proxy instead.
+                // A proxy with auto-auth renews its token only shortly before expiry, which would force a new lease in
+                // every token period. So renew the token through the proxy now.
                 Some(Refresh::Impossible) if self.session(|session| session.tokens.is_auto_auth()) => {
                     let renewal = self.run(renew_self(None)?).await;
                     if renewal.is_err() {
@@ -136,7 +136,7 @@ impl<H: Host> Operation<'_, H> {
                 }
             },
         };
-        // Check this last: the lookup may itself have replaced the token, and then it describes the new one.
+        // Check this last: the lookup may have triggered a login, in which case `remaining` belongs to the new token.
         let is_current = self.session(|session| session.tokens.is_current(generation));
         if is_current { remaining } else { Some(Duration::ZERO) }
     }
@@ -144,12 +144,13 @@ impl<H: Host> Operation<'_, H> {
     /// Looks up the client's token. Fails if it has limited uses, which makes its lifetime unpredictable.
     async fn look_up_token(&self) -> Result<ParentToken> {
         let sent = self.client.host.now().monotonic;
-        let token = self.run(self.client.about_token(lookup_self())).await.map_err(|error| match error.code() {
-            Code::PermissionDenied => {
-                error.because("leases expire with the token, so it must be able to look itself up")
-            }
-            _ => error,
-        })?;
+        let token =
+            self.run(self.client.in_login_namespace(lookup_self())).await.map_err(|error| match error.code() {
+                Code::PermissionDenied => {
+                    error.because("leases expire with the token, so it must be able to look itself up")
+                }
+                _ => error,
+            })?;
         if token.num_uses() > 0 {
             let reason = "the token has limited uses, and OpenBao would revoke the lease after the last one; leases need \
                           token_num_uses=0";

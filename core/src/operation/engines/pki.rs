@@ -107,7 +107,7 @@ impl<H: Host> Client<H> {
         let uri = uri.as_ref();
         let work = async {
             self.begin()
-                .issue(&self.admit_engine(Engine::Pki, uri)?, &request.body()?)
+                .issue(&self.parse_engine_uri(Engine::Pki, uri)?, &request.body()?)
                 .await
                 .map(|(certificate, _)| certificate)
         };
@@ -138,7 +138,8 @@ impl<H: Host> Operation<'_, H> {
     /// Sends `call` to OpenBao. If the role has `generate_lease`, the certificate is revoked when the token expires, so
     /// `lease_duration` is capped at the token's lifetime.
     ///
-    /// Only a response reveals such a role. Other roles need no token lookup, and may not be allowed one.
+    /// The client learns from the first response whether a role has `generate_lease`. For other roles it skips the
+    /// token lookup, which the policy may deny.
     pub(super) async fn call_pki(&self, call: Call<SecretValue>) -> Result<SecretValue> {
         let is_leasing = self.session(|session| session.leases.is_leasing(call.spec.path()));
         let parent = if is_leasing { self.fresh_token().await.ok() } else { None };

@@ -25,7 +25,8 @@ pub use batch::MAX_BATCH;
 pub use data_key::DataKey;
 
 /// The operations that derive a key from a context.
-const DERIVING: &[EngineAction] = &[Encrypt, Decrypt, Rewrap, Sign, Verify, EngineAction::DataKey, WrappedDataKey];
+const DERIVING_ACTIONS: &[EngineAction] =
+    &[Encrypt, Decrypt, Rewrap, Sign, Verify, EngineAction::DataKey, WrappedDataKey];
 
 /// Decrypted bytes. They are redacted when printed, and wiped on drop.
 #[derive(Clone)]
@@ -63,7 +64,7 @@ struct TransitOption {
     name: &'static str,
     value: String,
     applies_to: &'static [EngineAction],
-    /// Whether a batch repeats it in each item.
+    /// Whether a batch sets this option on each item instead of once per request.
     is_per_item: bool,
 }
 
@@ -73,7 +74,7 @@ impl<H: Host> Client<H> {
     /// # Errors
     /// URI and tenant guard errors.
     pub fn transit(&self, uri: impl AsRef<str>) -> Result<Transit<'_, H>> {
-        let uri = self.admit_engine(Engine::Transit, uri.as_ref())?;
+        let uri = self.parse_engine_uri(Engine::Transit, uri.as_ref())?;
         Ok(Transit { client: self, uri, options: Vec::new(), contexts: None })
     }
 }
@@ -82,7 +83,7 @@ impl<H: Host> Transit<'_, H> {
     /// Sets the context from which a derived key is computed, such as a tenant's ID. OpenBao ignores it if the
     /// key isn't derived; [`Transit::associated_data`] binds a ciphertext to its owner with any AEAD key.
     pub fn context(self, context: &[u8]) -> Self {
-        self.with("context", Base64::encode_string(context), DERIVING, true)
+        self.with_option("context", Base64::encode_string(context), DERIVING_ACTIONS, true)
     }
 
     /// Sets a [context](Transit::context) for each item of a batch, in the order of the items.
@@ -95,7 +96,7 @@ impl<H: Host> Transit<'_, H> {
 
     /// Sets data that is authenticated but not encrypted. Decryption needs the same data.
     pub fn associated_data(self, data: &[u8]) -> Self {
-        self.with(
+        self.with_option(
             "associated_data",
             Base64::encode_string(data),
             &[Encrypt, Decrypt, EngineAction::DataKey, WrappedDataKey],
@@ -105,20 +106,20 @@ impl<H: Host> Transit<'_, H> {
 
     /// Sets the hash function for signatures and HMACs. The default is `sha2-256`.
     pub fn hash_algorithm(self, name: &str) -> Self {
-        self.with("hash_algorithm", name.to_owned(), &[Sign, Verify, Hmac, VerifyHmac], false)
+        self.with_option("hash_algorithm", name.to_owned(), &[Sign, Verify, Hmac, VerifyHmac], false)
     }
 
     /// Sets the padding of RSA signatures: `pss`, the default, or `pkcs1v15`.
     pub fn signature_algorithm(self, name: &str) -> Self {
-        self.with("signature_algorithm", name.to_owned(), &[Sign, Verify], false)
+        self.with_option("signature_algorithm", name.to_owned(), &[Sign, Verify], false)
     }
 
     /// Sets the length of a data key: 128, 256 or 512.
     pub fn bits(self, bits: u32) -> Self {
-        self.with("bits", bits.to_string(), &[EngineAction::DataKey, WrappedDataKey], false)
+        self.with_option("bits", bits.to_string(), &[EngineAction::DataKey, WrappedDataKey], false)
     }
 
-    fn with(
+    fn with_option(
         mut self,
         name: &'static str,
         value: String,

@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
-use super::change::{new_data, under_fragment};
+use super::change::{nest_under_fragment, new_data};
 use super::manage::OWNER;
-use super::read::pick;
+use super::read::extract_fragment;
 use super::secrets_api::ViaSecretsApi;
 use super::write::Purpose;
 use super::{Change, Client, Copied, CopyOptions, ReadOptions};
@@ -46,13 +46,13 @@ impl<H: Host> Client<H> {
         }
     }
 
-    /// Reads a URI by a deadline that it shares with other reads.
-    pub(super) async fn read_by(&self, uri: &SecretUri, deadline: Duration) -> Result<Secret> {
+    /// Reads a URI with an explicit deadline, so that several reads can share one.
+    pub(super) async fn read_with_deadline(&self, uri: &SecretUri, deadline: Duration) -> Result<Secret> {
         let admitted = self.settings.tenant().admit_borrowed(uri)?;
         if self.settings.is_via_secrets_api() {
-            return ViaSecretsApi(self.begin_by(deadline)).read(admitted, ReadOptions::new()).await;
+            return ViaSecretsApi(self.begin_with_deadline(deadline)).read(admitted, ReadOptions::new()).await;
         }
-        Direct(self).read_by(admitted, ReadOptions::new(), Some(deadline)).await
+        Direct(self).read_with_deadline(admitted, ReadOptions::new(), Some(deadline)).await
     }
 }
 
@@ -61,11 +61,11 @@ pub(super) struct Direct<'a, H>(pub &'a Client<H>);
 
 impl<H: Host> Direct<'_, H> {
     pub fn read(&self, admitted: TenantUriRef<'_>, options: ReadOptions) -> impl Future<Output = Result<Secret>> {
-        self.read_by(admitted, options, None)
+        self.read_with_deadline(admitted, options, None)
     }
 
-    /// Reads by `deadline`, which defaults to that of a call that begins now.
-    async fn read_by(
+    /// Reads a secret. `deadline` defaults to the client's timeout from now.
+    async fn read_with_deadline(
         &self,
         admitted: TenantUriRef<'_>,
         options: ReadOptions,
@@ -74,20 +74,22 @@ impl<H: Host> Direct<'_, H> {
         if self.0.settings.cache().is_some() {
             return self.0.read_cached(admitted, options, deadline).await;
         }
-        let operation = deadline.map_or_else(|| self.0.begin(), |deadline| self.0.begin_by(deadline));
+        let operation = deadline.map_or_else(|| self.0.begin(), |deadline| self.0.begin_with_deadline(deadline));
         let uri = admitted.uri();
         let (secret, run) = operation.read_secret(uri, options).await?;
         match uri.fragment() {
-            Some(fragment) => pick(secret, &fragment, uri).map_err(|error| operation.with_node(&run, error)),
+            Some(fragment) => {
+                extract_fragment(secret, &fragment, uri).map_err(|error| operation.with_node(&run, error))
+            }
             None => Ok(secret),
         }
     }
 
     pub async fn change(&self, purpose: Purpose, uri: &SecretUri, value: SecretValue) -> Result<Change> {
-        // Rotations don't take turns, so that one of two concurrent ones reports the conflict.
+        // Rotations aren't queued: if two run concurrently, one of them must fail with a conflict.
         let turn = match purpose {
-            Purpose::Write | Purpose::Copy => self.0.begin_in_turn(Address::of(uri)).await?,
-            Purpose::Rotate | Purpose::RotateExisting => self.0.begin_without_turn(),
+            Purpose::Write | Purpose::Copy => self.0.begin_queued(Address::of(uri)).await?,
+            Purpose::Rotate | Purpose::RotateExisting => self.0.begin_unqueued(),
         };
         let change = turn.operation.replace_newest(uri, purpose, |held| new_data(uri, held, &value)).await?;
         if purpose != Purpose::Write {
@@ -98,7 +100,7 @@ impl<H: Host> Direct<'_, H> {
 
     pub async fn patch(&self, uri: &SecretUri, changes: SecretValue) -> Result<Change> {
         let at = Address::of(uri);
-        self.0.begin_in_turn(at).await?.operation.patch(at, &under_fragment(uri, changes), None, uri).await
+        self.0.begin_queued(at).await?.operation.patch(at, &nest_under_fragment(uri, changes), None, uri).await
     }
 
     pub async fn delete(&self, uri: &SecretUri) -> Result<()> {
@@ -121,7 +123,7 @@ impl<H: Host> Direct<'_, H> {
     pub async fn set_owner(&self, uri: &SecretUri, owner: &str) -> Result<()> {
         let change = MetadataChange::new().custom(OWNER, owner);
         let at = Address::of(uri);
-        self.0.begin_in_turn(at).await?.operation.change_metadata(at, &change, CustomMetadata::Merge, None).await
+        self.0.begin_queued(at).await?.operation.change_metadata(at, &change, CustomMetadata::Merge, None).await
     }
 
     pub async fn copy(&self, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<Copied> {

@@ -33,7 +33,7 @@ impl<H: Host> Client<H> {
         self.shared.with(|session| session.cache.metrics())
     }
 
-    /// Reads from the cache, and fills it on a miss. The `deadline` defaults to that of a call that begins now.
+    /// Reads from the cache, and fills it on a miss. `deadline` defaults to the client's timeout from now.
     pub(super) async fn read_cached(
         &self,
         uri: TenantUriRef<'_>,
@@ -108,7 +108,7 @@ impl<H: Host> Client<H> {
         }
     }
 
-    /// Counts a hit, and warns if it begins a series of stale values.
+    /// Counts a hit, and warns when the cache starts serving stale values.
     fn record_hit(&self, hit: &Hit) {
         count_cache_hit(hit.is_stale);
         if !hit.is_stale {
@@ -143,11 +143,11 @@ impl<H: Host> Client<H> {
         deadline: Duration,
     ) -> Result<Arc<CachedSecret>> {
         let guard = SharedReadGuard { shared: &self.shared, read };
-        let mut operation = self.begin_by(deadline);
+        let mut operation = self.begin_with_deadline(deadline);
         operation.shared_read = Some(guard.read.requester.waiter());
-        // An extended refresh uses one long attempt, since short ones have timed out.
+        // Earlier refreshes with short attempts have timed out, so an extended refresh uses one long attempt.
         operation.attempt_limit = guard.read.fallback_after.filter(|_| guard.read.is_extended);
-        let entered = operation.enter().await;
+        let entered = operation.acquire_slot().await;
         // Measure the entry's age from the earliest request that could have returned it.
         let fetched = self.host.now().monotonic;
         let result = match entered {

@@ -36,9 +36,9 @@ impl Cas {
 }
 
 /// The result of a write or patch with `cas`.
-pub(super) enum Sent {
+pub(super) enum CasWriteResult {
     Written(Written),
-    /// The `PATCH` didn't get through, but a `POST` may.
+    /// The `PATCH` was rejected or lost, but a `POST` may succeed.
     PatchRejected(Error),
 }
 
@@ -68,22 +68,22 @@ impl<H: Host> Operation<'_, H> {
     ) -> Result<Written> {
         let Some(mut cas) = cas else { return self.write_without_cas(at, call, data).await };
         match self.write_guarded(at, call, data, &mut cas).await? {
-            Sent::Written(written) => Ok(written),
-            Sent::PatchRejected(error) => Err(error.indeterminate_if(cas.in_doubt)),
+            CasWriteResult::Written(written) => Ok(written),
+            CasWriteResult::PatchRejected(error) => Err(error.indeterminate_if(cas.in_doubt)),
         }
     }
 
-    /// Sends a request with `cas` until its outcome is known, and records any doubt in `cas`.
+    /// Sends a request with `cas` until its outcome is known. Sets `cas.in_doubt` if an attempt gets no response.
     pub(super) async fn write_guarded(
         &self,
         at: Address<'_>,
         call: &Call<WriteResponse>,
         data: &SecretValue,
         cas: &mut Cas,
-    ) -> Result<Sent> {
+    ) -> Result<CasWriteResult> {
         require_readable(data.expose(), call.spec.path())?;
         let key = &at.key();
-        let _changes = self.changes(at);
+        let _invalidation = self.invalidate_on_drop(at);
         let previous = cas.base.version;
         // If the response is lost, the creation time of the base version reveals whether the secret was recreated.
         cas.base.created = cas.base.created.or_else(|| self.session(|session| session.seen.created(key, previous)));
@@ -94,7 +94,7 @@ impl<H: Host> Operation<'_, H> {
                 // A proxy may drop the connection of every PATCH, and browsers aren't allowed to send one.
                 Err(error) if call.spec.has_fallback && error.code() == Code::Indeterminate => {
                     cas.in_doubt = true;
-                    return Ok(Sent::PatchRejected(error));
+                    return Ok(CasWriteResult::PatchRejected(error));
                 }
                 Err(error) => return Err(self.remove_from_kv1(at, error.indeterminate_if(cas.in_doubt)).await),
             };
@@ -104,7 +104,9 @@ impl<H: Host> Operation<'_, H> {
                 WriteResponse::Mismatch(error) => {
                     self.find_written(at, data, *cas, self.with_node(&run, error)).await?
                 }
-                WriteResponse::PatchRejected(error) => return Ok(Sent::PatchRejected(self.with_node(&run, error))),
+                WriteResponse::PatchRejected(error) => {
+                    return Ok(CasWriteResult::PatchRejected(self.with_node(&run, error)));
+                }
             };
             let Some(written) = written else {
                 // The leader still has the base version, so the mismatch came from a stale node.
@@ -114,10 +116,10 @@ impl<H: Host> Operation<'_, H> {
             let version = written.version();
             if Some(version) != previous.checked_add(1) {
                 let reason = format!("the server reported version {version} for a write after version {previous}");
-                return Err(self.unknown(&run, key, reason));
+                return Err(self.unknown_outcome(&run, key, reason));
             }
             self.record_written(at, key, &written, seen_revision);
-            return Ok(Sent::Written(written));
+            return Ok(CasWriteResult::Written(written));
         }
     }
 
@@ -131,9 +133,9 @@ impl<H: Host> Operation<'_, H> {
     ) -> Result<Written> {
         require_readable(data.expose(), call.spec.path())?;
         let key = &at.key();
-        let _changes = self.changes(at);
+        let _invalidation = self.invalidate_on_drop(at);
         let (before, seen_revision) = self.session(|session| session.last_seen(key));
-        // Only a version that was seen earlier lets a read show whether a lost write was applied.
+        // A read can confirm a lost write only if there is an earlier version to compare with.
         let is_checkable = before.version > 0;
         let written = match self.send_once(call, is_checkable).await {
             Ok((WriteResponse::Version(written), _)) => written,
@@ -160,7 +162,7 @@ impl<H: Host> Operation<'_, H> {
     /// Marks a node that rejected a correct version as suspect, and waits briefly for it to catch up. Fails if there is
     /// no time left to retry.
     pub(super) async fn avoid_lagging_node(&self, run: &CallSummary, path: &str, in_doubt: bool) -> Result<()> {
-        self.suspect(run);
+        self.mark_suspect(run);
         let may_retry = self.pause().await;
         if may_retry {
             return Ok(());
@@ -171,7 +173,7 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Returns the error for a change whose outcome is unknown.
-    pub(super) fn unknown(&self, run: &CallSummary, path: &str, reason: impl Into<Cow<'static, str>>) -> Error {
+    pub(super) fn unknown_outcome(&self, run: &CallSummary, path: &str, reason: impl Into<Cow<'static, str>>) -> Error {
         self.with_node(run, Error::new(Code::Indeterminate).about(path.to_owned()).because(reason))
     }
 

@@ -63,7 +63,7 @@ pub enum Created {
 
 impl Created {
     /// Returns what a write to `uri` would create, given the newest version `held`, or `None` if it replaces a value.
-    pub(super) fn by(uri: &SecretUri, held: &VersionState) -> Option<Self> {
+    pub(super) fn for_write(uri: &SecretUri, held: &VersionState) -> Option<Self> {
         let VersionState::Data(secret) = held else { return Some(Self::Secret) };
         let fragment = uri.fragment()?;
         secret.value.expose().get(&*fragment).is_none().then_some(Self::Key)
@@ -114,7 +114,7 @@ pub(super) fn require_existing(uri: &SecretUri, held: VersionState) -> Result<Ve
 }
 
 /// Returns `{fragment: value}` if the URI names a key, and otherwise the value itself.
-pub(super) fn under_fragment(uri: &SecretUri, mut value: SecretValue) -> SecretValue {
+pub(super) fn nest_under_fragment(uri: &SecretUri, mut value: SecretValue) -> SecretValue {
     match uri.fragment() {
         Some(fragment) => json_object([(fragment, value.take())]).into(),
         None => value,

@@ -1,8 +1,8 @@
 //! What a read must prove about its result, and the strategy that proves it.
 //!
-//! Deleting, undeleting or destroying a version doesn't change the number that `cas` compares. So the base of a change
-//! must be the leader's, and keys that the change writes back must come from a strong read: a deposed leader still
-//! serves a value that its successor has destroyed, and the successor would accept the write.
+//! Deleting, undeleting or destroying a version doesn't change the version number, so `cas` can't detect it. A change
+//! must therefore read its base version from the leader. Keys that it writes back need a strong read: a deposed leader
+//! may still serve a value that the new leader has destroyed, and the write would restore that value.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::route::leader::Standbys;
 use crate::route::{Route, ServedBy};
 use crate::rules::Rule;
 
-/// How long changes don't attempt a wrapped read after a proxy or an old standby has prevented one.
+/// How long changes skip wrapped reads after a proxy or an old standby has prevented one.
 const WRAPPING_RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
 /// What a read must prove. No read returns older state than the client has seen.
@@ -24,7 +24,7 @@ const WRAPPING_RETRY_INTERVAL: Duration = Duration::from_secs(30);
 pub(super) enum Guarantee {
     /// Only what the setting `consistency` requires.
     Configured,
-    /// The version is the leader's. That is enough for a change whose `cas` catches the rest.
+    /// The version comes from the leader. This is enough if `cas` detects every concurrent change that matters.
     Version,
     /// Like `Version`, but any node may report that the secret is missing, because the change then has `cas=0`.
     VersionOrMissing,
@@ -33,11 +33,11 @@ pub(super) enum Guarantee {
     /// Like `Keys`, but any node may report that the secret is missing.
     KeysOrMissing,
     /// Like `KeysOrMissing`, right after a strong read has confirmed a conflict. Any node that has caught up with that
-    /// read will do: another strong read would give the other writers time to win again.
+    /// read may respond, because a second strong read is slow enough to cause another conflict.
     KeysAfterConflict,
     /// The state is current, even if a deposed leader still responds.
     Strong,
-    /// Like `Strong`, but if no standby can reach the leader, one that has caught up with the client will do.
+    /// Like `Strong`, but if no standby can reach the leader, a standby that has caught up with the client may respond.
     StrongOrCaughtUp,
 }
 
@@ -48,7 +48,7 @@ pub(super) struct ReadStrategy {
     pub route: Option<Route>,
     /// Whether a strong read follows if the secret has keys to write back.
     confirms_keys: bool,
-    /// Whether a node that has everything that the client has seen may stand in for the leader.
+    /// Whether a standby may serve the read if it has caught up with the state that the client has seen.
     pub accepts_caught_up: bool,
 }
 
@@ -78,7 +78,7 @@ impl ReadStrategy {
         Self { route: Some(route), confirms_keys: false, accepts_caught_up: false }
     }
 
-    /// Returns `true` if a change builds on the plain read.
+    /// Returns `true` if the plain read provides the base version of a change.
     pub const fn is_for_change(self) -> bool {
         matches!(self.route, Some(Route::Leader | Route::LeaderIfFound))
     }
@@ -143,8 +143,8 @@ impl<H: Host> Operation<'_, H> {
             Err(error) if blocks_wrapping(&error) => (plain, WRAPPING_RETRY_INTERVAL),
             confirmed => {
                 self.update_cache(read, confirmed.as_ref().map(|(response, _)| response));
-                // Standbys that forward wrapped reads fail to do so only during an election. That must not make later
-                // changes skip their strong reads, because a deposed leader is most likely to respond then.
+                // These standbys forward wrapped reads except during an election. Don't block later strong reads in
+                // that case: a deposed leader is most likely to respond right after an election.
                 if standbys_wrap {
                     return confirmed;
                 }

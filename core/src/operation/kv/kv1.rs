@@ -1,7 +1,8 @@
 //! Reads from KV version 1, for installations that still have it. Changes need KVv2.
 //!
-//! KVv1's paths have no prefix, so the same request could read `secret/data/x` from KVv2, or create a user with
-//! `database/creds/app`. No request is sent until the server has confirmed the mount's engine.
+//! KVv1 paths have no prefix such as `data/`, so a KVv1 read could reach any engine: `secret/data/x` reads from KVv2,
+//! and `database/creds/app` creates a user. Therefore no read is sent until the server has confirmed the mount's
+//! engine.
 
 use super::{Client, Operation, ReadOptions};
 use crate::call::Call;
@@ -11,7 +12,8 @@ use crate::secret::{Secret, SecretValue};
 use crate::uri::{Kv1Uri, Provider};
 
 impl<H: Host> Client<H> {
-    /// Returns the provider and what follows `://`, if `text` is a KVv1 URI. A Secrets API doesn't serve them.
+    /// Returns the provider and what follows `://`, if `text` is a KVv1 URI. Always returns `None` for a client of a
+    /// Secrets API, which doesn't serve KVv1.
     pub(super) fn as_kv1<'a>(&self, text: &'a str) -> Option<(Provider, &'a str)> {
         Kv1Uri::split(text)
             .filter(|(provider, _)| *provider == self.settings.provider() && !self.settings.is_via_secrets_api())

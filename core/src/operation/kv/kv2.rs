@@ -31,7 +31,8 @@ impl<H: Host> Client<H> {
         options: ReadOptions,
     ) -> Result<Secret> {
         let work = async {
-            let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
+            let mount = Mount::parse(mount)?;
+            let path = SecretPath::parse(path)?;
             let at = Address::new(&mount, &path);
             self.read_kv2(at, version, kv2::read_call(at, version), options).await
         };
@@ -43,7 +44,8 @@ impl<H: Host> Client<H> {
     /// `cas` is the current version, or 0 for a secret that was never written.
     pub async fn kv2_write(&self, mount: &str, path: &str, data: &SecretValue, cas: Option<u64>) -> Result<Written> {
         let work = async {
-            let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
+            let mount = Mount::parse(mount)?;
+            let path = SecretPath::parse(path)?;
             require_object(data, &format_args!("{}/{}", mount.wire(), path.wire()))?;
             let cas = cas.map(|version| Cas::new(Observation { version, ..Observation::default() }));
             self.begin().write(Address::new(&mount, &path), data, cas).await
@@ -54,11 +56,12 @@ impl<H: Host> Client<H> {
     /// Merges an object into the newest version of a secret (RFC 7396). Endpoints: `GET` and `PATCH mount/data/path`.
     pub async fn kv2_patch(&self, mount: &str, path: &str, changes: &SecretValue, cas: Option<u64>) -> Result<Change> {
         let work = async {
-            let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
+            let mount = Mount::parse(mount)?;
+            let path = SecretPath::parse(path)?;
             let name = format!("{}/{}", mount.wire(), path.wire());
             require_object(changes, &name)?;
             let at = Address::new(&mount, &path);
-            self.begin_in_turn(at).await?.operation.patch(at, changes, cas, &name).await
+            self.begin_queued(at).await?.operation.patch(at, changes, cas, &name).await
         };
         self.span("kv2.patch", "").run(work).await
     }
@@ -68,7 +71,8 @@ impl<H: Host> Client<H> {
     /// An empty list fails with [`Code::InvalidVersion`].
     pub async fn kv2_delete_versions(&self, mount: &str, path: &str, versions: &[u64]) -> Result<()> {
         let work = async {
-            let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
+            let mount = Mount::parse(mount)?;
+            let path = SecretPath::parse(path)?;
             check_nonempty_versions(versions)?;
             self.begin().change_versions(Address::new(&mount, &path), VersionChange::Delete, versions, None).await
         };
@@ -88,7 +92,8 @@ impl<H: Host> Client<H> {
     /// Soft-deletes the newest version of a secret. Endpoint: `DELETE mount/data/path`.
     pub async fn kv2_delete_newest(&self, mount: &str, path: &str) -> Result<()> {
         let work = async {
-            let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
+            let mount = Mount::parse(mount)?;
+            let path = SecretPath::parse(path)?;
             self.begin().change_versions(Address::new(&mount, &path), VersionChange::Delete, &[], None).await
         };
         self.span("kv2.delete", "").run(work).await
@@ -97,7 +102,8 @@ impl<H: Host> Client<H> {
     /// Restores deleted versions of a secret. Endpoint: `POST mount/undelete/path`.
     pub async fn kv2_undelete(&self, mount: &str, path: &str, versions: &[u64]) -> Result<()> {
         let work = async {
-            let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
+            let mount = Mount::parse(mount)?;
+            let path = SecretPath::parse(path)?;
             check_nonempty_versions(versions)?;
             self.begin().undelete(Address::new(&mount, &path), versions).await
         };
@@ -107,7 +113,8 @@ impl<H: Host> Client<H> {
     /// Permanently destroys the data of versions. Endpoint: `POST mount/destroy/path`.
     pub async fn kv2_destroy(&self, mount: &str, path: &str, versions: &[u64]) -> Result<()> {
         let work = async {
-            let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
+            let mount = Mount::parse(mount)?;
+            let path = SecretPath::parse(path)?;
             check_nonempty_versions(versions)?;
             self.begin().change_versions(Address::new(&mount, &path), VersionChange::Destroy, versions, None).await
         };
@@ -117,7 +124,8 @@ impl<H: Host> Client<H> {
     /// Lists the versions of a secret. Endpoint: `GET mount/metadata/path`.
     pub async fn kv2_versions(&self, mount: &str, path: &str) -> Result<Versions> {
         let work = async {
-            let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
+            let mount = Mount::parse(mount)?;
+            let path = SecretPath::parse(path)?;
             Ok(self.begin().require_metadata(Address::new(&mount, &path), ReadOptions::new()).await?.into_versions())
         };
         self.span("kv2.versions", "").run(work).await
@@ -128,7 +136,8 @@ impl<H: Host> Client<H> {
     /// Endpoint: `GET mount/metadata/path`.
     pub async fn kv2_metadata(&self, mount: &str, path: &str) -> Result<Metadata> {
         let work = async {
-            let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
+            let mount = Mount::parse(mount)?;
+            let path = SecretPath::parse(path)?;
             Ok(*self.begin().require_metadata(Address::new(&mount, &path), ReadOptions::new()).await?)
         };
         self.span("kv2.metadata", "").run(work).await
@@ -147,9 +156,10 @@ impl<H: Host> Client<H> {
         cas: Option<u64>,
     ) -> Result<()> {
         let work = async {
-            let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
+            let mount = Mount::parse(mount)?;
+            let path = SecretPath::parse(path)?;
             let at = Address::new(&mount, &path);
-            self.begin_in_turn(at).await?.operation.change_metadata(at, change, CustomMetadata::Replace, cas).await
+            self.begin_queued(at).await?.operation.change_metadata(at, change, CustomMetadata::Replace, cas).await
         };
         self.span("kv2.write_metadata", "").run(work).await
     }
@@ -163,9 +173,10 @@ impl<H: Host> Client<H> {
         cas: Option<u64>,
     ) -> Result<()> {
         let work = async {
-            let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
+            let mount = Mount::parse(mount)?;
+            let path = SecretPath::parse(path)?;
             let at = Address::new(&mount, &path);
-            self.begin_in_turn(at).await?.operation.change_metadata(at, change, CustomMetadata::Merge, cas).await
+            self.begin_queued(at).await?.operation.change_metadata(at, change, CustomMetadata::Merge, cas).await
         };
         self.span("kv2.patch_metadata", "").run(work).await
     }
@@ -173,8 +184,9 @@ impl<H: Host> Client<H> {
     /// Permanently deletes a secret with all its versions and metadata. Endpoint: `DELETE mount/metadata/path`.
     pub async fn kv2_delete_key(&self, mount: &str, path: &str) -> Result<()> {
         let work = async {
-            let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
-            self.begin().delete_whole(Address::new(&mount, &path)).await
+            let mount = Mount::parse(mount)?;
+            let path = SecretPath::parse(path)?;
+            self.begin().delete_key(Address::new(&mount, &path)).await
         };
         self.span("kv2.delete_key", "").run(work).await
     }
@@ -212,7 +224,8 @@ impl<H: Host> Client<H> {
         options: ReadOptions,
     ) -> Result<Secret> {
         let work = async {
-            let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
+            let mount = Mount::parse(mount)?;
+            let path = SecretPath::parse(path)?;
             let at = Address::new(&mount, &path);
             self.read_kv2(at, version, kv2::subkeys_call(at, version, depth), options).await
         };

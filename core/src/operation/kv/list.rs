@@ -18,8 +18,8 @@ use crate::route::{LeaderAccess, Route};
 use crate::uri::{escape, unescape};
 
 /// The default and maximum number of names per page.
-const PAGE: usize = 1000;
-const MAX_PAGE: usize = 10_000;
+const DEFAULT_PAGE_SIZE: usize = 1000;
+const MAX_PAGE_SIZE: usize = 10_000;
 
 /// Limits of a scan that walks the folders: the number of keys and folders visited, and the depth.
 pub(super) const MAX_SCAN: usize = 100_000;
@@ -78,13 +78,13 @@ impl Pages<Entry> {
 impl<T> Pages<T> {
     fn new(folder: Folder, part: Part, convert: fn(Item) -> T) -> Self {
         // A detailed list is paged, because OpenBao reads the metadata of each key for it.
-        let next = if part == Part::Detailed { PageSize::Limit(PAGE) } else { PageSize::All };
+        let next = if part == Part::Detailed { PageSize::Limit(DEFAULT_PAGE_SIZE) } else { PageSize::All };
         Self {
             folder,
             part,
             convert,
             after: None,
-            limit: PAGE,
+            limit: DEFAULT_PAGE_SIZE,
             next: Some(next),
             buffered: Vec::new().into_iter(),
             is_complete: false,
@@ -101,7 +101,7 @@ impl<T> Pages<T> {
     /// Sets the maximum number of names per page, clamped to between 1 and 10,000. The default is 1000.
     #[must_use]
     pub fn limit(mut self, names: usize) -> Self {
-        self.limit = names.clamp(1, MAX_PAGE);
+        self.limit = names.clamp(1, MAX_PAGE_SIZE);
         self.next = Some(PageSize::Limit(self.limit));
         self
     }
@@ -200,7 +200,7 @@ impl<T> Pages<T> {
                 }
                 Err(error) if error.code() == Code::AnswerTooLarge && size == PageSize::All && !was_too_large => {
                     was_too_large = true;
-                    self.next = Some(PageSize::Limit(MAX_PAGE));
+                    self.next = Some(PageSize::Limit(MAX_PAGE_SIZE));
                     continue;
                 }
                 found => found?,
@@ -276,8 +276,9 @@ impl<H: Host> Operation<'_, H> {
     /// Sends a list request after checking that the mount is KVv2: a response from another engine or mount would look
     /// the same.
     pub(super) async fn send_list(&self, folder: &Folder, call: Call<Items>) -> Result<Items> {
-        self.enter().await?;
-        let (at, is_ambiguous) = (folder.at(), folder.is_ambiguous());
+        self.acquire_slot().await?;
+        let at = folder.at();
+        let is_ambiguous = folder.is_ambiguous();
         if folder.is_kv1 {
             Box::pin(self.require_kv1(at.parts().0)).await?;
             return self.run(call).await;
@@ -295,8 +296,9 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Fails if a control group without a TTL drops lists of `folder`, which then look empty. An executed request for
-    /// the page after the last possible name returns 200; see [`PageSize::Allowed`].
+    /// Checks that an empty list of `folder` is real: a control group without a TTL drops the request, which also looks
+    /// empty. The check requests the page after the last possible name, which returns 200 unless the request is
+    /// dropped; see [`PageSize::Allowed`].
     async fn check_dropped(&self, folder: &Folder, part: Part) -> Result<()> {
         if folder.is_kv1
             || (self.discover_leader_access().await.ok() != Some(LeaderAccess::Forwarded)
@@ -322,7 +324,7 @@ impl<H: Host> Operation<'_, H> {
     /// Scans a folder with one request. Returns `None` if the token or the server doesn't allow scans, or if the scan
     /// finds nothing.
     pub(super) async fn scan_in_one_request(&self, folder: &Folder, part: Part) -> Result<Items> {
-        let found = unless_unavailable(self.send_list(folder, list::scan(folder, part)).await)?;
+        let found = none_if_unavailable(self.send_list(folder, list::scan(folder, part)).await)?;
         // Don't trust an empty result: an older server treats the scan as a read, and finds nothing.
         Ok(found.flatten().filter(|found| !found.is_empty()))
     }
@@ -342,7 +344,9 @@ impl<H: Host> Operation<'_, H> {
     /// is marked incomplete.
     pub(super) async fn walk(&self, root: &Folder, part: Part, should_stop: fn(WalkProgress) -> bool) -> Result<Walk> {
         let mut walk = Walk { secrets: Vec::new(), is_complete: true };
-        let (mut pending, mut visited, mut listed) = (VecDeque::from([String::new()]), 0, 0);
+        let mut pending = VecDeque::from([String::new()]);
+        let mut visited = 0;
+        let mut listed = 0;
         while let Some(prefix) = pending.pop_front() {
             let Some(folder) = (if prefix.is_empty() { Some(root.clone()) } else { root.enter(&prefix) }) else {
                 walk.is_complete = false;
@@ -393,7 +397,7 @@ pub(super) struct WalkProgress {
 }
 
 /// Turns an error into `None` if it means that this kind of listing is denied, unsupported or too large.
-pub(super) fn unless_unavailable<T>(result: Result<T>) -> Result<Option<T>> {
+pub(super) fn none_if_unavailable<T>(result: Result<T>) -> Result<Option<T>> {
     result.map(Some).or_else(|error| match error.code() {
         Code::PermissionDenied
         | Code::NotSupported

@@ -44,8 +44,9 @@ impl<H: Host> Client<H> {
     pub async fn patch(&self, uri: impl AsRef<str>, changes: impl Into<SecretValue>) -> Result<Change> {
         let uri = uri.as_ref();
         let work = async {
-            let admitted = self.admit_without_version(uri)?;
-            let (uri, changes) = (admitted.uri(), changes.into());
+            let admitted = self.parse_unversioned_uri(uri)?;
+            let uri = admitted.uri();
+            let changes = changes.into();
             self.check_value(uri, &changes)?;
             on_backend!(self, patch(uri, changes))
         };
@@ -80,7 +81,7 @@ impl<H: Host> Client<H> {
     pub async fn undelete(&self, uri: impl AsRef<str>, versions: &[u64]) -> Result<()> {
         let uri = uri.as_ref();
         let work = async {
-            let admitted = self.admit_bare(uri)?;
+            let admitted = self.parse_bare_uri(uri)?;
             check_nonempty_versions(versions)?;
             on_backend!(self, undelete(admitted.uri(), versions))
         };
@@ -109,7 +110,7 @@ impl<H: Host> Client<H> {
     pub async fn destroy(&self, uri: impl AsRef<str>, versions: &[u64]) -> Result<()> {
         let uri = uri.as_ref();
         let work = async {
-            let admitted = self.admit_bare(uri)?;
+            let admitted = self.parse_bare_uri(uri)?;
             check_nonempty_versions(versions)?;
             on_backend!(self, destroy(admitted.uri(), versions))
         };
@@ -148,7 +149,7 @@ impl<H: Host> Client<H> {
     pub async fn metadata_with(&self, uri: impl AsRef<str>, options: ReadOptions) -> Result<Metadata> {
         let uri = uri.as_ref();
         let work = async {
-            let admitted = self.admit_bare(uri)?;
+            let admitted = self.parse_bare_uri(uri)?;
             on_backend!(self, metadata(admitted.uri(), options))
         };
         self.span("metadata", uri).run(work).await
@@ -179,7 +180,7 @@ impl<H: Host> Client<H> {
     pub async fn set_owner(&self, uri: impl AsRef<str>, owner: &str) -> Result<()> {
         let uri = uri.as_ref();
         let work = async {
-            let admitted = self.admit_bare(uri)?;
+            let admitted = self.parse_bare_uri(uri)?;
             on_backend!(self, set_owner(admitted.uri(), owner))
         };
         self.span("set_owner", uri).run(work).await
@@ -196,7 +197,7 @@ impl<H: Host> Client<H> {
         if let Some((provider, rest)) = self.as_kv1(prefix.as_ref()) {
             return Ok(Pages::names(Folder::of_kv1(&self.settings.tenant().admit_kv1_folder(provider, rest)?)));
         }
-        let prefix = self.admit_prefix(prefix.as_ref())?;
+        let prefix = self.parse_prefix(prefix.as_ref())?;
         Ok(Pages::names(Folder::of(prefix.prefix())))
     }
 }

@@ -7,18 +7,19 @@ use crate::secret::{SecretValue, json_object};
 
 /// Returns the merge patch that turns `held` into `wanted`, or `None` if there is none: a patch can't store null.
 pub(super) fn patch_between(held: &Value, wanted: &Value) -> Option<SecretValue> {
-    verified(held, difference(held, wanted), wanted)
+    verify_patch(held, difference(held, wanted), wanted)
 }
 
-/// Like [`patch_between`], for secrets that differ at most in `key`. The patch names that key even if its value is the
-/// same, because `cas` can't tell whether the secret was recreated with another one.
-pub(super) fn patch_of_key(held: &Value, wanted: &Value, key: &str) -> Option<SecretValue> {
+/// Like [`patch_between`], for secrets that differ at most in `key`. The patch includes `key` even if its value is
+/// unchanged, because the secret may have been recreated with a different value, which `cas` can't detect.
+pub(super) fn patch_for_key(held: &Value, wanted: &Value, key: &str) -> Option<SecretValue> {
     let value = wanted.get(key)?;
     let old = held.get(key).filter(|old| *old != value).unwrap_or(&Value::Null);
-    verified(held, json_object([(key, difference(old, value))]).into(), wanted)
+    verify_patch(held, json_object([(key, difference(old, value))]).into(), wanted)
 }
 
-fn verified(held: &Value, changes: Value, wanted: &Value) -> Option<SecretValue> {
+/// Returns `changes` if applying it to `held` produces `wanted`.
+fn verify_patch(held: &Value, changes: Value, wanted: &Value) -> Option<SecretValue> {
     let changes = SecretValue::from(changes);
     let patched = SecretValue::from(merge(held, changes.expose()));
     is_stored_as(wanted, patched.expose()).then_some(changes)

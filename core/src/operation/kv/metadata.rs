@@ -25,18 +25,19 @@ impl<H: Host> Operation<'_, H> {
         &self,
         at: Address<'_>,
         change: &MetadataChange,
-        how: CustomMetadata,
+        mode: CustomMetadata,
         cas: Option<u64>,
     ) -> Result<()> {
-        change.check(how, at.metadata_path())?;
-        let mut guarantee = if how == CustomMetadata::Merge { Guarantee::Version } else { Guarantee::VersionOrMissing };
+        change.check(mode, at.metadata_path())?;
+        let mut guarantee =
+            if mode == CustomMetadata::Merge { Guarantee::Version } else { Guarantee::VersionOrMissing };
         let mut rounds = Rounds::default();
         loop {
             let (held, run) = match self.metadata(at, guarantee).await {
                 // The token may be allowed to change metadata but not to read it.
                 Err(error) if is_unreadable(&error) => {
                     self.check_mount(at).await?;
-                    return self.change_metadata_after(at, change, how, cas).await;
+                    return self.change_metadata_with_cas(at, change, mode, cas).await;
                 }
                 result => result?,
             };
@@ -57,12 +58,12 @@ impl<H: Host> Operation<'_, H> {
                 guarantee = Guarantee::Strong;
                 continue;
             }
-            if held.is_none() && how == CustomMetadata::Merge {
+            if held.is_none() && mode == CustomMetadata::Merge {
                 return Err(self.with_node(&run, not_found(at)));
             }
-            let done = match held.filter(|_| how == CustomMetadata::Merge) {
+            let done = match held.filter(|_| mode == CustomMetadata::Merge) {
                 Some(base) => self.merge_metadata(at, change, version, &base).await,
-                None => self.change_metadata_after(at, change, how, version).await,
+                None => self.change_metadata_with_cas(at, change, mode, version).await,
             };
             match done {
                 Err(error) if cas.is_none() => {
@@ -77,14 +78,14 @@ impl<H: Host> Operation<'_, H> {
 
     /// Updates the metadata if its version is `cas`, and verifies a mismatch against the leader. Without `cas`, the
     /// request is never retried.
-    pub(super) async fn change_metadata_after(
+    pub(super) async fn change_metadata_with_cas(
         &self,
         at: Address<'_>,
         change: &MetadataChange,
-        how: CustomMetadata,
+        mode: CustomMetadata,
         cas: Option<u64>,
     ) -> Result<()> {
-        self.send_metadata(at, change, how, cas, None).await.map(drop)
+        self.send_metadata(at, change, mode, cas, None).await.map(drop)
     }
 
     /// Merges `change` into `base`, without a `PATCH` if the mount has recently rejected one for metadata.
@@ -96,11 +97,13 @@ impl<H: Host> Operation<'_, H> {
         base: &Metadata,
     ) -> Result<()> {
         // Policies grant `patch` separately for data and metadata.
-        let (endpoint, now) = ([at.parts().0, "/metadata"].concat(), self.now());
+        let endpoint = [at.parts().0, "/metadata"].concat();
+        let now = self.now();
         if self.session(|session| session.mounts.patches.is_allowed(&endpoint, now)) == Some(false) {
             let merged = change.onto(base.custom_metadata());
-            match self.change_metadata_after(at, &merged, CustomMetadata::Replace, cas).await {
-                // The rejection was another secret's, and this one may allow only a PATCH.
+            match self.change_metadata_with_cas(at, &merged, CustomMetadata::Replace, cas).await {
+                // The earlier PATCH was rejected for a different secret. The policy for this secret may allow only
+                // PATCH, so try that.
                 Err(error) if error.code() == Code::PermissionDenied => {}
                 done => return done,
             }
@@ -111,18 +114,18 @@ impl<H: Host> Operation<'_, H> {
         Ok(())
     }
 
-    /// Like [`Self::change_metadata_after`], and returns the method that succeeded. If a `PATCH` is rejected, merges the
-    /// change into `base` and sends a `POST`.
+    /// Like [`Self::change_metadata_with_cas`], but returns the method that succeeded. If a `PATCH` is rejected, merges
+    /// the change into `base` and sends a `POST`.
     async fn send_metadata(
         &self,
         at: Address<'_>,
         change: &MetadataChange,
-        how: CustomMetadata,
+        mode: CustomMetadata,
         cas: Option<u64>,
         mut base: Option<&Metadata>,
     ) -> Result<Method> {
-        let mut call = change.call(at, how, cas)?;
-        let _changes = self.changes(at);
+        let mut call = change.call(at, mode, cas)?;
+        let _invalidation = self.invalidate_on_drop(at);
         let mut in_doubt = false;
         loop {
             let (changed, run) =
@@ -132,7 +135,8 @@ impl<H: Host> Operation<'_, H> {
                 MetadataResponse::Done => return Ok(call.spec.method),
                 MetadataResponse::Mismatch => {}
                 MetadataResponse::PatchRejected(error) => {
-                    // The POST has the same `cas`, so it can't succeed as well as a PATCH whose response was lost.
+                    // Falling back is safe even if a PATCH response was lost: both requests have the same `cas`, so at
+                    // most one is applied.
                     let Some(base) = base.take() else {
                         return Err(self.with_node(&run, error).indeterminate_if(in_doubt));
                     };
@@ -143,20 +147,20 @@ impl<H: Host> Operation<'_, H> {
             // Without `cas`, a rejection can only mean that a patch found no secret.
             let Some(cas) = cas else { return Err(self.with_node(&run, not_found(at))) };
             let mark_indeterminate = |error: Error| error.indeterminate_if(in_doubt);
-            let (held, looked) = match self.metadata(at, Guarantee::Strong).await {
+            let (held, strong_run) = match self.metadata(at, Guarantee::Strong).await {
                 // Without read permission, the mismatch can't be verified.
                 Err(error) if error.code() == Code::PermissionDenied && !in_doubt => {
                     return Err(self.with_node(&run, Error::new(Code::CasConflict).about(at.metadata_path())));
                 }
                 result => result.map_err(mark_indeterminate)?,
             };
-            let version = self.metadata_version(at, held.as_deref(), &looked).map_err(mark_indeterminate)?;
-            if held.is_none() && how == CustomMetadata::Merge {
+            let version = self.metadata_version(at, held.as_deref(), &strong_run).map_err(mark_indeterminate)?;
+            if held.is_none() && mode == CustomMetadata::Merge {
                 return Err(self.with_node(&run, mark_indeterminate(not_found(at))));
             }
             if version != cas {
                 let is_next = in_doubt && Some(version) == cas.checked_add(1);
-                if is_next && held.is_some_and(|held| change.is_in(&held, how)) {
+                if is_next && held.is_some_and(|held| change.is_in(&held, mode)) {
                     return Ok(call.spec.method);
                 }
                 return Err(self.with_node(&run, mark_indeterminate(conflict(at, version, cas))));
@@ -176,10 +180,10 @@ impl<H: Host> Operation<'_, H> {
     /// A lost response isn't retried, since a delayed request could delete a recreated key. A lagging node acknowledges
     /// the request without applying it. If the server doesn't report its index, a strong read detects that, and the
     /// request is repeated.
-    pub(super) async fn delete_whole(&self, at: Address<'_>) -> Result<()> {
+    pub(super) async fn delete_key(&self, at: Address<'_>) -> Result<()> {
         self.check_mount(at).await?;
         let key = &at.key();
-        let _changes = self.changes(at);
+        let _invalidation = self.invalidate_on_drop(at);
         let before = self.session(|session| session.last_seen(key).0);
         let call = metadata::delete(at);
         loop {
@@ -198,12 +202,12 @@ impl<H: Host> Operation<'_, H> {
             let held =
                 held.map(|held| if matches!(held, VersionState::Nothing) { None } else { Some(held.observation()) });
             let Some(newest) = trust_if_unreadable(held)? else { return Ok(()) };
-            self.suspect(&run);
+            self.mark_suspect(&run);
             // Repeat only for the version seen earlier: any other may belong to a recreated key.
             let is_same = newest.version == before.version && newest.created == before.created;
             if !is_same || !self.pause().await {
                 let reason = format!("version {} exists; the secret may have been recreated", newest.version);
-                return Err(self.unknown(&run, key, reason));
+                return Err(self.unknown_outcome(&run, key, reason));
             }
         }
     }
@@ -212,7 +216,7 @@ impl<H: Host> Operation<'_, H> {
     pub(super) async fn write_config(&self, mount: &Mount, wanted: &Kv2Config) -> Result<()> {
         // A KVv1 mount would store the settings as a secret named `config`.
         self.check_mount(Address::new(mount, &SecretPath::parse("config")?)).await?;
-        match self.keeping_time_to_check().await?.run(config::write(mount, wanted)?).await {
+        match self.reserve_time_for_check().await?.run(config::write(mount, wanted)?).await {
             Err(error) if error.code() == Code::Indeterminate => {
                 let read: Call<Kv2Config> = config::read(mount);
                 match self.read_strong(&read.spec).await.and_then(|(response, _)| read.parse(response)) {

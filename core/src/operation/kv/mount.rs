@@ -2,8 +2,8 @@
 //!
 //! KVv1 treats `data/`, `delete/` and so on as ordinary path segments: it stores a write at the wrong path, and
 //! acknowledges a deletion that deletes nothing. Also, `team/data/x` may be a secret of a mount named `team/data`. So
-//! the client looks up each mount before its first change there, unless a response has already contained versions. Any
-//! capability below the mount allows the lookup; only a proxy that blocks `sys/` leaves the engine unknown.
+//! the client looks up each mount before its first change there, unless a response has already contained versions. A
+//! token with any capability below the mount may look it up, so the engine stays unknown only if a proxy blocks `sys/`.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use crate::route::Route;
 impl<H: Host> Operation<'_, H> {
     /// Rejects a change to a mount that isn't KVv2, before it is sent.
     pub(super) async fn check_mount(&self, at: Address<'_>) -> Result<()> {
-        self.enter().await?;
+        self.acquire_slot().await?;
         if at.is_ambiguous() {
             return self.require_kv2(at).await;
         }
@@ -59,7 +59,7 @@ impl<H: Host> Operation<'_, H> {
                 return Err(self.with_node(&run, error));
             }
             Ok((found, _)) => Some(found.is_kv2),
-            Err(error) if error.code() == Code::PermissionDenied => match self.find_below(mount).await {
+            Err(error) if error.code() == Code::PermissionDenied => match self.find_in_child_namespaces(mount).await {
                 Some(found) => Some(found.is_kv2),
                 None => return Err(self.explain_denied_lookup(at).await),
             },
@@ -93,7 +93,7 @@ impl<H: Host> Operation<'_, H> {
         let found = match found.and_then(|(response, run)| self.name_node_on_error(find.parse(response), run)) {
             Ok((found, _)) if self.is_at(&found, mount) => Some(found),
             Ok((found, _)) => return Err(error(Code::MountNotFound, found.instead_of(mount))),
-            Err(denial) if denial.code() == Code::PermissionDenied => self.find_below(mount).await,
+            Err(denial) if denial.code() == Code::PermissionDenied => self.find_in_child_namespaces(mount).await,
             Err(failure) if is_endpoint_unavailable(&failure) || self.is_inline_refused(&failure) => None,
             Err(failure) => return Err(failure),
         };
@@ -111,7 +111,7 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Returns `true` if OpenBao rejected a mount lookup because it doesn't accept inline authentication there. An
-    /// invalid credential looks the same, but then the next request fails too.
+    /// invalid credential causes the same error, but isn't masked, because the next request fails too.
     fn is_inline_refused(&self, error: &Error) -> bool {
         error.code() == Code::AuthenticationFailed && self.session(|session| session.tokens.is_inline())
     }
@@ -122,10 +122,11 @@ impl<H: Host> Operation<'_, H> {
 
     /// Looks for a mount in the namespaces below the client's: `team/kv` may be `kv` in the namespace `team`. OpenBao
     /// describes it only if the request names that namespace.
-    async fn find_below(&self, mount: &str) -> Option<MountInfo> {
+    async fn find_in_child_namespaces(&self, mount: &str) -> Option<MountInfo> {
         let own = self.session(|session| session.namespace.clone());
         for (slash, _) in mount.rmatch_indices('/') {
-            let (namespace, name) = (mount.get(..slash)?, mount.get(slash + 1..)?);
+            let namespace = mount.get(..slash)?;
+            let name = mount.get(slash + 1..)?;
             let namespace: Arc<str> = match &own {
                 Some(own) => [own, "/", namespace].concat().into(),
                 None => namespace.into(),
@@ -147,7 +148,7 @@ impl<H: Host> Operation<'_, H> {
             return Error::new(Code::MountNotFound).about(at.key()).because(reason);
         }
         match self.send(&kv2::read_call(at, None), Route::Any).await {
-            Err(error) => self.with_mount(at, error).await,
+            Err(error) => self.explain_mount_error(at, error).await,
             Ok((_, run)) => {
                 let reason = format!("nothing is mounted at exactly {}", at.parts().0);
                 self.with_node(&run, Error::new(Code::MountNotFound).about(at.key()).because(reason))
@@ -158,7 +159,7 @@ impl<H: Host> Operation<'_, H> {
     /// Looks up which mount contains the path after an error that suggests a wrong mount. If it is a different mount,
     /// returns a [`Code::MountNotFound`] that names it; otherwise returns `error`. The other mount may even have served
     /// the request: `team/data/x` is also a path in a mount named `team/data`.
-    pub(super) async fn with_mount(&self, at: Address<'_>, error: Error) -> Error {
+    pub(super) async fn explain_mount_error(&self, at: Address<'_>, error: Error) -> Error {
         let path = match error.code() {
             Code::MountNotFound => at.key(),
             Code::NotSupported | Code::UnsupportedEngine => at.data_path(),

@@ -1,7 +1,7 @@
 //! Decides how many of a call's reads are in flight.
 //!
 //! Each concurrent read needs its own connection, whose TLS handshake costs the server as much as several reads. So
-//! only a few overlap, unless that is too slow for the deadline.
+//! concurrency stays low unless the reads would miss the deadline.
 
 use std::time::Duration;
 
@@ -13,20 +13,22 @@ use crate::host::{Host, within};
 use crate::operation::progress::Progress;
 use crate::secret::Secret;
 
-/// The usual number of reads in flight, or more if each connection then still serves [`READS_PER_CONNECTION`].
+/// The default number of reads in flight. A large call uses one connection per [`READS_PER_CONNECTION`] reads, if that
+/// is more.
 const MIN_CONCURRENCY: usize = 5;
 const READS_PER_CONNECTION: usize = 6;
 
-/// A new client opens one more connection for each such time that its reads would take on a single one.
+/// A new client estimates how long its remaining reads would take on one connection, and opens one extra connection per
+/// this much time.
 const TIME_PER_CONNECTION: Duration = Duration::from_millis(200);
 
-/// How often the pace is compared with the deadline.
+/// How often to check whether the reads will finish before the deadline.
 const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The number of reads that may be in flight.
 struct Window {
     size: usize,
-    usual: usize,
+    default_size: usize,
     max: usize,
     unfinished: usize,
     /// The value of `unfinished` at the last review.
@@ -37,14 +39,15 @@ struct Window {
 
 impl Window {
     fn new(reads: usize, max: usize, is_connected: bool) -> Self {
-        let usual = MIN_CONCURRENCY.max(reads / READS_PER_CONNECTION).min(max);
-        // The first response shows the way to the leader. Any read that was sent beside it would have to be repeated.
-        let size = if is_connected { usual } else { 1 };
-        Self { size, usual, max, unfinished: reads, reviewed: reads, fastest: None }
+        let default_size = MIN_CONCURRENCY.max(reads / READS_PER_CONNECTION).min(max);
+        // A new client learns from its first response how to reach the leader. Send that read alone, because concurrent
+        // reads would have to be repeated.
+        let size = if is_connected { default_size } else { 1 };
+        Self { size, default_size, max, unfinished: reads, reviewed: reads, fastest: None }
     }
 
     /// Records a result that came `step` after the previous one.
-    fn finished(&mut self, step: Duration) {
+    fn record_result(&mut self, step: Duration) {
         self.unfinished -= 1;
         let is_first = self.fastest.is_none();
         let fastest = self.fastest.map_or(step, |fastest| fastest.min(step));
@@ -53,24 +56,28 @@ impl Window {
         if !is_first {
             let serial = fastest.saturating_mul(u32::try_from(self.unfinished).unwrap_or(u32::MAX));
             let more = usize::try_from(serial.as_millis() / TIME_PER_CONNECTION.as_millis()).unwrap_or(usize::MAX);
-            self.size = self.size.max(more.saturating_add(1).min(self.usual));
+            self.size = self.size.max(more.saturating_add(1).min(self.default_size));
         }
     }
 
-    /// Doubles the window if the pace of the last `interval` would use more than half of the time `left`.
+    /// Doubles the window if, at the rate of the last `interval`, the remaining reads would take more than half of the
+    /// time `left`.
     fn review(&mut self, interval: Duration, left: Duration) {
         let finished = self.reviewed - self.unfinished;
         self.reviewed = self.unfinished;
         let intervals = self.unfinished.checked_div(finished).and_then(|count| u32::try_from(count).ok());
         if intervals.is_none_or(|count| interval.saturating_mul(count) > left / 2) {
-            self.size = self.size.saturating_mul(2).max(self.usual).min(self.max);
+            self.size = self.size.saturating_mul(2).max(self.default_size).min(self.max);
         }
     }
 }
 
 impl<H: Host> Operation<'_, H> {
-    /// Runs reads that end by this operation's deadline, and returns their results in order.
-    pub(super) async fn overlap(&self, reads: Vec<impl Future<Output = Result<Secret>>>) -> Vec<Result<Secret>> {
+    /// Runs `reads` concurrently within this operation's deadline, and returns their results in order.
+    pub(super) async fn run_concurrently(
+        &self,
+        reads: Vec<impl Future<Output = Result<Secret>>>,
+    ) -> Vec<Result<Secret>> {
         let total = reads.len();
         let is_connected = self.session(|session| session.nodes.has_any_responded());
         let mut window = Window::new(total, self.client.settings.max_concurrent(), is_connected);
@@ -88,12 +95,13 @@ impl<H: Host> Operation<'_, H> {
                 window.review(interval, left);
                 next_review = now.saturating_add(interval);
             }
-            // Reads that can't be sent need no connection, and the cache may have a stale value for them.
+            // If no request can be sent, start all remaining reads: they open no connection, and the cache may still
+            // serve them a stale value.
             let is_blocked = left.is_zero() || self.session(|session| session.breaker.is_open());
             while (is_blocked || running.len() < window.size)
                 && let Some((index, read)) = waiting.next()
             {
-                running.push(numbered(index, read));
+                running.push(with_index(index, read));
             }
             let finished = match waiting.len() {
                 0 => running.next().await,
@@ -101,7 +109,7 @@ impl<H: Host> Operation<'_, H> {
             };
             let Some((index, result)) = finished else { continue };
             let is_served = !result.as_ref().is_err_and(Error::is_retryable);
-            window.finished(if is_served { progress.advance() } else { Duration::MAX });
+            window.record_result(if is_served { progress.advance() } else { Duration::MAX });
             served += usize::from(is_served);
             let explain = |error| progress.explain(error, &format!("{served} of {total} secrets were read"));
             results.push((index, result.map_err(explain)));
@@ -111,6 +119,6 @@ impl<H: Host> Operation<'_, H> {
     }
 }
 
-async fn numbered<T>(index: usize, work: impl Future<Output = T>) -> (usize, T) {
+async fn with_index<T>(index: usize, work: impl Future<Output = T>) -> (usize, T) {
     (index, work.await)
 }

@@ -5,12 +5,12 @@
 
 use std::fmt::Display;
 
-use super::cas::{Cas, Sent, is_unreadable};
+use super::cas::{Cas, CasWriteResult, is_unreadable};
 use super::guarantee::Guarantee;
 use super::merge::{merge, patch_between};
 use super::read::{Read, require_data};
 use super::rounds::Rounds;
-use super::write::{Posted, has_no_data};
+use super::write::{PatchOrPostResult, has_no_data};
 use super::{Change, Operation};
 use crate::call::Observation;
 use crate::call::kv2::{self, Address, ReadResponse, VersionState, Written};
@@ -20,7 +20,7 @@ use crate::host::Host;
 use crate::route::ServedBy;
 use crate::secret::SecretValue;
 
-/// One call of `patch`, across its rounds.
+/// The state of one `patch` call, kept across retries.
 struct Patch<'a, H> {
     operation: &'a Operation<'a, H>,
     at: Address<'a>,
@@ -29,7 +29,7 @@ struct Patch<'a, H> {
     cas: Option<u64>,
     name: &'a (dyn Display + Sync),
     /// Whether to send a `PATCH` even if the mount has recently rejected one.
-    insists: bool,
+    forces_patch: bool,
     rounds: Rounds,
 }
 
@@ -41,7 +41,7 @@ impl<H: Host> Patch<'_, H> {
         loop {
             let result = match confirmed.take() {
                 Some(confirmed) => Ok(confirmed),
-                None => operation.read(&Read::of_base(at, None, guarantee)).await,
+                None => operation.read(&Read::for_base(at, None, guarantee)).await,
             };
             let (response, run) = match result {
                 // The token may be allowed to patch but not to read, which rules out a local merge.
@@ -67,15 +67,19 @@ impl<H: Host> Patch<'_, H> {
             let merged = SecretValue::from(merge(secret.expose(), changes.expose()));
             let now = operation.now();
             let is_rejected = operation.session(|it| it.mounts.patches.is_allowed(at.parts().0, now)) == Some(false);
-            let skips_patch = is_rejected && !self.insists;
+            let skips_patch = is_rejected && !self.forces_patch;
             // OpenBao can only patch an object, and the stored data may be `null`.
             let patch = Some(changes).filter(|_| !skips_patch && secret.expose().is_object());
             let base = (ReadResponse::Version(VersionState::Data(secret)), run);
-            match operation.patch_or_post(&Read::of_base(at, None, Guarantee::Keys), base, patch, &merged).await {
-                Ok(Posted::Written(written)) => return Ok(written),
-                Ok(Posted::Outdated(current)) => confirmed = Some(current),
-                Ok(Posted::DeletedInDoubt((_, run))) => {
-                    return Err(operation.unknown(&run, &at.key(), "the version was deleted, and may be undeleted"));
+            match operation.patch_or_post(&Read::for_base(at, None, Guarantee::Keys), base, patch, &merged).await {
+                Ok(PatchOrPostResult::Written(written)) => return Ok(written),
+                Ok(PatchOrPostResult::Outdated(current)) => confirmed = Some(current),
+                Ok(PatchOrPostResult::DeletedInDoubt((_, run))) => {
+                    return Err(operation.unknown_outcome(
+                        &run,
+                        &at.key(),
+                        "the version was deleted, and may be undeleted",
+                    ));
                 }
                 // Either the node is lagging or the secret was just deleted. A strong read will show which.
                 Err(error) if has_no_data(&error) && self.rounds.advance() => {
@@ -85,8 +89,9 @@ impl<H: Host> Patch<'_, H> {
                         return Err(error);
                     }
                 }
-                // The rejection was another secret's, and this one may allow only a PATCH.
-                Err(error) if skips_patch && error.code() == Code::PermissionDenied => self.insists = true,
+                // The earlier PATCH was rejected for a different secret. The policy for this secret may allow only
+                // PATCH, so try that.
+                Err(error) if skips_patch && error.code() == Code::PermissionDenied => self.forces_patch = true,
                 Err(error) if cas.is_none() => self.rounds.retry_on_conflict(error)?,
                 Err(error) => return Err(error),
             }
@@ -103,8 +108,9 @@ impl<H: Host> Operation<'_, H> {
         cas: Option<u64>,
         name: &(dyn Display + Sync),
     ) -> Result<Change> {
-        let mut patch = Patch { operation: self, at, changes, cas, name, insists: false, rounds: Rounds::default() };
-        let new_version = patch.run().await.map_err(|error| patch.rounds.fail(error))?.version();
+        let mut patch =
+            Patch { operation: self, at, changes, cas, name, forces_patch: false, rounds: Rounds::default() };
+        let new_version = patch.run().await.map_err(|error| patch.rounds.final_error(error))?.version();
         Ok(Change { old_version: new_version.saturating_sub(1), new_version, created: None })
     }
 
@@ -133,11 +139,11 @@ impl<H: Host> Operation<'_, H> {
         };
         let Some(changes) = patch_between(secret.expose(), data.expose()) else { return Err(refusal) };
         match self.write_guarded(at, &kv2::patch_call(at, &changes, version)?, data, &mut cas).await? {
-            Sent::Written(written) => Ok(written),
-            Sent::PatchRejected(error) if cas.in_doubt || has_no_data(&error) => {
+            CasWriteResult::Written(written) => Ok(written),
+            CasWriteResult::PatchRejected(error) if cas.in_doubt || has_no_data(&error) => {
                 Err(error.indeterminate_if(cas.in_doubt))
             }
-            Sent::PatchRejected(_) => {
+            CasWriteResult::PatchRejected(_) => {
                 let advice = format!(
                     "to change single keys of this secret, the token needs the capability patch on {}",
                     at.data_path()

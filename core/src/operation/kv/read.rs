@@ -32,7 +32,7 @@ pub(super) struct Read<'a> {
     pub guarantee: Guarantee,
     min_version: u64,
     partition: Partition,
-    /// The key that a change replaces, and so doesn't carry over.
+    /// The key that the change replaces. Its old value isn't written back.
     pub replaced: Option<&'a str>,
 }
 
@@ -54,7 +54,7 @@ impl<'a> Read<'a> {
     }
 
     /// Creates a read of the newest version, for a change that replaces the key `replaced`, if any.
-    pub fn of_base(at: Address<'a>, replaced: Option<&'a str>, guarantee: Guarantee) -> Self {
+    pub fn for_base(at: Address<'a>, replaced: Option<&'a str>, guarantee: Guarantee) -> Self {
         Self { replaced, ..Self::new(at, None, kv2::read_call(at, None), guarantee) }
     }
 }
@@ -107,7 +107,7 @@ impl<H: Host> Operation<'_, H> {
     pub(super) async fn read(&self, read: &Read<'_>) -> Result<ReadResult> {
         let first = self.read_monotonic(read).await;
         if read.guarantee.strategy().is_for_change() {
-            // Boxed so that the path of changes doesn't enlarge the future of every read.
+            // Boxed so that this branch, which only changes take, doesn't enlarge the future of every read.
             return Box::pin(self.confirm_base(read, first?)).await;
         }
         first
@@ -116,7 +116,7 @@ impl<H: Host> Operation<'_, H> {
     /// Sends a read, and replaces a response that is older than what the client has seen with a strong read. A change
     /// must [confirm](Self::confirm_base) the result before it writes any of it back.
     pub(super) async fn read_monotonic(&self, read: &Read<'_>) -> Result<ReadResult> {
-        self.enter().await?;
+        self.acquire_slot().await?;
         let key = &read.at.key();
         // If the mount is missing, a path such as `data/x` can reach a secret in another mount. So check the mount
         // first.
@@ -144,7 +144,7 @@ impl<H: Host> Operation<'_, H> {
                 });
                 Ok(plain)
             }
-            Some(Err(error)) if error.code() != Code::StaleRead => Err(self.with_mount(read.at, error).await),
+            Some(Err(error)) if error.code() != Code::StaleRead => Err(self.explain_mount_error(read.at, error).await),
             outdated => {
                 let outdated = outdated.and_then(Result::ok);
                 if outdated.is_some() {
@@ -153,7 +153,7 @@ impl<H: Host> Operation<'_, H> {
                     self.session(|session| session.leader.request_discovery());
                 }
                 let suspect = outdated.and_then(|(value, run)| {
-                    let node = self.suspect(&run)?;
+                    let node = self.mark_suspect(&run)?;
                     Some((node, value.observation()))
                 });
                 let accepts_standby = strategy.route.is_some() || strategy.accepts_caught_up;
@@ -222,7 +222,7 @@ impl<H: Host> Operation<'_, H> {
         let run = CallSummary { served_by: ServedBy::ConfirmedLeader, ..run };
         let (value, run) = match self.name_node_on_error(call.parse(response), run) {
             Ok(result) => result,
-            Err(error) => return Err(self.with_mount(*at, error).await),
+            Err(error) => return Err(self.explain_mount_error(*at, error).await),
         };
         let seen = value.observation();
         let lowered_from = self.session(|session| session.confirm(key, &seen, *pin, seen_revision, &self.shared_read));
@@ -273,7 +273,7 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Marks the responding node as suspect, so that later requests avoid it. Returns the node if it was newly marked.
-    pub(super) fn suspect(&self, run: &CallSummary) -> Option<NodeId> {
+    pub(super) fn mark_suspect(&self, run: &CallSummary) -> Option<NodeId> {
         let node = run.node?;
         let is_newly_suspect = self.session(|session| session.nodes.suspect(node));
         is_newly_suspect.then_some(node)
@@ -281,7 +281,7 @@ impl<H: Host> Operation<'_, H> {
 }
 
 /// Replaces the secret's value with the value of its key `fragment`. Fails if there is no such key.
-pub(super) fn pick(mut secret: Secret, fragment: &str, uri: &SecretUri) -> Result<Secret> {
+pub(super) fn extract_fragment(mut secret: Secret, fragment: &str, uri: &SecretUri) -> Result<Secret> {
     let value = secret.value.expose_mut().as_object_mut().and_then(|map| map.remove(fragment));
     // Replacing the value drops the old one, which wipes the other keys.
     secret.value = value.ok_or_else(|| no_such_key(uri, secret.version))?.into();

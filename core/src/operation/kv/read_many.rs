@@ -47,8 +47,8 @@ impl<H: Host> Client<H> {
             let mut secrets = BTreeMap::<&SecretUri, Option<Result<Secret>>>::new();
             secrets.extend(plans.iter().flatten().map(|(_, request)| (request, None)));
             let call = self.begin_without_slot();
-            let reads: Vec<_> = secrets.keys().map(|request| self.read_by(request, call.deadline)).collect();
-            let results = call.overlap(reads).await;
+            let reads: Vec<_> = secrets.keys().map(|request| self.read_with_deadline(request, call.deadline)).collect();
+            let results = call.run_concurrently(reads).await;
             secrets.values_mut().zip(results).for_each(|(slot, result)| *slot = Some(result));
             let result = |plan: &Result<(SecretUri, SecretUri)>| {
                 let (uri, request) = plan.as_ref().map_err(Error::clone)?;
@@ -61,7 +61,7 @@ impl<H: Host> Client<H> {
             if plans.iter().any(Result::is_err) {
                 Box::pin(self.read_many_kv1(&call, uris, &mut results)).await;
             }
-            // A missing secret may be optional.
+            // Don't count a missing secret as a failure, because it may be optional.
             let mut codes = results.iter().filter_map(|result| Some(result.as_ref().err()?.code()));
             if let Some(code) = codes.find(|code| code.http_status() != 404) {
                 count_as_failed(code);
@@ -83,17 +83,17 @@ impl<H: Host> Client<H> {
         }
         let deadline = call.deadline;
         let reads: Vec<_> =
-            secrets.keys().map(|uri| async move { self.begin_by(deadline).read_kv1(uri).await }).collect();
-        for (read, (uri, keys)) in call.overlap(reads).await.into_iter().zip(secrets) {
+            secrets.keys().map(|uri| async move { self.begin_with_deadline(deadline).read_kv1(uri).await }).collect();
+        for (read, (uri, keys)) in call.run_concurrently(reads).await.into_iter().zip(secrets) {
             for (key, result) in keys {
                 *result = read.as_ref().map_err(Error::clone).and_then(|it| kv1::select(it, &uri, key.as_deref()));
             }
         }
     }
 
-    /// Returns the URI, and the one to request for it.
+    /// Returns the parsed URI and the URI to request. The latter has no fragment, except through a Secrets API.
     fn plan_read(&self, uri: &str) -> Result<(SecretUri, SecretUri)> {
-        let uri = self.admit(uri)?.uri().clone();
+        let uri = self.parse_uri(uri)?.uri().clone();
         let request =
             if self.settings.is_via_secrets_api() { uri.clone() } else { uri.whole().with_version(uri.version())? };
         Ok((uri, request))

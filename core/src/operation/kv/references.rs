@@ -7,7 +7,8 @@ use crate::host::{Host, Notice};
 use crate::reference::Reference;
 use crate::secret::Secret;
 
-/// The codes of a missing, deleted or destroyed secret, version or key. A missing mount is a mistake instead.
+/// The codes of a missing, deleted or destroyed secret, version or key. A missing mount isn't included, because it
+/// indicates a configuration error.
 const ABSENT: [Code; 7] = [
     Code::SecretNotFound,
     Code::SecretDeleted,
@@ -43,7 +44,8 @@ impl<H: Host> Client<H> {
     pub async fn read_references(&self, references: &[impl AsRef<str>]) -> Result<Vec<Result<Option<Secret>>>> {
         let references: Vec<_> = references.iter().map(|text| Reference::split(text.as_ref())).collect();
         let uris: Vec<_> = references.iter().map(|reference| reference.uri.to_owned()).collect();
-        let (mut results, mut mounts) = (Vec::new(), CheckedMounts::new());
+        let mut results = Vec::new();
+        let mut mounts = CheckedMounts::new();
         for (reference, read) in references.iter().zip(self.read_many(&uris).await?) {
             results.push(match require_value(reference, read) {
                 Err(error) if reference.is_optional && ABSENT.contains(&error.code()) => {
@@ -55,7 +57,8 @@ impl<H: Host> Client<H> {
         Ok(results)
     }
 
-    /// Warns if a URI that found nothing looks mistaken. Fails if its mount isn't KVv2, which a read can't tell.
+    /// Checks the URI of a missing optional secret. Warns if it looks malformed, and fails if its mount isn't KVv2,
+    /// which a read reports like a missing secret.
     async fn confirm_absence(&self, uri: &str, code: Code, mounts: &mut CheckedMounts) -> Result<()> {
         let warn = |hint: &str| self.host.notice(&Notice::OptionalSecretMissing { uri: self.shared.name(uri), hint });
         if uri.contains(['$', '{']) {
@@ -63,8 +66,8 @@ impl<H: Host> Client<H> {
         } else if uri.contains('|') {
             warn("only the `baokit` command applies filters");
         }
-        // The read of a KVv1 URI has confirmed its mount.
-        let (Code::SecretNotFound | Code::VersionNotFound, Ok(admitted)) = (code, self.admit(uri)) else {
+        // A KVv1 URI fails to parse here. It needs no check, because reading it has already confirmed the mount.
+        let (Code::SecretNotFound | Code::VersionNotFound, Ok(admitted)) = (code, self.parse_uri(uri)) else {
             return Ok(());
         };
         let at = Address::of(admitted.uri());
@@ -91,7 +94,7 @@ impl<H: Host> Client<H> {
     }
 }
 
-/// Returns the secret if it is a value that stays valid.
+/// Returns the secret. Rejects a null value, and a reference to a lease or certificate, which would expire.
 fn require_value(reference: &Reference<'_>, read: Result<Secret>) -> Result<Secret> {
     if reference.issuer().is_some() {
         let error = Error::new(Code::UnsupportedEngine).because("a lease or certificate expires");

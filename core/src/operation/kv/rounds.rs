@@ -5,7 +5,7 @@ use crate::error::{Code, Error, Reason, Result};
 /// The maximum number of rounds of a change.
 const MAX_ROUNDS: u32 = 8;
 
-/// Returns `true` if another value holds the version that a write would have created.
+/// Returns `true` if the version that a write would have created already exists with a different value.
 pub(super) fn is_conflict(error: &Error) -> bool {
     error.code() == Code::CasConflict || error.has_reason(&Reason::OtherValueStored)
 }
@@ -42,8 +42,9 @@ impl Rounds {
         })
     }
 
-    /// Returns the error of the whole change, given that of its last round.
-    pub fn fail(&self, error: Error) -> Error {
+    /// Converts the last round's error into the change's error, which is indeterminate if an earlier round may have
+    /// been applied.
+    pub fn final_error(&self, error: Error) -> Error {
         error.indeterminate_if(self.in_doubt)
     }
 }

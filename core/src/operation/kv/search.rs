@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::backend::{Direct, on_backend};
-use super::list::{WalkProgress, unless_unavailable};
+use super::list::{WalkProgress, none_if_unavailable};
 use super::manage::OWNER;
 use super::{Client, Operation};
 use crate::call::kv2::list::{Folder, Items, Part};
@@ -72,7 +72,7 @@ impl<H: Host> Client<H> {
     pub async fn search(&self, prefix: impl AsRef<str>, text: &str) -> Result<Search> {
         let prefix = prefix.as_ref();
         let work = async {
-            let prefix = self.admit_prefix(prefix)?;
+            let prefix = self.parse_prefix(prefix)?;
             on_backend!(self, search(prefix.prefix(), text))
         };
         self.span("search", prefix).run(work).await
@@ -82,11 +82,12 @@ impl<H: Host> Client<H> {
 impl<H: Host> Direct<'_, H> {
     pub async fn search(&self, prefix: &SecretPrefix, text: &str) -> Result<Search> {
         let client = self.0;
-        let (folder, text) = (Folder::of(prefix), text.to_lowercase());
+        let folder = Folder::of(prefix);
+        let text = text.to_lowercase();
         let deadline = client.host.now().monotonic.saturating_add(client.timeout);
         let turn = client.queue(&client.searches);
-        client.take(turn.as_ref(), deadline).await?;
-        client.begin_by(deadline).search(prefix.provider(), &folder, &text).await
+        client.wait_for_slot(turn.as_ref(), deadline).await?;
+        client.begin_with_deadline(deadline).search(prefix.provider(), &folder, &text).await
     }
 }
 
@@ -95,7 +96,7 @@ impl<H: Host> Operation<'_, H> {
     ///
     /// Tries paged lists first: OpenBao can't page a scan, and a detailed scan of a large folder takes minutes.
     async fn secrets_with_metadata(&self, folder: &Folder) -> Result<Items> {
-        match unless_unavailable(self.walk(folder, Part::Detailed, has_many_small_folders).await)? {
+        match none_if_unavailable(self.walk(folder, Part::Detailed, has_many_small_folders).await)? {
             // Don't trust an empty result: a server without detailed lists also returns nothing.
             Some(walk) if walk.is_complete && !walk.secrets.is_empty() => Ok(Some(walk.secrets)),
             _ => self.scan_in_one_request(folder, Part::Detailed).await,

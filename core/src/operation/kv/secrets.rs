@@ -71,7 +71,7 @@ impl<H: Host> Client<H> {
         let mut span = self.span("read", uri);
         // Pinned in place, because moving this large future would cost a fifth of a cached read.
         let read = pin!(async {
-            let admitted = match self.admit(uri) {
+            let admitted = match self.parse_uri(uri) {
                 Ok(admitted) => admitted,
                 Err(error) => return Box::pin(self.read_kv1(self.as_kv1(uri).ok_or(error)?, options)).await,
             };
@@ -214,7 +214,7 @@ impl<H: Host> Client<H> {
     pub async fn delete(&self, uri: impl AsRef<str>) -> Result<()> {
         let uri = uri.as_ref();
         let work = async {
-            let admitted = self.admit_without_fragment(uri)?;
+            let admitted = self.parse_whole_secret_uri(uri)?;
             on_backend!(self, delete(admitted.uri()))
         };
         self.span("delete", uri).run(work).await
@@ -244,27 +244,27 @@ impl<H: Host> Client<H> {
     pub async fn versions(&self, uri: impl AsRef<str>) -> Result<Versions> {
         let uri = uri.as_ref();
         let work = async {
-            let admitted = self.admit_without_fragment(uri)?;
+            let admitted = self.parse_whole_secret_uri(uri)?;
             on_backend!(self, metadata(admitted.uri(), ReadOptions::new())).map(Metadata::into_versions)
         };
         self.span("versions", uri).run(work).await
     }
 
     /// Parses the URI and checks its provider and tenant.
-    pub(crate) fn admit(&self, uri: &str) -> Result<TenantUri> {
-        let uri = self.parsing().parse(uri)?;
+    pub(crate) fn parse_uri(&self, uri: &str) -> Result<TenantUri> {
+        let uri = self.parse_options().parse(uri)?;
         self.check_provider(uri.provider())?;
         self.settings.tenant().admit(uri)
     }
 
     /// Parses the prefix and checks its provider and tenant.
-    pub(super) fn admit_prefix(&self, prefix: &str) -> Result<TenantPrefix> {
-        let prefix = self.parsing().parse_prefix(prefix)?;
+    pub(super) fn parse_prefix(&self, prefix: &str) -> Result<TenantPrefix> {
+        let prefix = self.parse_options().parse_prefix(prefix)?;
         self.check_provider(prefix.provider())?;
         self.settings.tenant().admit_prefix(prefix)
     }
 
-    fn parsing(&self) -> ParseOptions<'static> {
+    fn parse_options(&self) -> ParseOptions<'static> {
         ParseOptions::new().accept_legacy(self.settings.accept_legacy())
     }
 
@@ -277,23 +277,23 @@ impl<H: Host> Client<H> {
         Err(Error::new(Code::UnsupportedEngine).about(provider.as_str()).because(reason))
     }
 
-    /// Like `admit`, but rejects a fragment.
-    pub(super) fn admit_without_fragment(&self, uri: &str) -> Result<TenantUri> {
-        let admitted = self.admit(uri)?;
+    /// Like `parse_uri`, but rejects a fragment.
+    pub(super) fn parse_whole_secret_uri(&self, uri: &str) -> Result<TenantUri> {
+        let admitted = self.parse_uri(uri)?;
         match admitted.uri().fragment() {
             Some(_) => Err(Error::new(Code::FragmentNotAllowed).about(admitted.uri().to_string())),
             None => Ok(admitted),
         }
     }
 
-    /// Like `admit`, but rejects a fragment or a version.
-    pub(super) fn admit_bare(&self, uri: &str) -> Result<TenantUri> {
-        without_version(self.admit_without_fragment(uri)?)
+    /// Like `parse_uri`, but rejects a fragment or a version.
+    pub(super) fn parse_bare_uri(&self, uri: &str) -> Result<TenantUri> {
+        reject_version(self.parse_whole_secret_uri(uri)?)
     }
 
-    /// Like `admit`, but rejects a version, since a write creates a new one.
-    pub(super) fn admit_without_version(&self, uri: &str) -> Result<TenantUri> {
-        without_version(self.admit(uri)?)
+    /// Like `parse_uri`, but rejects a version, since a write creates a new one.
+    pub(super) fn parse_unversioned_uri(&self, uri: &str) -> Result<TenantUri> {
+        reject_version(self.parse_uri(uri)?)
     }
 
     /// Checks that `value` can be written to `uri`, without sending a request. Every write runs this check first.
@@ -312,7 +312,7 @@ impl<H: Host> Client<H> {
     async fn change(&self, uri: &str, value: SecretValue, purpose: Purpose) -> Result<Change> {
         let name = if purpose == Purpose::Write { "write" } else { "rotate" };
         let work = async {
-            let admitted = self.admit_without_version(uri)?;
+            let admitted = self.parse_unversioned_uri(uri)?;
             let uri = admitted.uri();
             self.check_value(uri, &value)?;
             on_backend!(self, change(purpose, uri, value))
@@ -321,7 +321,7 @@ impl<H: Host> Client<H> {
     }
 }
 
-fn without_version(admitted: TenantUri) -> Result<TenantUri> {
+fn reject_version(admitted: TenantUri) -> Result<TenantUri> {
     match admitted.uri().version() {
         Some(_) => Err(Error::new(Code::VersionNotAllowed).about(admitted.uri().to_string())),
         None => Ok(admitted),

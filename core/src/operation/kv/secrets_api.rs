@@ -3,7 +3,7 @@
 //! Each is one request. Operations that the API doesn't offer build requests for OpenBao, which
 //! [`check_backend`](crate::Client::check_backend) rejects.
 
-use super::change::under_fragment;
+use super::change::nest_under_fragment;
 use super::write::Purpose;
 use super::{Change, Copied, CopyOptions, Created, Operation, ReadOptions, Search};
 use crate::call::kv2::Address;
@@ -66,7 +66,7 @@ impl<H: Host> ViaSecretsApi<'_, H> {
     /// Writes, merges or rotates a value, depending on `endpoint`.
     async fn write(&self, endpoint: &str, uri: &SecretUri, value: SecretValue) -> Result<Change> {
         // Nest the value under its key, or the service would treat an object value as the whole secret.
-        let value = under_fragment(uri, value).take();
+        let value = nest_under_fragment(uri, value).take();
         let revision = self.0.session(|session| session.seen.revision());
         let (old_version, new_version) = self.send(uri.as_str(), api::write(endpoint, uri.as_str(), value)?).await?;
         self.record_version(uri, new_version, revision);
@@ -113,7 +113,9 @@ impl<H: Host> ViaSecretsApi<'_, H> {
     /// Searches the secrets below a prefix, and fetches all pages of the result.
     pub async fn search(&self, prefix: &SecretPrefix, text: &str) -> Result<Search> {
         let prefix = prefix.as_str();
-        let (mut uris, mut seen, mut all_parsed) = (Vec::new(), 0, true);
+        let mut uris = Vec::new();
+        let mut seen = 0;
+        let mut all_parsed = true;
         loop {
             let (found, total, is_complete) = self.send(prefix, api::search(prefix, text, seen)).await?;
             seen += found.len();

@@ -137,22 +137,27 @@ impl<H: Host> Client<H> {
     /// Those of [`Client::copy`]; [`VersionNotAllowed`](crate::Code::VersionNotAllowed) if `all_versions` is set and
     /// the source URI pins a version.
     pub async fn copy_with(&self, from: impl AsRef<str>, to: impl AsRef<str>, options: CopyOptions) -> Result<Copied> {
-        let (from, to) = (from.as_ref(), to.as_ref());
+        let from = from.as_ref();
+        let to = to.as_ref();
         let work = async {
             if let Some((provider, rest)) = self.as_kv1(from) {
-                let (from, to) = (self.settings.tenant().admit_kv1(provider, rest)?, self.admit_bare(to)?);
+                let from = self.settings.tenant().admit_kv1(provider, rest)?;
+                let to = self.parse_bare_uri(to)?;
                 if from.1.is_some() {
                     return Err(Error::new(Code::FragmentNotAllowed).about(from.0.to_string()));
                 }
                 let turn = self.begin_copy(to.uri(), options).await?;
                 let operation = &turn.operation;
                 let source = operation.read_kv1(&from.0).await?;
-                let (options, progress) = (options.all_versions(false), Progress::new(operation));
+                let options = options.all_versions(false);
+                let progress = Progress::new(operation);
                 return operation.write_copies(vec![source], None, to.uri(), options, progress).await;
             }
-            let from = if options.all_versions { self.admit_bare(from) } else { self.admit_without_fragment(from) }?;
-            let to = self.admit_bare(to)?;
-            let (from, to) = (from.uri(), to.uri());
+            let from =
+                if options.all_versions { self.parse_bare_uri(from) } else { self.parse_whole_secret_uri(from) }?;
+            let to = self.parse_bare_uri(to)?;
+            let from = from.uri();
+            let to = to.uri();
             check_distinct(from, to)?;
             on_backend!(self, copy(from, to, options))
         };
@@ -182,7 +187,7 @@ impl<H: Host> Client<H> {
     pub async fn delete_copied(&self, from: impl AsRef<str>, copied: &Copied) -> Result<()> {
         let from = from.as_ref();
         let work = async {
-            let from = self.admit_bare(from)?;
+            let from = self.parse_bare_uri(from)?;
             self.begin().delete_copied(from.uri(), copied).await
         };
         self.span("delete_copied", from).run(work).await
@@ -225,19 +230,22 @@ impl<H: Host> Client<H> {
     /// # Errors
     /// Those of [`Client::move_to`].
     pub async fn move_with(&self, from: impl AsRef<str>, to: impl AsRef<str>, options: CopyOptions) -> Result<Copied> {
-        let (from, to) = (from.as_ref(), to.as_ref());
+        let from = from.as_ref();
+        let to = to.as_ref();
         let work = async {
-            let (from, to) = (self.admit_bare(from)?, self.admit_bare(to)?);
-            let (from, to) = (from.uri(), to.uri());
+            let from = self.parse_bare_uri(from)?;
+            let to = self.parse_bare_uri(to)?;
+            let from = from.uri();
+            let to = to.uri();
             check_distinct(from, to)?;
             on_backend!(self, move_to(from, to, options))
         };
         self.span("move", from).run(work).await
     }
 
-    /// Starts a copy or move. Only the destination's turn is taken, and only if its newest version is replaced.
+    /// Starts a copy or move. With `overwrite`, first waits for this client's earlier changes of the destination.
     pub(super) async fn begin_copy(&self, to: &SecretUri, options: CopyOptions) -> Result<Turn<'_, H>> {
-        if options.overwrite { self.begin_in_turn(Address::of(to)).await } else { Ok(self.begin_without_turn()) }
+        if options.overwrite { self.begin_queued(Address::of(to)).await } else { Ok(self.begin_unqueued()) }
     }
 }
 
@@ -255,7 +263,8 @@ impl<H: Host> Operation<'_, H> {
         let deleted = self.delete_copied(from, &copied).await;
         let Err(error) = deleted else { return Ok(copied) };
         let Copied { source_version, new_version, older, .. } = copied;
-        let (code, others) = (error.code(), if older.is_empty() { "" } else { " and those before it" });
+        let code = error.code();
+        let others = if older.is_empty() { "" } else { " and those before it" };
         let reason = format!(
             "it was copied to version {new_version} of {to}, but deleting version {source_version}{others} of the \
              source failed ({code})"
@@ -265,7 +274,9 @@ impl<H: Host> Operation<'_, H> {
 
     /// Deletes the copied versions, unless the source was recreated.
     async fn delete_copied(&self, from: &SecretUri, copied: &Copied) -> Result<()> {
-        let (at, version, created) = (Address::of(from), copied.source_version, copied.created);
+        let at = Address::of(from);
+        let version = copied.source_version;
+        let created = copied.created;
         let (held, run) = self.read_version(at, Some(version), Guarantee::Strong).await?;
         match &held {
             // Another client has already deleted the only copied version.
@@ -287,7 +298,8 @@ impl<H: Host> Operation<'_, H> {
     }
 
     pub(super) async fn copy(&self, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<Copied> {
-        let (at, pin) = (Address::of(from), from.version().map(u64::from));
+        let at = Address::of(from);
+        let pin = from.version().map(u64::from);
         let (held, run) = self.read_version(at, pin, Guarantee::Strong).await?;
         let created = held.observation().created;
         let source = require_data(held, at, from, pin).map_err(|error| self.with_node(&run, error))?;
@@ -299,7 +311,7 @@ impl<H: Host> Operation<'_, H> {
         self.write_copies(sources, created, to, options, progress).await
     }
 
-    /// Writes `sources`, which start with the newest, as versions of `to`.
+    /// Writes `sources` as versions of `to`, oldest first. `sources` must be ordered newest first.
     async fn write_copies(
         &self,
         mut sources: Vec<Secret>,
@@ -311,9 +323,11 @@ impl<H: Host> Operation<'_, H> {
         let total = sources.len();
         let source_version = sources.first().map_or(0, Secret::version);
         let older: Vec<_> = sources.iter().skip(1).rev().map(Secret::version).collect();
-        let (mut old_version, mut new_version) = (0, 0);
+        let mut old_version = 0;
+        let mut new_version = 0;
         while let Some(source) = sources.pop() {
-            let (is_first, data) = (new_version == 0, source.into_value());
+            let is_first = new_version == 0;
+            let data = source.into_value();
             let done = total - sources.len() - 1;
             let explain = |error| progress.explain(error, &format!("{done} of {total} versions were written"));
             if is_first && options.overwrite {
@@ -341,14 +355,15 @@ impl<H: Host> Operation<'_, H> {
 
     /// Warns if the destination renumbered or dropped copied versions.
     async fn report_changed_history(&self, destination: &SecretUri, copied: &Copied) {
-        let (host, uri) = (&self.client.host, self.client.shared.name(destination.as_str()));
+        let host = &self.client.host;
+        let uri = self.client.shared.name(destination.as_str());
         let copies = copied.old_version.saturating_add(1)..=copied.new_version;
         let originals = copied.older.iter().copied().chain([copied.source_version]);
         if let Some((from, to)) = originals.zip(copies.clone()).find(|(from, to)| from != to) {
             host.notice(&Notice::VersionsRenumbered { uri, from, to });
         }
-        // Probe the data, since `max_versions` would need access to the metadata and the mount's settings. The copy has
-        // succeeded, so a failed read only ends the probe.
+        // Detect dropped versions by reading them, because checking `max_versions` would need access to the metadata
+        // and the mount's settings. The copy has succeeded, so a failed read only ends the probe.
         let mut dropped = 0;
         for version in copies.take(copied.older.len()) {
             match self.read_version(Address::of(destination), Some(version), Guarantee::Configured).await {

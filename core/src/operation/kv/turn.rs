@@ -1,7 +1,7 @@
-//! Makes a client's changes of one secret take turns.
+//! Serializes a client's changes of one secret.
 //!
-//! A change reads the newest version and writes the next. Of many that read together, only one can win, and the others
-//! would start over. In turns, each takes one round.
+//! A change reads the newest version and writes the next. If several changes read the same version, only one write
+//! succeeds and the others must retry. Queueing them avoids those retries.
 
 use super::{Client, Operation};
 use crate::call::kv2::Address;
@@ -9,7 +9,7 @@ use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::session::semaphore::Slot;
 
-/// An operation, and its turn at one secret. Dropping it lets the next change begin.
+/// An operation that holds the head of a secret's change queue. Dropping it lets the next change begin.
 pub(super) struct Turn<'a, H> {
     pub operation: Operation<'a, H>,
     _slot: Option<Slot>,
@@ -18,10 +18,11 @@ pub(super) struct Turn<'a, H> {
 impl<H: Host> Client<H> {
     /// Waits for the client's earlier changes of the secret, and then starts an operation. The wait counts towards its
     /// deadline, but takes no concurrency slot, so that a busy secret doesn't hold up the others.
-    pub(super) async fn begin_in_turn(&self, at: Address<'_>) -> Result<Turn<'_, H>> {
-        // On Workers, a request whose caller disconnects would never end its turn.
+    pub(super) async fn begin_queued(&self, at: Address<'_>) -> Result<Turn<'_, H>> {
+        // Don't queue on Workers: a request whose caller disconnects is never dropped, and would block the queue
+        // forever.
         if !self.host.wakes_across_tasks() {
-            return Ok(self.begin_without_turn());
+            return Ok(self.begin_unqueued());
         }
         let deadline = self.host.now().monotonic.saturating_add(self.timeout);
         let slot = self.shared.with(|session| session.queues.queue_change(at.key()));
@@ -31,10 +32,10 @@ impl<H: Host> Client<H> {
             let reason = "timed out waiting for this client's earlier changes of the secret";
             return Err(Error::new(Code::DeadlineExceeded).about(at.key()).because(reason));
         }
-        Ok(Turn { operation: self.begin_by(deadline), _slot: slot })
+        Ok(Turn { operation: self.begin_with_deadline(deadline), _slot: slot })
     }
 
-    pub(super) fn begin_without_turn(&self) -> Turn<'_, H> {
+    pub(super) fn begin_unqueued(&self) -> Turn<'_, H> {
         Turn { operation: self.begin(), _slot: None }
     }
 }

@@ -43,7 +43,7 @@ impl<H: Host> Operation<'_, H> {
     ) -> Result<()> {
         self.check_mount(at).await?;
         let key = &at.key();
-        let _changes = self.changes(at);
+        let _invalidation = self.invalidate_on_drop(at);
         let seen = self.session(|session| session.last_seen(key).0);
         let before = seen.version;
         let call = match versions {
@@ -75,7 +75,7 @@ impl<H: Host> Operation<'_, H> {
                     _ => held,
                 };
                 if newest.observation().created != created {
-                    return Err(self.unknown(&run, key, "the secret was recreated in the meantime"));
+                    return Err(self.unknown_outcome(&run, key, "the secret was recreated in the meantime"));
                 }
             }
             if versions.is_empty()
@@ -83,11 +83,15 @@ impl<H: Host> Operation<'_, H> {
                 && self.may_have_deleted_previous(at, version).await.map_err(Error::into_indeterminate)?
             {
                 let reason = format!("version {version} exists, and may have been written since");
-                return Err(self.unknown(&run, key, reason));
+                return Err(self.unknown_outcome(&run, key, reason));
             }
-            self.suspect(&run);
+            self.mark_suspect(&run);
             if !self.pause().await {
-                return Err(self.unknown(&run, key, "a lagging node reported success, but nothing was changed"));
+                return Err(self.unknown_outcome(
+                    &run,
+                    key,
+                    "a lagging node reported success, but nothing was changed",
+                ));
             }
             // Retry by version number, so that a newer version is never deleted.
             let newest = [version];

@@ -104,7 +104,7 @@ impl<H: Host> Client<H> {
     /// Those of an invalid URI or a mount that the tenant may not use; [`Code::VersionNotAllowed`] if the URI pins a
     /// version, which never changes; [`Code::FragmentNotAllowed`], because versions belong to the whole secret.
     pub fn watch(&self, uri: impl AsRef<str>) -> Result<Watch> {
-        let uri = self.admit_without_fragment(uri.as_ref())?;
+        let uri = self.parse_whole_secret_uri(uri.as_ref())?;
         if uri.uri().version().is_some() {
             return Err(Error::new(Code::VersionNotAllowed).about(uri.uri().to_string()));
         }
@@ -196,7 +196,8 @@ impl<H: Host> Client<H> {
     async fn poll(&self, requester: Requester, watch: &Watch) {
         // Other watchers depend on this poll, so use the configured deadline instead of this caller's.
         let deadline = self.host.now().monotonic.saturating_add(self.settings.deadline());
-        let (operation, uri) = (self.begin_by(deadline), watch.uri.uri());
+        let operation = self.begin_with_deadline(deadline);
+        let uri = watch.uri.uri();
         let poll = operation.metadata(Address::of(uri), Guarantee::Configured);
         // A watch may run for days, so its polls don't belong in the caller's trace.
         let result = self.span_for(Caller::Background, "watch", uri.as_ref()).run(poll).await;
@@ -206,12 +207,12 @@ impl<H: Host> Client<H> {
             Err(error) => Some(Err(error)),
         };
         let now = self.host.now().monotonic;
-        let next = now.saturating_add(self.spread(watch.interval));
+        let next = now.saturating_add(self.add_jitter(watch.interval));
         self.shared.with(|session| session.watches.finish_poll(&watch.key, &requester, outcome, now, next));
     }
 
     /// Adds ±25% jitter to `interval`.
-    fn spread(&self, interval: Duration) -> Duration {
+    fn add_jitter(&self, interval: Duration) -> Duration {
         let mut random = [0; 1];
         self.host.random(&mut random);
         interval * 3 / 4 + interval / 512 * u32::from(random[0])

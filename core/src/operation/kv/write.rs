@@ -17,17 +17,18 @@
 //! ```
 //!
 //! That takes 2 requests and 1 Raft entry with the `PATCH`, and 4 requests and 14 entries with the strong read. A
-//! `PATCH` counts as rejected if the policy, the server or a proxy refuses it, or keeps losing it. The strong
-//! read is skipped if there are no standbys, if a proxy blocks it, and right after another has confirmed a conflict.
-//! A write has [at most 8 rounds](super::rounds).
+//! `PATCH` counts as rejected if the policy, the server or a proxy refuses it, or keeps losing it. The strong read is
+//! skipped if there are no standbys, if a proxy blocks it, or if a strong read has just confirmed a conflict. A write
+//! has [at most 8 rounds](super::rounds).
 //!
-//! Both requests carry the version that was read as `cas`, so only one can succeed, however often they are retried.
-//! [`super::cas`] finds out whether a request without a response did. The callers make a client's own writes [take turns](super::turn).
+//! Both requests carry the version that was read as `cas`, so only one can succeed, however often they are retried. If
+//! a response is lost, [`super::cas`] determines whether the request was applied. Callers [queue](super::turn) a
+//! client's writes to the same secret.
 
-use super::cas::{Cas, Sent};
+use super::cas::{Cas, CasWriteResult};
 use super::change::{Created, require_existing};
 use super::guarantee::Guarantee;
-use super::merge::patch_of_key;
+use super::merge::patch_for_key;
 use super::read::{Read, ReadResult};
 use super::rounds::{Rounds, is_conflict};
 use super::{Change, Operation};
@@ -46,7 +47,7 @@ use crate::uri::SecretUri;
 pub(crate) enum Purpose {
     /// The last writer wins: a conflict restarts the write.
     Write,
-    /// Like `Write`, with a value that an older version of the secret may hold already.
+    /// Like `Write`, but an older version may already have the same value, from an earlier copy.
     Copy,
     /// A conflict is an error.
     Rotate,
@@ -72,14 +73,14 @@ impl Purpose {
     }
 }
 
-/// One write, across its rounds.
+/// The state of one write, kept across retries.
 struct Write<'a, H, F> {
     operation: &'a Operation<'a, H>,
     uri: &'a SecretUri,
     purpose: Purpose,
     /// Builds the new data from the newest version.
     make: F,
-    /// The read of that version.
+    /// The request that reads the newest version.
     read: Read<'a>,
     /// `false` once the leader has found no data to patch.
     may_patch: bool,
@@ -94,7 +95,7 @@ struct Draft {
 }
 
 impl Draft {
-    fn written_as(&self, written: &Written) -> Change {
+    fn to_change(&self, written: &Written) -> Change {
         Change { old_version: self.base.version, new_version: written.version(), created: self.created }
     }
 }
@@ -104,38 +105,40 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
         loop {
             let plain = self.operation.read_monotonic(&self.read).await.map_err(explain_denied_read)?;
             let may_have_missed_secret = plain.0.is_missing() && plain.1.served_by < ServedBy::Leader;
-            match self.round(plain).await {
+            match self.run_round(plain).await {
                 Ok(change) => return Ok(change),
-                Err(error) => self.start_over(error, may_have_missed_secret)?,
+                Err(error) => self.prepare_retry(error, may_have_missed_secret)?,
             }
         }
     }
 
-    /// Writes the version that follows `plain`, or follows the state that a strong read shows instead.
-    async fn round(&self, plain: ReadResult) -> Result<Change> {
+    /// Writes the next version, based on `plain`. If a strong read shows a different state, builds on that state
+    /// instead.
+    async fn run_round(&self, plain: ReadResult) -> Result<Change> {
         let Self { operation, read, .. } = self;
-        let Some(secret) = self.patchable(&plain).await else {
+        let Some(secret) = self.secret_to_patch(&plain).await else {
             return self.post(operation.confirm_base(read, plain).await.map_err(explain_denied_read)?).await;
         };
-        let draft = self.draft(VersionState::Data(secret.clone()), &plain.1)?;
-        let changes = read.replaced.and_then(|key| patch_of_key(secret.expose(), draft.data.expose(), key));
+        let draft = self.build_draft(VersionState::Data(secret.clone()), &plain.1)?;
+        let changes = read.replaced.and_then(|key| patch_for_key(secret.expose(), draft.data.expose(), key));
         match operation.patch_or_post(read, plain, changes.as_ref(), &draft.data).await? {
-            Posted::Written(written) => Ok(draft.written_as(&written)),
-            Posted::Outdated(current) => self.post(current).await,
-            // After an undelete, a conflict could be with this call's own PATCH.
-            Posted::DeletedInDoubt(current) => self.post(current).await.map_err(Error::into_indeterminate),
+            PatchOrPostResult::Written(written) => Ok(draft.to_change(&written)),
+            PatchOrPostResult::Outdated(current) => self.post(current).await,
+            // If the version is undeleted, this call's lost PATCH may still be applied, so any error here is
+            // indeterminate.
+            PatchOrPostResult::DeletedInDoubt(current) => self.post(current).await.map_err(Error::into_indeterminate),
         }
     }
 
-    /// Writes the version that follows a confirmed one, with all its keys.
+    /// Writes the whole secret with a `POST`, based on a confirmed read.
     async fn post(&self, (response, run): ReadResult) -> Result<Change> {
-        let draft = self.draft(response.version_state(), &run)?;
+        let draft = self.build_draft(response.version_state(), &run)?;
         let written = self.operation.write(self.read.at, &draft.data, Some(Cas::new(draft.base))).await?;
-        Ok(draft.written_as(&written))
+        Ok(draft.to_change(&written))
     }
 
-    /// Returns the secret that was read, if a `PATCH` of it can save the strong read.
-    async fn patchable<'r>(&self, plain: &'r ReadResult) -> Option<&'r Secret> {
+    /// Returns the secret that was read, if patching it would avoid a strong read.
+    async fn secret_to_patch<'r>(&self, plain: &'r ReadResult) -> Option<&'r Secret> {
         let (ReadResponse::Version(VersionState::Data(secret)), run) = plain else { return None };
         // A standby's version may be old, and a rotation would report that as a conflict.
         let is_from_leader = run.served_by == ServedBy::Leader;
@@ -148,18 +151,18 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
     }
 
     /// Builds the version that follows `held`.
-    fn draft(&self, mut held: VersionState, run: &CallSummary) -> Result<Draft> {
+    fn build_draft(&self, mut held: VersionState, run: &CallSummary) -> Result<Draft> {
         if self.purpose == Purpose::RotateExisting {
             held = require_existing(self.uri, held).map_err(|error| self.operation.with_node(run, error))?;
         }
         let is_assumed = self.purpose == Purpose::Copy && run.served_by < ServedBy::Leader;
         let base = Observation { is_assumed, ..held.observation() };
-        let created = Created::by(self.uri, &held);
+        let created = Created::for_write(self.uri, &held);
         Ok(Draft { base, created, data: (self.make)(held)? })
     }
 
     /// Prepares another round after `error`, or returns the error if it is final.
-    fn start_over(&mut self, error: Error, may_have_missed_secret: bool) -> Result<()> {
+    fn prepare_retry(&mut self, error: Error, may_have_missed_secret: bool) -> Result<()> {
         let is_key = self.read.replaced.is_some();
         if self.may_patch && has_no_data(&error) {
             // The version was deleted or destroyed, so the next one has only the new key.
@@ -174,7 +177,8 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
             }
             return Ok(());
         }
-        // This isn't a conflict if the secret existed before the call, and a standby didn't have it yet.
+        // A lagging standby may have reported an existing secret as missing. The mismatch is then not a real conflict,
+        // so retry once with a read from the leader.
         let at_leader = if is_key { Guarantee::Keys } else { Guarantee::Version };
         if error.code() == Code::CasConflict && may_have_missed_secret && self.read.guarantee != at_leader {
             self.read.guarantee = at_leader;
@@ -185,9 +189,9 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
 }
 
 /// The result of [`Operation::patch_or_post`].
-pub(super) enum Posted {
+pub(super) enum PatchOrPostResult {
     Written(Written),
-    /// Nothing was written, because the strong read shows this other state.
+    /// Nothing was written, because the base was outdated. Holds the result of the strong read.
     Outdated(ReadResult),
     /// The version is deleted. A `PATCH` that got no response could still be applied if it is undeleted.
     DeletedInDoubt(ReadResult),
@@ -202,52 +206,53 @@ impl<H: Host> Operation<'_, H> {
         make: impl Fn(VersionState) -> Result<SecretValue>,
     ) -> Result<Change> {
         let key = uri.fragment();
-        let read = Read::of_base(Address::of(uri), key.as_deref(), purpose.guarantee(key.is_some()));
+        let read = Read::for_base(Address::of(uri), key.as_deref(), purpose.guarantee(key.is_some()));
         let mut write = Write { operation: self, uri, purpose, make, read, may_patch: true, rounds: Rounds::default() };
-        write.run().await.map_err(|error| write.rounds.fail(error))
+        write.run().await.map_err(|error| write.rounds.final_error(error))
     }
 
-    /// Stores `data` as the version after `plain`: as a `PATCH` of `changes`, if those are given and it gets through,
-    /// and otherwise as a `POST`.
+    /// Stores `data` as the version after `plain`: as a `PATCH` of `changes`, if given. Falls back to a `POST` if there
+    /// are no `changes` or the `PATCH` is rejected.
     pub(super) async fn patch_or_post(
         &self,
         read: &Read<'_>,
         plain: ReadResult,
         changes: Option<&SecretValue>,
         data: &SecretValue,
-    ) -> Result<Posted> {
-        let (at, mount) = (read.at, read.at.parts().0);
+    ) -> Result<PatchOrPostResult> {
+        let at = read.at;
+        let mount = read.at.parts().0;
         let mut cas = Cas::new(plain.0.observation());
         let version = cas.base.version;
         let Some(changes) = changes else { return self.confirm_and_post(read, plain, data, cas).await };
         let call = || kv2::patch_call(at, changes, Some(version));
         let rejection = match self.write_guarded(at, &call()?.with_fallback(), data, &mut cas).await {
-            Ok(Sent::Written(written)) => {
+            Ok(CasWriteResult::Written(written)) => {
                 self.session(|session| session.mounts.patches.allow(mount));
-                return Ok(Posted::Written(written));
+                return Ok(PatchOrPostResult::Written(written));
             }
-            Ok(Sent::PatchRejected(error)) if has_no_data(&error) => {
+            Ok(CasWriteResult::PatchRejected(error)) if has_no_data(&error) => {
                 if !cas.in_doubt {
                     return Err(error);
                 }
-                let current = self.read(&Read::of_base(at, None, Guarantee::Strong)).await;
+                let current = self.read(&Read::for_base(at, None, Guarantee::Strong)).await;
                 return self.post_if_current(at, current.map_err(Error::into_indeterminate)?, data, cas).await;
             }
-            Ok(Sent::PatchRejected(error)) => error,
-            // A key write needs an approval only if its POST does.
+            Ok(CasWriteResult::PatchRejected(error)) => error,
+            // For a key write, fall back to the POST, which may not need an approval.
             Err(error) if error.code() == Code::ApprovalRequired && read.replaced.is_some() => error,
             Err(error) => return Err(error),
         };
         let is_lost = rejection.code() == Code::Indeterminate;
         match self.confirm_and_post(read, plain, data, cas).await {
-            // The PATCH may have met an outage, and the token may have no other way to write.
+            // Retry the PATCH: it may have been lost in an outage, and the policy may not allow a POST.
             Err(error) if is_lost && error.code() == Code::Indeterminate && !is_conflict(&error) => {
                 if !self.pause().await {
                     return Err(rejection);
                 }
-                self.write_version(at, &call()?, data, Some(cas)).await.map(Posted::Written)
+                self.write_version(at, &call()?, data, Some(cas)).await.map(PatchOrPostResult::Written)
             }
-            // The POST failed too, so the rejection says nothing about the method.
+            // The POST failed too, so don't record PATCH as unsupported on this mount.
             Err(error) if !is_conflict(&error) && error.code() != Code::ApprovalRequired => Err(error),
             posted => {
                 let now = self.now();
@@ -264,7 +269,7 @@ impl<H: Host> Operation<'_, H> {
         plain: ReadResult,
         data: &SecretValue,
         cas: Cas,
-    ) -> Result<Posted> {
+    ) -> Result<PatchOrPostResult> {
         let confirmed = self.confirm_base(read, plain).await.map_err(|error| error.indeterminate_if(cas.in_doubt))?;
         self.post_if_current(read.at, confirmed, data, cas).await
     }
@@ -276,49 +281,57 @@ impl<H: Host> Operation<'_, H> {
         current: ReadResult,
         data: &SecretValue,
         cas: Cas,
-    ) -> Result<Posted> {
+    ) -> Result<PatchOrPostResult> {
         let seen = current.0.observation();
         if seen == cas.base {
-            return self.write(at, data, Some(cas)).await.map(Posted::Written);
+            return self.write(at, data, Some(cas)).await.map(PatchOrPostResult::Written);
         }
         if !cas.in_doubt {
-            return Ok(Posted::Outdated(current));
+            return Ok(PatchOrPostResult::Outdated(current));
         }
         if (seen.version, seen.created) == (cas.base.version, cas.base.created) {
-            // The PATCH hasn't been applied, and can't be to a version without data.
+            // The base is still the newest version but has lost its data. The PATCH wasn't applied, and can only be
+            // applied later if the version is undeleted.
             let is_destroyed = matches!(current.0, ReadResponse::Version(VersionState::Destroyed { .. }));
-            return Ok(if is_destroyed { Posted::Outdated(current) } else { Posted::DeletedInDoubt(current) });
+            return Ok(if is_destroyed {
+                PatchOrPostResult::Outdated(current)
+            } else {
+                PatchOrPostResult::DeletedInDoubt(current)
+            });
         }
         // The PATCH itself may have changed the secret. Building on the new state would then write a second version.
         let conflict = self.with_node(&current.1, Error::new(Code::CasConflict).about(at.data_path()));
         let written = self.find_written(at, data, cas, conflict).await?;
         let reason = "the secret was recreated in the meantime";
-        written.map(Posted::Written).ok_or_else(|| self.unknown(&current.1, &at.key(), reason))
+        written.map(PatchOrPostResult::Written).ok_or_else(|| self.unknown_outcome(&current.1, &at.key(), reason))
     }
 
-    /// Returns `true` if a `PATCH` of the secret will probably get through. `run` is the read of the secret.
+    /// Returns `true` if a `PATCH` of the secret will probably be accepted. `run` is the read of the secret.
     ///
-    /// The client asks instead of trying, because the audit log would record a denial for every short-lived process.
+    /// Queries the token's capabilities instead of attempting the `PATCH`, which could add a denial to the audit log
+    /// for every short-lived process.
     async fn has_patch_capability(&self, at: Address<'_>, run: &CallSummary) -> bool {
-        let (mount, now) = (at.parts().0, self.now());
+        let mount = at.parts().0;
+        let now = self.now();
         if let Some(is_allowed) = self.session(|session| session.mounts.patches.is_allowed(mount, now)) {
             return is_allowed;
         }
-        // The query would spend a use of a token that has few. Counting a use is a write, which raises the index.
+        // Skip the query if it could spend one of a limited-use token's last uses. OpenBao counts each use with a
+        // write, so an unchanged index shows that the token is unlimited.
         let has_spare_use = run.is_index_unchanged || self.session(|session| session.tokens.has_spare_use());
         // OpenBao's CORS settings never allow PATCH.
         if !has_spare_use || self.client.settings.is_for_page() {
             return false;
         }
-        // An inline login leaves no token to ask about.
+        // An inline login has no token whose capabilities could be queried.
         if self.session(|session| session.tokens.is_inline()) {
             return true;
         }
         let Ok(call) = self.capability_query(at) else { return false };
         let limit = self.session(|session| session.timeouts.optional(RequestKind::Read, 1));
-        let is_allowed = match self.limited(None, limit).send(&call, Route::Any).await {
+        let is_allowed = match self.sub_operation(None, limit).send(&call, Route::Any).await {
             Ok((is_allowed, _)) => is_allowed,
-            // Without the default policy, only trying can tell.
+            // A token without the default policy may not query its capabilities, so attempt the PATCH.
             Err(error) => error.code() == Code::PermissionDenied,
         };
         if !is_allowed {

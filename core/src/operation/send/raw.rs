@@ -22,7 +22,7 @@ enum Destination {
 }
 
 impl Destination {
-    fn of(path: &str) -> Self {
+    fn for_path(path: &str) -> Self {
         let Some(path) = path.strip_prefix("sys/") else { return Self::Any };
         match path {
             "health" | "init" | "leader" | "seal-status" | "unseal" => Self::FirstWithoutLogin,
@@ -120,7 +120,7 @@ impl<H: Host> Client<H> {
     }
 
     async fn dispatch<T>(&self, mut call: Call<T>) -> Result<T> {
-        let destination = Destination::of(call.spec.path());
+        let destination = Destination::for_path(call.spec.path());
         let is_read = call.spec.method.is_read();
         // These endpoints need no token and must work on a sealed node, which would reject a login.
         if destination == Destination::FirstWithoutLogin

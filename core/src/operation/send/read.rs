@@ -26,7 +26,7 @@ struct HealthReport {
     sent: Duration,
     /// `None` if there was no response, and an error if it was unusable.
     status: Option<Result<NodeStatus>>,
-    /// Whether the query failed slowly, unlike one whose connection was refused.
+    /// Whether the query timed out, as opposed to failing quickly, as on a refused connection.
     timed_out: bool,
 }
 
@@ -44,7 +44,7 @@ impl<H: Host> Operation<'_, H> {
         route: Route,
         partition: Option<Partition>,
     ) -> Result<CallResponse> {
-        self.enter().await?;
+        self.acquire_slot().await?;
         let began = self.now();
         let mut routing = self.session(|session| Routing::for_read(route, session, began, self.client.timeout));
         routing.partition = partition;
@@ -63,7 +63,7 @@ impl<H: Host> Operation<'_, H> {
             match self.session(|session| routing.review(session, now, spec, &response)) {
                 Review::Accept => break,
                 Review::Discover => match Box::pin(self.discover_leader_access()).await {
-                    // Discovery fails only on a rate limit, which is no reason for a read to accept a standby's
+                    // Discovery fails only on a rate limit. A plain read then fails instead of accepting a standby's
                     // response. A change can continue, because it confirms that response with a strong read.
                     Err(error) if route == Route::Read => return Err(error),
                     _ => {}
@@ -108,9 +108,9 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Repeats a request that a standby may have rejected only because it lags behind. Returns `rejected` if it is
-    /// already the leader's, or if the leader can't be reached. The response is never wrapped, because that would store
-    /// it.
+    /// Repeats a request that a standby may have rejected only because it lags behind. Returns `rejected` if that
+    /// response already came from the leader, or if the leader can't be reached. The request is never wrapped, because
+    /// wrapping would store the response on the server.
     pub(crate) async fn confirm_rejection(
         &self,
         spec: &Arc<RequestSpec>,
@@ -145,7 +145,8 @@ impl<H: Host> Operation<'_, H> {
                 self.session(|session| session.leader.note_status(call.parse(response).ok().as_ref()));
             }
         }
-        // Standbys serve reads. Find out whether the server has an index, which can make them forward instead.
+        // Standbys serve reads. Check whether the server reports an index, which the client can use to make them
+        // forward reads to the leader.
         if known() == (LeaderAccess::Unknown, Standbys::Serve) {
             self.send_discovery(&status::with_index().spec).await?;
         }
@@ -155,7 +156,8 @@ impl<H: Host> Operation<'_, H> {
     /// Sends a request of the discovery. Returns `None` if no node responds in time.
     async fn send_discovery(&self, spec: &Arc<RequestSpec>) -> Result<Option<ServerResponse>> {
         let is_throttled = |error: &Error| error.code() == Code::RateLimited || error.retry_after().is_some();
-        let mut result = self.limited(None, self.leader_wait()).send_request(spec.clone(), Routing::default()).await;
+        let mut result =
+            self.sub_operation(None, self.leader_wait()).send_request(spec.clone(), Routing::default()).await;
         // A rate limit doesn't mean that the leader is unavailable. Wait for `Retry-After`, up to the whole deadline.
         if result.as_ref().is_err_and(is_throttled) {
             result = self.send_request(spec.clone(), Routing::default()).await;
@@ -173,28 +175,28 @@ impl<H: Host> Operation<'_, H> {
         (!response.is_truncated()).then(|| call.parse(response))
     }
 
-    /// Returns `true` if the deadline leaves too little time for a search that starts at `began`. Its failure then says
-    /// nothing about the cluster, and must not send other reads to standbys.
+    /// Returns `true` if the deadline leaves too little time for a search that starts at `began`. If such a search
+    /// fails, the leader may still be available, so other reads must not fall back to standbys.
     fn is_search_cut_short(&self, began: Duration) -> bool {
         self.deadline < began.saturating_add(self.leader_wait())
     }
 
-    /// Returns when a search that started at `began` ends on a fast link.
-    fn usual_search_deadline(&self, began: Duration) -> Duration {
+    /// Returns the default deadline for a search that started at `began`.
+    fn default_search_deadline(&self, began: Duration) -> Duration {
         // If standbys forward reads, the read can succeed without the search, so keep half of the time for that.
         let divisor = if self.session(|session| LeaderAccess::of(session)) == LeaderAccess::Forwarded { 2 } else { 1 };
         self.deadline.min(began.saturating_add(LEADER_WAIT.min(self.client.timeout / 2) / divisor))
     }
 
-    /// Returns when a search that started at `began` must end. That is later if responses have shown a slow link.
+    /// Returns the deadline for a search that started at `began`, extended if earlier responses were slow.
     fn search_deadline(&self, reason: SearchReason, began: Duration) -> Duration {
         let needed = self.session(|session| HealthSearch::allowance(session, reason, None)).saturating_mul(2);
         let on_slow_link = began.saturating_add(needed.min(self.client.timeout / 2));
-        self.usual_search_deadline(began).max(on_slow_link.min(self.deadline))
+        self.default_search_deadline(began).max(on_slow_link.min(self.deadline))
     }
 
-    /// Returns the listed leader for a read that started at `began`. Reuses a recent search, waits for one in progress,
-    /// or runs a new one.
+    /// Returns the leader among the configured nodes, for a read that started at `began`. Reuses a recent search, waits
+    /// for one in progress, or runs a new one.
     async fn find_listed_leader(&self, reason: SearchReason, began: Duration) -> Option<NodeId> {
         let requester = loop {
             let now = self.now();
@@ -222,8 +224,8 @@ impl<H: Host> Operation<'_, H> {
             let left = until.saturating_sub(now);
             while !left.is_zero() && running.len() < concurrency {
                 let Some(node) = unqueried.next() else { break };
-                // A node that hangs must leave time for the others.
-                let share = self.usual_search_deadline(began).saturating_sub(now) / 2;
+                // Limit each query, so that an unresponsive node doesn't use up the time for the others.
+                let share = self.default_search_deadline(began).saturating_sub(now) / 2;
                 let needed = self.session(|session| HealthSearch::allowance(session, reason, Some(node)));
                 running.push(self.query_role(node, left.min(share.max(needed))));
             }
@@ -248,8 +250,8 @@ impl<H: Host> Operation<'_, H> {
             return None;
         }
         self.session(|session| {
-            // If every query timed out, the link may be slow rather than the leader down. Send the read anyway: it
-            // measures the link, and then searches again with enough time.
+            // If every query timed out, the link may be slow rather than the leader down. Send the read anyway. Its
+            // response time gives the next search a long enough timeout.
             if all_timed_out && reason == SearchReason::BeforeRead {
                 session.timeouts.all_nodes_expired();
                 HealthSearch::abandon(session, &requester);
@@ -262,7 +264,7 @@ impl<H: Host> Operation<'_, H> {
     /// Queries a node's role, for at most `limit`.
     async fn query_role(&self, node: NodeId, limit: Duration) -> HealthReport {
         let sent = self.now();
-        let operation = self.limited(Some(node), limit).with_attempt_limit(limit.max(ATTEMPT_TIMEOUT));
+        let operation = self.sub_operation(Some(node), limit).with_attempt_limit(limit.max(ATTEMPT_TIMEOUT));
         let status = operation.query_status(status::of_node()).await;
         let timed_out = status.is_none() && self.now().saturating_sub(sent) >= limit / 2;
         HealthReport { node, sent, status, timed_out }

@@ -19,11 +19,11 @@ use crate::secret::SecretValue;
 use crate::session::nodes::NodeId;
 use crate::timeouts::{ATTEMPT_TIMEOUT, RequestKind, grown};
 
-/// How long OpenBao keeps a wrapped response, in seconds. It is unwrapped immediately. A control group that defers the
-/// read returns a token with its own TTL, so an unusual value here tells the two apart.
+/// How long OpenBao keeps a wrapped response, in seconds. It is unwrapped immediately. The value is deliberately
+/// unusual, to distinguish this wrapping token from one that a control group returns with its own TTL.
 const WRAP_TTL_SECONDS: u64 = 61;
 
-/// How many times a wrapped read is repeated behind one address, to confirm the result of the search.
+/// How many times a wrapped read is repeated to confirm a search result, if the address may be a load balancer.
 const MAX_CONFIRMATIONS: u32 = 5;
 
 /// How many times a wrapped read is repeated after a damaged response. Each may leave a copy of the secret behind.
@@ -51,7 +51,7 @@ impl<H: Host> Operation<'_, H> {
     }
 }
 
-/// One strong read, across its attempts.
+/// The state of one strong read, kept across attempts.
 pub(crate) struct StrongRead<'a, H> {
     operation: &'a Operation<'a, H>,
     spec: &'a Arc<RequestSpec>,
@@ -60,8 +60,8 @@ pub(crate) struct StrongRead<'a, H> {
     probes: ProbeSearch,
     /// The number of responses to wrapped reads that were truncated or not JSON.
     damaged_responses: u32,
-    /// The time limit of the next unwrap. An unwrap can't be retried, but the whole read can, so it needn't run until
-    /// the deadline.
+    /// The time limit of the next unwrap. An unwrap can't be retried, but it may time out before the deadline because
+    /// the whole read can start again.
     unwrap_limit: Duration,
 }
 
@@ -75,7 +75,7 @@ struct AttemptState {
     confirmations: u32,
     /// The number of unwraps that the server or a proxy rejected.
     rejected_unwraps: u32,
-    /// Whether any search got another response than "not found".
+    /// Whether any search got a response other than "not found".
     was_found: bool,
 }
 
@@ -132,7 +132,8 @@ impl<'a, H: Host> StrongRead<'a, H> {
                     SearchOutcome::NoLeader => continue,
                 },
             };
-            // Return error responses to the caller, except a deleted version's 404, which should have been wrapped.
+            // Return error responses to the caller. A deleted version's 404 doesn't count: OpenBao wraps that response,
+            // so receiving it unwrapped means that wrapping failed.
             if !response.is_success() && !response.is_deleted_version() {
                 return Ok(Some((response, run)));
             }
@@ -164,12 +165,13 @@ impl<'a, H: Host> StrongRead<'a, H> {
         state.was_found || reached_other_node
     }
 
-    /// Unwraps `token`. Returns `None` if the read must start again: the token may be spent, so it can't be retried.
+    /// Unwraps `token`. Returns `None` if the read must start again: a failed unwrap may have consumed the token, so
+    /// the unwrap can't be retried.
     async fn try_unwrap(&mut self, state: &mut AttemptState, token: &SecretValue) -> Result<Option<CallResponse>> {
         let operation = self.operation;
         let spec = self.spec;
-        // A proxy that forces its own token replaces the wrapping token in the header, so that it must be sent in the
-        // body. Start with the place that worked last, and try the body after two rejections.
+        // A proxy that forces its own token overwrites the header, so the wrapping token must then go in the body.
+        // Start with the location that worked last time, and try the body after two rejections.
         let in_body = match state.rejected_unwraps {
             0 => operation.session(|session| session.leader.unwraps_in_body()),
             2 => true,
@@ -235,7 +237,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
         Ok(())
     }
 
-    /// Closes the connection on which the probe that was sent at `probed` has failed.
+    /// Closes the connection after a failed probe. `probed` is when the probe was sent.
     async fn reconnect(&self, probed: Duration) {
         let operation = self.operation;
         let now = operation.now();
@@ -258,7 +260,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             let probed = operation.now();
             for &node in &nodes {
                 let probe = wrapping::probe(WRAP_TTL_SECONDS)?.spec;
-                let read = match operation.limited(Some(node), limit).send_request(probe, to_leader).await {
+                let read = match operation.sub_operation(Some(node), limit).send_request(probe, to_leader).await {
                     Ok((response, _)) if response.is_success() => self.read_at_probed_node(node, limit).await,
                     Ok((_, run)) => {
                         let denied = leader_read_error(spec).with_reason(Reason::ProbeDenied);
@@ -319,14 +321,14 @@ impl<'a, H: Host> StrongRead<'a, H> {
         }
     }
 
-    /// Sends the read to `node`, which has just passed a probe that had `probe_limit`.
+    /// Sends the read to `node`, which has just passed a probe. `probe_limit` was that probe's timeout.
     async fn read_at_probed_node(&mut self, node: NodeId, probe_limit: Duration) -> Result<CallResponse> {
         self.operation.session(|session| {
             session.nodes.acknowledged(node);
             session.served(Needs::Leader);
         });
         let limit = self.probes.read_limit(probe_limit);
-        let at_node = self.operation.limited(Some(node), limit).with_attempt_limit(limit);
+        let at_node = self.operation.sub_operation(Some(node), limit).with_attempt_limit(limit);
         let read = at_node.send_request(self.spec.clone(), Routing::new(Route::Leader)).await;
         if read.as_ref().is_err_and(|error| error.code() == Code::DeadlineExceeded) {
             self.probes.record_read_timeout(limit);

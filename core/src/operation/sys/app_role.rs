@@ -275,7 +275,8 @@ impl<H: Host> AppRole<'_, H> {
     /// # Errors
     /// [`NotFound`](crate::Code::NotFound) if there is no such secret ID, for example because it has expired.
     pub async fn secret_id_info(&self, name: &str, accessor: &str) -> Result<SecretIdInfo> {
-        let (path, body) = (self.path(name)? + "/secret-id-accessor/lookup", json!({ "secret_id_accessor": accessor }));
+        let path = self.path(name)? + "/secret-id-accessor/lookup";
+        let body = json!({ "secret_id_accessor": accessor });
         let call = Call::post(&path, Replay::Harmless, body, |spec, response| match response.is_deleted_version() {
             // OpenBao reports an unknown accessor as a 404 with a data document, like a deleted version.
             true => Err(Error::new(Code::NotFound).about(spec.path().to_owned())),
@@ -305,8 +306,8 @@ impl<H: Host> AppRole<'_, H> {
     /// If there is no such accessor, [`NotFound`](crate::Code::NotFound) or [`ServerError`](crate::Code::ServerError),
     /// depending on the server version. The latter is retried until the deadline.
     pub async fn destroy_secret_id(&self, name: &str, accessor: &str) -> Result<()> {
-        let (path, body) =
-            (self.path(name)? + "/secret-id-accessor/destroy", json!({ "secret_id_accessor": accessor }));
+        let path = self.path(name)? + "/secret-id-accessor/destroy";
+        let body = json!({ "secret_id_accessor": accessor });
         let call = Call::post(&path, Replay::Repeatable, body, ServerResponse::nothing)?;
         self.sys.call("sys.app_role.destroy_secret_id", call).await
     }

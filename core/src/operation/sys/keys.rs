@@ -91,7 +91,7 @@ impl<'a, H: Host> Sys<'a, H> {
         let work = async {
             let target = self.rekey_target().await?;
             let body = json!({ "secret_shares": shares, "secret_threshold": threshold, "require_verification": true });
-            Ok(Rekey::new(shares, threshold).after(target.post("init", body).await?))
+            Ok(Rekey::new(shares, threshold).with_response(target.post("init", body).await?))
         };
         self.client.span("sys.start_rekey", "").run(work).await
     }
@@ -131,7 +131,7 @@ impl<'a, H: Host> Sys<'a, H> {
             if let Some(body) = body.as_object_mut() {
                 body.insert("key".to_owned(), share.into().take());
             }
-            Ok(state.after(target.post(if verifies { "verify" } else { "update" }, body).await?))
+            Ok(state.with_response(target.post(if verifies { "verify" } else { "update" }, body).await?))
         };
         self.client.span("sys.rekey", "").run(work).await
     }
@@ -213,7 +213,7 @@ impl<H: Host> RekeyTarget<'_, H> {
         if verifies {
             response = self.get("verify").await?;
         }
-        Ok((Rekey::new(0, 0).after(response), verifies))
+        Ok((Rekey::new(0, 0).with_response(response), verifies))
     }
 }
 
@@ -254,12 +254,13 @@ pub struct Rekey {
 
 impl Rekey {
     fn new(shares: u8, threshold: u8) -> Self {
-        let (nonce, new_shares) = (String::new(), Vec::new());
+        let nonce = String::new();
+        let new_shares = Vec::new();
         Self { started: false, nonce, shares, threshold, progress: 0, required: 0, new_shares }
     }
 
     /// Returns the state updated from `response`.
-    fn after(self, response: RekeyResponse) -> Self {
+    fn with_response(self, response: RekeyResponse) -> Self {
         let has_new_shares = !response.keys_base64.is_empty();
         if response.complete && !has_new_shares {
             return Self { started: false, nonce: String::new(), progress: self.required, ..self };

@@ -72,7 +72,8 @@ impl<H: Host> Sys<'_, H> {
     /// [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn put_policy(self, name: &str, policy: &str) -> Result<()> {
         // Never retried: a delayed request could undo a later change.
-        let (path, body) = (format!("sys/policies/acl/{}", ApiPath::parse(name)?.wire()), json!({ "policy": policy }));
+        let path = format!("sys/policies/acl/{}", ApiPath::parse(name)?.wire());
+        let body = json!({ "policy": policy });
         self.call("sys.put_policy", Call::post(&path, Replay::Unsafe, body, ServerResponse::nothing)?).await
     }
 

@@ -326,7 +326,8 @@ impl<H: Host> Sys<'_, H> {
     /// Restricts the operations to the leader. Rejects an address that balances across several nodes.
     pub(in crate::operation) async fn at_leader(self) -> Result<Self> {
         let leader = Self { node: Some(self.find_leader().await?), ..self };
-        // Each check closes its connection, except the last, which the next request reuses.
+        // Close the connection after each check, so that a load balancer can pick another node. Keep the last one open
+        // for the next request.
         for left in (0..CONNECTIONS).rev() {
             if !leader.leader_and_close(left > 0).await?.is_self {
                 // The address also reaches standbys, so requests can't be directed to the leader.
@@ -343,7 +344,7 @@ impl<H: Host> Sys<'_, H> {
         let Self { client, node } = self;
         let nodes = node.map_or_else(|| client.shared.with(|session| session.nodes.in_order()), |node| vec![node]);
         let mut found = None;
-        let mut why = Error::new(Code::NoLeader).because("no node is the leader or knows the leader");
+        let mut failure = Error::new(Code::NoLeader).because("no node is the leader or knows the leader");
         for node in nodes {
             match (Self { client, node: Some(node) }).leader_and_close(false).await {
                 Ok(leader) if leader.is_self => {
@@ -355,14 +356,14 @@ impl<H: Host> Sys<'_, H> {
                     if let Ok(origin) = Origin::parse(&leader.leader_address) {
                         let reason = "it is the leader, but it isn't the chosen node or isn't one of the client's \
                              nodes";
-                        why = Error::new(Code::InvalidNode).about(origin.as_str().to_owned()).because(reason);
+                        failure = Error::new(Code::InvalidNode).about(origin.as_str().to_owned()).because(reason);
                     }
                 }
-                Err(error) if why.code() == Code::NoLeader => why = error,
+                Err(error) if failure.code() == Code::NoLeader => failure = error,
                 Err(_) => {}
             }
         }
-        found.map(|(_, node)| node).ok_or(why)
+        found.map(|(_, node)| node).ok_or(failure)
     }
 }
 

@@ -13,12 +13,13 @@ use crate::session::kept::watchdog::Stall;
 impl<H: Host + Clone> Task<H> {
     /// Returns the background task. See [`super::Kept::upkeep`].
     pub(super) fn into_background(self) -> impl Future<Output = ()> {
-        // Count it now, because an idle runtime may never poll it.
+        // Register the task with the watchdog now, because an idle runtime may never poll the future.
         self.entry.with(|state| state.watchdog.task_created());
         let entry = self.entry.clone();
         let counted = OnDrop(move || entry.with(|state| state.watchdog.task_dropped()));
         async move {
-            let (_counted, entry) = (counted, &self.entry);
+            let _counted = counted;
+            let entry = &self.entry;
             if entry.with(|state| std::mem::replace(&mut state.has_runner, true)) {
                 return;
             }
@@ -39,11 +40,12 @@ impl<H: Host + Clone> Task<H> {
             state.upkeep.has_changed = true;
             state.watchdog.overdue(now)
         });
-        // A task that is in the middle of a request doesn't listen for changes.
+        // Wake the task directly: while it has a request in flight, it doesn't listen for changes.
         waker.filter(|_| self.client.host.wakes_across_tasks()).into_iter().for_each(Waker::wake);
         let stall = stall?;
         if self.entry.with(|state| state.watchdog.should_warn()) {
-            let (uri, error) = (self.entry.source.uri(), stall.error().to_string());
+            let uri = self.entry.source.uri();
+            let error = stall.error().to_string();
             self.client.host.notice(&Notice::UpkeepFailed { name: self.client.shared.name(&uri), error: &error });
         }
         Some(stall)

@@ -15,7 +15,8 @@ use crate::uri::EngineUri;
 /// How often a KVv2 secret is read again.
 const SECRET_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The longest time between two reads of a static role. Its TTL isn't enough, since an operator can rotate it early.
+/// The longest time between two reads of a static role. Waiting for the TTL isn't enough, because an operator can
+/// rotate the password early.
 const STATIC_ROLE_INTERVAL: Duration = Duration::from_secs(300);
 
 /// How long after its TTL a static role's password may still be valid: OpenBao checks for due rotations every 5 s.
@@ -50,7 +51,7 @@ impl<H: Host + Clone> Task<H> {
         match (job, &self.entry.source) {
             (Job::Fetch, _) => self.fetch(deadline).await,
             (Job::Renew(id), Source::Database(uri)) => {
-                let lease = self.client.begin_by(deadline).renew_lease(uri, &id, None).await;
+                let lease = self.client.begin_with_deadline(deadline).renew_lease(uri, &id, None).await;
                 lease.map(|lease| JobResult::Renewed {
                     ttl: Duration::from_secs(lease.lease_duration),
                     is_renewable: lease.renewable,
@@ -71,12 +72,12 @@ impl<H: Host + Clone> Task<H> {
                 Ok(JobResult::Read { value, ttl: Duration::MAX, interval: SECRET_INTERVAL })
             }
             Source::Database(uri) => {
-                let leased = client.begin_by(deadline).lease(uri).await?;
+                let leased = client.begin_with_deadline(deadline).lease(uri).await?;
                 Ok(if uri.is_static_role() { static_role_result(leased) } else { dynamic_role_result(leased) })
             }
             Source::Certificate(uri, request) => {
                 let started = client.host.now().wall;
-                let (certificate, lease) = client.begin_by(deadline).issue(uri, request).await?;
+                let (certificate, lease) = client.begin_with_deadline(deadline).issue(uri, request).await?;
                 let ttl = Duration::from_secs(certificate.expiration).saturating_sub(started);
                 // With `generate_lease`, OpenBao revokes the certificate when its lease expires, which may come first.
                 let ttl = lease.map_or(ttl, |lease| lease.min(ttl));
@@ -90,7 +91,7 @@ impl<H: Host + Clone> Task<H> {
     async fn revoke(&self, uri: &EngineUri, ids: Vec<String>, deadline: Duration) -> JobResult {
         for id in ids {
             // Stop at a failure: a denial or an outage would affect the older leases too.
-            if let Err(error) = self.client.begin_by(deadline).revoke_lease(uri, &id).await {
+            if let Err(error) = self.client.begin_with_deadline(deadline).revoke_lease(uri, &id).await {
                 self.warn_not_revoked(&error.to_string());
                 break;
             }

@@ -6,7 +6,7 @@ use futures_util::stream::{FuturesOrdered, StreamExt};
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-use super::{DERIVING, Plaintext, ResultParser, Transit, ciphertext_item, input_item, invalid, plaintext_item};
+use super::{DERIVING_ACTIONS, Plaintext, ResultParser, Transit, ciphertext_item, input_item, invalid, plaintext_item};
 use crate::call::engine::EngineAction::{self, Decrypt, Encrypt, Hmac, Rewrap, Sign, Verify, VerifyHmac};
 use crate::call::object::Object;
 use crate::call::{RequestSpec, ServerResponse};
@@ -29,8 +29,8 @@ const BYTES_PER_REQUEST: usize = 4 * 1024 * 1024;
 /// connections.
 const CONCURRENT_REQUESTS: usize = 4;
 
-/// Only requests that are quicker than this overlap. Slower ones may be limited by the link, and sharing it would make
-/// all of them exceed the time limit of an attempt.
+/// Requests are sent concurrently only if they finish faster than this. Slower ones may be limited by bandwidth, and
+/// sending them concurrently could make all of them time out.
 const QUICK_REQUEST: Duration = Duration::from_secs(1);
 
 /// Each batch method returns one result per item, in order, so a bad item doesn't affect the others. A long batch is
@@ -90,7 +90,8 @@ impl<H: Host> Transit<'_, H> {
         }
         self.add_contexts(action, &mut items)?;
         items.iter_mut().for_each(|item| self.add_options(action, item, |option| option.is_per_item));
-        let (name, uri) = (action.operation_name(), self.uri.to_string());
+        let name = action.operation_name();
+        let uri = self.uri.to_string();
         self.client.span(name, &uri).run(self.send_batch(action, &items, parser)).await
     }
 
@@ -138,8 +139,9 @@ impl<H: Host> Transit<'_, H> {
             let part = next_chunk(rest, limit);
             let call = action.call(&self.uri, &self.batch_body(action, part), batch_response)?;
             match operation.run_on_engine(action, call).await {
-                // `rewrap` gives up at a damaged RSA ciphertext, so halve the request until that item is alone.
-                Err(error) if action == Rewrap && is_about_one_item(&error) => match part.len() {
+                // One damaged RSA ciphertext fails a whole `rewrap` request, so bisect the request to isolate that
+                // item.
+                Err(error) if action == Rewrap && is_single_item_failure(&error) => match part.len() {
                     1 => responses.push(Err(error)),
                     length => limit = length / 2,
                 },
@@ -155,7 +157,7 @@ impl<H: Host> Transit<'_, H> {
 
     fn add_contexts(&self, action: EngineAction, items: &mut [SecretValue]) -> Result<()> {
         let Some(contexts) = &self.contexts else { return Ok(()) };
-        if !DERIVING.contains(&action) {
+        if !DERIVING_ACTIONS.contains(&action) {
             return Err(invalid("contexts", "it doesn't apply to an HMAC: remove it"));
         }
         if self.options.iter().any(|option| option.name == "context") {
@@ -204,7 +206,8 @@ fn pair_items(field: &'static str, pairs: &[(impl AsRef<[u8]>, impl AsRef<str>)]
 /// which only some items have a context.
 fn next_chunk(items: &[SecretValue], limit: usize) -> &[SecretValue] {
     let has_context = |item: &SecretValue| item.expose().get("context").is_some();
-    let (mut bytes, first) = (0, items.first().map(has_context));
+    let mut bytes = 0;
+    let first = items.first().map(has_context);
     let fits = |item: &&SecretValue| {
         let fields = item.expose().as_object().into_iter().flatten();
         bytes += fields.filter_map(|(_, value)| value.as_str()).map(str::len).sum::<usize>();
@@ -229,6 +232,6 @@ fn item_responses(mut document: Object, count: usize) -> Option<Vec<SecretValue>
 }
 
 /// Returns `true` if one item caused the rejection of a whole request.
-fn is_about_one_item(error: &Error) -> bool {
+fn is_single_item_failure(error: &Error) -> bool {
     error.code() == Code::RequestRejected && error.status() == Some(500)
 }

@@ -15,7 +15,8 @@ pub(super) fn nearest<'a>(name: &str, keys: impl Iterator<Item = &'a String>) ->
 fn distance(one: &str, other: &str) -> usize {
     let mut row: Vec<usize> = (0..=other.chars().count()).collect();
     for (index, letter) in one.chars().enumerate() {
-        let (mut diagonal, mut left) = (index, index + 1);
+        let mut diagonal = index;
+        let mut left = index + 1;
         let mut cells = row.iter_mut();
         if let Some(first) = cells.next() {
             *first = left;

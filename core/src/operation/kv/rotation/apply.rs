@@ -123,19 +123,19 @@ impl Stage {
     }
 
     /// Returns the value that rotation `op` has staged, if any.
-    pub async fn staged<H: Host>(&self, operation: &Operation<'_, H>, op: &str) -> Result<Option<SecretValue>> {
-        Ok(staged(&operation.version_at_leader(self.at(), None).await?, op))
+    pub async fn read<H: Host>(&self, operation: &Operation<'_, H>, op: &str) -> Result<Option<SecretValue>> {
+        Ok(staged_value(&operation.version_at_leader(self.at(), None).await?, op))
     }
 
     /// Returns the value that rotation `op` has already staged, or else stages and returns `value`.
-    pub async fn value<H: Host>(
+    pub async fn get_or_insert<H: Host>(
         &self,
         operation: &Operation<'_, H>,
         op: &str,
         value: SecretValue,
     ) -> Result<SecretValue> {
         let held = operation.version_at_leader(self.at(), None).await?;
-        if let Some(value) = staged(&held, op) {
+        if let Some(value) = staged_value(&held, op) {
             return Ok(value);
         }
         let mut data = Map::new();
@@ -145,7 +145,7 @@ impl Stage {
         match operation.write(self.at(), &data, Some(Cas::new(held.observation()))).await {
             Ok(_) => Ok(value),
             // Another process staged a value first. Use that value if it belongs to the same rotation.
-            Err(error) if error.code() == Code::CasConflict => self.staged(operation, op).await?.ok_or_else(|| {
+            Err(error) if error.code() == Code::CasConflict => self.read(operation, op).await?.ok_or_else(|| {
                 let reason = "another rotation of the secret has staged its value";
                 Error::new(Code::RotationInProgress).about(self.at().key()).because(reason)
             }),
@@ -155,7 +155,7 @@ impl Stage {
 
     /// Deletes the stage with all its versions. A failure is only a warning: the rotation has already ended.
     pub async fn remove<H: Host>(&self, operation: &Operation<'_, H>) {
-        let _changes = operation.changes(self.at());
+        let _invalidation = operation.invalidate_on_drop(self.at());
         let key = self.at().key();
         operation.session(|session| session.seen.expect_deletion(&key, true));
         if let Err(error) = operation.run(metadata::delete(self.at())).await {
@@ -165,9 +165,9 @@ impl Stage {
     }
 }
 
-fn staged(held: &VersionState, op: &str) -> Option<SecretValue> {
+fn staged_value(held: &VersionState, op: &str) -> Option<SecretValue> {
     let VersionState::Data(secret) = held else { return None };
     let data = secret.value.expose();
-    let is_its = data.get("operation_id").and_then(Value::as_str) == Some(op);
-    data.get("value").filter(|_| is_its).map(SecretValue::from)
+    let is_same_rotation = data.get("operation_id").and_then(Value::as_str) == Some(op);
+    data.get("value").filter(|_| is_same_rotation).map(SecretValue::from)
 }

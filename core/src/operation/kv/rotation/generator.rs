@@ -91,18 +91,18 @@ impl Generator {
         self.check()?;
         let size = u32::try_from(self.alphabet.len()).map_err(|_| Self::invalid("its alphabet is too large"))?;
         // Rejection sampling avoids modulo bias.
-        let fair = u32::MAX - u32::MAX % size;
+        let unbiased_limit = u32::MAX - u32::MAX % size;
         // Allocate the maximum size up front: a reallocation would leave an unwiped copy behind.
         let mut text = Zeroizing::new(String::with_capacity(self.length * 4));
         let mut random = Zeroizing::new([0; 4]);
-        let mut missing = self.length;
-        while missing > 0 {
+        let mut remaining = self.length;
+        while remaining > 0 {
             fill_random(host, random.as_mut_slice())?;
             let number = u32::from_ne_bytes(*random);
             let position = usize::try_from(number % size).unwrap_or_default();
-            if let Some(character) = self.alphabet.get(position).filter(|_| number < fair) {
+            if let Some(character) = self.alphabet.get(position).filter(|_| number < unbiased_limit) {
                 text.push(*character);
-                missing -= 1;
+                remaining -= 1;
             }
         }
         Ok(SecretValue::from(std::mem::take(&mut *text)))

@@ -13,9 +13,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::apply::{Apply, Stage};
-use super::record::{KEY, Next, Phase, Record, Rotator, decide, key_of};
+use super::record::{KEY, Next, Phase, Record, Rotator, decide, hash_fragment};
 use super::request::{Rotated, Rotation, random_id};
-use super::steps::{StepsResult, readable};
+use super::steps::{StepsResult, secret_data};
 use crate::call::kv2::{Address, VersionState};
 use crate::call::metadata::{CustomMetadata, MetadataChange};
 use crate::error::{Code, Error, Result};
@@ -30,7 +30,7 @@ use crate::secret::SecretValue;
 use crate::uri::SecretUri;
 
 /// The maximum number of attempts when other processes keep changing the metadata.
-const ROUNDS: usize = 8;
+const MAX_ROUNDS: usize = 8;
 
 /// How long the lease outlasts the operation's deadline.
 const GRACE: Duration = Duration::from_secs(30);
@@ -42,7 +42,7 @@ pub(super) struct Protocol<'a, H, A> {
     pub at: Address<'a>,
     pub rotation: &'a Rotation,
     /// The external change, if any, and the stage that holds the new value while it is applied.
-    pub outside: Option<(Stage, &'a A)>,
+    pub external: Option<(Stage, &'a A)>,
     /// The random ID that identifies this call as a lease holder.
     by: String,
 }
@@ -59,7 +59,7 @@ pub(super) struct SeenMetadata {
 
 impl SeenMetadata {
     /// Returns `true` if the record in `now` may have replaced another that was written after `self` was read.
-    fn is_overtaken_by(&self, now: &Self) -> bool {
+    fn may_have_missed_record(&self, now: &Self) -> bool {
         now.version > self.version.saturating_add(1) && now.custom.get(KEY) != self.custom.get(KEY)
     }
 }
@@ -83,32 +83,33 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         apply: Option<&'a A>,
     ) -> Result<Self> {
         let at = Address::of(uri);
-        let outside = apply.map(|apply| Ok((Stage::for_secret(at)?, apply))).transpose()?;
+        let external = apply.map(|apply| Ok((Stage::for_secret(at)?, apply))).transpose()?;
         let by = random_id(&operation.client.host)?;
-        Ok(Self { operation, uri, at, rotation, outside, by })
+        Ok(Self { operation, uri, at, rotation, external, by })
     }
 
     pub async fn run(&self) -> Result<Rotated> {
         // The last intent whose write had an unknown outcome, the metadata version it was based on, and the error.
-        let mut tried: Option<(Intent, u64, Error)> = None;
+        let mut last_attempt: Option<(Intent, u64, Error)> = None;
         // The metadata from before the first write that may have recorded this rotation.
         let mut before: Option<SeenMetadata> = None;
-        let (mut is_first, mut in_doubt) = (true, false);
+        let mut is_first = true;
+        let mut in_doubt = false;
         let mark_indeterminate = |error: Error, in_doubt| if in_doubt { error.into_indeterminate() } else { error };
-        for _ in 0..ROUNDS {
+        for _ in 0..MAX_ROUNDS {
             let found = match self.metadata().await {
                 // Fall back only in the first round. Once the intent may be recorded, another process can resume it and
                 // write its version, and an unrecorded rotation would add a second one.
                 Err(error) if is_first && error.code() == Code::PermissionDenied => {
-                    return self.unrecorded(error).await;
+                    return self.rotate_without_record(error).await;
                 }
                 Ok(found) if is_first && found.supports_cas == Some(false) => {
-                    return self.unrecorded(self.cas_unsupported()).await;
+                    return self.rotate_without_record(self.cas_unsupported()).await;
                 }
                 found => found.map_err(|error| mark_indeterminate(error, in_doubt))?,
             };
-            let record = self.record_in(&found)?;
-            let intent = match tried.take() {
+            let record = self.parse_record(&found)?;
+            let intent = match last_attempt.take() {
                 // The write whose outcome was unknown did succeed.
                 Some((intent, ..)) if record.as_ref() == Some(&intent.record) => {
                     match self.complete(found, intent).await? {
@@ -119,9 +120,10 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
                 // The metadata is unchanged. Don't retry: a proxy may have caused the error, and would do so again.
                 Some((_, version, error)) if version == found.version => return Err(error),
                 _ => match self.decide(record, is_first)? {
-                    Next::Finished(record) => return Ok(rotated(&record)),
-                    // Don't begin again: this rotation may have been finished before its record was replaced.
-                    Next::Begin if before.as_ref().is_some_and(|before| before.is_overtaken_by(&found)) => {
+                    Next::Finished(record) => return Ok(to_rotated(&record)),
+                    // Another process may have finished this rotation before a later one replaced its record. Starting
+                    // again could then write a second version.
+                    Next::Begin if before.as_ref().is_some_and(|before| before.may_have_missed_record(&found)) => {
                         let reason = "other rotations ran in between, and may have finished this one";
                         return Err(self.error(Code::Indeterminate, reason));
                     }
@@ -136,10 +138,11 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
                 Ok(()) => {
                     let version = found.version.saturating_add(u64::from(is_recorded));
                     let found = SeenMetadata { version, ..found };
-                    let is_unseen = found.supports_cas.is_none();
-                    if is_unseen && self.metadata().await.is_ok_and(|now| now.supports_cas == Some(false)) {
+                    let is_cas_support_unknown = found.supports_cas.is_none();
+                    if is_cas_support_unknown && self.metadata().await.is_ok_and(|now| now.supports_cas == Some(false))
+                    {
                         self.record_outcome(found, Record { phase: Phase::Abandoned, ..intent.record }).await;
-                        return self.unrecorded(self.cas_unsupported()).await;
+                        return self.rotate_without_record(self.cas_unsupported()).await;
                     }
                     if let Some(rotated) = self.complete(found, intent).await? {
                         return Ok(rotated);
@@ -148,13 +151,13 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
                 // Another process changed the metadata first, so read it again.
                 Err(error) if error.code() == Code::CasConflict => {}
                 Err(error) if error.code() == Code::Indeterminate => {
-                    (tried, in_doubt) = (Some((intent, found.version, error)), true);
-                    if tried.as_ref().is_some_and(|(intent, ..)| intent.is_new) {
+                    (last_attempt, in_doubt) = (Some((intent, found.version, error)), true);
+                    if last_attempt.as_ref().is_some_and(|(intent, ..)| intent.is_new) {
                         before.get_or_insert(found);
                     }
                 }
                 Err(error) if was_first && error.code() == Code::PermissionDenied => {
-                    return self.unrecorded(error).await;
+                    return self.rotate_without_record(error).await;
                 }
                 Err(error) => return Err(mark_indeterminate(error, in_doubt)),
             }
@@ -168,8 +171,8 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
             resumes: self.rotation.resumes,
             is_first,
             by: &self.by,
-            of: key_of(self.uri.fragment().as_deref()),
-            applies: self.outside.is_some(),
+            of: hash_fragment(self.uri.fragment().as_deref()),
+            applies: self.external.is_some(),
             has_value: self.rotation.given.is_some(),
         };
         let next = decide(record, rotator, self.operation.client.host.now().wall);
@@ -206,31 +209,31 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         Error::new(Code::NotSupported).about(self.at.metadata_path()).because(reason)
     }
 
-    pub fn record_in(&self, found: &SeenMetadata) -> Result<Option<Record>> {
-        found.custom.get(KEY).map(|text| Record::read(text, &self.at.key())).transpose()
+    pub fn parse_record(&self, found: &SeenMetadata) -> Result<Option<Record>> {
+        found.custom.get(KEY).map(|text| Record::parse(text, &self.at.key())).transpose()
     }
 
-    /// Prepares the new value and the record with this call's lease. `left` is the record of an unfinished rotation to
+    /// Prepares the new value and the record with this call's lease. `unfinished` is the record of a rotation to
     /// take over. A generated value gets a mark in the record, so that a later call can recognise it. A caller-supplied
     /// value doesn't, because a mark could help to guess it.
-    async fn prepare_intent(&self, found: &SeenMetadata, left: Option<Record>) -> Result<Intent> {
+    async fn prepare_intent(&self, found: &SeenMetadata, unfinished: Option<Record>) -> Result<Intent> {
         let client = self.operation.client;
         let key = self.uri.fragment();
-        let read = Read::of_base(self.at, key.as_deref(), Purpose::Rotate.guarantee(key.is_some()));
+        let read = Read::for_base(self.at, key.as_deref(), Purpose::Rotate.guarantee(key.is_some()));
         let (response, mut run) = self.operation.read(&read).await?;
         let mut held = response.version_state();
         // Re-read at the leader: a standby may still return a newer version from before a snapshot was restored.
         if held.version() != found.current {
             (held, run) = self.operation.read_version(self.at, None, Guarantee::Strong).await?;
         }
-        let is_new = left.is_none();
-        let mut record = left.unwrap_or_else(|| Record {
+        let is_new = unfinished.is_none();
+        let mut record = unfinished.unwrap_or_else(|| Record {
             op: self.rotation.op.clone(),
             base: held.version(),
             phase: Phase::Begun,
             until: 0,
             by: String::new(),
-            of: key_of(self.uri.fragment().as_deref()),
+            of: hash_fragment(self.uri.fragment().as_deref()),
             applied: false,
             marks: Vec::new(),
             created: None,
@@ -238,15 +241,15 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         let lease = client.timeout.saturating_add(GRACE);
         record.until = client.host.now().wall.saturating_add(lease).as_secs();
         record.by.clone_from(&self.by);
-        record.applied |= self.outside.is_some();
+        record.applied |= self.external.is_some();
         let mut value = None;
         if held.version() == record.base {
             if is_new && self.rotation.must_exist {
                 held = require_existing(self.uri, held).map_err(|error| self.operation.with_node(&run, error))?;
             }
-            record.created = Created::by(self.uri, &held);
-            let new = self.rotation.new_value(&client.host, self.uri, readable(&held))?;
-            if self.rotation.given.is_none() && !self.is_known_by_stage(&record) {
+            record.created = Created::for_write(self.uri, &held);
+            let new = self.rotation.new_value(&client.host, self.uri, secret_data(&held))?;
+            if self.rotation.given.is_none() && !self.needs_staged_value(&record) {
                 record.mark(new.expose());
             }
             value = Some(new);
@@ -257,8 +260,8 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
     /// Writes the record, if the metadata hasn't changed since `found` was read.
     async fn write_record(&self, found: &SeenMetadata, record: &Record) -> Result<()> {
         self.operation.check_mount(self.at).await?;
-        let change = MetadataChange::new().custom(KEY, record.write()?).onto(&found.custom);
-        self.operation.change_metadata_after(self.at, &change, CustomMetadata::Replace, Some(found.version)).await
+        let change = MetadataChange::new().custom(KEY, record.to_json_string()?).onto(&found.custom);
+        self.operation.change_metadata_with_cas(self.at, &change, CustomMetadata::Replace, Some(found.version)).await
     }
 
     /// Runs the rotation whose lease this call holds. Returns `None` if that was another process's rotation, which has
@@ -277,7 +280,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
             StepsResult::Abandoned(error) => (Phase::Abandoned, Err(error)),
             StepsResult::Unfinished(error) => return Err(error),
         };
-        if let Some((stage, _)) = &self.outside
+        if let Some((stage, _)) = &self.external
             && !self.is_lease_expired(&record)
         {
             stage.remove(self.operation).await;
@@ -286,7 +289,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         match result {
             // This was another process's rotation. Its value may have leaked, so the caller still needs a new one.
             Ok(()) if is_inherited => Ok(None),
-            Ok(()) => Ok(Some(rotated(&record))),
+            Ok(()) => Ok(Some(to_rotated(&record))),
             Err(error) if is_inherited && error.code() != Code::RotationFailed => Ok(None),
             Err(error) => Err(error),
         }
@@ -294,7 +297,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
 
     /// Returns `true` if this is another process's rotation whose value can only come from the stage, because either
     /// that process or this call was given an explicit value.
-    pub fn is_known_by_stage(&self, record: &Record) -> bool {
+    pub fn needs_staged_value(&self, record: &Record) -> bool {
         record.op != self.rotation.op && (record.marks.is_empty() || self.rotation.given.is_some())
     }
 
@@ -304,20 +307,20 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
     }
 
     /// Returns `true` if another process has taken over the rotation or recorded its outcome.
-    pub fn is_lost(&self, record: &Record, theirs: &Record) -> bool {
+    pub fn is_taken_over(&self, record: &Record, theirs: &Record) -> bool {
         theirs.op != record.op || theirs.by != record.by || theirs.phase != Phase::Begun
     }
 
     /// Records the outcome. This is best effort, because the written version is the source of truth.
     async fn record_outcome(&self, mut found: SeenMetadata, record: Record) {
-        for _ in 0..ROUNDS {
+        for _ in 0..MAX_ROUNDS {
             match self.write_record(&found, &record).await {
                 Err(error) if matches!(error.code(), Code::CasConflict | Code::Indeterminate) => {}
                 _ => return,
             }
             let Ok(newer) = self.metadata().await else { return };
-            match self.record_in(&newer) {
-                Ok(Some(theirs)) if !self.is_lost(&record, &theirs) => found = newer,
+            match self.parse_record(&newer) {
+                Ok(Some(theirs)) if !self.is_taken_over(&record, &theirs) => found = newer,
                 // The outcome is already recorded, or another rotation has started.
                 _ => return,
             }
@@ -326,14 +329,14 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
 
     /// Rotates without a record, because the token may not write one or the server doesn't version metadata. Fails with
     /// `denied` if the rotation needs a record, because it is being resumed or changes an external system.
-    async fn unrecorded(&self, denied: Error) -> Result<Rotated> {
+    async fn rotate_without_record(&self, denied: Error) -> Result<Rotated> {
         let Self { operation, uri, rotation, .. } = self;
-        if self.outside.is_some() || rotation.resumes {
+        if self.external.is_some() || rotation.resumes {
             return Err(denied);
         }
         let purpose = if rotation.must_exist { Purpose::RotateExisting } else { Purpose::Rotate };
         let make = |held: VersionState| {
-            let value = rotation.new_value(&operation.client.host, uri, readable(&held))?;
+            let value = rotation.new_value(&operation.client.host, uri, secret_data(&held))?;
             new_data(uri, held, &value)
         };
         let Change { old_version, new_version, created } = operation.replace_newest(uri, purpose, make).await?;
@@ -342,7 +345,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
     }
 }
 
-fn rotated(record: &Record) -> Rotated {
+fn to_rotated(record: &Record) -> Rotated {
     Rotated {
         operation_id: record.op.clone(),
         old_version: record.base,

@@ -16,7 +16,7 @@ use crate::secret::{from_json, to_json};
 pub(super) const KEY: &str = "baokit_rotation";
 
 /// The maximum number of marks kept. One is added each time a rotation is resumed before its write.
-const MARKS: usize = 16;
+const MAX_MARKS: usize = 16;
 
 /// The state of a rotation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,7 +44,7 @@ pub(super) struct Record {
     pub until: u64,
     /// The lease holder: a random ID of the call.
     pub by: String,
-    /// The key being rotated, hashed by [`key_of`].
+    /// The key being rotated, hashed by [`hash_fragment`].
     pub of: u64,
     /// Whether the rotation also changes an external system.
     pub applied: bool,
@@ -73,7 +73,8 @@ pub(super) struct Rotator<'a> {
     pub op: &'a str,
     /// Whether the call resumes a rotation, possibly one that another process started.
     pub resumes: bool,
-    /// Whether this call hasn't tried to acquire the lease yet. If so, any lease on its rotation is an earlier call's.
+    /// `true` until this call first tries to acquire the lease. Until then, any lease on its rotation belongs to an
+    /// earlier call.
     pub is_first: bool,
     /// The random ID that identifies this call as a lease holder.
     pub by: &'a str,
@@ -139,8 +140,8 @@ pub(super) fn decide(record: Option<Record>, rotator: Rotator<'_>, now: Duration
             refused(Code::RotationInProgress, reason)
         }
         record if record.applied => Ok(Next::TakeOver(record)),
-        // Any generated value can finish the expired rotation. A caller-supplied value can't be replaced by another,
-        // because its caller would be told that the supplied value was written.
+        // Take over only if both rotations generate their values, which are then interchangeable. Otherwise a caller
+        // could be told that its supplied value was written when a different one was.
         record if is_same_key && !rotator.applies && !rotator.has_value && !record.marks.is_empty() => {
             Ok(Next::TakeOver(record))
         }
@@ -153,7 +154,7 @@ impl Record {
     /// Parses the value of [`KEY`].
     ///
     /// A value that doesn't parse belongs to another application, so it is an error and is never overwritten.
-    pub fn read(text: &str, secret: &str) -> Result<Self> {
+    pub fn parse(text: &str, secret: &str) -> Result<Self> {
         let document = from_json(text.as_bytes()).ok();
         let read = document.and_then(Object::of).and_then(|record| record.parse::<Self>());
         read.filter(|record| is_valid_id(&record.op)).ok_or_else(|| {
@@ -162,48 +163,48 @@ impl Record {
         })
     }
 
-    pub fn write(&self) -> Result<String> {
+    pub fn to_json_string(&self) -> Result<String> {
         String::from_utf8(std::mem::take(&mut *to_json(self)?))
             .map_err(|_| Error::new(Code::Internal).because("the rotation record isn't valid JSON"))
     }
 
     /// Adds the mark of a value that is about to be written.
     pub fn mark(&mut self, value: &Value) {
-        if self.marks.len() >= MARKS {
+        if self.marks.len() >= MAX_MARKS {
             self.marks.remove(0);
         }
-        self.marks.push(mark_of(value));
+        self.marks.push(compute_mark(value));
     }
 
     /// Returns `true` if `value` matches the mark of a value generated for this rotation.
-    pub fn has_mark_of(&self, value: &Value) -> bool {
-        self.marks.contains(&mark_of(value))
+    pub fn matches_mark(&self, value: &Value) -> bool {
+        self.marks.contains(&compute_mark(value))
     }
 }
 
 /// Returns a 16-bit hash of a generated value, which reveals at most 16 bits of it. Caller-supplied values may be
 /// guessable, so they are never marked.
-fn mark_of(value: &Value) -> u16 {
-    let hash = hashed(value, EMPTY);
+fn compute_mark(value: &Value) -> u16 {
+    let hash = hash_value(value, EMPTY);
     (hash ^ (hash >> 16) ^ (hash >> 32) ^ (hash >> 48)) as u16
 }
 
 /// Returns the hash of the fragment, or 0 for the whole secret.
-pub(super) fn key_of(fragment: Option<&str>) -> u64 {
+pub(super) fn hash_fragment(fragment: Option<&str>) -> u64 {
     fragment.map_or(0, |fragment| fnv1a(EMPTY, fragment.as_bytes()))
 }
 
 /// Hashes a JSON value. Numbers are hashed as `float64`, which is how OpenBao stores them.
-fn hashed(value: &Value, hash: u64) -> u64 {
+fn hash_value(value: &Value, hash: u64) -> u64 {
     match value {
         Value::Null => fnv1a(hash, b"n"),
         Value::Bool(value) => fnv1a(hash, if *value { b"t" } else { b"f" }),
         Value::Number(number) => fnv1a(hash, &number.as_f64().unwrap_or_default().to_be_bytes()),
         Value::String(text) => fnv1a(fnv1a(hash, text.as_bytes()), b"\xff"),
-        Value::Array(items) => items.iter().fold(fnv1a(hash, b"["), |hash, item| hashed(item, hash)),
+        Value::Array(items) => items.iter().fold(fnv1a(hash, b"["), |hash, item| hash_value(item, hash)),
         // XOR makes the hash independent of the key order, which serde_json doesn't guarantee.
         Value::Object(map) => {
-            let each = |(name, value): (&String, &Value)| hashed(value, fnv1a(EMPTY, name.as_bytes()));
+            let each = |(name, value): (&String, &Value)| hash_value(value, fnv1a(EMPTY, name.as_bytes()));
             fnv1a(hash, b"{") ^ map.iter().map(each).fold(0, |all, one| all ^ one)
         }
     }
@@ -241,12 +242,15 @@ mod tests {
     fn rotation_begins_resumes_or_is_rejected_based_on_record() {
         const UNKNOWN: Result<Next, Code> = Err(Code::RotationUnknown);
         const BUSY: Result<Next, Code> = Err(Code::RotationInProgress);
-        let (mine, other) = (record("mine", Phase::Begun), record("other", Phase::Begun));
+        let mine = record("mine", Phase::Begun);
+        let other = record("other", Phase::Begun);
         let applied = Record { applied: true, ..other.clone() };
         let given = Record { marks: Vec::new(), ..other.clone() };
         let over = |op| record(op, Phase::Finished);
-        let (resumes, later) = (Rotator { resumes: true, ..rotator() }, Rotator { is_first: false, ..rotator() });
-        let (another_key, applies) = (Rotator { of: 8, ..rotator() }, Rotator { applies: true, ..rotator() });
+        let resumes = Rotator { resumes: true, ..rotator() };
+        let later = Rotator { is_first: false, ..rotator() };
+        let another_key = Rotator { of: 8, ..rotator() };
+        let applies = Rotator { applies: true, ..rotator() };
         let with_value = Rotator { has_value: true, ..rotator() };
         // The lease expires at 100 s.
         let cases = [
@@ -292,14 +296,14 @@ mod tests {
             by: "f".repeat(32),
             of: u64::MAX,
             applied: false,
-            marks: vec![u16::MAX; MARKS],
+            marks: vec![u16::MAX; MAX_MARKS],
             created: Some(Created::Secret),
         };
-        let text = record.write().unwrap();
+        let text = record.to_json_string().unwrap();
         assert!(text.len() < 400, "{text}");
-        assert_eq!(Record::read(&text, "secret/app").unwrap(), record);
+        assert_eq!(Record::parse(&text, "secret/app").unwrap(), record);
         for wrong in ["", "{}", "canary"] {
-            let error = Record::read(wrong, "secret/app").unwrap_err();
+            let error = Record::parse(wrong, "secret/app").unwrap_err();
             assert_eq!(error.code(), Code::RotationInProgress);
             assert!(!error.to_string().contains("canary"));
         }
@@ -324,7 +328,7 @@ mod tests {
                     marks,
                     created: None,
                 };
-                assert_eq!(Record::read(&text, "secret/app").unwrap(), record);
+                assert_eq!(Record::parse(&text, "secret/app").unwrap(), record);
             }
         }
     }
@@ -333,12 +337,12 @@ mod tests {
     fn record_recognizes_only_recently_marked_values() {
         let mut record = record("mine", Phase::Begun);
         record.mark(&json!({"password": "canary", "port": 1, "list": [true, null]}));
-        assert!(record.has_mark_of(&json!({"list": [true, null], "port": 1.0, "password": "canary"})));
+        assert!(record.matches_mark(&json!({"list": [true, null], "port": 1.0, "password": "canary"})));
         for other in [json!({"password": "canary", "port": 2, "list": [true, null]}), json!("canary"), json!(null)] {
-            assert!(!record.has_mark_of(&other));
+            assert!(!record.matches_mark(&other));
         }
         (0..20).for_each(|i| record.mark(&json!(i)));
-        assert_eq!(record.marks.len(), MARKS);
-        assert!(record.has_mark_of(&json!(19)) && !record.has_mark_of(&json!({"password": "canary"})));
+        assert_eq!(record.marks.len(), MAX_MARKS);
+        assert!(record.matches_mark(&json!(19)) && !record.matches_mark(&json!({"password": "canary"})));
     }
 }

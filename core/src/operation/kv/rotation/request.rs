@@ -320,7 +320,7 @@ impl<H: Host> Client<H> {
 
     async fn run_rotation<A: Apply>(&self, uri: &str, rotation: &Rotation, apply: Option<&A>) -> Result<Rotated> {
         let work = async {
-            let admitted = self.admit_without_version(uri)?;
+            let admitted = self.parse_unversioned_uri(uri)?;
             let uri = admitted.uri();
             rotation.check(self, uri)?;
             let operation = self.begin();

@@ -27,9 +27,9 @@ pub(super) enum StepsResult {
 
 /// The writer of the version after the base.
 enum Writer {
-    /// This rotation, and another process has recorded that it is finished.
+    /// This rotation wrote it, and another process has recorded the rotation as finished.
     Finished,
-    /// This rotation. The secret is that version.
+    /// This rotation wrote it. Holds the version that was written.
     ThisRotation(Secret),
     Another(Error),
     /// The writer can't be identified, and retrying is unlikely to help.
@@ -43,10 +43,10 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
     pub async fn run_steps(&self, intent: Intent) -> StepsResult {
         let Intent { record, is_new, held, value } = intent;
         let Some(mut value) = value else { return self.resolve_existing_version(&record).await };
-        if let Some((stage, _)) = &self.outside {
-            let staged = match self.is_known_by_stage(&record) {
-                true => stage.staged(self.operation, &record.op).await,
-                false => stage.value(self.operation, &record.op, value).await.map(Some),
+        if let Some((stage, _)) = &self.external {
+            let staged = match self.needs_staged_value(&record) {
+                true => stage.read(self.operation, &record.op).await,
+                false => stage.get_or_insert(self.operation, &record.op, value).await.map(Some),
             };
             value = match staged {
                 Ok(Some(value)) => value,
@@ -57,53 +57,57 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
                     );
                 }
                 // Abandon a new rotation after a permanent error, since it hasn't changed anything yet.
-                Err(error) if is_new && is_final_refusal(&error) && error.code() != Code::RotationInProgress => {
+                Err(error) if is_new && is_permanent_failure(&error) && error.code() != Code::RotationInProgress => {
                     return StepsResult::Abandoned(error);
                 }
                 Err(error) => return StepsResult::Unfinished(error),
             };
-            // Another process may have resumed and finished the rotation in the meantime. It would have removed the
-            // stage, so this value would be a new one that must not be applied.
+            // Another process may have finished this rotation in the meantime and removed the staged value. In that
+            // case a new one was just staged, which must not be applied.
             match self.operation.version_at_leader(self.at, None).await {
                 Ok(newest) if newest.version() == record.base => {}
                 Ok(_) => return self.resolve_existing_version(&record).await,
                 Err(error) => return StepsResult::Unfinished(error),
             }
             if self.is_lease_expired(&record) {
-                return StepsResult::Unfinished(self.lease_lost());
+                return StepsResult::Unfinished(self.lease_lost_error());
             }
         }
-        let (base, old) = (held.observation(), readable(&held).cloned());
+        let base = held.observation();
+        let old = secret_data(&held).cloned();
         let data = match new_data(self.uri, held, &value) {
             Ok(data) => data,
             Err(error) => return StepsResult::Abandoned(error),
         };
         let old = old.as_ref();
-        if let Some((_, apply)) = &self.outside {
+        if let Some((_, apply)) = &self.external {
             if let Err(error) = apply.apply(old, &data).await {
-                return self.undo(&record, old, &data, self.failed("apply", &error)).await;
+                return self.undo(&record, old, &data, self.step_error("apply", &error)).await;
             }
             if let Err(error) = apply.test(&data).await {
-                return self.undo(&record, old, &data, self.failed("test", &error)).await;
+                return self.undo(&record, old, &data, self.step_error("test", &error)).await;
             }
             if self.is_lease_expired(&record) {
-                return StepsResult::Unfinished(self.lease_lost());
+                return StepsResult::Unfinished(self.lease_lost_error());
             }
         }
         match self.operation.write(self.at, &data, Some(Cas::new(base))).await {
             Ok(_) => StepsResult::Written,
             Err(error) if error.code() == Code::Indeterminate => StepsResult::Unfinished(error),
-            Err(error) if error.code() == Code::CasConflict => match self.writer_of_next(&record, Some(&value)).await {
-                Writer::Finished | Writer::ThisRotation(_) => StepsResult::Written,
-                // This call's write was definitely rejected, regardless of who wrote the other version.
-                Writer::Another(error) | Writer::Unknown(error) => self.undo(&record, old, &data, error).await,
-                Writer::Unclear(error) => StepsResult::Unfinished(error),
-            },
-            // The interrupted call's write may still arrive, and this outage may keep an undo from being recorded.
-            Err(error) if !is_new && !is_final_refusal(&error) => StepsResult::Unfinished(error),
+            Err(error) if error.code() == Code::CasConflict => {
+                match self.identify_next_writer(&record, Some(&value)).await {
+                    Writer::Finished | Writer::ThisRotation(_) => StepsResult::Written,
+                    // This call's write was definitely rejected, regardless of who wrote the other version.
+                    Writer::Another(error) | Writer::Unknown(error) => self.undo(&record, old, &data, error).await,
+                    Writer::Unclear(error) => StepsResult::Unfinished(error),
+                }
+            }
+            // Don't undo a resumed rotation during an outage: the interrupted call's write may still be applied, and
+            // the undo might not be recorded.
+            Err(error) if !is_new && !is_permanent_failure(&error) => StepsResult::Unfinished(error),
             // The value wasn't written, so the external system must not keep it.
-            Err(error) if self.outside.is_some() => self.undo(&record, old, &data, error).await,
-            Err(error) if is_final_refusal(&error) => StepsResult::Abandoned(error),
+            Err(error) if self.external.is_some() => self.undo(&record, old, &data, error).await,
+            Err(error) if is_permanent_failure(&error) => StepsResult::Abandoned(error),
             Err(error) => StepsResult::Unfinished(error),
         }
     }
@@ -112,13 +116,13 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
     /// another writer intervened.
     async fn resolve_existing_version(&self, record: &Record) -> StepsResult {
         let mut staged = None;
-        if let Some((stage, _)) = &self.outside {
-            staged = match stage.staged(self.operation, &record.op).await {
+        if let Some((stage, _)) = &self.external {
+            staged = match stage.read(self.operation, &record.op).await {
                 Ok(staged) => staged,
                 Err(error) => return StepsResult::Unfinished(error),
             };
         }
-        let (error, is_lost) = match self.writer_of_next(record, staged.as_ref()).await {
+        let (error, is_writer_unknown) = match self.identify_next_writer(record, staged.as_ref()).await {
             Writer::Finished => return StepsResult::Written,
             Writer::ThisRotation(written) => {
                 return self.verify_applied(record, &written).await.unwrap_or_else(StepsResult::Unfinished);
@@ -129,12 +133,12 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
         };
         // Without a staged value, nothing was applied. With one, the external change may have to be undone.
         let Some(staged) = staged else { return StepsResult::Abandoned(error) };
-        let base = match self.base(record).await {
+        let base = match self.read_base(record).await {
             Ok(base) => base,
             Err(error) => return StepsResult::Unfinished(error),
         };
-        let old = readable(&base).cloned();
-        if is_lost && record.base > 0 && old.is_none() {
+        let old = secret_data(&base).cloned();
+        if is_writer_unknown && record.base > 0 && old.is_none() {
             // Keep the stage: it has the only copy of a value that may be in use, and the old value is gone.
             return StepsResult::Unfinished(error);
         }
@@ -146,22 +150,24 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
 
     /// Checks that the external system has the value that an earlier call has `written`, and applies it again if not.
     ///
-    /// That call's write may have been delayed, and have arrived after another call had undone the external change.
+    /// The two can differ if the write was delayed until after another call undid the external change.
     async fn verify_applied(&self, record: &Record, written: &Secret) -> Result<StepsResult, Error> {
-        let Some((_, apply)) = &self.outside else { return Ok(StepsResult::Written) };
+        let Some((_, apply)) = &self.external else { return Ok(StepsResult::Written) };
         let newest = self.operation.version_at_leader(self.at, None).await?;
         // Another writer may have replaced the value since, and changed the external system too.
-        let Some(newest) = readable(&newest).filter(|newest| self.value_in(newest) == self.value_in(written)) else {
+        let Some(newest) =
+            secret_data(&newest).filter(|newest| self.rotated_value(newest) == self.rotated_value(written))
+        else {
             return Ok(StepsResult::Written);
         };
         if apply.test(&newest.value).await.is_ok() {
             return Ok(StepsResult::Written);
         }
-        let base = self.base(record).await?;
+        let base = self.read_base(record).await?;
         if !self.holds_lease(record).await {
-            return Err(self.lease_lost());
+            return Err(self.lease_lost_error());
         }
-        let mut result = apply.apply(readable(&base), &newest.value).await;
+        let mut result = apply.apply(secret_data(&base), &newest.value).await;
         if result.is_ok() {
             result = apply.test(&newest.value).await;
         }
@@ -172,7 +178,7 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
     }
 
     /// Reads the version that the rotation replaces.
-    async fn base(&self, record: &Record) -> Result<VersionState, Error> {
+    async fn read_base(&self, record: &Record) -> Result<VersionState, Error> {
         match record.base {
             0 => Ok(VersionState::Nothing),
             base => self.operation.version_at_leader(self.at, Some(base)).await,
@@ -180,7 +186,7 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
     }
 
     /// Returns the part of `secret` that the rotation changes.
-    fn value_in<'s>(&self, secret: &'s Secret) -> Option<&'s Value> {
+    fn rotated_value<'s>(&self, secret: &'s Secret) -> Option<&'s Value> {
         match self.uri.fragment() {
             Some(fragment) => secret.value.expose().get(&*fragment),
             None => Some(secret.value.expose()),
@@ -188,41 +194,42 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
     }
 
     /// Determines who wrote the version after the base. `value` is this rotation's value, if known.
-    async fn writer_of_next(&self, record: &Record, value: Option<&SecretValue>) -> Writer {
+    async fn identify_next_writer(&self, record: &Record, value: Option<&SecretValue>) -> Writer {
         let found = match self.metadata().await {
             Ok(found) => found,
             Err(error) => return Writer::Unclear(error),
         };
         // Check the record first: another process may have taken over the lease and written its own value.
-        match self.record_in(&found) {
+        match self.parse_record(&found) {
             Ok(Some(theirs)) if theirs.op == record.op && theirs.phase == Phase::Finished => {
                 return Writer::Finished;
             }
             // The lease was lost, either to a process that resumed this rotation or to a later rotation.
-            Ok(Some(theirs)) if self.is_lost(record, &theirs) => return Writer::Unclear(self.lease_lost()),
+            Ok(Some(theirs)) if self.is_taken_over(record, &theirs) => return Writer::Unclear(self.lease_lost_error()),
             _ => {}
         }
-        let follower = record.base.saturating_add(1);
-        if found.current < follower {
+        let next_version = record.base.saturating_add(1);
+        if found.current < next_version {
             return Writer::Another(
                 self.error(Code::CasConflict, "the secret was deleted or recreated since the rotation began"),
             );
         }
-        match self.operation.version_at_leader(self.at, Some(follower)).await {
+        match self.operation.version_at_leader(self.at, Some(next_version)).await {
             Ok(VersionState::Data(secret)) => match self.is_ours(record, value, &secret).await {
                 Ok(true) => Writer::ThisRotation(secret),
-                Ok(false) => {
-                    Writer::Another(self.error(Code::CasConflict, format!("another writer wrote version {follower}")))
-                }
+                Ok(false) => Writer::Another(
+                    self.error(Code::CasConflict, format!("another writer wrote version {next_version}")),
+                ),
                 Err(error) if error.code() == Code::Indeterminate => Writer::Unknown(error),
                 Err(error) => Writer::Unclear(error),
             },
             Ok(held) => {
-                let reason = format!("version {follower} is deleted, destroyed or pruned, so its writer is unknown");
+                let reason =
+                    format!("version {next_version} is deleted, destroyed or pruned, so its writer is unknown");
                 let error = self.error(Code::Indeterminate, reason);
                 match held {
                     // Don't undo: the version may be undeleted later, and must then still match the external system.
-                    VersionState::Deleted { .. } if self.outside.is_some() => Writer::Unclear(error),
+                    VersionState::Deleted { .. } if self.external.is_some() => Writer::Unclear(error),
                     _ => Writer::Unknown(error),
                 }
             }
@@ -231,26 +238,27 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
     }
 
     async fn is_ours(&self, record: &Record, value: Option<&SecretValue>, secret: &Secret) -> Result<bool, Error> {
-        let Some(stored) = self.value_in(secret) else { return Ok(false) };
+        let Some(stored) = self.rotated_value(secret) else { return Ok(false) };
         // The staged value takes precedence over one that was passed to this call.
         let value = value.or_else(|| self.rotation.given.as_ref().filter(|_| record.op == self.rotation.op));
-        if value.is_some_and(|value| is_stored_as(value.expose(), stored)) || record.has_mark_of(stored) {
+        if value.is_some_and(|value| is_stored_as(value.expose(), stored)) || record.matches_mark(stored) {
             return Ok(true);
         }
         if value.is_some() || !record.marks.is_empty() {
             return Ok(false);
         }
-        if self.is_known_by_stage(record) {
+        if self.needs_staged_value(record) {
             return Err(self.error(
                 Code::Indeterminate,
                 "the new value was given to another process and isn't known \
                  here",
             ));
         }
-        // The value was supplied to a process that is gone. All that can be checked is that no other key changed.
+        // Only the interrupted process knew the supplied value. Assume that the version is ours if no other key
+        // changed.
         let Some(fragment) = self.uri.fragment() else { return Ok(true) };
         let base = self.operation.version_at_leader(self.at, Some(record.base)).await?;
-        let Some(base) = readable(&base) else { return Ok(true) };
+        let Some(base) = secret_data(&base) else { return Ok(true) };
         let others = |secret: &Secret| {
             let mut data = secret.value.clone();
             drop(data.expose_mut().as_object_mut().and_then(|map| map.remove(&*fragment)).map(SecretValue::from));
@@ -261,10 +269,10 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
 
     /// Restores the old value in the external system after `error`. If that fails, the new value stays staged.
     async fn undo(&self, record: &Record, old: Option<&Secret>, data: &SecretValue, error: Error) -> StepsResult {
-        let Some((_, apply)) = &self.outside else { return StepsResult::Abandoned(error) };
+        let Some((_, apply)) = &self.external else { return StepsResult::Abandoned(error) };
         // Don't undo if another process has taken over, since it needs the new value.
         if !self.holds_lease(record).await {
-            return StepsResult::Unfinished(self.lease_lost());
+            return StepsResult::Unfinished(self.lease_lost_error());
         }
         match apply.undo(old, data).await {
             Ok(()) => StepsResult::Abandoned(error),
@@ -275,30 +283,31 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
         }
     }
 
-    /// Returns `false` if another process may have taken over. If the record can't be read, only the expiry counts.
+    /// Returns `false` if another process may have taken over. If the record can't be read, checks only whether the
+    /// lease has expired.
     async fn holds_lease(&self, record: &Record) -> bool {
-        let holder = self.metadata().await.and_then(|found| self.record_in(&found));
-        let is_taken_over = holder.is_ok_and(|holder| holder.is_some_and(|it| self.is_lost(record, &it)));
+        let holder = self.metadata().await.and_then(|found| self.parse_record(&found));
+        let is_taken_over = holder.is_ok_and(|holder| holder.is_some_and(|it| self.is_taken_over(record, &it)));
         !is_taken_over && !self.is_lease_expired(record)
     }
 
-    fn failed(&self, step: &str, error: &ApplyError) -> Error {
+    fn step_error(&self, step: &str, error: &ApplyError) -> Error {
         self.error(Code::RotationFailed, format!("{step} failed: {error}"))
     }
 
-    fn lease_lost(&self) -> Error {
+    fn lease_lost_error(&self) -> Error {
         let reason = "its lease expired, or it was resumed: another process may be working on it";
         self.error(Code::RotationInProgress, reason)
     }
 }
 
 /// Returns `true` if the request changed nothing and a retry would fail too.
-fn is_final_refusal(error: &Error) -> bool {
+fn is_permanent_failure(error: &Error) -> bool {
     !error.code().is_retryable() && error.code() != Code::Indeterminate
 }
 
 /// Returns the secret if the version has data.
-pub(super) fn readable(held: &VersionState) -> Option<&Secret> {
+pub(super) fn secret_data(held: &VersionState) -> Option<&Secret> {
     match held {
         VersionState::Data(secret) => Some(secret),
         VersionState::Deleted { .. } | VersionState::Destroyed { .. } | VersionState::Nothing => None,

@@ -67,7 +67,7 @@ impl Parser {
         while !input.is_empty() && !self.is_complete() {
             self.state = match self.state {
                 State::Header => match self.collect(&mut input, BLOCK) {
-                    Some(block) => self.header(&block, &mut emit)?,
+                    Some(block) => self.parse_header(&block, &mut emit)?,
                     None => break,
                 },
                 State::Pax { size } => match self.collect(&mut input, size) {
@@ -98,7 +98,7 @@ impl Parser {
     }
 
     /// Parses a header block. Its checksum isn't checked, because the gzip checksum covers it.
-    fn header(
+    fn parse_header(
         &mut self,
         block: &[u8],
         emit: &mut impl FnMut(Event<'_>) -> Result<(), &'static str>,
@@ -106,7 +106,7 @@ impl Parser {
         if block.iter().all(|byte| *byte == 0) {
             return Ok(State::Trailer { left: BLOCK as u64 });
         }
-        let number = |field| block.get(field).and_then(octal).ok_or(INVALID_HEADER);
+        let number = |field| block.get(field).and_then(parse_octal).ok_or(INVALID_HEADER);
         if block.get(TYPE) == Some(&b'x') {
             let size = usize::try_from(number(SIZE)?).ok().filter(|size| *size <= MAX_PAX);
             return Ok(State::Pax { size: size.ok_or(INVALID_HEADER)? });
@@ -134,7 +134,7 @@ fn until_nul(field: &[u8]) -> &[u8] {
     field.split(|byte| *byte == 0).next().unwrap_or_default()
 }
 
-fn octal(field: &[u8]) -> Option<u64> {
+fn parse_octal(field: &[u8]) -> Option<u64> {
     u64::from_str_radix(str::from_utf8(until_nul(field)).ok()?.trim(), 8).ok()
 }
 
