@@ -225,7 +225,8 @@ impl<T> Call<T> {
 
     /// Creates a `POST` call. A null `body` is omitted.
     pub fn post(path: &str, replay: Replay, body: impl Into<SecretValue>, parser: Parser<T>) -> Result<Self> {
-        let (target, body) = (target(path)?, body.into());
+        let target = target(path)?;
+        let body = body.into();
         if body.expose().is_null() {
             return Ok(Self::new(Method::Post, target, replay, parser));
         }
@@ -312,7 +313,8 @@ impl<T> Call<T> {
     /// For a change, an error becomes `Indeterminate` if a successful response is malformed, or if an earlier attempt
     /// may have been applied. The earlier attempt may be the reason why the last one was rejected.
     pub fn parse(&self, response: ServerResponse) -> Result<T> {
-        let (in_doubt, is_success) = (response.in_doubt, response.is_success());
+        let in_doubt = response.in_doubt;
+        let is_success = response.is_success();
         (self.parser)(&self.spec, response).map_err(|error| {
             let is_unknown = in_doubt || (is_success && error.code() == Code::MalformedAnswer);
             error.indeterminate_if(is_unknown && self.spec.replay != Replay::Harmless)

@@ -339,7 +339,7 @@ impl Request {
         if self.method == Method::Patch {
             return Err(Response::new(405, Zeroizing::default()));
         }
-        // A Secrets API allows `traceparent`.
+        // Remove `traceparent` only from requests to OpenBao, because a Secrets API allows that header.
         let is_for_openbao = self.headers.iter().any(|header| header.name == "x-vault-request");
         self.headers.retain(|header| !(is_for_openbao && header.name == "traceparent"));
         self.headers.retain(|header| {

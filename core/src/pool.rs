@@ -54,7 +54,7 @@ pub const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The most logins for one connection.
 pub const MAX_LOGINS: u32 = 30;
 
-/// The time between two login attempts of a new user that may not have reached a replica yet.
+/// The delay between login attempts while a new user may not have been replicated yet.
 const REPLICATION_PAUSE: Duration = Duration::from_millis(500);
 
 /// A kept credential as one connection pool uses it. Threads may share it, but pools may not: a user that one database
@@ -67,7 +67,7 @@ pub struct PoolCredential<H> {
     rules: Rules,
     users: Mutex<Users>,
     ownership: Mutex<Schedule>,
-    /// Increases with each failed check, which makes every connection due for one.
+    /// Incremented after each failed check, so that every connection is checked again.
     epoch: AtomicUsize,
 }
 

@@ -61,11 +61,11 @@ pub fn is_own_setting(name: &str) -> bool {
 
 /// Returns the offset of each `{{` that opens a placeholder, and the rest of the text from its reference.
 pub fn placeholders(text: &str) -> impl Iterator<Item = (usize, &str)> {
-    openings(text).filter(|(_, inside)| Reference::parse(inside).is_some())
+    find_opening_braces(text).filter(|(_, inside)| Reference::parse(inside).is_some())
 }
 
 /// Returns the offset of each `{{`, and the text from its first word. In `{{{`, the last two braces count.
-fn openings(text: &str) -> impl Iterator<Item = (usize, &str)> {
+fn find_opening_braces(text: &str) -> impl Iterator<Item = (usize, &str)> {
     text.match_indices('{').filter_map(|(open, _)| Some((open, text.get(open..)?.strip_prefix("{{")?.trim_start())))
 }
 
@@ -75,12 +75,12 @@ impl<'a> Reference<'a> {
     pub fn parse(text: &'a str) -> Option<Self> {
         let reference = Self::split(text);
         let uri = reference.uri.trim_start();
-        // An allowed mount looks like `openbao+database:database`.
+        // `openbao+database:database` is an entry in the list of allowed mounts, not a reference.
         let is_mount = |(_, rest): (&str, &str)| {
             let mut pairs = rest.as_bytes().windows(2).take(MAX_LENGTH).take_while(|pair| pair != b"{{");
             !rest.starts_with('/') && !pairs.any(|pair| pair.contains(&b'#'))
         };
-        // A transit URI names a key that never leaves the server.
+        // A transit URI isn't a reference either, because its key can't be read from the server.
         let is_other = || split_scheme(uri).is_some_and(is_mount) || starts_with(uri, Engine::Transit.scheme());
         (has_provider(uri) && !is_other()).then_some(reference)
     }

@@ -302,7 +302,8 @@ impl CallRun {
     fn on_request_progress(&mut self, session: &mut Session, now: Duration, progress: Progress) -> Step {
         let lacks_reserved_use = self.reserved_attempt.is_some_and(|last| self.request.attempts > last);
         match progress {
-            // Each attempt may spend a use of the token, and other calls share the rest. So a retry reserves its own.
+            // Each attempt may consume a use of the token, which other calls share, so a retry must reserve another
+            // use.
             Progress::Next(Step::Send(..)) if lacks_reserved_use => {
                 self.request.undo_attempt();
                 self.is_suspended = true;

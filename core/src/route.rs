@@ -66,8 +66,8 @@ pub(crate) enum LeaderAccess {
     AnyNode,
     /// Standbys forward only wrapped reads: OpenBao 2.5 and 2.6 behind one address, or a proxy removes the index.
     WrappedOnly,
-    /// No response has shown yet how to reach the leader. The client doesn't query that in advance, because the login
-    /// or the first response usually shows it.
+    /// Not known yet. The client doesn't query this in advance, because the login or the first response usually reveals
+    /// it.
     Unknown,
 }
 
@@ -84,7 +84,7 @@ impl LeaderAccess {
         match session.leader.standbys() {
             Standbys::Absent | Standbys::Forward => Self::AnyNode,
             Standbys::Unknown => Self::Unknown,
-            // The server may still turn out to have an index, with which standbys can be told to forward.
+            // The server may still turn out to support indexes, which would let the client make standbys forward.
             Standbys::Serve if session.index.is_unknown() => Self::Unknown,
             Standbys::Serve if session.nodes.len() > 1 => Self::Listed,
             Standbys::Serve | Standbys::Hidden => Self::WrappedOnly,
@@ -92,7 +92,7 @@ impl LeaderAccess {
     }
 }
 
-/// The node whose data a response shows, in ascending order of authority.
+/// The kind of node that served a response, in ascending order of authority.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ServedBy {
     /// Any node, because the leader is unavailable.

@@ -76,7 +76,7 @@ impl SecretValue {
     #[doc(alias("to_value", "from_struct"))]
     pub fn from_serialize<T: Serialize + ?Sized>(value: &T) -> Result<Self> {
         let _exposure = redacted::Exposure::begin();
-        serde_json::to_value(value).map(Self).map_err(|_| json::unserialisable())
+        serde_json::to_value(value).map(Self).map_err(|_| json::serialisation_error())
     }
 
     /// Returns the underlying JSON value.
@@ -225,7 +225,7 @@ impl Drop for SecretValue {
 fn wipe(value: &mut Value) {
     match value {
         Value::String(text) => {
-            // zeroize wipes spare capacity in bulk, but contents byte by byte.
+            // Clear first: zeroize wipes spare capacity in bulk, but contents byte by byte.
             text.clear();
             text.zeroize();
         }
@@ -443,7 +443,8 @@ impl Secret {
     /// Returns a copy of the whole secret, or of one key. Returns `None` if the key doesn't exist.
     pub(crate) fn select(&self, key: Option<&str>) -> Option<Self> {
         let value = key.map_or(Some(self.expose()), |key| self.expose().get(key))?.clone().into();
-        let (created_time, custom_metadata) = (self.created_time.clone(), self.custom_metadata.clone());
+        let created_time = self.created_time.clone();
+        let custom_metadata = self.custom_metadata.clone();
         Some(Self { value, created_time, custom_metadata, ..*self })
     }
 }

@@ -166,7 +166,7 @@ impl Session {
         if may_be_recreated {
             self.finished.extend(self.watches.restart(key));
         }
-        // The caller warns that the version went back, which is no surprise if this client deleted the secret.
+        // Don't make the caller warn about a lower version if this client deleted the secret itself.
         replaced.filter(|_| !is_own_deletion)
     }
 

@@ -79,7 +79,7 @@ impl<T> SharedRequest<T> {
         let was_abandoned = previous.as_ref().is_some_and(|pending| pending.ended.reset());
         let never_started = self.lease_end.is_zero();
         let (pending, replaced) = match previous {
-            // No requester is working for these waiters, so the new one adopts them.
+            // These waiters have no active requester, so hand them to the new one.
             Some(pending) if was_abandoned || never_started => (pending, None),
             // A stalled requester may still finish. A new `Pending` keeps it from completing the new request.
             stalled => (Pending::new(), stalled),

@@ -27,13 +27,14 @@ pub(crate) const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The limit after [`ATTEMPT_TIMEOUT`] has expired. It also caps the limit that a call inherits from other calls.
 pub(crate) const LONG_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The time before the deadline that a grown limit leaves for one more attempt.
+/// The time that a raised limit leaves before the deadline, for one more attempt.
 const LAST_ATTEMPT_RESERVE: Duration = Duration::from_secs(1);
 
-/// How many short limits expire before they grow. If more nodes than this hang, a cluster of five has no quorum.
+/// How many attempts may time out with a short limit before the limit is raised. If this many nodes hang, a cluster of
+/// five has no quorum.
 const SHORT_ATTEMPTS: usize = 3;
 
-/// The connect limit after the first has expired. It outlasts the 5 s that glibc waits for a silent DNS server.
+/// The connect limit after a connect timeout. It is longer than glibc's 5 s timeout for an unresponsive DNS server.
 const SLOW_CONNECT_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The first limit of optional work: renewing a valid token, or refreshing a cached secret.
@@ -45,7 +46,7 @@ const EXTENSION_INTERVAL: Duration = Duration::from_secs(60);
 /// The time in which a remembered latency halves, once responses are faster again.
 const HALF_LIFE: Duration = Duration::from_secs(60);
 
-/// The largest request that takes the server about as long as a read. It holds fewer than 100 items of a batch.
+/// The largest request body that the server handles about as fast as a read: a batch of fewer than 100 items.
 const SMALL_BODY_BYTES: usize = 2048;
 
 /// The time limits of one attempt.
@@ -137,7 +138,7 @@ impl Growth {
     }
 }
 
-/// Returns the limit of an attempt that follows one that took `time`, or expired then.
+/// Returns the limit for the next attempt, given that the previous one finished or timed out after `time`.
 pub(crate) fn grown(time: Duration) -> Duration {
     ATTEMPT_TIMEOUT.max(time.saturating_mul(2))
 }
@@ -153,7 +154,7 @@ pub(crate) enum RequestKind {
 }
 
 impl RequestKind {
-    fn of(spec: &RequestSpec) -> Self {
+    fn for_request(spec: &RequestSpec) -> Self {
         match spec.needs() {
             Needs::AnyNode => Self::Read,
             Needs::Leader if spec.may_time_out_early() => Self::Write,
@@ -205,10 +206,10 @@ pub(crate) struct Timeouts {
     pub has_connected_slowly: bool,
     /// The grown connect limit with which a request last succeeded.
     slow_connect_limit: Duration,
-    /// The growth since the last response. In an outage each probe may come from another call, whose own limits would
-    /// never grow.
+    /// How far the limits have grown since the last response. It is shared because, in an outage, each probe may come
+    /// from a different call, so per-call limits would never grow.
     shared_growth: Growth,
-    /// Whether a read has reached its deadline without any response, and no request has had one since.
+    /// Whether a read has reached its deadline without a response, and no response has arrived since.
     has_unanswered_read: bool,
     /// When a limit last expired.
     pub last_expiry: Option<Duration>,
@@ -218,7 +219,7 @@ impl Timeouts {
     /// Returns the limits of the next attempt of `spec`. `growth` comes from its earlier attempts, and `left` is the
     /// time until its deadline.
     pub fn limits(&self, spec: &RequestSpec, first: FirstLimit, growth: &Growth, left: Duration) -> Limits {
-        let kind = RequestKind::of(spec);
+        let kind = RequestKind::for_request(spec);
         // One slow request in the past must not use up the time for a failover, unless requests are still that slow.
         let expected = self.expected(kind);
         let max_allowance = ATTEMPT_TIMEOUT.max(left / 2).max(expected.saturating_add(expected / 4));
@@ -263,7 +264,7 @@ impl Timeouts {
     }
 
     /// Returns the highest `metric` among the latencies that predict a request of this `kind`.
-    fn highest(&self, kind: RequestKind, metric: impl Fn(&Latency) -> Duration) -> Duration {
+    fn max_latency(&self, kind: RequestKind, metric: impl Fn(&Latency) -> Duration) -> Duration {
         // Before the first read, only a login may have shown how slow the link is.
         let has_read = self.reads.updated.is_some();
         match kind {
@@ -275,7 +276,7 @@ impl Timeouts {
 
     /// Returns the time that a request may take on a healthy cluster, judging by recent ones.
     pub fn allowance(&self, kind: RequestKind) -> Duration {
-        let peak = self.highest(kind, |latency| latency.peak);
+        let peak = self.max_latency(kind, |latency| latency.peak);
         // The request may need a new connection, although recent ones didn't.
         let connecting = self.new_connection_latency.saturating_add(self.new_connection_latency / 2);
         with_headroom(peak).max(connecting.min(peak.saturating_mul(4)))
@@ -298,7 +299,7 @@ impl Timeouts {
 
     /// Returns how long the next request probably takes.
     pub fn expected(&self, kind: RequestKind) -> Duration {
-        self.highest(kind, |latency| latency.last)
+        self.max_latency(kind, |latency| latency.last)
     }
 
     /// Returns the limit of optional work, such as a renewal, that takes this many `requests`.
@@ -340,7 +341,7 @@ impl Timeouts {
         if !spec.is_ordinary() {
             return;
         }
-        match RequestKind::of(spec) {
+        match RequestKind::for_request(spec) {
             // A status request measures the link but not the storage, so it may raise the limits but not lower them.
             _ if spec.is_node_status => {
                 self.reads.peak = self.reads.peak.max(time);
@@ -378,8 +379,8 @@ impl Timeouts {
     }
 }
 
-/// Grants more time to optional work that has timed out, which would otherwise never finish on a slow link. A server
-/// that hangs looks the same, so only one call in a minute pays for finding out.
+/// Grants more time to optional work that has timed out, which would otherwise never finish on a slow link. A hung
+/// server looks the same as a slow link, so at most one call per minute gets the extra time.
 #[derive(Debug, Default)]
 pub(crate) struct Extension {
     not_before: Duration,

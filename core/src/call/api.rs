@@ -71,7 +71,8 @@ impl ApiRequest {
     /// Adds a header, overriding baokit's header of the same name. Its value is always redacted.
     #[must_use]
     pub fn header(mut self, name: impl Into<String>, value: impl Into<SecretString>) -> Self {
-        let (name, value) = (name.into(), value.into());
+        let name = name.into();
+        let value = value.into();
         if name.eq_ignore_ascii_case("x-vault-token") {
             return self.token(value);
         }

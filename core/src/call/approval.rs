@@ -12,7 +12,7 @@ use crate::http::Response;
 use crate::secret::read_json;
 use crate::sys::Wrapped;
 
-/// The start of every wrapped response. Checking it spares other responses a second parse.
+/// The prefix of every wrapped response. Checking for it avoids parsing other responses twice.
 const WRAPPED_PREFIX: &[u8] = br#"{"request_id":"","#;
 
 /// The endpoints that return a wrapping token without being asked to.
@@ -24,12 +24,13 @@ pub(crate) fn is_wrapped(response: &Response) -> bool {
 }
 
 /// Returns [`Code::ApprovalRequired`] if a successful response is a control group's wrapping token.
-pub(crate) fn deferral(spec: &RequestSpec, response: &Response) -> Option<Error> {
+pub(crate) fn deferral_error(spec: &RequestSpec, response: &Response) -> Option<Error> {
     if !response.body().starts_with(WRAPPED_PREFIX) || WRAPPING_ENDPOINTS.iter().any(|it| spec.path().contains(it)) {
         return None;
     }
     let wrapped = wrap_info(response.body())?;
-    // A control group replaces the requested TTL with its own. With 0, the caller's header has the TTL.
+    // The caller asked for this wrapping if the TTL matches, because a control group would set its own. A `wrap_ttl` of
+    // 0 means that the caller requested wrapping with a header.
     if spec.wrap_ttl.is_some_and(|ttl| ttl == 0 || ttl == wrapped.ttl) {
         return None;
     }
@@ -39,12 +40,12 @@ pub(crate) fn deferral(spec: &RequestSpec, response: &Response) -> Option<Error>
     Some(Error::new(Code::ApprovalRequired).about(spec.path().to_owned()).because(reason))
 }
 
-/// Fails if `document` is the response to a request that a control group without a TTL has dropped. It has every field
-/// of OpenBao's envelope, but no content; an executed change responds with 204 instead.
+/// Fails if `document` shows that a control group without a TTL has dropped the request. Such a response is OpenBao's
+/// envelope with no content, whereas an executed change returns 204.
 pub(super) fn check_dropped(spec: &RequestSpec, document: &Value) -> Result<()> {
     let is_empty =
         ["data", "wrap_info", "warnings", "auth"].iter().all(|name| document.get(name) == Some(&Value::Null));
-    // Only Vault reports the mount's type.
+    // Vault's responses have `mount_type`, and this check applies only to OpenBao.
     if is_empty && document.get("mount_type").is_none() { Err(dropped(spec)) } else { Ok(()) }
 }
 

@@ -215,7 +215,8 @@ pub(crate) fn lookup_self() -> Call<TokenInfo> {
                 renewable,
                 num_uses: num_uses.try_into().unwrap_or(1),
                 full_ttl: creation_ttl.max(period),
-                // A proxy removes the accessor of any token, rather than emptying it.
+                // Batch tokens have an empty accessor. A missing one proves nothing, because a proxy may strip the
+                // field from any token.
                 is_batch: data.get("type") == Some("batch") || data.get("accessor") == Some(""),
                 creation_time: data.get("creation_time").unwrap_or_default(),
             })
@@ -275,8 +276,9 @@ impl Renewal {
     }
 
     /// Pairs `proof` with the renewed lease.
-    pub(crate) fn of(&self, proof: Proof) -> LeasedProof {
-        let (lease_duration, renewable) = (self.lease_duration, self.renewable);
+    pub(crate) fn with_proof(&self, proof: Proof) -> LeasedProof {
+        let lease_duration = self.lease_duration;
+        let renewable = self.renewable;
         LeasedProof { proof, lease_duration, whole_lease: lease_duration, renewable, num_uses: None, accessor: None }
     }
 }
@@ -301,9 +303,9 @@ const RENEW_SELF: &str = "/v1/auth/token/renew-self";
 /// `POST auth/token/renew-self` for the token's own period.
 pub(crate) fn renew_proof(token: Arc<SecretString>) -> Call<LoginResponse> {
     let call = Call::new(Method::Post, RENEW_SELF.to_owned(), Replay::Harmless, |spec, response| {
-        // Don't take the token from the response: a proxy that forces its own removes it.
+        // Reuse the request's token: a proxy that forces its own token strips the token from the response.
         let Bearer::Token(token) = &spec.bearer else { return Err(Error::new(Code::Internal)) };
-        Ok(LoginResponse::Proof(parse_renewal(spec, response)?.of(Proof::Token(token.clone()))))
+        Ok(LoginResponse::Proof(parse_renewal(spec, response)?.with_proof(Proof::Token(token.clone()))))
     });
     call.with_token(token).bypassing_cache()
 }

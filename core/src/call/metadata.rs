@@ -30,7 +30,7 @@ pub(crate) enum MetadataResponse {
     PatchRejected(Error),
 }
 
-fn changed(spec: &RequestSpec, response: ServerResponse) -> Result<MetadataResponse> {
+fn parse_update(spec: &RequestSpec, response: ServerResponse) -> Result<MetadataResponse> {
     if response.is_success() {
         return ServerResponse::nothing(spec, response).map(|()| MetadataResponse::Done);
     }
@@ -420,7 +420,7 @@ impl MetadataChange {
             if spec.method == Method::Patch && (response.is_not_found() || response.is_deleted_version()) {
                 return Ok(MetadataResponse::Mismatch);
             }
-            changed(spec, response)
+            parse_update(spec, response)
         })
     }
 }

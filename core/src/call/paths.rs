@@ -24,7 +24,7 @@ const SYSTEM_MOUNTS: [&str; 3] = ["sys/", "auth/", "cubbyhole/"];
 
 /// Returns `true` if a `GET` of `path` creates a credential.
 pub(super) fn creates_credential(path: &str) -> bool {
-    // It spends the authorization code.
+    // An OIDC callback consumes its single-use authorization code.
     if path.starts_with("auth/") && path.ends_with("/oidc/callback") {
         return true;
     }

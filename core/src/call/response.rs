@@ -32,7 +32,7 @@ pub(crate) struct ServerResponse {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ErrorResponse {
     /// The token is unknown, expired or revoked.
-    TokenDead,
+    InvalidToken,
     /// The token is valid, but no policy allows the request.
     MissingCapability,
     /// The message contains a known phrase.
@@ -77,10 +77,10 @@ impl ErrorResponse {
         let Some(&first) = errors.first() else { return Self::Nothing };
         // Vault 1.15 and later report an invalid token by appending "invalid token" to "permission denied".
         if first == "permission denied" || first.contains("* invalid token") {
-            return Self::TokenDead;
+            return Self::InvalidToken;
         }
-        // `sys/internal/ui/mounts` returns the preflight message if the token has no capabilities under the mount.
-        // With another status, the words are those of an engine's backend, such as a database.
+        // `sys/internal/ui/mounts` returns the preflight message if the token has no capabilities under the mount. Only
+        // a 403 counts: with any other status, these phrases come from an engine's backend, such as a database.
         let refusals = ["permission denied", "preflight capability check"];
         let is_denial = response.status() == 403 && refusals.iter().any(|text| first.contains(text));
         if is_denial && !first.starts_with(INLINE_REFUSED) {
@@ -142,7 +142,7 @@ impl ErrorResponse {
             }
             (_, 429) => (Code::RateLimited, "the server returned 429".to_owned()),
             (Self::Phrase { phrase, .. }, _) => return error(phrase.code).with_reason(phrase.reason.clone()),
-            (Self::TokenDead, _) => {
+            (Self::InvalidToken, _) => {
                 let reason = match spec.bearer {
                     Bearer::None if spec.path().starts_with("auth/") => BARE_LOGIN_DENIAL,
                     Bearer::None => "the server requires a token",
@@ -179,8 +179,8 @@ impl ErrorResponse {
 /// The reason for a login's 403 that has no message but "permission denied".
 pub(crate) const BARE_LOGIN_DENIAL: &str = "the login was refused, or no auth method is mounted there";
 
-/// Returns `true` for the status of a sealed node, or of a proxy that has timed out or has no backend. Cloudflare has
-/// its own, from 520.
+/// Returns `true` if `status` indicates a sealed node, or a proxy that has timed out or has no backend. Cloudflare uses
+/// 520 to 530 for such failures.
 pub(crate) fn is_outage(status: u16) -> bool {
     matches!(status, 408 | 502..=504 | 520..=530)
 }
@@ -256,7 +256,8 @@ impl ServerResponse {
 
     /// Returns `true` if a proxy, or a policy, refused the endpoint.
     pub fn is_blocked(&self) -> bool {
-        // An unwrapped deleted version isn't labelled as JSON, so it is foreign too.
+        // When a deleted version is unwrapped, the response has no JSON content type and is classified as `Foreign`.
+        // Its `data` field distinguishes it from a proxy's page.
         let is_foreign =
             self.error_response == Some(ErrorResponse::Foreign) && !self.response.body_contains(r#""data""#);
         is_foreign || self.response.status() == 403
@@ -289,7 +290,8 @@ impl ServerResponse {
     /// Returns the raw response, or fails if it is an error or isn't from OpenBao. A deleted version or a node status
     /// isn't an error.
     pub fn checked(spec: &RequestSpec, reply: Self) -> Result<Response> {
-        let (status, response) = (reply.response.status(), &reply.response);
+        let status = reply.response.status();
+        let response = &reply.response;
         let is_document =
             reply.error_response == Some(ErrorResponse::Document) && (status == 404 || spec.is_node_status);
         if !reply.is_success() && !is_document {
@@ -297,7 +299,7 @@ impl ServerResponse {
         }
         let is_empty = status == 200 && response.body().is_empty() && spec.method != Method::Head;
         if is_empty || response.is_of_type("text/html") {
-            let error = malformed(spec, format!("the response ({status}) is empty or a web page"));
+            let error = malformed_response_error(spec, format!("the response ({status}) is empty or a web page"));
             return Err(error.with_response(reply.response));
         }
         Ok(reply.response)
@@ -369,7 +371,7 @@ impl ServerResponse {
 /// Deserializes a JSON response body.
 pub(crate) fn parse<T: DeserializeOwned>(spec: &RequestSpec, response: &Response) -> Result<T> {
     if !response.is_json() {
-        return Err(malformed(spec, format!("the response ({}) isn't JSON", response.status())));
+        return Err(malformed_response_error(spec, format!("the response ({}) isn't JSON", response.status())));
     }
     read_json(response.body()).map_err(|error| {
         let dropped = response.value().ok().and_then(|it| approval::check_dropped(spec, it.expose()).err());
@@ -385,15 +387,16 @@ fn parse_object(spec: &RequestSpec, response: &Response) -> Result<Option<Object
 
 fn unexpected_shape(spec: &RequestSpec, response: &Response) -> Error {
     let reason = format!("the response ({}, {} bytes) has unexpected JSON", response.status(), response.body().len());
-    malformed(spec, reason)
+    malformed_response_error(spec, reason)
 }
 
 fn invalid_json(spec: &RequestSpec, response: &Response, JsonError { what, at }: JsonError) -> Error {
-    let (status, size) = (response.status(), response.body().len());
-    malformed(spec, format!("the response ({status}) {what}, at byte {at} of {size}"))
+    let status = response.status();
+    let size = response.body().len();
+    malformed_response_error(spec, format!("the response ({status}) {what}, at byte {at} of {size}"))
 }
 
-fn malformed(spec: &RequestSpec, reason: String) -> Error {
+fn malformed_response_error(spec: &RequestSpec, reason: String) -> Error {
     Error::new(Code::MalformedAnswer).about(spec.path().to_owned()).because(reason)
 }
 
@@ -413,10 +416,10 @@ mod tests {
 
     #[test]
     fn invalid_token_is_distinguished_from_missing_capability() {
-        assert_eq!(classify(r#"{"errors":["permission denied"]}"#), ErrorResponse::TokenDead);
+        assert_eq!(classify(r#"{"errors":["permission denied"]}"#), ErrorResponse::InvalidToken);
         assert_eq!(
             classify(r#"{"errors":["2 errors occurred:\n\t* permission denied\n\t* invalid token\n\n"]}"#),
-            ErrorResponse::TokenDead
+            ErrorResponse::InvalidToken
         );
         let denial = r#"{"errors":["1 error occurred:\n\t* permission denied\n\n"]}"#;
         assert_eq!(ErrorResponse::parse(&json(403, denial)), ErrorResponse::MissingCapability);

@@ -17,7 +17,7 @@ use super::{Call, Parser, Replay, RequestSpec, ServerResponse};
 use crate::error::{Code, Error, Result};
 use crate::http::{Header, Method};
 use crate::secret::{Secret, SecretValue, json_object};
-pub(crate) use errors::error_of;
+pub(crate) use errors::parse_error;
 
 /// The path prefix of all Secrets API endpoints. OpenBao's is `/v1/`.
 const SECRETS: &str = "/api/secrets";
@@ -62,7 +62,8 @@ pub(super) fn change<T>(
     fields: Vec<(&str, Value)>,
     parser: Parser<T>,
 ) -> Result<Call<T>> {
-    let (target, body) = ([SECRETS, endpoint].concat(), SecretValue::from(json_object(fields)));
+    let target = [SECRETS, endpoint].concat();
+    let body = SecretValue::from(json_object(fields));
     Ok(Call::with_body(Method::Post, target, replay, &body, parser)?.expensive())
 }
 
@@ -187,7 +188,8 @@ pub(crate) fn names(prefix: &str, after: &str, limit: usize) -> Call<(Vec<String
 /// `GET /api/secrets/search`: returns the URIs from `offset` on, the total count, and whether this is the last page of
 /// a complete result.
 pub(crate) fn search(prefix: &str, text: &str, offset: usize) -> Call<(Vec<String>, u64, bool)> {
-    let (offset, limit) = (offset.to_string(), MAX_PAGE_SIZE.to_string());
+    let offset = offset.to_string();
+    let limit = MAX_PAGE_SIZE.to_string();
     let parameters = [("prefix", prefix), ("offset", &offset), ("limit", &limit)];
     // Send `q` even if it is empty: an empty string matches every name.
     query(Method::Get, &append_encoded("/search?q=", text), &parameters, Replay::Harmless, |spec, response| {

@@ -12,7 +12,7 @@ const ENVELOPE_BYTES: usize = 256 * 1024;
 
 const MAX_VALUE_BYTES: usize = MAX_ANSWER_BYTES - ENVELOPE_BYTES;
 
-/// The length of `\u003c`. No byte of a request grows by a larger factor.
+/// The length of a JSON escape such as `\u003c`, which is the most that one byte can expand to.
 const ESCAPE_BYTES: usize = 6;
 
 /// The longest `float64` that OpenBao writes.

@@ -21,7 +21,8 @@ pub(super) fn since_epoch(text: &str) -> Option<Duration> {
     text.strip_suffix('Z').filter(|time| !time.contains(['+', 'Z']) && !time.ends_with('.'))?;
     let (year, rest) = text.split_at_checked(4)?;
     let year = year.parse().ok().filter(|year| *year >= 1970)?;
-    // On 32-bit Unix, humantime rejects times after 2038. So it parses the same date in an early year of equal length.
+    // On 32-bit Unix, humantime rejects times after 2038. To avoid that, parse the same date in an early year with the
+    // same number of days.
     let is_leap = days_before(year + 1) - days_before(year) == 366;
     let early_year = if is_leap { 1972 } else { 1970 };
     let early = humantime::parse_rfc3339(&format!("{early_year}{rest}")).ok()?.duration_since(UNIX_EPOCH).ok()?;

@@ -62,7 +62,7 @@ impl DpopKey {
             let signature = (*sign)(text);
             Box::pin(async { signature.await.map_err(|error| Failure::new(FailureKind::NotSigned, error.to_string())) })
         };
-        Ok(Self { jwk: jwk_of(x, y).into(), sign: Arc::new(sign) })
+        Ok(Self { jwk: jwk_from_coordinates(x, y).into(), sign: Arc::new(sign) })
     }
 
     /// Like [`DpopKey::new`], but takes the public key as key stores export it: a DER `SubjectPublicKeyInfo` (Java,
@@ -78,7 +78,7 @@ impl DpopKey {
         let reason = "it isn't a P-256 public key as a DER SubjectPublicKeyInfo or an uncompressed X9.63 point";
         let coordinates = encoding::coordinates(key).ok_or_else(|| invalid("dpop_key", reason))?;
         let [x, y] = coordinates.map(Base64UrlUnpadded::encode_string);
-        Self::new(&jwk_of(&x, &y), sign)
+        Self::new(&jwk_from_coordinates(&x, &y), sign)
     }
 
     /// Returns the public key as a JWK.
@@ -100,7 +100,7 @@ impl DpopKey {
     }
 }
 
-fn jwk_of(x: &str, y: &str) -> String {
+fn jwk_from_coordinates(x: &str, y: &str) -> String {
     format!(r#"{{"kty":"EC","crv":"P-256","x":"{x}","y":"{y}"}}"#)
 }
 

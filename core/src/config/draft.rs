@@ -124,7 +124,7 @@ impl Draft {
         })
     }
 
-    /// Rejects the settings that a Secrets API client can't use, and those that only it can.
+    /// Rejects settings that don't apply to a Secrets API client, and Secrets API settings on any other client.
     fn check_secrets_api(&self, login: &Login) -> Result<()> {
         if self.values.is_via_secrets_api {
             if login.logs_in() || login.is_inline {

@@ -47,7 +47,7 @@ impl LoginSettings {
     }
 
     pub fn put(&mut self, name: &'static str, raw: RawSetting) -> Result<()> {
-        // A credential in code must win, even if the table of precedence ranks one from the environment higher.
+        // A credential set in code overrides one from the environment, whatever their order in the precedence table.
         if !raw.is_variable() && is_credential(name) {
             self.override_variables(name);
         }
@@ -131,7 +131,7 @@ impl LoginSettings {
             let credential = self.default_credential(&method, is_agent)?;
             return Ok(credential.map(|credential| (credential, None)));
         };
-        // An exclusive login beside another login is ambiguous. Fail, rather than guess which identity was meant.
+        // Combining an exclusive login with another login is ambiguous, so fail instead of guessing the identity.
         if let Some(companions) = row.exclusive_except {
             let in_code = self.values.iter().filter(|(name, raw)| !raw.is_variable() && is_credential(name));
             let in_code = in_code.map(|(name, _)| *name).chain(self.credential.as_ref().map(|_| CREDENTIAL));
@@ -188,8 +188,8 @@ impl LoginSettings {
             ),
             (JWT_FUNCTION, _) => self.jwt_function.is_some(),
             (_, None) => false,
-            // A secret ID without a role ID is a mistake, so select its row, which reports it. The exception is a token
-            // with `auth_method=token`.
+            // A secret ID without a role ID is an error, which the `secret_id` row reports. Select that row, unless a
+            // token is set and `auth_method=token` chooses it.
             ("secret_id", Some(_)) if !self.has("role_id") => method != "token" || !self.has("token"),
             // `OPENBAO_USERNAME` only completes `password_file`, and selects no login by itself.
             ("username", Some(raw)) => !raw.is_variable(),
@@ -201,8 +201,8 @@ impl LoginSettings {
                 !matches!(method, "token" | "none")
             }
             (_, Some(raw)) => {
-                // Select an exclusive login in code even if it doesn't suit the method, so that `resolve` reports the
-                // conflict.
+                // If an exclusive login was set in code, select it even if it contradicts `method`, so that `resolve`
+                // reports the conflict.
                 let is_exclusive_in_code = row.is_inferred && row.exclusive_except.is_some() && !raw.is_variable();
                 suits_method || is_exclusive_in_code
             }

@@ -80,8 +80,8 @@ pub(super) struct Variables<'a> {
 impl Variables<'_> {
     /// Returns the first of these variables that is set. See [`Setting::variables`] for their notation.
     ///
-    /// An empty variable counts as unset, as in the official clients. The exception is the first name of a numeric or
-    /// boolean setting, which is baokit's own: its empty value is returned, and later fails to parse.
+    /// An empty variable counts as unset, as in the official clients. The exception is baokit's own variable for a
+    /// numeric or boolean setting (the first of `names`): an empty value is returned, and later fails to parse.
     fn first(&self, names: &[&str], kind: Kind) -> Option<RawSetting> {
         names.iter().enumerate().find_map(|(index, name)| {
             let keeps_empty = index == 0 && matches!(kind, Kind::Bool | Kind::Count | Kind::Seconds);
@@ -164,8 +164,8 @@ fn read_plain(draft: &mut Draft, lookup: Lookup<'_>) -> Result<()> {
         (setting.read)(draft, &variables, setting)?;
     }
     for (name, instead) in WITHOUT_EFFECT {
-        // A feature that is turned off needs no warning. But `MAX_RETRIES=0` asks for no retries, and baokit still
-        // retries.
+        // Don't warn about a variable that turns its feature off, except for `MAX_RETRIES=0`: baokit retries
+        // regardless.
         let is_off = |value: &str| name != "MAX_RETRIES" && parse::go_boolean(value) == Ok(false);
         if let Some(RawSetting { key, .. }) = variables.first_non_empty(name).filter(|found| !is_off(&found.value)) {
             draft.ignore(&key, instead);
@@ -255,8 +255,8 @@ pub(super) fn read_client_certificate(draft: &mut Draft, variables: &Variables<'
             draft.put_client_certificate((&certificate_variable.key, &key_variable.key), certificate, key)
         }
         (Some((Pem::Text(_), found)), None) if !found.has_private_key() => missing(found.key.replace("CERT", "KEY")),
-        // Without a variable for the key, expect it in the certificate's PEM. Core can't read a file, so the host
-        // checks that.
+        // If no variable sets the key, the certificate's PEM must contain it. The host checks this, because core can't
+        // read files.
         (Some((both, found)), None) => draft.put_client_certificate((&found.key, &found.key), both.clone(), both),
         (None, Some((_, found))) => missing(found.key.replace("KEY", "CERT")),
         (None, None) => Ok(()),

@@ -109,7 +109,7 @@ pub fn plain(text: &str) -> Result<&str, &'static str> {
         if begins && ends && count == 2 {
             return Ok(bare.trim_matches(quote));
         }
-        // In `a "b"`, the final quote has a partner and belongs to the value. In `"secret`, one is missing.
+        // An odd number of quotes means that one is missing, as in `"secret`. In `a "b"`, they are part of the value.
         if (begins || ends) && count % 2 == 1 {
             return Err("it has a quote on one side only");
         }

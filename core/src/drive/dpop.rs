@@ -32,7 +32,7 @@ impl ClockSkew {
         if !rejects_proof {
             return false;
         }
-        let Some(time) = date_of(response) else { return false };
+        let Some(time) = parse_date_header(response) else { return false };
         if time.abs_diff(expected) < MIN_SKEW {
             return false;
         }
@@ -44,7 +44,7 @@ impl ClockSkew {
 }
 
 /// Returns the response's `Date` header, in seconds since the Unix epoch.
-fn date_of(response: &Response) -> Option<u64> {
+fn parse_date_header(response: &Response) -> Option<u64> {
     let date = httpdate::parse_http_date(response.header_value("date")?).ok()?;
     Some(date.duration_since(UNIX_EPOCH).ok()?.as_secs())
 }
@@ -110,7 +110,7 @@ async fn bind<H: Host>(host: &H, request: &mut Request, index: usize, issued_at:
     let Some(key) = host.dpop_key().await? else { return Ok(false) };
     let header = request.headers.swap_remove(index);
     let token = header.expose().strip_prefix("Bearer ").unwrap_or_default();
-    let signed = claims(host, request, &key, token, issued_at)?;
+    let signed = signing_input(host, request, &key, token, issued_at)?;
     let signature = host.sign(&signed).await?;
     let proof = [signed, signature].join(".");
     let token = ["DPoP ", token].concat();
@@ -120,7 +120,13 @@ async fn bind<H: Host>(host: &H, request: &mut Request, index: usize, issued_at:
 }
 
 /// Builds the proof's signing input: header and payload. Neither the URL nor the JWK needs JSON escaping.
-fn claims<H: Host>(host: &H, request: &Request, key: &str, token: &str, issued_at: u64) -> Result<String, Failure> {
+fn signing_input<H: Host>(
+    host: &H,
+    request: &Request,
+    key: &str,
+    token: &str,
+    issued_at: u64,
+) -> Result<String, Failure> {
     let mut id = [0; 16];
     host.try_random(&mut id)?;
     let url = request.url();

@@ -12,7 +12,7 @@ use crate::session::Session;
 use crate::session::flights::{Joined, Sender};
 use crate::session::semaphore::Slot;
 
-/// A call's place among the requests for the same secret. Dropping it releases that place.
+/// A call's position in the queue of requests for one secret. It is released on drop.
 pub(super) struct Turn<'a> {
     shared: &'a SharedSession,
     /// The number of flights that had started before the call.
@@ -41,8 +41,8 @@ impl<'a> Turn<'a> {
         let key = run.flight_key();
         self.joined = key.as_ref().and_then(|key| session.flights.join(key, earlier_flights, now, *limit));
 
-        // The queue keeps many concurrent reads of one secret from deadlocking an OpenBao node. The client's only read
-        // in flight can't cause that, so it skips the queue.
+        // The queue keeps many concurrent reads of one secret from deadlocking an OpenBao node. A single read can't
+        // cause a deadlock, so it skips the queue if no other is in flight.
         let is_only_read = key.is_some() && session.flights.is_empty();
         if self.joined.is_none() && self.slot.is_none() && !is_only_read {
             self.slot = session.queues.queue(request);

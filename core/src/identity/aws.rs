@@ -75,7 +75,7 @@ impl AwsLogin {
         let time = humantime::format_rfc3339_seconds(time).to_string().replace(['-', ':'], "");
         let scope = format!("{}/{region}/sts/aws4_request", time.split('T').next()?);
 
-        // In the order of their names, as the signature requires.
+        // The signature requires the headers to be sorted by name.
         let mut headers = vec![("Content-Type", CONTENT_TYPE), ("Host", &host), ("X-Amz-Date", &time)];
         headers.extend(credentials.session_token.as_ref().map(|token| ("X-Amz-Security-Token", token.expose_secret())));
         headers.extend(self.server_id.as_deref().map(|id| ("X-Vault-AWS-IAM-Server-ID", id)));
@@ -93,7 +93,8 @@ impl AwsLogin {
             let mac = Hmac::<Sha256>::new_from_slice(&key).ok()?.chain_update(part);
             Some(Zeroizing::new(mac.finalize().into_bytes().to_vec()))
         })?;
-        let (id, signature) = (&credentials.access_key_id, hex(&signature));
+        let id = &credentials.access_key_id;
+        let signature = hex(&signature);
         let authorization =
             format!("{ALGORITHM} Credential={id}/{scope}, SignedHeaders={names}, Signature={signature}");
         headers.push(("Authorization", &authorization));

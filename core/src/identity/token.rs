@@ -17,16 +17,16 @@ const TIMEOUT: Duration = Duration::from_secs(8);
 
 const ADVICE: &str = "check that the application runs there with an identity, and identity_audience and identity_url";
 
-/// A response that means a missing or ambiguous identity: its status, a phrase of its body, and the advice.
-type Mistake = (u16, &'static str, &'static str);
+/// A known error for a missing or ambiguous identity: the status, a phrase in the body, and the advice to show.
+type KnownError = (u16, &'static str, &'static str);
 
-const GOOGLE_MISTAKES: &[Mistake] = &[(
+const GOOGLE_ERRORS: &[KnownError] = &[(
     404,
     "",
     "the workload has no Google service account: attach one, or on GKE annotate the Kubernetes service account with \
      iam.gke.io/gcp-service-account",
 )];
-const AZURE_MISTAKES: &[Mistake] = &[
+const AZURE_ERRORS: &[KnownError] = &[
     (400, "Multiple user assigned identities", "the machine has several identities: set identity_client_id"),
     (400, "Identity not found", "assign a managed identity to the machine, and check identity_client_id"),
 ];
@@ -37,21 +37,21 @@ pub(crate) struct IdentityToken {
     request: IdentityRequest,
     /// The response's field with the token, or `None` if the body is the token.
     field: Option<&'static str>,
-    mistakes: &'static [Mistake],
+    known_errors: &'static [KnownError],
 }
 
 impl IdentityToken {
     pub fn github(url: &str, bearer: &str, audience: &str) -> Self {
         let url = format!("{url}{}audience={}", if url.contains('?') { '&' } else { '?' }, escape(audience));
         let request = IdentityRequest { url, header: ("authorization", ["Bearer ", bearer].concat().into()) };
-        Self { name: "the identity token of GitHub Actions", request, field: Some("value"), mistakes: &[] }
+        Self { name: "the identity token of GitHub Actions", request, field: Some("value"), known_errors: &[] }
     }
 
     pub fn google(url: Option<&str>, audience: &str) -> Self {
         let path = "computeMetadata/v1/instance/service-accounts/default/identity";
         let url = format!("{}/{path}?audience={}&format=full", base(url), escape(audience));
         let request = IdentityRequest { url, header: ("metadata-flavor", "Google".into()) };
-        Self { name: "the identity token of Google Cloud", request, field: None, mistakes: GOOGLE_MISTAKES }
+        Self { name: "the identity token of Google Cloud", request, field: None, known_errors: GOOGLE_ERRORS }
     }
 
     pub fn azure(url: Option<&str>, audience: &str, client_id: Option<&str>) -> Self {
@@ -59,7 +59,7 @@ impl IdentityToken {
         let path = "metadata/identity/oauth2/token?api-version=2018-02-01";
         let url = format!("{}/{path}&resource={}{client}", base(url), escape(audience));
         let request = IdentityRequest { url, header: ("metadata", "true".into()) };
-        Self { name: "Azure's managed identity", request, field: Some("access_token"), mistakes: AZURE_MISTAKES }
+        Self { name: "Azure's managed identity", request, field: Some("access_token"), known_errors: AZURE_ERRORS }
     }
 
     /// The failure is of the kind [`FailureKind::Caller`], unless it is an outage. It never quotes the response.
@@ -73,9 +73,9 @@ impl IdentityToken {
             Some(Ok(response)) => {
                 let status = response.status();
                 let mistake =
-                    self.mistakes.iter().find(|(it, phrase, _)| *it == status && response.body_contains(phrase));
+                    self.known_errors.iter().find(|(it, phrase, _)| *it == status && response.body_contains(phrase));
                 advice = mistake.map(|(.., advice)| *advice);
-                // Azure returns 404 and 410 while it updates.
+                // Azure's metadata service returns 404 or 410 while it is being updated.
                 (
                     format!("the response has status {status}"),
                     advice.is_none() && matches!(status, 404 | 410 | 429 | 500..),
@@ -96,7 +96,7 @@ impl IdentityToken {
             Some((document, field)) => document.expose().get(field)?.as_str()?,
             None => str::from_utf8(response.body()).ok()?.trim(),
         };
-        // Don't send another service's page to OpenBao.
+        // Check that this is a JWT, so that a page from some other service is never sent to OpenBao.
         let is_jwt = token.split('.').count() == 3 && token.bytes().all(|byte| byte.is_ascii_graphic());
         is_jwt.then(|| token.into())
     }

@@ -30,7 +30,8 @@ pub(crate) enum LoginResult {
 /// An attempt in flight.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Attempt {
-    /// When the attempt became due, if it follows a refusal. `finish` restores this time, which `begin` has advanced.
+    /// When the attempt became due, if it follows a refusal. `begin` advances `next_attempt`, and `finish` restores it
+    /// to this time.
     due: Option<Duration>,
     /// Whether `begin` has already counted the attempt as a failure.
     is_counted: bool,
@@ -63,12 +64,12 @@ impl LoginBackoff {
 
     /// Returns `true` if a different value from `loader` would end the backoff.
     pub fn awaits_replacement(&self, loader: &Loader) -> bool {
-        // A file changes when someone fixes it, so its new value is always worth an attempt.
+        // A changed file usually means that the credential was fixed, so always try the new value.
         if matches!(loader, Loader::File(_)) {
             return true;
         }
-        // A function may return a new JWT, secret ID or one-time code on every call. If each ended the backoff, it
-        // would cause a lockout. So a function ends only the long backoff, and only once.
+        // A function may return a new JWT, secret ID or one-time code on every call. Resetting the backoff for each new
+        // value would cause a lockout, so reset only the long backoff, and only once.
         self.risks_lockout() && !self.was_replaced
     }
 
@@ -78,7 +79,7 @@ impl LoginBackoff {
         let has_changed = hash != self.loaded_hash;
         self.loaded_hash = hash;
         if has_changed && self.awaits_replacement(loader) {
-            // Keep `counted_failures`: the server's counter isn't reset either, so a second wrong value continues
+            // Keep `counted_failures`: the server doesn't reset its counter either, so another wrong value still counts
             // towards the lockout.
             self.refusal = None;
             self.uncounted_refusals = 0;
@@ -124,7 +125,7 @@ impl LoginBackoff {
     /// Records the result of an attempt. `lost` is the number of earlier attempts of the same call that got no response
     /// and aren't counted yet. Returns the new value of `lost`.
     pub fn finish(&mut self, now: Duration, attempt: Attempt, result: LoginResult, lost: u32) -> u32 {
-        // The server may have counted a lost attempt, so the failure that `begin` assumed stays.
+        // The server may have counted a lost attempt, so keep the failure that `begin` counted in advance.
         if attempt.is_counted && matches!(result, LoginResult::Lost) {
             return lost;
         }

@@ -83,8 +83,8 @@ pub(crate) fn outage(spec: &RequestSpec, response: &Response) -> Option<Error> {
     Some(error.with_advice("check the identity provider and the auth method's configuration"))
 }
 
-/// Names the possible causes if the login with a JWT was refused without a reason. The Kubernetes method responds like
-/// that whenever its token review fails, so an outage of the API server can't be told from a denial.
+/// Adds the possible causes to `error` if a JWT login was refused without a reason. The Kubernetes method gives no
+/// reason when its token review fails, so an outage of the API server looks the same as a denial.
 pub(crate) fn explain_bare_denial(method: &Method, error: Error) -> Error {
     if !matches!(method, Method::Jwt { .. }) || !error.has_reason(&Reason::Message(BARE_LOGIN_DENIAL.into())) {
         return error;
@@ -95,8 +95,12 @@ pub(crate) fn explain_bare_denial(method: &Method, error: Error) -> Error {
     )
 }
 
-/// Returns the refusal in the final response to a login, if it is one. `failure` is `None` for a successful status.
-pub(crate) fn of_login(spec: &RequestSpec, response: &Response, failure: Option<ErrorResponse>) -> Option<Refusal> {
+/// Returns the refusal if the final response to a login rejects it. `failure` is `None` for a successful status.
+pub(crate) fn from_login_response(
+    spec: &RequestSpec,
+    response: &Response,
+    failure: Option<ErrorResponse>,
+) -> Option<Refusal> {
     let refused = || Error::new(Code::AuthenticationFailed).about(spec.path().to_owned());
     let Some(failure) = failure else {
         // A login that needs a second factor has a successful status, but no token.

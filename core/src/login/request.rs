@@ -90,7 +90,8 @@ impl Login {
         }
     }
 
-    /// Builds the login with the source's `value`: a request of its own, or the headers of inline authentication.
+    /// Builds a login request, or the headers for inline authentication. `value` is the secret from the credential's
+    /// source, if any.
     fn request(&self, value: Option<&SecretString>) -> Result<LoginStep> {
         let failed = |reason| Err(Error::new(Code::AuthenticationFailed).because(reason));
         let source = self.loader().map_or("", Loader::name);
@@ -151,7 +152,7 @@ fn inline(path: String, parameters: &[(&str, &str)]) -> Result<LoginStep> {
 
 /// Extracts the token and its lease from the response to a login.
 fn parse(spec: &RequestSpec, response: ServerResponse) -> Result<LoginResponse> {
-    match refusal::of_login(spec, &response.response, response.error_response) {
+    match refusal::from_login_response(spec, &response.response, response.error_response) {
         Some(refusal) if response.in_doubt && refusal.is_counted => {
             return Err(refusal.error.because("an earlier attempt may have succeeded and used up the secret ID"));
         }
@@ -171,7 +172,7 @@ fn parse(spec: &RequestSpec, response: ServerResponse) -> Result<LoginResponse> 
     check_token("client_token", &token).map_err(|_| {
         Error::new(Code::MalformedAnswer).about(spec.path().to_owned()).because("the token contains illegal characters")
     })?;
-    Ok(LoginResponse::Proof(LeasedProof { num_uses, accessor, ..lease.of(Proof::Token(Arc::new(token))) }))
+    Ok(LoginResponse::Proof(LeasedProof { num_uses, accessor, ..lease.with_proof(Proof::Token(Arc::new(token))) }))
 }
 
 /// Checks that a wrapping token's creation path is the role's `secret-id` endpoint. If not, the token may have been

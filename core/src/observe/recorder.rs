@@ -15,7 +15,8 @@ use crate::http::{Failure, FailureKind, Header, Request, Response};
 /// The ID of a span that started while the client had no observer.
 const UNOBSERVED: u64 = 0;
 
-/// A client's counters and observer. Never call it under the session's lock: an observer may use the client.
+/// A client's counters and observer. Don't call its methods while holding the session lock, because an observer may
+/// call back into the client.
 #[derive(Default)]
 pub(crate) struct Recorder {
     pub observer: OnceLock<Box<dyn Observer>>,
@@ -74,7 +75,7 @@ impl Recorder {
     }
 }
 
-// An observer's panics are caught, so it must not cost the client these traits.
+// Panics in the observer are caught, so the client stays unwind-safe even if the observer isn't.
 impl RefUnwindSafe for Recorder {}
 impl UnwindSafe for Recorder {}
 
@@ -94,7 +95,8 @@ impl Counters {
         self.cache_hits += u64::from(outcome.cache_hits);
         self.stale_cache_hits += u64::from(outcome.stale_cache_hits);
         self.fallback_reads += u64::from(outcome.fallback_reads);
-        let (key, duration) = ((operation.name, outcome.stats_code()), outcome.duration);
+        let key = (operation.name, outcome.stats_code());
+        let duration = outcome.duration;
         match self.operations.iter_mut().find(|counter| counter.key == key) {
             Some(counter) => {
                 counter.calls += 1;
@@ -109,7 +111,7 @@ impl Counters {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Caller {
     Application,
-    /// The current operation, which needs a login, for example.
+    /// Another operation, such as a read that needs a login.
     Operation,
     Background,
 }
@@ -128,7 +130,8 @@ impl<'a, H: Host> ActiveOperation<'a, H> {
     /// Starts the operation `name`. `uri` may be empty.
     pub fn start(host: &'a H, recorder: &'a Recorder, name: &'static str, uri: &'a str, caller: Caller) -> Self {
         let parent = if caller == Caller::Operation { SCOPE.get().span } else { None };
-        let (kind, is_background) = (Kind::Operation(Operation { name, uri }), caller == Caller::Background);
+        let kind = Kind::Operation(Operation { name, uri });
+        let is_background = caller == Caller::Background;
         let mut span = Span { id: UNOBSERVED, parent, is_background, kind };
         recorder.start(&mut span);
         let scope = Scope { span: Some(span.id).filter(|id| *id != UNOBSERVED), ..Scope::NONE };
@@ -175,7 +178,9 @@ impl<'a, H: Host> ActiveAttempt<'a, H> {
         resend_count: u32,
         now: Duration,
     ) -> Self {
-        let (method, node, target) = (request.method, request.node.clone(), request.target.clone());
+        let method = request.method;
+        let node = request.node.clone();
+        let target = request.target.clone();
         let kind = Kind::Attempt(Attempt { method, node, resend_count, target });
         let parent = login.map_or_else(|| SCOPE.get().span, |login| login.scope.span);
         let mut span = Span { id: UNOBSERVED, parent, is_background: false, kind };

@@ -137,8 +137,8 @@ impl Span<'_> {
     }
 }
 
-/// Splits a request's target into its path and its query, and replaces what may be a credential in a raw request: a
-/// token in the path, and every value in the query.
+/// Splits a request target into path and query. Redacts the parts of a raw request that may be credentials: a token in
+/// the path, and every query value.
 fn redact(target: &str) -> (String, String) {
     let (path, query) = target.split_at_checked(target.find('?').unwrap_or(target.len())).unwrap_or_default();
     let mut segments: Vec<_> = path.split('/').collect();
@@ -179,7 +179,7 @@ impl Outcome<'_> {
     /// responses without a body have none.
     #[must_use]
     pub fn request_id(&self) -> Option<&str> {
-        // Only the first member is OpenBao's for certain: a secret may have a key of that name.
+        // Match only the first field of the body: a later `request_id` could be a key of the secret.
         let (id, rest) = self.response?.body().strip_prefix(br#"{"request_id":""#)?.split_at_checked(36)?;
         let is_uuid = rest.starts_with(b"\"") && id.iter().all(|byte| byte.is_ascii_hexdigit() || *byte == b'-');
         std::str::from_utf8(id).ok().filter(|_| is_uuid)

@@ -10,7 +10,7 @@ use crate::session::kept::{ChangeReason, KeptValue};
 /// How long a new user may take to reach a replica.
 const REPLICATION_LIMIT: Duration = Duration::from_secs(5);
 
-/// The least time between two attempts of a new user while the previous one serves.
+/// The minimum interval between login attempts with a new user while the previous user is still in use.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What to do after a rejected login.
@@ -65,8 +65,8 @@ impl Users {
         }
         let replaced = self.latest.replace(User { value, use_until, is_accepted: false });
         let was_accepted = replaced.as_ref().is_some_and(|user| user.is_accepted);
-        // Keep the replaced user even if it isn't accepted yet, because its first login may be in flight. But such a
-        // user must not displace one that is known to work.
+        // Keep the replaced user even if it isn't accepted yet, because its first login may be in flight. However,
+        // never let it displace a previous user that is known to work.
         if was_accepted || self.serving_previous(now).is_none() {
             self.previous = replaced;
         }
@@ -131,8 +131,7 @@ impl Users {
     /// Records that the database has rejected the user `generation`, and returns what to do about it.
     pub fn reject(&mut self, generation: u64, now: Duration) -> Recovery {
         if self.serving_previous(now).is_some_and(|previous| previous.has_generation(generation)) {
-            // A user that worked before was revoked, and probably its successor too. Don't wait for that one to be
-            // replicated.
+            // A user that worked before was revoked, so the latest user probably was too. Don't wait for replication.
             self.previous = None;
             self.replication_deadline = Duration::ZERO;
         }
@@ -145,7 +144,7 @@ impl Users {
         if self.serving_previous(now).is_some() {
             Recovery::Retry
         } else if now < self.replication_deadline && self.rules.is_active(Rule::NewUsersAreAwaited) {
-            // Replacing a user that hasn't reached the replica would only create another that hasn't either.
+            // The user may not have reached the replica yet, and a replacement would have the same problem.
             Recovery::Wait
         } else {
             Recovery::Refresh

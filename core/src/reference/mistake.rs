@@ -1,6 +1,8 @@
 //! Finds text that probably means a secret, but that no resolver replaces.
 
-use super::{BYTE_ORDER_MARK, MAX_SCHEME, OPTIONAL, Reference, has_provider, is_in_scheme, openings, split_scheme};
+use super::{
+    BYTE_ORDER_MARK, MAX_SCHEME, OPTIONAL, Reference, find_opening_braces, has_provider, is_in_scheme, split_scheme,
+};
 
 const FORM: &str = "openbao+kv2://MOUNT/PATH#KEY";
 const QUOTES: [char; 5] = ['"', '\'', '`', '“', '‘'];
@@ -20,24 +22,24 @@ pub struct Mistake {
 /// Returns a mistake in `text`, which is read as a template: any reference outside a placeholder is one.
 #[must_use]
 pub fn find_mistake(text: &str) -> Option<Mistake> {
-    let whole = in_word(text.trim_start_matches(BYTE_ORDER_MARK)).map(|advice| (0, advice));
-    let braces = || openings(text).find_map(|(offset, inside)| Some((offset, in_braces(inside)?)));
-    match whole.or_else(braces).or_else(|| text.match_indices(':').find_map(|(end, _)| in_text(text, end))) {
+    let whole = check_word(text.trim_start_matches(BYTE_ORDER_MARK)).map(|advice| (0, advice));
+    let braces = || find_opening_braces(text).find_map(|(offset, inside)| Some((offset, check_placeholder(inside)?)));
+    match whole.or_else(braces).or_else(|| text.match_indices(':').find_map(|(end, _)| check_word_at(text, end))) {
         Some((offset, advice)) => Some(Mistake { offset, advice, is_bare: false }),
-        None => text.match_indices("://").find_map(|(end, _)| bare(text, end)),
+        None => text.match_indices("://").find_map(|(end, _)| check_bare_reference(text, end)),
     }
 }
 
-/// Checks the word whose scheme ends at `end`.
-fn in_text(text: &str, end: usize) -> Option<(usize, String)> {
+/// Looks for a mistake in the word whose scheme ends at `end`. Returns the word's offset and the advice.
+fn check_word_at(text: &str, end: usize) -> Option<(usize, String)> {
     let before = text.get(..end)?.trim_end_matches(is_in_scheme);
-    // After a slash, it is a host with its port.
+    // In `https://vault:8200`, `vault` is a host and not a scheme, so skip a word that follows a slash.
     let word = text.get(before.len()..).filter(|word| !before.ends_with('/') && !has_provider(word))?;
-    Some((before.len(), in_word(word)?))
+    Some((before.len(), check_word(word)?))
 }
 
-/// Checks the start of a value, or the only word between braces.
-fn in_word(text: &str) -> Option<String> {
+/// Returns advice if `text` starts with a malformed reference. `text` is a whole value, or one word of it.
+fn check_word(text: &str) -> Option<String> {
     let unquoted = text.trim_start_matches(QUOTES);
     if Reference::parse(unquoted).is_some() {
         if unquoted.len() == text.len() {
@@ -53,14 +55,15 @@ fn in_word(text: &str) -> Option<String> {
         return Some(format!("write {OPTIONAL}{FORM}"));
     }
     let (scheme, rest) = split_scheme(uri)?;
-    let (lower, is_uri) = (scheme.to_ascii_lowercase(), rest.starts_with("//"));
+    let lower = scheme.to_ascii_lowercase();
+    let is_uri = rest.starts_with("//");
     match lower.split_once(['+', '-']).unwrap_or((&lower, "kv")) {
         _ if has_provider(scheme) => None,
-        // 1Password and vals.
+        // The reference syntax of 1Password and vals.
         ("op", "kv") | ("ref" | "secretref", "vault" | "openbao") if is_uri => {
             Some(format!("write {FORM} instead of {scheme}://…"))
         }
-        // Bank-Vaults. Neither a ciphertext nor a host with its port has a `#`.
+        // The reference syntax of Bank-Vaults. Requiring a `#` rules out transit ciphertexts and `host:port`.
         ("vault" | "bao", "kv") if is_short_path(rest) => {
             Some(format!("write {FORM}, without data/, instead of {scheme}:…"))
         }
@@ -73,8 +76,8 @@ fn in_word(text: &str) -> Option<String> {
     }
 }
 
-/// Checks the text after `{{`.
-fn in_braces(inside: &str) -> Option<String> {
+/// Returns advice if the text after `{{` is a malformed reference.
+fn check_placeholder(inside: &str) -> Option<String> {
     let trimmed = inside.strip_prefix(['-', '~']);
     if trimmed.and_then(Reference::parse).is_some() {
         return Some("remove the - or ~ beside the braces".to_owned());
@@ -89,7 +92,7 @@ fn in_braces(inside: &str) -> Option<String> {
         return Some(format!("write {{{{ {FORM} }}}} instead of an Agent template"));
     }
     let is_path = is_short_path(body) && !body.contains(char::is_whitespace);
-    in_word(body).or_else(|| is_path.then(|| format!("write {{{{ {FORM} }}}}")))
+    check_word(body).or_else(|| is_path.then(|| format!("write {{{{ {FORM} }}}}")))
 }
 
 fn is_short_path(text: &str) -> bool {
@@ -98,8 +101,8 @@ fn is_short_path(text: &str) -> bool {
     word.split_once('#').is_some_and(|(path, key)| is_path(path) && !key.is_empty())
 }
 
-/// Checks the URI whose scheme ends at `end`, unless it is a placeholder's.
-fn bare(text: &str, end: usize) -> Option<Mistake> {
+/// Reports the URI whose scheme ends at `end` if it is a reference that isn't inside `{{ }}`.
+fn check_bare_reference(text: &str, end: usize) -> Option<Mistake> {
     (end.saturating_sub(MAX_SCHEME)..end).find_map(|offset| {
         let (before, uri) = text.split_at_checked(offset)?;
         Reference::parse(Some(uri).filter(|uri| has_provider(uri))?)?;

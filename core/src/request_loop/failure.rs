@@ -14,8 +14,8 @@ use crate::timeouts::{ATTEMPT_TIMEOUT, Expired, LONG_TIMEOUT};
 /// A timeout counts as an outage only if the attempt ran for at least this long.
 const MIN_CONCLUSIVE_WAIT: Duration = Duration::from_secs(1);
 
-/// How many attempts of a `PATCH` may be lost. A proxy may drop every request with that method, and a `POST` can
-/// follow.
+/// The maximum number of lost `PATCH` attempts. A proxy may drop every `PATCH`, so the operation then falls back to
+/// `POST`.
 const MAX_LOST_PATCHES: u8 = 3;
 
 impl RetriedRequest {
@@ -99,7 +99,7 @@ impl RetriedRequest {
         let retries_same_node = session.nodes.len() == 1 || (!timed_out && (is_only_leader || can_serve_fallback));
         if retries_same_node {
             if self.is_probe {
-                // This retry is an extra request during an outage, so it delays the next probe as a redirect does.
+                // This retry is an extra request during an outage, so delay the next probe, as after a redirect.
                 session.breaker.redirected();
             }
             if wants_leader {

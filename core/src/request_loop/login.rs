@@ -230,8 +230,9 @@ impl LoginRun {
     }
 }
 
-/// Returns `true` if the login needs the cluster's index to be forwarded to the leader. A secret ID is often created
-/// just before its application starts, and a standby that lacks it would count the login towards a lockout.
+/// Returns `true` if the login must fetch the cluster index first, so that standbys forward it to the leader. A secret
+/// ID is often created just before its application starts, and a standby that hasn't replicated it yet would count the
+/// login towards a lockout.
 fn needs_index(session: &Session) -> bool {
     matches!(session.tokens.login.method, Method::AppRole { .. })
         && LeaderAccess::of(session) == LeaderAccess::Unknown

@@ -44,7 +44,7 @@ impl LoginAttempts {
             self.lost = session.tokens.backoff.finish(now, attempt, outcome, self.lost);
         }
         let blocked = session.tokens.backoff.blocks(now).map(|error| error.about(request.spec.path().to_owned()));
-        // Fail before choosing a node. During an outage, that would wait, although the credential can't be sent anyway.
+        // Fail before choosing a node, which could wait out an outage for a credential that can't be sent anyway.
         if let (Input::Start, Some(error)) = (&input, &blocked) {
             return Progress::TokenRejected(error.clone());
         }
@@ -75,8 +75,8 @@ impl RetriedRequest {
 fn login_result(request: &RetriedRequest, response: &Response) -> LoginResult {
     let spec = &request.spec;
     let is_inline = request.proof.is_some();
-    let refused = |failure| refusal::of_login(spec, response, failure).map(LoginResult::Refused);
-    match verdict::of_response(spec, response) {
+    let refused = |failure| refusal::from_login_response(spec, response, failure).map(LoginResult::Refused);
+    match verdict::classify_response(spec, response) {
         Verdict::Success if is_inline => LoginResult::Accepted,
         Verdict::Success => refused(None).unwrap_or(LoginResult::Accepted),
         Verdict::Refused(ErrorResponse::Foreign) => LoginResult::Unchecked,

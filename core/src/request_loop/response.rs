@@ -16,12 +16,12 @@ use crate::error::{Code, Error};
 use crate::http::Response;
 use crate::rules::Rule;
 use crate::session::Session;
-use crate::session::index::{Evidence, Freshness};
+use crate::session::index::{Freshness, IndexRequirement};
 
 impl RetriedRequest {
     pub(super) fn on_response(&mut self, session: &mut Session, now: Duration, response: Response) -> Progress {
         self.note_response(session, now);
-        match verdict::of_response(&self.spec, &response) {
+        match verdict::classify_response(&self.spec, &response) {
             // Treat a rejected inline login like a rejected token.
             Verdict::Refused(error_response)
                 if matches!(self.proof, Some(Proof::Inline(..))) && error_response.rejects_login() =>
@@ -52,9 +52,9 @@ impl RetriedRequest {
     fn on_token_rejected(&mut self, session: &mut Session, now: Duration, error: Error) -> Progress {
         self.close_circuit(session, Needs::AnyNode);
         let error = self.with_node(session, error);
-        // A lagging node rejects a token that it doesn't know yet. If the client can log in again, that is the fastest
-        // fix. Otherwise, or if the token is already new, have another node confirm the rejection. Reading a token file
-        // doesn't count as a login, because the file may not have changed.
+        // A lagging node rejects a token that it hasn't replicated yet. Logging in again is the fastest fix. If the
+        // client can't log in, or already has, ask another node to confirm the rejection. Reading a token file doesn't
+        // count as a login, because the file may not have changed.
         let is_final = !session.tokens.logs_in() || self.has_new_token;
         if is_final && self.needs_confirmation(session) {
             return self.confirm_refusal(session, now, Refusal::TokenRejected(error));
@@ -113,16 +113,16 @@ impl RetriedRequest {
             }
             return None;
         };
-        let evidence = if self.spec.wrap_ttl.is_some() && is_success {
+        let requirement = if self.spec.wrap_ttl.is_some() && is_success {
             // Only the leader can wrap a response. If its index is lower, the cluster was restored from a snapshot.
-            Evidence::Authoritative
+            IndexRequirement::Authoritative
         } else if self.routing.may_fall_back() {
-            // Don't require this index of standbys. If the leader dies, none reaches it until the election ends.
-            Evidence::LeaderRead
+            // Don't require standbys to reach this index: if the leader fails, they can't until the election ends.
+            IndexRequirement::LeaderRead
         } else {
-            Evidence::Floor
+            IndexRequirement::Floor
         };
-        let freshness = session.index.note(index, self.required_index.as_deref(), evidence);
+        let freshness = session.index.note(index, self.required_index.as_deref(), requirement);
         self.position = session.index.position(index);
         Some(freshness)
     }

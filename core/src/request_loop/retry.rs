@@ -242,7 +242,7 @@ impl RetriedRequest {
     /// Has the host log the last failure if no node has ever responded, because the address may be wrong.
     fn report_first_outage(&self, session: &mut Session, now: Duration) {
         let Some(cause) = &self.last_error else { return };
-        // Close to the deadline, the call's error will say the same within seconds.
+        // Skip the notice close to the deadline, because the call is about to return the same error.
         let is_deadline_near = self.deadline.saturating_sub(now) < ATTEMPT_TIMEOUT;
         if is_deadline_near || !session.nodes.never_responded {
             return;

@@ -67,12 +67,12 @@ impl RetriedRequest {
         if let Some(node) = self.node
             && matches!(failure.kind(), FailureKind::Timeout | FailureKind::AfterSend)
         {
-            session.nodes.distrust_connections(node, self.sent, now);
+            session.nodes.close_idle_connections(node, self.sent, now);
         }
         self.may_be_slow = false;
 
-        // A timeout suggests a slow link only if a leader that hangs can't explain it. Otherwise a write that timed out
-        // would make the next read spend all its time at that leader, without a fallback.
+        // A timeout suggests a slow link only if a hung leader can't explain it. Otherwise, after a write timed out,
+        // the next read would spend its whole timeout on the hung leader instead of falling back.
         let any_node_could_serve = self.affects_node_health() && self.needs(session) == Needs::AnyNode;
         let is_unexplained = failure.kind() == FailureKind::Timeout && !self.routing.may_fall_back();
         let suggests_slow_link = any_node_could_serve && (is_unexplained || expired == Some(Expired::Connect));
@@ -84,7 +84,7 @@ impl RetriedRequest {
         if expired == Some(Expired::Connect) {
             failure.advice.get_or_insert(SLOW_CONNECTION_ADVICE);
         }
-        let mut failed = verdict::of_failure(&self.spec, failure);
+        let mut failed = verdict::classify_failure(&self.spec, failure);
         failed.expired = expired;
         if let Some(expired) = expired {
             session.timeouts.last_expiry = Some(now);

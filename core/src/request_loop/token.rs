@@ -11,7 +11,7 @@ use crate::call::{Bearer, ServerResponse};
 use crate::error::{Code, Error, Result};
 use crate::login::LoginStep;
 use crate::session::Session;
-use crate::session::token::{Generation, Need, Purpose, Renewed};
+use crate::session::token::{Generation, Purpose, Renewed, TokenAction};
 use crate::timeouts::RequestKind;
 
 impl CallRun {
@@ -24,12 +24,12 @@ impl CallRun {
                 self.request.set_proof(token);
             }
             Bearer::Client => match session.tokens.token_for_request(now, session.rules) {
-                Ok(Need::Use(proof, generation)) => self.use_token(session, proof, generation),
-                Ok(Need::Trial(requester, proof, generation)) => {
+                Ok(TokenAction::Use(proof, generation)) => self.use_token(session, proof, generation),
+                Ok(TokenAction::Trial(requester, proof, generation)) => {
                     self.trial = Some(requester);
                     self.use_token(session, proof, generation);
                 }
-                Ok(Need::Get(requester, step, purpose, token)) => {
+                Ok(TokenAction::Get(requester, step, purpose, token)) => {
                     let mut deadline = self.request.deadline;
                     if let Some((proof, generation)) = token {
                         self.use_token(session, proof, generation);
@@ -38,7 +38,7 @@ impl CallRun {
                     let login = Box::new(LoginRun::new(requester, purpose, now, deadline));
                     return self.begin_login(session, now, login, step);
                 }
-                Ok(Need::Wait(waiter, limit)) => {
+                Ok(TokenAction::Wait(waiter, limit)) => {
                     let left = self.request.deadline.saturating_sub(now);
                     if left.is_zero() {
                         let error = self.error(Code::DeadlineExceeded);
@@ -137,7 +137,8 @@ impl CallRun {
             }
             (Purpose::Replacement, Ok((grant, sent))) => {
                 session.tokens.obtained(&login.requester, grant, sent);
-                // The old token is still valid, so most requests keep it. But a lease would expire with that token.
+                // The old token is still valid, so most requests can use it. Requests that are tied to their token
+                // need the new one: a lease, for example, would expire with the old token.
                 if self.request.spec.is_tied_to_token() {
                     let reserved = session.tokens.reserve_use();
                     if let Some((proof, generation)) = reserved {
@@ -212,7 +213,8 @@ impl CallRun {
             self.request.has_new_token = true;
             return self.get_token_then_send(session, now);
         }
-        // Some endpoints deny a valid inline login. It has failed only if the denial also started the login backoff.
+        // Some endpoints deny a valid inline login, so blame the credential only if the denial also started the login
+        // backoff.
         let is_credential_at_fault = !session.tokens.is_inline() || session.tokens.backoff.blocks(now).is_some();
         if self.generation.is_some() && is_credential_at_fault {
             session.tokens.failure = Some((error.clone(), now));

@@ -93,18 +93,18 @@ impl AttemptError {
 }
 
 /// Classifies a response.
-pub(super) fn of_response(spec: &RequestSpec, response: &Response) -> Verdict {
+pub(super) fn classify_response(spec: &RequestSpec, response: &Response) -> Verdict {
     let status = response.status();
     // With this header, the response is about a rejected inline login, not about the request itself.
     let inline_auth_failed = status < 500 && response.header_value("x-vault-inline-auth-failed").is_some();
     if (200..300).contains(&status) && !inline_auth_failed {
-        return approval::deferral(spec, response).map_or(Verdict::Success, Verdict::Deferred);
+        return approval::deferral_error(spec, response).map_or(Verdict::Success, Verdict::Deferred);
     }
     if matches!(status, 301 | 302 | 303 | 307 | 308) {
         return Verdict::Redirect;
     }
     if spec.is_for_secrets_api()
-        && let Some(verdict) = of_secrets_api(spec, response)
+        && let Some(verdict) = classify_secrets_api_error(spec, response)
     {
         return verdict;
     }
@@ -131,7 +131,7 @@ pub(super) fn of_response(spec: &RequestSpec, response: &Response) -> Verdict {
         let error = Error::new(Code::TlsFailed).about(spec.path().to_owned()).because(reason);
         return Verdict::AttemptError(AttemptError::at_node(Executed::No, error));
     }
-    if error_response == ErrorResponse::TokenDead && status == 403 && matches!(spec.bearer, Bearer::Client) {
+    if error_response == ErrorResponse::InvalidToken && status == 403 && matches!(spec.bearer, Bearer::Client) {
         return Verdict::TokenRejected(error_response.into_error(spec, status));
     }
     let executed = if error_response.proves_not_executed(status) { Executed::No } else { Executed::Maybe };
@@ -165,8 +165,8 @@ pub(super) fn of_response(spec: &RequestSpec, response: &Response) -> Verdict {
 
 /// Classifies an error from a Secrets API. Returns `None` if the response came from something else. Any code other than
 /// `Indeterminate` means that nothing was changed.
-fn of_secrets_api(spec: &RequestSpec, response: &Response) -> Option<Verdict> {
-    let (error, rejects_token) = secrets_api::error_of(spec, response)?;
+fn classify_secrets_api_error(spec: &RequestSpec, response: &Response) -> Option<Verdict> {
+    let (error, rejects_token) = secrets_api::parse_error(spec, response)?;
     let code = error.code();
     if rejects_token && matches!(spec.bearer, Bearer::Client) {
         return Some(Verdict::TokenRejected(error));
@@ -182,7 +182,7 @@ fn of_secrets_api(spec: &RequestSpec, response: &Response) -> Option<Verdict> {
 }
 
 /// Classifies a failure to get a response.
-pub(super) fn of_failure(spec: &RequestSpec, failure: Failure) -> AttemptError {
+pub(super) fn classify_failure(spec: &RequestSpec, failure: Failure) -> AttemptError {
     let is_download = matches!(spec.transfer, Some(Transfer::Download(_)));
     let (code, executed, is_retryable) = match failure.kind() {
         FailureKind::ProxyDenied => return AttemptError::at_all_nodes(Executed::No, proxy_denied()),
@@ -205,7 +205,7 @@ pub(super) fn of_failure(spec: &RequestSpec, failure: Failure) -> AttemptError {
     let is_unfinished_transfer = spec.transfer.is_some() && failure.kind() == FailureKind::Timeout;
     let advice = match failure.kind() {
         _ if is_unfinished_transfer => Some(RAISE_TIMEOUT),
-        FailureKind::Tls if names_short_wildcard(failure.reason()) => Some(SHORT_WILDCARD_ADVICE),
+        FailureKind::Tls if mentions_tld_wildcard(failure.reason()) => Some(SHORT_WILDCARD_ADVICE),
         _ => failure.advice,
     };
     let to_reason = if failure.kind() == FailureKind::NotSigned { Reason::NotSent } else { Reason::Message };
@@ -225,7 +225,7 @@ pub(super) fn of_failure(spec: &RequestSpec, failure: Failure) -> AttemptError {
 
 /// Returns `true` if a TLS error quotes a wildcard with a single label after it, such as `*.openbao-internal`. Most TLS
 /// libraries reject such a name. Go accepts it, so these certificates are common in Kubernetes.
-fn names_short_wildcard(message: &str) -> bool {
+fn mentions_tld_wildcard(message: &str) -> bool {
     let is_in_name = |c: &char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.');
     message.split("*.").skip(1).any(|rest| rest.chars().take_while(is_in_name).all(|c| c != '.'))
 }

@@ -64,7 +64,7 @@ pub(crate) struct Leader {
     unwraps_in_body: bool,
     /// The time until which changes skip wrapped reads. `None` if wrapping has never been blocked.
     wrapping_blocked_until: Option<Duration>,
-    /// When a search last finished closing its connection, or when the one that is doing so should have finished.
+    /// When a search last finished closing its connection. While one is closing it, this is that search's deadline.
     reconnecting_until: Duration,
 }
 

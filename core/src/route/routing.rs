@@ -15,7 +15,7 @@ use crate::session::index::{ClusterIndex, Freshness};
 use crate::session::nodes::NodeId;
 use crate::timeouts::RequestKind;
 
-/// The most that a read spends on the leader before it falls back to a standby.
+/// The time and attempts that a read may spend on the leader before it falls back to a standby.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct LeaderBudget {
     time: Duration,
@@ -158,7 +158,7 @@ impl Routing {
         self.is_forwarded = self.wants_leader() && LeaderAccess::of(session) == LeaderAccess::Forwarded;
         let required = if self.wants_leader() {
             // A leader that is behind the newest index of any response has been deposed.
-            session.index.furthest()?
+            session.index.newest()?
         } else {
             session.index.floor().filter(|_| spec.depends_on_storage())?
         };
@@ -318,7 +318,8 @@ impl Routing {
             // cluster or of an older version ignores the index, and a proxy may remove it.
             return match freshness {
                 Some(freshness) => freshness == Freshness::Fresh,
-                // Even the leader's rejections have no index, but its successes do.
+                // The leader sends an index with every success but not with errors, so only an error can be from the
+                // leader.
                 None => !is_success,
             };
         }

@@ -81,7 +81,8 @@ impl HealthSearch {
         if Self::allowance(session, reason, None) <= LEADER_WAIT {
             return (nodes, 1);
         }
-        // A slow link leaves no time to query one node after the other, unless the first one probably leads.
+        // A slow link leaves no time to query the nodes in turn. Query them all concurrently, unless the last known
+        // leader is still healthy.
         let last_leader = session.leader.search.last.and_then(|last| last.leader);
         let Some(leader) = last_leader.filter(|leader| session.nodes.is_healthy(*leader)) else {
             return (nodes, session.nodes.len());
@@ -187,8 +188,9 @@ const PLAIN_READ_ROUNDS: u32 = 10;
 /// The minimum pause between rounds.
 const ROUND_PAUSE: Duration = Duration::from_millis(100);
 
-/// Probes each node with a write, in rounds. The node that accepts it is the leader at that moment, or forwards to it,
-/// so its next response is current. A single address may be a load balancer, whose next response is another node's.
+/// Probes each node with a write, in rounds. A node that accepts the write is the leader or forwards to it, so its next
+/// response is current. This doesn't hold for a single address, where a load balancer may send the next request to
+/// another node.
 #[derive(Debug, Default)]
 pub(crate) struct ProbeSearch {
     pub rounds: u32,
@@ -201,9 +203,9 @@ pub(crate) struct ProbeSearch {
     pub denials: usize,
     /// The number of nodes that failed in this round with anything but a server error.
     unavailable: usize,
-    /// The longest time limit of a read that has expired at a node that passed the probe.
+    /// The longest limit with which a read has timed out on a node that passed the probe.
     expired_read_limit: Duration,
-    /// The pause that this round's failures call for.
+    /// How long to pause after this round, based on its failures.
     pause: Duration,
 }
 

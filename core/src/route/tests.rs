@@ -3,7 +3,7 @@
 use super::leader::Standbys::{Absent, Forward, Hidden, Serve, Unknown};
 use super::*;
 use crate::config::{Credential, Settings};
-use crate::session::index::Evidence;
+use crate::session::index::IndexRequirement;
 use crate::uri::Provider;
 
 /// What responses have shown of the server's index.
@@ -12,7 +12,7 @@ enum Index {
     NotYet,
     Missing,
     OpenBao,
-    /// Vault Enterprise's.
+    /// Vault Enterprise's index, which can't be decoded.
     Opaque,
 }
 
@@ -24,8 +24,10 @@ fn access(standbys: Standbys, index: Index, nodes: usize) -> LeaderAccess {
     match index {
         Index::NotYet => {}
         Index::Missing => session.index.note_absence(),
-        Index::OpenBao => drop(session.index.note("eyJjbHVzdGVyIjoiYyIsInZhbHVlIjoiOCJ9", None, Evidence::Floor)),
-        Index::Opaque => drop(session.index.note("opaque", None, Evidence::Floor)),
+        Index::OpenBao => {
+            drop(session.index.note("eyJjbHVzdGVyIjoiYyIsInZhbHVlIjoiOCJ9", None, IndexRequirement::Floor))
+        }
+        Index::Opaque => drop(session.index.note("opaque", None, IndexRequirement::Floor)),
     }
     LeaderAccess::of(&session)
 }

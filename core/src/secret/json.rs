@@ -26,7 +26,7 @@ impl From<serde_json::Error> for JsonError {
         let what = match error.classify() {
             Category::Eof => "has truncated JSON",
             Category::Data => "has unexpected JSON",
-            // The depth limit has no category of its own.
+            // serde_json reports its depth limit as a syntax error, so match on the message.
             Category::Syntax if error.to_string().starts_with("recursion limit") => "has too deeply nested JSON",
             Category::Syntax | Category::Io => "isn't JSON",
         };
@@ -73,14 +73,14 @@ pub(crate) fn to_body(value: &impl Serialize) -> Result<Body> {
 /// [`Code::InvalidValue`] if the value can't be represented as JSON. The error doesn't quote the value.
 pub fn to_json(value: &impl Serialize) -> Result<Zeroizing<Vec<u8>>> {
     let mut writer = SizedWriter::default();
-    serde_json::to_writer(&mut writer, value).map_err(|_| unserialisable())?;
+    serde_json::to_writer(&mut writer, value).map_err(|_| serialisation_error())?;
     writer.bytes.reserve_exact(std::mem::take(&mut writer.size));
-    serde_json::to_writer(&mut writer, value).map_err(|_| unserialisable())?;
+    serde_json::to_writer(&mut writer, value).map_err(|_| serialisation_error())?;
     Ok(writer.bytes)
 }
 
 /// Omits serde's message, which may quote the value.
-pub(super) fn unserialisable() -> Error {
+pub(super) fn serialisation_error() -> Error {
     Error::new(Code::InvalidValue).because("the value can't be written as JSON")
 }
 

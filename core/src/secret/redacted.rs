@@ -75,7 +75,7 @@ impl From<&Redacted> for SecretValue {
     }
 }
 
-/// A guard that makes [`Redacted`] serialise its real value on this thread. Dropping it ends that, also in a panic.
+/// A guard that makes [`Redacted`] serialise its real value on this thread until the guard is dropped.
 pub(super) struct Exposure {
     was_exposed: bool,
 }

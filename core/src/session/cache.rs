@@ -149,8 +149,8 @@ impl Cache {
         let record = self.store.get_mut(number)?;
         // A refresh gets time for two requests: one to the leader, and one to a standby if the leader doesn't respond.
         let refresh_limit = || timeouts.optional(RequestKind::Read, 2);
-        // How long a read may take before a waiter takes it over. A read with a cached fallback gets longer than its
-        // own time limit, or it would be replaced just before it returns that fallback.
+        // How long a read may take before a waiter takes it over. If the read has a cached fallback, this exceeds the
+        // read's own time limit, so that it isn't taken over just before it returns the fallback.
         let stall_limit = |has_fallback: bool| {
             let needed = if has_fallback {
                 refresh_limit().saturating_add(RETRY_DELAY)
@@ -184,7 +184,8 @@ impl Cache {
         let left = record.started.saturating_add(stall_limit(has_fallback)).saturating_sub(now);
         let head_start = query.began.saturating_sub(record.started);
         let has_stalled = left.is_zero();
-        // The read in flight may miss a change that this client has seen since, or that this reader demands to see.
+        // The read in flight may miss a change that this client has seen since it started, or that this reader
+        // requires.
         let is_fresh_enough = !query.strong && !record.is_overtaken && head_start <= query.max_age;
         if let Some((waiter, _)) = record.read.in_flight(now)
             && !has_stalled
@@ -217,7 +218,8 @@ impl Cache {
         record.started = now;
         record.is_extended = is_extended;
         let limit = if is_extended { Extension::limit(query.timeout) } else { refresh_limit() };
-        // A normal read holds its claim for a day, in effect without limit: each waiter applies its own `stall_limit`.
+        // A normal read's claim lasts a day, which is effectively unlimited. Each waiter applies its own `stall_limit`
+        // instead.
         let requester = record.read.begin(now, if is_extended { limit } else { DAY });
         let fallback_after = has_fallback.then_some(limit);
         Some(Lookup::Read(SharedRead { record: number, requester, fallback_after, is_extended }))

@@ -92,8 +92,8 @@ impl Flights {
         let limit = if is_usable {
             limit
         } else {
-            // The read can't use this response, and waits only to share the next request. Keep that short: the flight
-            // may be stuck.
+            // This read can't use the response in flight, and waits only to share the next request. Limit the wait,
+            // because the request in flight may be stuck.
             let wait_until = flight.sent.saturating_add(MAX_DELAY.min(limit / 4));
             wait_until.saturating_sub(now)
         };

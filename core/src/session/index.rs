@@ -22,11 +22,11 @@ const MAX_INDEX_BYTES: usize = 256;
 #[derive(Debug, Default)]
 pub(crate) struct IndexTracker {
     /// The newest index of any response. A node that responds as the leader with an older one is deposed.
-    furthest: Option<Arc<ClusterIndex>>,
+    newest: Option<Arc<ClusterIndex>>,
     /// The index that a standby must have reached. Reads at the leader don't raise it: if the leader dies, no standby
     /// applies its last entries until the election ends, so none could serve any secret.
     floor: Option<Arc<ClusterIndex>>,
-    /// An index of the same cluster that no node reaches, if `furthest` is in OpenBao's format.
+    /// An index of the same cluster that no node reaches, if `newest` is in OpenBao's format.
     unreachable: Option<Arc<str>>,
     /// Whether a response lacked the index that a server with indexes would have sent.
     server_omits_index: bool,
@@ -45,7 +45,7 @@ pub(crate) struct ClusterIndex {
 
 /// Which nodes must reach a response's index before they may serve this client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Evidence {
+pub(crate) enum IndexRequirement {
     /// All nodes must reach it, including standbys.
     Floor,
     /// Only the leader must reach it, because it comes from a read at the leader.
@@ -133,9 +133,9 @@ impl IndexTracker {
 
     /// Records a response's index, and compares it with `required`, the index that the request required. The new index
     /// replaces the stored one if it is newer, belongs to another cluster, or can't be compared.
-    pub fn note(&mut self, text: &str, required: Option<&ClusterIndex>, evidence: Evidence) -> Freshness {
+    pub fn note(&mut self, text: &str, required: Option<&ClusterIndex>, requirement: IndexRequirement) -> Freshness {
         // Most responses repeat a stored index. Reusing it avoids decoding and allocating on each read.
-        let known = [&self.furthest, &self.floor].into_iter().flatten().find(|known| *known.text == *text);
+        let known = [&self.newest, &self.floor].into_iter().flatten().find(|known| *known.text == *text);
         let new = match known {
             Some(known) => known.clone(),
             // The index is sent back verbatim, so an invalid header value would break every later request.
@@ -149,25 +149,25 @@ impl IndexTracker {
         let freshness = compare(required);
         // If the real leader is behind, the cluster itself went back, as after a restore. Keeping the higher index
         // would make every response look stale.
-        let is_lowered = evidence == Evidence::Authoritative && freshness == Freshness::Behind;
+        let is_lowered = requirement == IndexRequirement::Authoritative && freshness == Freshness::Behind;
         let replaces = |old: &Option<Arc<ClusterIndex>>| {
             let is_same = old.as_ref().is_some_and(|old| Arc::ptr_eq(old, &new));
             !is_same && (is_lowered || compare(old.as_deref()) != Freshness::Behind)
         };
 
         let mut is_other_cluster = false;
-        if replaces(&self.furthest) {
-            let before = self.furthest.as_ref().and_then(|known| known.index.as_ref());
+        if replaces(&self.newest) {
+            let before = self.newest.as_ref().and_then(|known| known.index.as_ref());
             is_other_cluster = matches!((&new.index, before), (Some(new), Some(old)) if new.cluster != old.cluster);
-            // The unreachable index names its cluster, and a standby ignores an index of another cluster.
+            // Standbys ignore an index of another cluster, so rebuild the unreachable index if the cluster changes.
             let is_unreachable_outdated = is_other_cluster || new.index.is_none() || self.unreachable.is_none();
             if is_unreachable_outdated {
                 self.unreachable = new.index.as_ref().filter(|_| !self.is_stripped_by_host).map(Index::highest);
             }
-            self.furthest = Some(new.clone());
+            self.newest = Some(new.clone());
         }
-        // A read at the leader normally leaves the floor alone, but a floor of the previous cluster must not stay.
-        let may_move_floor = evidence != Evidence::LeaderRead || is_other_cluster;
+        // A read at the leader doesn't move the floor, unless the floor belongs to a previous cluster.
+        let may_move_floor = requirement != IndexRequirement::LeaderRead || is_other_cluster;
         if may_move_floor && replaces(&self.floor) {
             self.floor = Some(new.clone());
         }
@@ -183,7 +183,7 @@ impl IndexTracker {
 
     /// Returns the position in the cluster's log that an index stands for, if it can be decoded.
     pub fn position(&self, text: &str) -> Option<u64> {
-        match self.furthest.as_deref().filter(|known| *known.text == *text) {
+        match self.newest.as_deref().filter(|known| *known.text == *text) {
             Some(known) => known.position(),
             None => Index::decode(text).map(|index| index.value),
         }
@@ -191,8 +191,8 @@ impl IndexTracker {
 
     /// Returns the index that the leader must have reached. `None` before the first response, or if the server reports
     /// none.
-    pub fn furthest(&self) -> Option<Arc<ClusterIndex>> {
-        self.furthest.clone()
+    pub fn newest(&self) -> Option<Arc<ClusterIndex>> {
+        self.newest.clone()
     }
 
     /// Returns the index that any node must have reached.
@@ -217,7 +217,7 @@ impl IndexTracker {
 
     /// Returns `true` if no response has shown yet whether the server reports an index.
     pub fn is_unknown(&self) -> bool {
-        self.furthest.is_none() && !self.server_omits_index
+        self.newest.is_none() && !self.server_omits_index
     }
 }
 
@@ -236,9 +236,9 @@ mod tests {
     fn after(strings: &[&str]) -> Option<Arc<str>> {
         let mut seen = IndexTracker::default();
         for text in strings {
-            seen.note(text, None, Evidence::Floor);
+            seen.note(text, None, IndexRequirement::Floor);
         }
-        seen.furthest().map(|index| index.text.clone())
+        seen.newest().map(|index| index.text.clone())
     }
 
     #[test]
@@ -262,27 +262,30 @@ mod tests {
     #[test]
     fn response_is_compared_with_required_index_not_latest() {
         let mut seen = IndexTracker::default();
-        seen.note(&index("a", "5"), None, Evidence::Floor);
-        let required = seen.furthest();
-        seen.note(&index("a", "9"), None, Evidence::Floor);
-        assert_eq!(seen.note(&index("a", "7"), required.as_deref(), Evidence::Floor), Freshness::Fresh);
-        assert_eq!(seen.note(&index("a", "4"), required.as_deref(), Evidence::Floor), Freshness::Behind);
-        assert_eq!(seen.note("opaque", required.as_deref(), Evidence::Floor), Freshness::Unknown);
-        seen.note(&index("a", "9"), None, Evidence::Floor);
-        assert_eq!(seen.note(&index("b", "1"), required.as_deref(), Evidence::Floor), Freshness::OtherCluster);
+        seen.note(&index("a", "5"), None, IndexRequirement::Floor);
+        let required = seen.newest();
+        seen.note(&index("a", "9"), None, IndexRequirement::Floor);
+        assert_eq!(seen.note(&index("a", "7"), required.as_deref(), IndexRequirement::Floor), Freshness::Fresh);
+        assert_eq!(seen.note(&index("a", "4"), required.as_deref(), IndexRequirement::Floor), Freshness::Behind);
+        assert_eq!(seen.note("opaque", required.as_deref(), IndexRequirement::Floor), Freshness::Unknown);
+        seen.note(&index("a", "9"), None, IndexRequirement::Floor);
+        assert_eq!(seen.note(&index("b", "1"), required.as_deref(), IndexRequirement::Floor), Freshness::OtherCluster);
     }
 
     #[test]
     fn lower_index_from_leader_is_accepted() {
         let mut seen = IndexTracker::default();
-        seen.note(&index("a", "9"), None, Evidence::Floor);
-        let required = seen.furthest();
+        seen.note(&index("a", "9"), None, IndexRequirement::Floor);
+        let required = seen.newest();
         for _ in 0..2 {
             // The second iteration is a concurrent request with the same result.
-            assert_eq!(seen.note(&index("a", "3"), required.as_deref(), Evidence::Authoritative), Freshness::Fresh);
+            assert_eq!(
+                seen.note(&index("a", "3"), required.as_deref(), IndexRequirement::Authoritative),
+                Freshness::Fresh
+            );
         }
-        assert_eq!(seen.note(&index("a", "3"), required.as_deref(), Evidence::Floor), Freshness::Behind);
-        assert_eq!(seen.furthest().map(|index| index.text.to_string()), Some(index("a", "3")));
+        assert_eq!(seen.note(&index("a", "3"), required.as_deref(), IndexRequirement::Floor), Freshness::Behind);
+        assert_eq!(seen.newest().map(|index| index.text.to_string()), Some(index("a", "3")));
     }
 
     #[test]
@@ -312,16 +315,16 @@ mod tests {
             (&five, "a b", Freshness::Unknown),
         ] {
             let mut seen = IndexTracker::default();
-            assert_eq!(seen.note(known, None, Evidence::Floor), Freshness::Unknown, "no index was required");
-            let required = seen.furthest();
-            assert_eq!(seen.note(response, required.as_deref(), Evidence::Floor), noted, "{known} {response}");
+            assert_eq!(seen.note(known, None, IndexRequirement::Floor), Freshness::Unknown, "no index was required");
+            let required = seen.newest();
+            assert_eq!(seen.note(response, required.as_deref(), IndexRequirement::Floor), noted, "{known} {response}");
         }
         // The cluster has changed since the request was sent.
         let mut seen = IndexTracker::default();
-        seen.note(&five, None, Evidence::Floor);
-        let required = seen.furthest();
-        seen.note(&index("b", "1"), None, Evidence::Floor);
-        assert_eq!(seen.note(&index("b", "2"), required.as_deref(), Evidence::Floor), Freshness::Unknown);
+        seen.note(&five, None, IndexRequirement::Floor);
+        let required = seen.newest();
+        seen.note(&index("b", "1"), None, IndexRequirement::Floor);
+        assert_eq!(seen.note(&index("b", "2"), required.as_deref(), IndexRequirement::Floor), Freshness::Unknown);
     }
 
     #[test]

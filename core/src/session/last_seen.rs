@@ -225,8 +225,8 @@ impl SeenVersions {
             let may_predate_recreation = last.may_predate_recreation(observed, revision) && !last.includes(observed);
             // A lower version is no sign of a recreation if the higher one was written while this read was in flight.
             let shows_recreation = last.version_revision <= revision && last.is_recreated_in(observed, pin);
-            // What was recorded meanwhile may belong to the old secret or the new one, so neither state can be trusted.
-            // An uncertain entry admits no response until another strong read has settled it.
+            // The state recorded since this request started may belong to the old secret or the new one. Mark the entry
+            // as uncertain, so that it admits no response until another strong read resolves it.
             let is_ambiguous = may_predate_recreation || shows_recreation;
             let entry = if is_ambiguous { self.modify(key) } else { None };
             if let Some(last) = entry {
@@ -284,7 +284,7 @@ impl SeenVersions {
     /// Returns the entry for `key`, if any. Reads should use [`super::Session::last_seen`], which also restores an
     /// evicted entry from the cache.
     pub fn get(&self, key: &str) -> Option<&LastSeen> {
-        let row = self.rows.get(row_of(key))?;
+        let row = self.rows.get(row_index(key))?;
         row.iter().find(|(known, _)| **known == *key).map(|(_, last)| last)
     }
 
@@ -293,7 +293,7 @@ impl SeenVersions {
         if self.rows.is_empty() {
             self.rows.resize_with(ROWS, Vec::new);
         }
-        let row = self.rows.get_mut(row_of(key))?;
+        let row = self.rows.get_mut(row_index(key))?;
         let entry = match row.iter().position(|(known, _)| **known == *key) {
             Some(index) => row.remove(index),
             None => {
@@ -307,7 +307,7 @@ impl SeenVersions {
 }
 
 /// Returns the row for `key`. Deliberate hash collisions can only cause evictions.
-fn row_of(key: &str) -> usize {
+fn row_index(key: &str) -> usize {
     fnv1a(EMPTY, key.as_bytes()) as usize % ROWS
 }
 
@@ -315,12 +315,12 @@ fn row_of(key: &str) -> usize {
 mod tests {
     use super::*;
 
-    fn of(version: u64, created: &str, gone: bool) -> Observation {
+    fn observation(version: u64, created: &str, gone: bool) -> Observation {
         Observation::of(version, created, Some(gone))
     }
 
     fn data(version: u64) -> Observation {
-        of(version, "old", false)
+        observation(version, "old", false)
     }
 
     /// A `SeenVersions` with helpers for a single secret.
@@ -329,7 +329,7 @@ mod tests {
 
     impl Table {
         /// Creates a table with these observations, recorded in order.
-        fn of(observed: &[Observation]) -> Self {
+        fn with_observations(observed: &[Observation]) -> Self {
             let mut table = Self::default();
             observed.iter().for_each(|observed| table.0.note("s", observed, table.0.revision()));
             table
@@ -350,28 +350,28 @@ mod tests {
 
     #[test]
     fn write_during_a_recreation_may_be_the_newest_version() {
-        let mut table = Table::of(&[data(5)]);
+        let mut table = Table::with_observations(&[data(5)]);
         let sent = table.0.revision();
-        table.confirm(of(1, "new", false));
-        table.0.confirm("s", &of(2, "new", false), None, sent);
+        table.confirm(observation(1, "new", false));
+        table.0.confirm("s", &observation(2, "new", false), None, sent);
         assert_eq!((table.last().version, table.last().newest_possible()), (1, 2));
-        table.confirm(of(1, "new", false));
+        table.confirm(observation(1, "new", false));
         assert_eq!(table.last().newest_possible(), 1);
     }
 
     #[test]
     fn recreation_is_noticed_despite_a_concurrent_deletion() {
-        let mut table = Table::of(&[data(3)]);
+        let mut table = Table::with_observations(&[data(3)]);
         let sent = table.0.revision();
         table.0.changed("s", &[2], true);
-        table.0.confirm("s", &of(1, "new", false), None, sent);
+        table.0.confirm("s", &observation(1, "new", false), None, sent);
         assert!(!table.admits(data(3), None));
-        assert_eq!(table.confirm(of(1, "new", false)), Some(3));
+        assert_eq!(table.confirm(observation(1, "new", false)), Some(3));
     }
 
     #[test]
     fn concurrent_write_is_no_recreation() {
-        let mut table = Table::of(&[data(3)]);
+        let mut table = Table::with_observations(&[data(3)]);
         let sent = table.0.revision();
         table.confirm(data(4));
         table.0.confirm("s", &data(3), None, sent);
@@ -381,13 +381,13 @@ mod tests {
     #[test]
     fn stale_observations_are_rejected() {
         let nothing = Observation::default();
-        let table = Table::of(&[data(5)]);
+        let table = Table::with_observations(&[data(5)]);
         for (observed, pin, expected, why) in [
             (data(4), None, false, "an older version"),
             (data(5), None, true, "the same version"),
             (data(6), None, true, "a newer version"),
-            (of(5, "anew", false), None, false, "the same version with another creation time"),
-            (of(5, "old", true), None, true, "a deletion"),
+            (observation(5, "anew", false), None, false, "the same version with another creation time"),
+            (observation(5, "old", true), None, true, "a deletion"),
             (nothing, None, false, "a missing secret"),
             (data(4), Some(4), true, "an old pinned version"),
             (nothing, Some(5), false, "a known version is missing"),
@@ -400,13 +400,13 @@ mod tests {
 
     #[test]
     fn deleted_version_is_rejected_until_leader_confirms_it() {
-        let mut table = Table::of(&[data(5), of(5, "old", true)]);
+        let mut table = Table::with_observations(&[data(5), observation(5, "old", true)]);
         assert!(!table.admits(data(5), None));
         assert_eq!(table.confirm(data(5)), None);
         assert!(table.admits(data(5), None), "it was undeleted");
-        assert!(!table.admits(of(5, "old", true), None), "the deletion is now stale");
+        assert!(!table.admits(observation(5, "old", true), None), "the deletion is now stale");
         table.0.changed("s", &[3, 4], true);
-        assert!(!table.admits(data(3), Some(3)) && table.admits(of(4, "old", true), Some(4)));
+        assert!(!table.admits(data(3), Some(3)) && table.admits(observation(4, "old", true), Some(4)));
         table.0.changed("s", &(7..20).collect::<Vec<_>>(), true);
         assert_eq!(
             (table.last().deletion_states.len(), table.last().deletion_state(3)),
@@ -417,9 +417,9 @@ mod tests {
 
     #[test]
     fn late_response_does_not_override_newer_state() {
-        let mut table = Table::of(&[data(5)]);
+        let mut table = Table::with_observations(&[data(5)]);
         let started = table.0.revision();
-        table.0.note("s", &of(5, "old", true), started);
+        table.0.note("s", &observation(5, "old", true), started);
         table.0.note("s", &data(5), started);
         assert!(!table.admits(data(5), None), "its deletion was seen later");
         table.0.note("s", &data(6), started);
@@ -432,9 +432,9 @@ mod tests {
 
     #[test]
     fn write_that_overlaps_noticed_recreation_requires_leader_read() {
-        let mut table = Table::of(&[data(1)]);
+        let mut table = Table::with_observations(&[data(1)]);
         let nothing = Observation::default();
-        let written = of(1, "anew", false);
+        let written = observation(1, "anew", false);
         let started = table.0.revision();
         assert_eq!(table.confirm(nothing), Some(1));
         table.0.confirm("s", &written, None, started);
@@ -446,27 +446,34 @@ mod tests {
 
     #[test]
     fn recreated_secret_is_distinguished_from_old_one() {
-        let mut table = Table::of(&[data(5), of(5, "old", true)]);
+        let mut table = Table::with_observations(&[data(5), observation(5, "old", true)]);
         let started = table.0.revision();
-        assert_eq!(table.confirm(of(2, "anew", false)), Some(5));
-        assert!(table.admits(of(2, "anew", false), None) && table.admits(of(6, "anew", false), None));
-        assert!(!table.admits(data(5), None) && !table.admits(of(2, "old", true), Some(2)), "from the old secret");
+        assert_eq!(table.confirm(observation(2, "anew", false)), Some(5));
+        assert!(table.admits(observation(2, "anew", false), None) && table.admits(observation(6, "anew", false), None));
+        assert!(
+            !table.admits(data(5), None) && !table.admits(observation(2, "old", true), Some(2)),
+            "from the old secret"
+        );
         table.0.note("s", &data(5), started);
         table.0.confirm("s", &data(4), None, started);
         assert_eq!(table.last().version, 2, "late responses are ignored");
         let started = table.0.revision();
         table.0.changed("s", &[1], true);
-        table.0.confirm("s", &of(3, "newer", false), None, started);
+        table.0.confirm("s", &observation(3, "newer", false), None, started);
         assert_eq!(table.last().version, 3, "a write is recorded despite a concurrent deletion");
-        assert_eq!(table.confirm(of(3, "another", false)), Some(3), "the same version with another creation time");
-        assert_eq!(table.confirm(of(3, "another", false)), None);
+        assert_eq!(
+            table.confirm(observation(3, "another", false)),
+            Some(3),
+            "the same version with another creation time"
+        );
+        assert_eq!(table.confirm(observation(3, "another", false)), None);
         assert_eq!(table.confirm(Observation::default()), Some(3));
         assert!(table.admits(Observation::default(), None));
     }
 
     #[test]
     fn pinned_read_does_not_change_newest_version() {
-        let mut table = Table::of(&[data(5)]);
+        let mut table = Table::with_observations(&[data(5)]);
         for (observed, pin) in [(Observation::default(), 3), (data(3), 3), (Observation::default(), 5)] {
             assert_eq!(table.0.confirm("s", &observed, Some(pin), table.0.revision()), None);
         }
@@ -475,7 +482,7 @@ mod tests {
 
     #[test]
     fn entry_revision_ignores_stale_reads_and_other_secrets() {
-        let mut table = Table::of(&[data(5)]);
+        let mut table = Table::with_observations(&[data(5)]);
         let before = table.0.revision();
         for observed in [data(5), data(4), Observation::default()] {
             table.0.note("s", &observed, before);
@@ -487,7 +494,7 @@ mod tests {
 
     #[test]
     fn full_table_keeps_recently_used_secrets() {
-        let mut table = Table::of(&[data(5)]);
+        let mut table = Table::with_observations(&[data(5)]);
         for i in 0..2 * ROWS * ROW_SIZE {
             table.0.confirm(&i.to_string(), &data(1), None, table.0.revision());
             assert_eq!(table.last().version, 5);

@@ -93,8 +93,8 @@ impl PatchSupport {
     pub fn note_failure(&mut self, mount: &str, is_lost: bool, now: Duration) {
         let has_succeeded_before = self.is_allowed(mount, now) == Some(true);
         if is_lost && has_succeeded_before {
-            // `PATCH` has worked on this mount, so an outage is the likely cause. Forget that success, so that a second
-            // loss counts as a rejection: a proxy that drops every `PATCH` may have been added since.
+            // `PATCH` has worked on this mount, so an outage is the likely cause. But a proxy that drops every `PATCH`
+            // may have been added since, so forget the success: a second loss then counts as a rejection.
             self.0.retain(|(known, _)| **known != *mount);
         } else {
             self.reject(mount, now);

@@ -106,7 +106,7 @@ impl Nodes {
 
     /// Has the host close the node's idle connections, because a request that was sent at `sent` met a dead one. A NAT
     /// may have dropped them all.
-    pub fn distrust_connections(&mut self, id: NodeId, sent: Duration, now: Duration) {
+    pub fn close_idle_connections(&mut self, id: NodeId, sent: Duration, now: Duration) {
         // A request from before the last disconnect says nothing about the connections that were opened since.
         if let Some(node) = self.list.get_mut(id.0).filter(|node| sent >= node.disconnected_at) {
             node.disconnected_at = now;

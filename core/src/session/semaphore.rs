@@ -85,8 +85,8 @@ impl Semaphore {
     }
 }
 
-/// The most reads of one secret that get a slot at a time. One more may bypass the queue, so seven clients send at most
-/// 63, which is below OpenBao's limit of 64 transactions.
+/// The maximum number of concurrent reads of one secret. One more may bypass the queue, so seven clients send at most 7
+/// × 9 = 63 reads, which is below OpenBao's limit of 64 transactions.
 const MAX_READS: usize = 8;
 
 /// Per-secret queues for KVv2 requests: one write and [`MAX_READS`] reads at a time.

@@ -45,7 +45,7 @@ struct Token {
 }
 
 /// What a call must do to get a token.
-pub(crate) enum Need {
+pub(crate) enum TokenAction {
     /// Use this token.
     Use(Proof, Generation),
     /// Obtain a token for all callers, starting with this step. The last field is the current token, if it is still
@@ -165,7 +165,7 @@ impl Tokens {
     }
 
     /// Decides how a request gets its token. A supplied token is used immediately, and only looked up seconds later.
-    pub fn token_for_request(&mut self, now: Duration, rules: Rules) -> Result<Need> {
+    pub fn token_for_request(&mut self, now: Duration, rules: Rules) -> Result<TokenAction> {
         let lease = self.token.as_ref().and_then(|token| token.lease);
         let is_expired = lease.is_some_and(|lease| now >= lease.use_until);
         // Another process may have renewed a supplied token, so use it until the server rejects it.
@@ -184,13 +184,13 @@ impl Tokens {
         generation: Generation,
         lease: Option<Lease>,
         now: Duration,
-    ) -> Result<Need> {
+    ) -> Result<TokenAction> {
         // Every inline request is a login, so concurrent requests with a wrong password would lock the user out. One
         // request tests the credential while the others wait.
         if self.is_inline() && self.backoff.needs_trial(now) {
             return Ok(match self.request.in_flight(now) {
-                Some((waiter, left)) => Need::Wait(waiter, left),
-                None => Need::Trial(self.request.begin(now, LEASE), proof, generation),
+                Some((waiter, left)) => TokenAction::Wait(waiter, left),
+                None => TokenAction::Trial(self.request.begin(now, LEASE), proof, generation),
             });
         }
 
@@ -206,7 +206,7 @@ impl Tokens {
         let is_refresh_due = is_scheduled || is_requested;
         // The token is still valid, so a request needn't wait for a renewal that another call has started.
         if !is_refresh_due || self.request.is_in_flight(now) {
-            return Ok(Need::Use(proof, generation));
+            return Ok(TokenAction::Use(proof, generation));
         }
 
         // Don't renew a limited-use token: the renewal would take a use that another request may have reserved.
@@ -219,24 +219,24 @@ impl Tokens {
                 (LoginStep::Send(renew_proof(token.clone())), Purpose::Renewal)
             }
             (_, Some(_)) if self.logs_in() => (self.login.begin()?, Purpose::Replacement),
-            _ => return Ok(Need::Use(proof, generation)),
+            _ => return Ok(TokenAction::Use(proof, generation)),
         };
         let requester = self.request.begin(now, LEASE);
-        Ok(Need::Get(requester, step, purpose, Some((proof, generation))))
+        Ok(TokenAction::Get(requester, step, purpose, Some((proof, generation))))
     }
 
     /// Starts a login for a request that has no usable token, unless another call has started one.
-    fn log_in_or_wait(&mut self, now: Duration, rules: Rules) -> Result<Need> {
+    fn log_in_or_wait(&mut self, now: Duration, rules: Rules) -> Result<TokenAction> {
         // If each call logged in by itself, all but one would fail with a single-use secret ID, and a wrong password
         // would be counted once per call.
         if let Some((waiter, left)) = self.request.in_flight(now)
             && rules.is_active(Rule::LoginIsShared)
         {
-            return Ok(Need::Wait(waiter, left));
+            return Ok(TokenAction::Wait(waiter, left));
         }
         let step = self.login.begin()?;
         let requester = self.request.begin(now, LEASE);
-        Ok(Need::Get(requester, step, Purpose::Login, None))
+        Ok(TokenAction::Get(requester, step, Purpose::Login, None))
     }
 
     /// Makes the next request renew the token, or replace it if it can't be renewed.
@@ -312,7 +312,7 @@ impl Tokens {
         if self.has_limited_uses() {
             return false;
         }
-        // Only a login reports a limit on uses. Any other token may have one, until it has survived many requests.
+        // Only a login reports a use limit. Assume that any other token has one until it has served many requests.
         let may_hide_limit = matches!(self.login.method, Method::Token);
         let has_survived_many_uses = self.token.as_ref().is_some_and(|token| token.uses > MANY_USES);
         !may_hide_limit || has_survived_many_uses
@@ -384,7 +384,7 @@ impl Tokens {
         // Recording a lease would start renewals of a token that the client must leave alone, such as one from a file.
         let is_lease_tracked = token.lease.is_some() || self.lookup.is_some();
         if is_lease_tracked {
-            let lease = self.lease(&renewal.of(token.proof.clone()), sent);
+            let lease = self.lease(&renewal.with_proof(token.proof.clone()), sent);
             self.set_lease(lease);
         }
     }

@@ -93,8 +93,8 @@ impl Watches {
                 None => result.is_ok() && now < due.min(watched.last_poll.saturating_add(interval)),
             };
             if is_stale(result, seen) {
-                // Poll again soon, but never later than planned: a waiter that an abandoned poll wakes must find the
-                // poll due.
+                // Poll again soon, but never postpone the poll: a waiter that is woken by an abandoned poll must find
+                // it due.
                 due = due.min(watched.last_poll.saturating_add(STALE_RETRY_DELAY));
             } else if is_recent {
                 return WatchAction::Report(*number, result.clone());

@@ -5,7 +5,7 @@
 //! allowed: names are sent as percent-encoded ASCII, in which no two look alike.
 
 /// Returns why `character` is rejected, or `None` if it is allowed in a name.
-pub(super) fn refused(character: char) -> Option<&'static str> {
+pub(super) fn rejection_reason(character: char) -> Option<&'static str> {
     if character.is_control() {
         return Some("a control character");
     }

@@ -95,11 +95,12 @@ impl TenantGuard {
         };
         let parsed = grammar::parse_secret(&[Provider::Yaml.prefix(), rest].concat(), false)?;
         let (mount, name) = parsed.key().rsplit_once('/').unwrap_or_default();
-        // The mount must match exactly: `pki/issuer/default/web` would be an alias of the role `pki/web`.
+        // Require an exact mount match. Otherwise `pki/issuer/default/web` would be an alias of the role `pki/web`.
         let entry = |mount| format!("{}:{mount}", engine.scheme());
         let is_listed = |mount| self.check(&entry(mount)).is_ok();
         let parent = mount.strip_suffix(STATIC_ROLES).filter(|_| engine == Engine::Database && !is_listed(mount));
-        let (mount, is_static_role) = (parent.unwrap_or(mount), parent.is_some());
+        let is_static_role = parent.is_some();
+        let mount = parent.unwrap_or(mount);
         if !is_listed(mount) {
             if grammar::has_password(parsed.key()) {
                 return Err(grammar::password_error());

@@ -74,7 +74,7 @@ fn prefix_of_parts(parts: &Parts<'_>, length: usize, allow_wildcard: bool) -> Re
     Ok(SecretPrefix { text: finish(out)?, mount_end, path_end, provider: parts.provider, wildcard })
 }
 
-/// Replaces `error` if it could quote a password, which the input may have before the mount, as in a database URL.
+/// Replaces `error` if it could quote a password. As in a database URL, the input may have one before the mount.
 fn without_password(text: &str, error: Error) -> Error {
     let names = text.split_once("://").map_or("", |(_, names)| names);
     if has_password(names) { password_error() } else { error }
@@ -86,7 +86,7 @@ pub(super) fn has_password(names: &str) -> bool {
     rest.is_some_and(|(_, rest)| rest.contains('@'))
 }
 
-/// Returns `false` if `text` isn't one of our URIs, and may be a value that was passed in a URI's place.
+/// Returns `true` if errors may quote `text`. Anything but a baokit URI could be a secret that was passed by mistake.
 pub(crate) fn is_safe_to_show(text: &str) -> bool {
     let is_ours = |scheme: &str| scheme.starts_with("openbao+") || scheme.starts_with("hashicorp+");
     text.len() <= MAX_LENGTH

@@ -59,7 +59,8 @@ impl TenantGuard {
         self.locate_kv1(provider, [parsed.mount_wire(), "/", parsed.path_wire()].concat().trim_end_matches('/'))
     }
 
-    /// The mount must be listed with its engine, so that allowing a KVv2 mount allows nothing else.
+    /// Finds the allowed KVv1 mount that contains `names`. The mount must be listed with its engine, so that allowing a
+    /// KVv2 mount doesn't also allow KVv1 access.
     fn locate_kv1(&self, provider: Provider, names: &str) -> Result<Kv1Uri> {
         let scheme = scheme(provider);
         let mounts = self.mounts().iter().filter_map(|entry| entry.wire().strip_prefix(scheme)?.strip_prefix(':'));

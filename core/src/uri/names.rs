@@ -65,7 +65,8 @@ pub(super) enum Context {
 /// Validates one or more names, separated by single slashes, and appends their canonical form.
 pub(super) fn append(raw: &str, context: Context, out: &mut String) -> Result<()> {
     let start = out.len();
-    let (mut rest, mut has_backslash) = (raw, false);
+    let mut rest = raw;
+    let mut has_backslash = false;
     loop {
         // Fast path: usually nothing needs escaping, and the first iteration copies everything.
         let run = rest.bytes().take_while(|byte| is_plain(*byte) || *byte == b'/').count();
@@ -74,7 +75,7 @@ pub(super) fn append(raw: &str, context: Context, out: &mut String) -> Result<()
         if other.is_empty() {
             break;
         }
-        rest = append_char(other, context, out).map_err(|cause| refusal(raw, other, context, cause))?;
+        rest = append_char(other, context, out).map_err(|cause| invalid_character_error(raw, other, context, cause))?;
         has_backslash |= out.ends_with(BACKSLASH);
     }
     let names = out.get(start..).unwrap_or_default();
@@ -139,7 +140,7 @@ fn append_char<'a>(text: &'a str, context: Context, out: &mut String) -> Result<
             _ => (character, characters.as_str()),
         }
     };
-    if let Some(reason) = characters::refused(character) {
+    if let Some(reason) = characters::rejection_reason(character) {
         return Err(NameError::illegal(reason));
     }
     if u8::try_from(character).is_ok_and(is_plain) {
@@ -244,7 +245,7 @@ fn unescape_byte(text: &str) -> Result<(u8, &str), NameError> {
 }
 
 /// Builds the error for the first character of `rest`, the unparsed remainder of `raw`.
-fn refusal(raw: &str, rest: &str, context: Context, NameError(code, reason): NameError) -> Error {
+fn invalid_character_error(raw: &str, rest: &str, context: Context, NameError(code, reason): NameError) -> Error {
     let code = match (context, rest.bytes().next()) {
         (Context::Fragment, Some(b'#')) => Code::InvalidFragment,
         (Context::Fragment, Some(b'?')) => Code::AmbiguousQuery,

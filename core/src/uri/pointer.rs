@@ -67,13 +67,13 @@ impl SecretPointer {
                 return Ok(Self(format!("{FILE}{store}:{name}").into()));
             }
             let reason = "store and name must be one segment of letters, digits, dots, _ and -, without a leading dot";
-            return Err(refusal(text, reason));
+            return Err(invalid_pointer_error(text, reason));
         }
         if let Some(id) = strip_word(text, DB).and_then(|rest| rest.strip_prefix(CREDENTIALS)) {
             if is_uuid(id) {
                 return Ok(Self(format!("{DB}{CREDENTIALS}{}", id.to_ascii_lowercase()).into()));
             }
-            return Err(refusal(text, "the text after db:credentials: isn't a UUID"));
+            return Err(invalid_pointer_error(text, "the text after db:credentials: isn't a UUID"));
         }
         Err(Error::new(Code::InvalidPointer).because("it must begin with file: or db:credentials:"))
     }
@@ -159,6 +159,6 @@ fn is_uuid(id: &str) -> bool {
         && groups.next().is_none()
 }
 
-fn refusal(text: &str, reason: &'static str) -> Error {
+fn invalid_pointer_error(text: &str, reason: &'static str) -> Error {
     Error::new(Code::InvalidPointer).about(format!("\"{}\"", excerpt(text))).because(reason)
 }

@@ -59,7 +59,7 @@ impl Provider {
                 return Ok((provider, rest));
             }
         }
-        Err(unknown(text))
+        Err(unknown_provider_error(text))
     }
 }
 
@@ -74,7 +74,7 @@ pub(super) fn same_scheme(given: &str, canonical: &str) -> bool {
 
 /// Builds the error for an unknown provider. It quotes only the scheme, which isn't secret: the rest could be a token
 /// passed by mistake.
-fn unknown(text: &str) -> Error {
+fn unknown_provider_error(text: &str) -> Error {
     let Some((scheme, _)) = text.split_once("://") else {
         return Error::new(Code::InvalidUri).because("it must begin with provider://");
     };
@@ -102,7 +102,7 @@ impl FromStr for Provider {
         Self::ALL
             .into_iter()
             .find(|provider| same_scheme(text, provider.as_str()))
-            .ok_or_else(|| unknown(&format!("{text}://")))
+            .ok_or_else(|| unknown_provider_error(&format!("{text}://")))
     }
 }
 

@@ -152,7 +152,11 @@ impl TenantGuard {
     /// # Errors
     /// [`Code::TenantMountMismatch`].
     pub fn check(&self, mount: &str) -> Result<()> {
-        if self.mounts.iter().any(|allowed| allowed.wire() == mount) { Ok(()) } else { Err(self.refusal(mount)) }
+        if self.mounts.iter().any(|allowed| allowed.wire() == mount) {
+            Ok(())
+        } else {
+            Err(self.mount_not_allowed_error(mount))
+        }
     }
 
     /// Checks a path in wire form that starts with its mount, such as `team/kv/app` or `secret/`.
@@ -175,12 +179,13 @@ impl TenantGuard {
             if grammar::has_password(names) || longest_mount(&self.mounts, rest).is_some() {
                 return grammar::password_error();
             }
-            self.refusal(mount)
+            self.mount_not_allowed_error(mount)
         })
     }
 
-    fn refusal(&self, mount: &str) -> Error {
-        let (tenant, list) = (excerpt(&self.tenant), self.mounts_setting);
+    fn mount_not_allowed_error(&self, mount: &str) -> Error {
+        let tenant = excerpt(&self.tenant);
+        let list = self.mounts_setting;
         let below = self.mounts.iter().find(|allowed| allowed.wire().starts_with(&format!("{mount}/")));
         let reason = match below {
             Some(below) => format!("{list} allows tenant \"{tenant}\" only \"{}\" there", excerpt(below.wire())),

@@ -182,8 +182,8 @@ pub(crate) fn list(folder: &Folder, part: Part, after: Option<&str>, size: PageS
     let mut query = match size {
         PageSize::Limit(names) => format!("?list=true&limit={names}"),
         PageSize::All => "?list=true&limit=2147483647".to_owned(),
-        // `end` is a dummy parameter. OpenBao's warning about it turns the end of a list into a 200, so that a 404
-        // means a page whose names are all hidden from this token.
+        // `end` is a dummy parameter that makes OpenBao add a warning, so the end of a list returns 200 instead of 404.
+        // A 404 then means that all names on the page are hidden from this token.
         PageSize::Allowed => "?list=true&limit=0&end=200".to_owned(),
     };
     if let Some(after) = after {

@@ -81,7 +81,7 @@ struct Data {
     lease: bool,
 }
 
-/// Unlike an `Option`, this also detects a field that is null.
+/// Returns `true` for any field that is present. An `Option` would treat a null field as missing.
 fn is_present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
     IgnoredAny::deserialize(deserializer).map(|_| true)
 }

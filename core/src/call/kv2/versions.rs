@@ -122,8 +122,8 @@ impl Versions {
         self.versions.iter().rev().find(|version| version.version == self.current_version)
     }
 
-    /// Summarises the latest version for staleness checks. Unless it is destroyed, its deletion state is left unknown,
-    /// because the deletion time may be in the future by the server's clock.
+    /// Summarises the latest version for staleness checks. A soft deletion is reported as unknown, because the deletion
+    /// time may still be in the future by the server's clock.
     pub(crate) fn observation(&self) -> Observation {
         match self.newest() {
             Some(newest) => Observation::of(newest.version, &newest.created_time, newest.destroyed.then_some(true)),

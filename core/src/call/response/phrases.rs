@@ -16,14 +16,14 @@ pub(crate) struct Phrase {
 }
 
 const fn phrase(text: &'static str, code: Code) -> Phrase {
-    explained(text, code, text)
+    phrase_with_reason(text, code, text)
 }
 
-const fn explained(text: &'static str, code: Code, reason: &'static str) -> Phrase {
+const fn phrase_with_reason(text: &'static str, code: Code, reason: &'static str) -> Phrase {
     Phrase { text, code, reason: Reason::Message(Cow::Borrowed(reason)), before_execution: false }
 }
 
-const fn refused(text: &'static str, code: Code) -> Phrase {
+const fn phrase_before_execution(text: &'static str, code: Code) -> Phrase {
     let mut phrase = phrase(text, code);
     phrase.before_execution = true;
     phrase
@@ -39,7 +39,8 @@ pub(super) const INLINE_REFUSED: &str = "failed to perform inline authentication
 pub(super) static INLINE: Phrase = phrase(INLINE_REFUSED, Code::AuthenticationFailed);
 
 /// The database engine couldn't reach its database, so it created no user.
-pub(super) const NO_TRANSACTION: Phrase = explained("unable to start transaction", Code::ServerError, NO_DATABASE);
+pub(super) const NO_TRANSACTION: Phrase =
+    phrase_with_reason("unable to start transaction", Code::ServerError, NO_DATABASE);
 
 const NO_DATABASE: &str = "OpenBao can't connect to the database";
 
@@ -62,48 +63,67 @@ pub(super) static PHRASES: &[Phrase] = &[
     phrase("no handler for route", Code::MountNotFound),
     phrase("unsupported path", Code::NotSupported),
     phrase("unsupported operation", Code::NotSupported),
-    refused("Vault is sealed", Code::ServerSealed),
-    refused("Vault is not initialized", Code::ServerNotInitialized),
-    refused("local node not active but active cluster node not found", Code::NoLeader),
-    refused("rate limit quota exceeded", Code::RateLimited),
-    refused("Upgrading from non-versioned to versioned data", Code::ServerError),
+    phrase_before_execution("Vault is sealed", Code::ServerSealed),
+    phrase_before_execution("Vault is not initialized", Code::ServerNotInitialized),
+    phrase_before_execution("local node not active but active cluster node not found", Code::NoLeader),
+    phrase_before_execution("rate limit quota exceeded", Code::RateLimited),
+    phrase_before_execution("Upgrading from non-versioned to versioned data", Code::ServerError),
     // A standby returns this until it learns that the leader has finished the upgrade.
-    refused("Waiting for the primary to upgrade from non-versioned to versioned data", Code::ServerError),
-    explained("(SQLSTATE 2BP01)", Code::RequestRejected, USER_HAS_DEPENDENTS),
+    phrase_before_execution(
+        "Waiting for the primary to upgrade from non-versioned to versioned data",
+        Code::ServerError,
+    ),
+    phrase_with_reason("(SQLSTATE 2BP01)", Code::RequestRejected, USER_HAS_DEPENDENTS),
     // The database's own message follows, and could contain any of the phrases below.
-    explained("failed to execute query: ERROR", Code::RequestRejected, SQL_REJECTED),
+    phrase_with_reason("failed to execute query: ERROR", Code::RequestRejected, SQL_REJECTED),
     // MySQL's class of syntax and access errors.
-    explained(" (42000): ", Code::RequestRejected, SQL_REJECTED),
-    explained("(SQLSTATE 28P01)", Code::RequestRejected, "the database rejected the password of OpenBao's own user"),
+    phrase_with_reason(" (42000): ", Code::RequestRejected, SQL_REJECTED),
+    phrase_with_reason(
+        "(SQLSTATE 28P01)",
+        Code::RequestRejected,
+        "the database rejected the password of OpenBao's own user",
+    ),
     NO_TRANSACTION,
-    explained("failed to connect to `", Code::ServerError, NO_DATABASE),
+    phrase_with_reason("failed to connect to `", Code::ServerError, NO_DATABASE),
     // An election interrupted a renewal or revocation, which OpenBao reports as 400. Both are safe to repeat.
-    refused("failed to persist lease entry", Code::ServerError),
-    refused("failed to delete lease entry", Code::ServerError),
-    explained("is not an allowed role", Code::RequestRejected, "the role isn't in its connection's allowed_roles"),
-    explained(
+    phrase_before_execution("failed to persist lease entry", Code::ServerError),
+    phrase_before_execution("failed to delete lease entry", Code::ServerError),
+    phrase_with_reason(
+        "is not an allowed role",
+        Code::RequestRejected,
+        "the role isn't in its connection's allowed_roles",
+    ),
+    phrase_with_reason(
         "beyond the expiration of the CA certificate",
         Code::RequestRejected,
         "the certificate would outlive its CA: renew the CA, or request a shorter TTL",
     ),
-    explained("not allowed by this role", Code::RequestRejected, "the role doesn't allow one of the requested names"),
+    phrase_with_reason(
+        "not allowed by this role",
+        Code::RequestRejected,
+        "the role doesn't allow one of the requested names",
+    ),
     phrase("no default issuer currently configured", Code::RequestRejected),
     // Transit reports these input errors with status 500.
     phrase("failed to RSA decrypt the ciphertext", Code::RequestRejected),
-    explained(
+    phrase_with_reason(
         "failed to RSA encrypt the plaintext",
         Code::RequestRejected,
         "the plaintext is too long for the RSA key",
     ),
-    explained(
+    phrase_with_reason(
         "unsupported rsa signature algorithm",
         Code::RequestRejected,
         "signature_algorithm must be pss or pkcs1v15",
     ),
-    explained("crypto/rsa: message too long", Code::RequestRejected, "the RSA key is too short for the hash algorithm"),
+    phrase_with_reason(
+        "crypto/rsa: message too long",
+        Code::RequestRejected,
+        "the RSA key is too short for the hash algorithm",
+    ),
     phrase("crypto/rsa: input must be hashed", Code::RequestRejected),
     phrase("crypto/rsa: unsupported hash function", Code::RequestRejected),
-    explained(
+    phrase_with_reason(
         "missing 'context' for key derivation",
         Code::RequestRejected,
         "the key is derived, so it needs a context",
@@ -133,17 +153,17 @@ pub(super) static PHRASES: &[Phrase] = &[
         before_execution: false,
     },
     phrase("refused JSON input due to high complexity", Code::ValueTooLarge),
-    explained(
+    phrase_with_reason(
         "contains unprintable characters",
         Code::RequestRejected,
         "custom_metadata may not contain newlines, tabs or other unprintable characters",
     ),
-    explained(
+    phrase_with_reason(
         "payload must contain at most 64 keys",
         Code::RequestRejected,
         "custom_metadata would have more than 64 keys, including those already stored",
     ),
-    explained(
+    phrase_with_reason(
         "batch tokens cannot be revoked",
         Code::RequestRejected,
         "a batch token can't be revoked; it stays valid until it expires",
@@ -177,11 +197,12 @@ pub(super) static PHRASES: &[Phrase] = &[
 ];
 
 /// Represents the warning that an engine returns for a path that it doesn't serve.
-pub(super) static NO_SUCH_PATH: Phrase = explained(
+pub(super) static NO_SUCH_PATH: Phrase = phrase_with_reason(
     "the engine has no such path",
     Code::NotSupported,
     "the engine has no such path; in a raw KVv2 request, data/ or metadata/ must follow the mount",
 );
 
-/// Represents a transit batch whose items have errors. Its status is 500 if they are among the input errors above.
+/// Represents a transit batch with failed items. OpenBao returns 500 for such a batch if the items failed with one of
+/// the transit input errors in `PHRASES`.
 pub(super) static BATCH_ITEMS: Phrase = phrase("items of the batch were rejected", Code::RequestRejected);

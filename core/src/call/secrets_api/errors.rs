@@ -6,8 +6,8 @@ use crate::error::{Code, Error};
 use crate::http::Response;
 use crate::secret::from_json;
 
-/// The reason and the advice for each of the service's access checks, by the response's `code` or `error`. They replace
-/// the advice of the client's code, which is about OpenBao.
+/// The reason and the advice for each of the service's access checks, keyed by the response's `code` or `error`. They
+/// replace the error code's default advice, which applies only to OpenBao.
 const REJECTIONS: [(&str, &str, &str); 10] = [
     (
         "APPROVAL_REQUIRED",
@@ -47,11 +47,12 @@ const REJECTIONS: [(&str, &str, &str); 10] = [
 
 /// Returns a Secrets API's error, and whether the token was rejected. Returns `None` if the response came from something
 /// else, such as a proxy.
-pub(crate) fn error_of(spec: &RequestSpec, response: &Response) -> Option<(Error, bool)> {
+pub(crate) fn parse_error(spec: &RequestSpec, response: &Response) -> Option<(Error, bool)> {
     let document = from_json(response.body()).ok().and_then(Object::of)?;
-    let (name, kind) = (document.get::<&str>("code")?, document.get::<&str>("error"));
+    let name = document.get::<&str>("code")?;
+    let kind = document.get::<&str>("error");
     let known = Code::ALL.iter().copied().find(|known| known.as_str() == name);
-    let code = known.unwrap_or_else(|| code_of_status(spec, response.status()));
+    let code = known.unwrap_or_else(|| code_from_status(spec, response.status()));
     let error = Error::new(code).about(spec.path().to_owned()).after(response.retry_after());
     let error = match REJECTIONS.iter().find(|(key, ..)| *key == name || Some(*key) == kind) {
         Some((_, reason, advice)) => error.because(*reason).with_advice(advice),
@@ -60,8 +61,8 @@ pub(crate) fn error_of(spec: &RequestSpec, response: &Response) -> Option<(Error
     Some((error, name.starts_with("TOKEN_")))
 }
 
-/// Maps the codes that only the API has.
-fn code_of_status(spec: &RequestSpec, status: u16) -> Code {
+/// Derives an error code from the HTTP status, for Secrets API errors that have no baokit equivalent.
+fn code_from_status(spec: &RequestSpec, status: u16) -> Code {
     match status {
         401 => Code::AuthenticationFailed,
         403 => Code::PermissionDenied,
@@ -70,8 +71,8 @@ fn code_of_status(spec: &RequestSpec, status: u16) -> Code {
         413 => Code::ValueTooLarge,
         429 => Code::RateLimited,
         400..=499 => Code::RequestRejected,
-        // For example, a move that copied but didn't delete, or a gateway timeout. The service's own 503 means that
-        // nothing was changed.
+        // The change may have been applied, as after a gateway timeout or a move that copied but didn't delete. Only a
+        // 503 guarantees that the service changed nothing.
         500.. if status != 503 && spec.replay != Replay::Harmless => Code::Indeterminate,
         _ => Code::ServerError,
     }

@@ -26,7 +26,7 @@ impl LoginRequest {
         Self { path: path.into(), body: body.into() }
     }
 
-    /// Returns the form in which a host hands it over: see [`Credential::host_login`].
+    /// Serialises the request to the JSON format that hosts return; see [`Credential::host_login`].
     fn into_json(mut self) -> Result<SecretString> {
         let request = SecretValue::from(json_object([("path", Value::from(self.path)), ("body", self.body.take())]));
         Ok(String::from_utf8_lossy(&to_json(request.expose())?).as_ref().into())

@@ -16,7 +16,7 @@ pub(super) fn coordinates(key: &[u8]) -> Option<[&[u8]; 2]> {
     (y.len() == SIZE).then_some([x, y])
 }
 
-/// Returns r and s with 32 bytes each, given that form or DER.
+/// Converts a raw or DER signature to the raw form: r and s, 32 bytes each.
 pub(super) fn raw_signature(signature: Vec<u8>) -> Option<Vec<u8>> {
     from_der(&signature).or((signature.len() == 2 * SIZE).then_some(signature))
 }
@@ -26,7 +26,7 @@ fn from_der(signature: &[u8]) -> Option<Vec<u8>> {
     let (sequence, []) = element(0x30, signature)? else { return None };
     let (r, rest) = element(0x02, sequence)?;
     let (s, []) = element(0x02, rest)? else { return None };
-    Some([padded(r)?, padded(s)?].concat())
+    Some([pad_integer(r)?, pad_integer(s)?].concat())
 }
 
 /// Splits off the content of the first element. In a P-256 signature, each length fits in one byte.
@@ -35,7 +35,7 @@ fn element(tag: u8, der: &[u8]) -> Option<(&[u8], &[u8])> {
     rest.split_at_checked(usize::from(*length))
 }
 
-fn padded(integer: &[u8]) -> Option<Vec<u8>> {
+fn pad_integer(integer: &[u8]) -> Option<Vec<u8>> {
     // DER adds a zero byte if the first bit is set, and omits other leading zeros.
     let digits = integer.strip_prefix(&[0]).unwrap_or(integer);
     Some([&vec![0; SIZE.checked_sub(digits.len())?], digits].concat())

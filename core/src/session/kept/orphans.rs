@@ -9,7 +9,7 @@ use crate::session::token_bucket::TokenBucket;
 /// Allows five orphans in a burst and then one every 5 s, so at most 17 in any minute.
 const ORPHAN_BUDGET: TokenBucket = TokenBucket::new(5, Duration::from_secs(5));
 
-/// How many more attempts to create one credential may lose their response.
+/// Limits how many attempts to create a credential may lose their response, each possibly leaving an orphan.
 #[derive(Clone, Debug)]
 pub(crate) struct OrphanBudget(Arc<Mutex<TokenBucket>>);
 

@@ -29,7 +29,8 @@ const SECOND: Duration = Duration::from_secs(1);
 /// The shortest usable TTL, and the least time that a renewal gets.
 const MIN_TTL: Duration = Duration::from_secs(2);
 
-/// How many replaced leases are revoked on close. Their expiry is unknown, since renewing their token may extend them.
+/// The maximum number of replaced leases kept for revocation on close. They can't be pruned by expiry, because renewing
+/// their token may extend them.
 const MAX_RETIRED_LEASES: usize = 16;
 
 /// How many consecutive failures a caller waits for before it gets the error.
@@ -259,7 +260,7 @@ impl Upkeep {
         self.failure.as_ref().filter(|failure| failure.error.code() == Code::ApprovalRequired && now < self.not_before)
     }
 
-    /// Returns the error that ends the wait of a caller that began to wait at `since`, if there is one.
+    /// Returns the error, if any, for a caller that has been waiting since `since`.
     fn final_error<T>(&self, since: Duration, now: Duration) -> Option<Result<T>> {
         let is_final = |failure: &&Failure| !is_transient(&failure.error) || failure.count >= MAX_AWAITED_FAILURES;
         // A failure from before the wait doesn't count, because its cause may have been fixed since.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::call::auth::LeasedProof;
 
-/// The cap on the time before its expiry in which a token is no longer used.
+/// The maximum margin before expiry, during which a token is no longer used.
 const MAX_EXPIRY_MARGIN: Duration = Duration::from_secs(30);
 
 /// The minimum delay before retrying a renewal that got no response.

@@ -20,7 +20,7 @@ fn grant(name: &str, seconds: u64) -> LeasedProof {
 fn logged_in() -> Tokens {
     let credential = Credential::app_role("role", "secret").unwrap();
     let mut tokens = Tokens::new(Some(credential), 60 * SECOND);
-    let Ok(Need::Get(requester, ..)) = tokens.token_for_request(Duration::ZERO, Rules::default()) else {
+    let Ok(TokenAction::Get(requester, ..)) = tokens.token_for_request(Duration::ZERO, Rules::default()) else {
         panic!("expected a login")
     };
     tokens.obtained(&requester, grant("one", 300), Duration::ZERO);
@@ -30,14 +30,14 @@ fn logged_in() -> Tokens {
 /// Returns the purpose of the token request that is due at `seconds`, if any.
 fn purpose(tokens: &mut Tokens, seconds: u32) -> Option<Purpose> {
     match tokens.token_for_request(SECOND * seconds, Rules::default()).unwrap() {
-        Need::Get(_, _, purpose, _) => Some(purpose),
-        Need::Use(..) | Need::Trial(..) | Need::Wait(..) => None,
+        TokenAction::Get(_, _, purpose, _) => Some(purpose),
+        TokenAction::Use(..) | TokenAction::Trial(..) | TokenAction::Wait(..) => None,
     }
 }
 
 /// Starts a renewal and completes it with `renewed`.
 fn renew(tokens: &mut Tokens, seconds: u32, renewed: Renewed) {
-    let Ok(Need::Get(requester, _, Purpose::Renewal, Some((_, generation)))) =
+    let Ok(TokenAction::Get(requester, _, Purpose::Renewal, Some((_, generation)))) =
         tokens.token_for_request(SECOND * seconds, Rules::default())
     else {
         panic!("expected a renewal")
@@ -64,13 +64,13 @@ fn timed_out_renewal_is_retried_after_quarter_of_remaining_lease() {
 #[test]
 fn late_renewal_does_not_restore_evicted_token() {
     let mut tokens = logged_in();
-    let Ok(Need::Get(requester, _, _, Some((_, generation)))) =
+    let Ok(TokenAction::Get(requester, _, _, Some((_, generation)))) =
         tokens.token_for_request(240 * SECOND, Rules::default())
     else {
         panic!("expected a renewal")
     };
     assert!(tokens.evict(generation, Rules::default()));
-    let Ok(Need::Wait(waiter, _)) = tokens.token_for_request(241 * SECOND, Rules::default()) else {
+    let Ok(TokenAction::Wait(waiter, _)) = tokens.token_for_request(241 * SECOND, Rules::default()) else {
         panic!("expected to wait for the renewal")
     };
     tokens.renewed(&requester, generation, Renewed::Lease(grant("one", 3000), 240 * SECOND), 242 * SECOND);

@@ -7,11 +7,11 @@ use super::{Lease, random_part};
 use crate::host::Now;
 use crate::session::kept::KeptValue;
 
-/// The least time before its expiry in which a value isn't handed out. OpenBao counts in whole seconds, so a renewal
-/// whose response is lost may have moved the expiry up to a second earlier.
+/// The minimum margin before expiry, during which a value isn't handed out. OpenBao counts in whole seconds, so a
+/// renewal whose response is lost may have moved the expiry up to a second earlier.
 const MIN_EXPIRY_MARGIN: Duration = Duration::from_secs(1);
 
-/// The cap on the time before its expiry in which a value isn't handed out.
+/// The maximum margin before expiry, during which a value isn't handed out.
 const MAX_EXPIRY_MARGIN: Duration = Duration::from_secs(30);
 
 /// The current value. All times are on the monotonic clock.

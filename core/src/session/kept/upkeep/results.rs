@@ -59,8 +59,8 @@ impl Upkeep {
             }
             (Err(error), Job::Renew(_)) if !is_transient(&error) => {
                 self.schedule_replacement();
-                // Without the permission to renew, every credential is replaced instead. That works, so warn only for
-                // the first.
+                // Without permission to renew, each credential is replaced instead. This still works, so warn only for
+                // the first credential.
                 let should_warn = error.code() == Code::PermissionDenied && self.generation == 1;
                 should_warn.then_some(error)
             }
@@ -122,8 +122,8 @@ impl Upkeep {
             // still covers it, or the value could become unusable before it is replaced.
             held.use_until = held.use_until.max(old_use_until.min(held.expires_at));
         }
-        // No response states `max_ttl`, and a lease that reaches it still counts as renewable. A short TTL is the only
-        // sign.
+        // The server doesn't report `max_ttl`, and still marks a lease that has reached it as renewable. A shortened
+        // TTL is the only sign.
         let is_near_max_ttl = ttl < (held.ttl / 2).max(MIN_TTL);
         if is_near_max_ttl {
             self.schedule_replacement();
