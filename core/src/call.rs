@@ -31,7 +31,7 @@ use crate::http::{Body, Header, Method, Transfer};
 use crate::secret::{SecretValue, to_body};
 use crate::uri::path::ApiPath;
 pub(crate) use observation::Observation;
-pub(crate) use paths::secret_of;
+pub(crate) use paths::secret_path;
 pub(crate) use response::ServerResponse;
 
 /// OpenBao's limit for a request, 32 MiB (`max_request_size`).

@@ -49,7 +49,7 @@ use retry::{Progress, RetriedRequest};
 
 /// Returns the grace period after a shared request that timed out after `time`. Waiters whose deadline falls within it
 /// share the failure: otherwise each would start an attempt that can't finish.
-pub(crate) fn grace(time: Duration) -> Duration {
+pub(crate) fn grace_period(time: Duration) -> Duration {
     Duration::from_secs(1).min(time / 4)
 }
 

@@ -10,7 +10,7 @@
 //! Route::Leader ───────────────────────────────────────────► the leader
 //! ```
 //!
-//! If the route leads to the leader, [`LeaderAccess::of`] says how to reach it:
+//! If the route leads to the leader, [`LeaderAccess::for_session`] says how to reach it:
 //!
 //! ```text
 //! LeaderAccess ──┬─ Forwarded ────► the listed leader, or a standby that is told to forward the request
@@ -73,7 +73,7 @@ pub(crate) enum LeaderAccess {
 
 impl LeaderAccess {
     /// Returns how to reach the leader, given what the session knows.
-    pub fn of(session: &Session) -> Self {
+    pub fn for_session(session: &Session) -> Self {
         if session.index.unreachable().is_some() {
             return Self::Forwarded;
         }

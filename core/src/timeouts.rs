@@ -118,7 +118,7 @@ impl Growth {
                 return false;
             }
         }
-        self.attempt = self.attempt.max(grown(limit));
+        self.attempt = self.attempt.max(next_attempt_limit(limit));
         true
     }
 
@@ -139,7 +139,7 @@ impl Growth {
 }
 
 /// Returns the limit for the next attempt, given that the previous one finished or timed out after `time`.
-pub(crate) fn grown(time: Duration) -> Duration {
+pub(crate) fn next_attempt_limit(time: Duration) -> Duration {
     ATTEMPT_TIMEOUT.max(time.saturating_mul(2))
 }
 

@@ -57,7 +57,7 @@ pub(crate) fn dropped(spec: &RequestSpec) -> Error {
 }
 
 fn wrap_info(body: &[u8]) -> Option<Wrapped> {
-    Object::of(read_json(body).ok()?)?.get("wrap_info")
+    Object::from_document(read_json(body).ok()?)?.get("wrap_info")
 }
 
 impl Error {

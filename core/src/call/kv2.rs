@@ -43,7 +43,7 @@ impl<'a> Address<'a> {
         Self { mount: mount.wire(), path: path.wire() }
     }
 
-    pub fn of(uri: &'a SecretUri) -> Self {
+    pub fn from_uri(uri: &'a SecretUri) -> Self {
         Self { mount: uri.mount_wire(), path: uri.path_wire() }
     }
 
@@ -115,9 +115,9 @@ impl VersionState {
     /// Summarises this state for staleness checks.
     pub fn observation(&self) -> Observation {
         match self {
-            Self::Data(secret) => Observation::of(secret.version, &secret.created_time, Some(false)),
+            Self::Data(secret) => Observation::new(secret.version, &secret.created_time, Some(false)),
             Self::Deleted { version, created_time, .. } | Self::Destroyed { version, created_time } => {
-                Observation::of(*version, created_time, Some(true))
+                Observation::new(*version, created_time, Some(true))
             }
             Self::Nothing => Observation::default(),
         }

@@ -361,7 +361,7 @@ impl MetadataChange {
 
     /// Merges the change with the stored `custom_metadata` (`held`) into a full replacement, for servers and tokens
     /// that can't use `PATCH`.
-    pub(crate) fn onto(&self, held: &BTreeMap<String, String>) -> Self {
+    pub(crate) fn merge_with(&self, held: &BTreeMap<String, String>) -> Self {
         let Some(custom) = &self.custom else { return self.clone() };
         let kept = held.iter().filter(|(key, _)| !custom.contains_key(*key));
         let mut all = json_object(kept.map(|(key, value)| (key, value.as_str())));
@@ -370,7 +370,7 @@ impl MetadataChange {
     }
 
     /// Returns `true` if the stored metadata `held` already reflects this change.
-    pub(crate) fn is_in(&self, held: &Metadata, how: CustomMetadata) -> bool {
+    pub(crate) fn is_applied_to(&self, held: &Metadata, how: CustomMetadata) -> bool {
         let have = held.custom_metadata();
         let custom = self.custom.as_ref().is_none_or(|custom| {
             let is_complete = how == CustomMetadata::Merge || custom.len() == have.len();

@@ -13,7 +13,7 @@ pub(crate) struct Object(SecretValue);
 
 impl Object {
     /// Wraps `document`, or returns `None` if it isn't an object.
-    pub fn of(document: SecretValue) -> Option<Self> {
+    pub fn from_document(document: SecretValue) -> Option<Self> {
         document.expose().is_object().then_some(Self(document))
     }
 
@@ -53,7 +53,7 @@ impl Object {
 
     /// Moves a nested object out. Returns `None` if the field is missing or isn't an object.
     pub fn object(&mut self, name: &str) -> Option<Self> {
-        Self::of(self.take(name))
+        Self::from_document(self.take(name))
     }
 
     /// All fields, for an object that is used as a map.

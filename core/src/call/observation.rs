@@ -16,7 +16,7 @@ pub(crate) struct Observation {
 }
 
 impl Observation {
-    pub fn of(version: u64, created_time: &str, gone: Option<bool>) -> Self {
+    pub fn new(version: u64, created_time: &str, gone: Option<bool>) -> Self {
         Self { version, created: Some(fnv1a(EMPTY, created_time.as_bytes())), gone, is_assumed: false }
     }
 }

@@ -51,7 +51,7 @@ fn is_kv2(path: &str) -> bool {
 }
 
 /// Returns the mount and path of the KVv2 secret that `target` appears to address.
-pub(crate) fn secret_of(target: &str) -> Option<String> {
+pub(crate) fn secret_path(target: &str) -> Option<String> {
     let path = target.split_once('?').map_or(target, |(path, _)| path).strip_prefix("/v1/")?;
     let mut end = 0;
     for part in path.split('/') {

@@ -62,7 +62,7 @@ impl ErrorResponse {
         if body.is_empty() && response.status() == 404 {
             return Self::Nothing;
         }
-        let Some(document) = read_json(body).ok().and_then(Object::of) else {
+        let Some(document) = read_json(body).ok().and_then(Object::from_document) else {
             return Self::Foreign;
         };
         // OpenBao's errors always have a list of strings under `errors`.
@@ -207,7 +207,7 @@ impl Error {
     #[must_use]
     pub fn server_messages(&self) -> SecretValue {
         let response = self.response_body().and_then(|body| from_json(body).ok());
-        let Some(mut document) = response.and_then(Object::of) else {
+        let Some(mut document) = response.and_then(Object::from_document) else {
             return serde_json::Value::Array(Vec::new()).into();
         };
         let errors = document.take("errors");
@@ -382,7 +382,7 @@ pub(crate) fn parse<T: DeserializeOwned>(spec: &RequestSpec, response: &Response
 /// Parses the body as an object. Returns `None` for other JSON values, and an error for invalid JSON.
 fn parse_object(spec: &RequestSpec, response: &Response) -> Result<Option<Object>> {
     let document: SecretValue = parse(spec, response)?;
-    approval::check_dropped(spec, document.expose()).map(|()| Object::of(document))
+    approval::check_dropped(spec, document.expose()).map(|()| Object::from_document(document))
 }
 
 fn unexpected_shape(spec: &RequestSpec, response: &Response) -> Error {

@@ -154,7 +154,7 @@ fn to_openbao_format(mut document: SecretValue) -> Option<Object> {
         by_number.insert(version.get("version")?.to_string(), version);
     }
     *versions = Value::Object(by_number);
-    Object::of(document)
+    Object::from_document(document)
 }
 
 /// Appends the percent-encoded `text` to `endpoint`, for a parameter that must be sent even if it is empty.

@@ -46,14 +46,14 @@ impl NodeStatus {
 }
 
 /// `GET sys/health`, which is sent once, to a given node. Every OpenBao node returns 200 for it.
-pub(crate) fn of_node() -> Call<NodeStatus> {
+pub(crate) fn for_node() -> Call<NodeStatus> {
     let target = "/v1/sys/health?standbyok=true&sealedcode=200&uninitcode=200".to_owned();
     Call::new(Method::Get, target, Replay::Harmless, ServerResponse::document).for_node_status()
 }
 
-/// Like [`of_node`], but with the failover and retries of a read.
-pub(crate) fn of_any_node() -> Call<NodeStatus> {
-    of_node().with(|spec| spec.is_node_status = false)
+/// Like [`for_node`], but with the failover and retries of a read.
+pub(crate) fn for_any_node() -> Call<NodeStatus> {
+    for_node().with(|spec| spec.is_node_status = false)
 }
 
 /// `GET sys/internal/ui/mounts`. Unlike the status endpoints, its response has the cluster index.

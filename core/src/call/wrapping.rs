@@ -14,7 +14,7 @@ use crate::login::{check_secret, check_token};
 use crate::secret::SecretValue;
 
 /// Extracts the wrapping token from a wrapped response.
-pub(crate) fn token_of(spec: &RequestSpec, response: &ServerResponse) -> Result<SecretValue> {
+pub(crate) fn extract_token(spec: &RequestSpec, response: &ServerResponse) -> Result<SecretValue> {
     response.part(spec, "wrap_info", |mut info| Some(info.take("token")))
 }
 

@@ -91,7 +91,7 @@ impl<H: Host> Operation<'_, H> {
 
 /// Converts the response fields of an action into its result.
 fn parse<T>(uri: &EngineUri, fields: SecretValue, parser: impl FnOnce(Object) -> Option<T>) -> Result<T> {
-    Object::of(fields).and_then(parser).ok_or_else(|| {
+    Object::from_document(fields).and_then(parser).ok_or_else(|| {
         let reason = "the response lacks a field: check that the mount has this engine";
         Error::new(Code::MalformedAnswer).about(uri.to_string()).because(reason)
     })

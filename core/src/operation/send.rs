@@ -50,7 +50,7 @@ impl<H: Host> Operation<'_, H> {
             // A standby would check a change of a secret against its own stale data, so that goes to the leader. Other
             // requests may be for an engine that standbys serve, such as transit.
             let is_secret_change =
-                may_route_to_leader && !spec.method.is_read() && call::secret_of(&spec.target).is_some();
+                may_route_to_leader && !spec.method.is_read() && call::secret_path(&spec.target).is_some();
             let route = if is_secret_change { Route::Leader } else { Route::Any };
             self.send_request(spec.clone(), Routing::new(route)).await
         };
@@ -111,7 +111,7 @@ impl<H: Host> Operation<'_, H> {
     pub(super) fn with_node(&self, run: &CallSummary, error: Error) -> Error {
         self.session(|session| {
             let error = if run.generation.is_some() { session.tokens.explain(error) } else { error };
-            session.nodes.name_in(error, run.node, run.attempts)
+            session.nodes.annotate_error(error, run.node, run.attempts)
         })
     }
 

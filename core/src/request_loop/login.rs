@@ -235,7 +235,7 @@ impl LoginRun {
 /// login towards a lockout.
 fn needs_index(session: &Session) -> bool {
     matches!(session.tokens.login.method, Method::AppRole { .. })
-        && LeaderAccess::of(session) == LeaderAccess::Unknown
+        && LeaderAccess::for_session(session) == LeaderAccess::Unknown
         && session.index.can_be_learned()
 }
 

@@ -22,7 +22,7 @@ use crate::http::{Method, Request, Response};
 use crate::rules::Rule;
 use crate::session::Session;
 use crate::session::nodes::NodeId;
-use crate::timeouts::grown;
+use crate::timeouts::next_attempt_limit;
 
 /// The reason given in `NoLeader` errors after a redirect.
 pub(super) const LEADER_UNREACHABLE: &str = "a node redirected to the leader, which can't be reached";
@@ -57,7 +57,7 @@ impl RetriedRequest {
         self.refused_redirect = Some(refused);
         let mut request = Request::new(Method::Get, node, "/v1/sys/leader").with_header("x-vault-request", "true");
         request.headers.extend(session.headers.iter().cloned());
-        let limit = grown(now.saturating_sub(self.sent));
+        let limit = next_attempt_limit(now.saturating_sub(self.sent));
         Progress::Next(Step::Send(request, left.min(limit)))
     }
 

@@ -148,7 +148,7 @@ impl RetriedRequest {
 
     /// Adds the node and the number of attempts to an error.
     pub fn with_node(&self, session: &Session, error: Error) -> Error {
-        session.nodes.name_in(error, self.node, self.attempts)
+        session.nodes.annotate_error(error, self.node, self.attempts)
     }
 
     /// Returns `true` if the response has exactly the index that its attempt required.
@@ -311,6 +311,6 @@ impl RetriedRequest {
             return self.error(Code::DeadlineExceeded, "the deadline passed before it was sent");
         };
         let reason = Reason::Outage("no node could serve it before the deadline".into());
-        session.nodes.name_in(Error::new(code).about(self.spec.path().to_owned()).with_reason(reason), node, 0)
+        session.nodes.annotate_error(Error::new(code).about(self.spec.path().to_owned()).with_reason(reason), node, 0)
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::login::{LoginProgress, LoginRun};
 use super::retry::Progress;
-use super::{CallRun, Phase, Step, grace};
+use super::{CallRun, Phase, Step, grace_period};
 use crate::call::auth::{LeasedProof, Proof};
 use crate::call::{Bearer, ServerResponse};
 use crate::error::{Code, Error, Result};
@@ -159,7 +159,7 @@ impl CallRun {
         let error = session.tokens.backoff.explain(now, error);
         // A rejection applies to all waiters. A timeout doesn't: a waiter with a later deadline may still succeed.
         let cutoff = if login.has_expired(now) {
-            self.request.deadline.saturating_add(grace(now.saturating_sub(login.began)))
+            self.request.deadline.saturating_add(grace_period(now.saturating_sub(login.began)))
         } else {
             Duration::MAX
         };

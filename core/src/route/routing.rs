@@ -141,8 +141,8 @@ impl Routing {
 
     /// Returns the kind of node that the request needs. A read with a fallback needs no leader.
     pub fn needs(&self, session: &Session, spec: &RequestSpec) -> Needs {
-        let must_be_forwarded =
-            matches!(self.phase, Phase::LeaderRequired) && LeaderAccess::of(session) == LeaderAccess::Forwarded;
+        let must_be_forwarded = matches!(self.phase, Phase::LeaderRequired)
+            && LeaderAccess::for_session(session) == LeaderAccess::Forwarded;
         if must_be_forwarded { Needs::Leader } else { spec.needs() }
     }
 
@@ -155,7 +155,7 @@ impl Routing {
 
     /// Begins an attempt. Returns the index that its response must have reached, and the index to send.
     pub fn begin_attempt(&mut self, session: &Session, spec: &RequestSpec) -> Option<(Arc<ClusterIndex>, Arc<str>)> {
-        self.is_forwarded = self.wants_leader() && LeaderAccess::of(session) == LeaderAccess::Forwarded;
+        self.is_forwarded = self.wants_leader() && LeaderAccess::for_session(session) == LeaderAccess::Forwarded;
         let required = if self.wants_leader() {
             // A leader that is behind the newest index of any response has been deposed.
             session.index.newest()?
@@ -326,7 +326,7 @@ impl Routing {
         if self.leader.is_some() {
             return self.leader == node;
         }
-        LeaderAccess::of(session) == LeaderAccess::AnyNode
+        LeaderAccess::for_session(session) == LeaderAccess::AnyNode
     }
 
     /// Decides what to do with a response. `self.served_by` must already say who served it.
@@ -357,7 +357,7 @@ impl Routing {
         let may_repeat = self.last_review < Review::Repeat;
         // A node that returns data without an index would also ignore the index of a repeated request.
         let ignores_index = reply.is_success() && reply.response.header_value("x-vault-index").is_none();
-        match LeaderAccess::of(session) {
+        match LeaderAccess::for_session(session) {
             LeaderAccess::Listed | LeaderAccess::Unknown if may_search => return Review::Search,
             LeaderAccess::Unknown if may_discover => {
                 let due = session.leader.schedule_discovery(now);

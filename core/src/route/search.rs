@@ -10,7 +10,7 @@ use crate::error::{Code, Error, Result};
 use crate::session::Session;
 use crate::session::nodes::NodeId;
 use crate::shared_request::{Requester, SharedRequest, Waiter};
-use crate::timeouts::{ATTEMPT_TIMEOUT, RequestKind, grown};
+use crate::timeouts::{ATTEMPT_TIMEOUT, RequestKind, next_attempt_limit};
 
 /// How long a node's report that it is the leader is trusted. A new leader takes at least 0.6 s to take over, so none
 /// is ready within this time.
@@ -57,7 +57,7 @@ pub(crate) enum SearchReason {
 impl HealthSearch {
     /// Returns `true` if reads can't reach the leader without a search.
     fn is_required(session: &Session, reason: SearchReason) -> bool {
-        reason == SearchReason::NoOtherAccess || LeaderAccess::of(session) == LeaderAccess::Listed
+        reason == SearchReason::NoOtherAccess || LeaderAccess::for_session(session) == LeaderAccess::Listed
     }
 
     /// Returns the time that a healthy `node` may take to respond. Without a `node`, it covers every node.
@@ -93,7 +93,7 @@ impl HealthSearch {
 
     /// Returns how long reads may reuse the `last` result instead of searching again.
     fn validity(session: &Session, last: SearchResult, now: Duration) -> Duration {
-        match LeaderAccess::of(session) {
+        match LeaderAccess::for_session(session) {
             LeaderAccess::Forwarded if !session.leader.is_unavailable(now) => SEARCH_INTERVAL,
             // Search again eventually: a proxy may have blocked `sys/health` only while it restarted.
             LeaderAccess::WrappedOnly => SEARCH_INTERVAL,
@@ -111,7 +111,7 @@ impl HealthSearch {
         until: Duration,
     ) -> SearchStep {
         let any_node_reaches_leader =
-            LeaderAccess::of(session) == LeaderAccess::AnyNode || session.tokens.has_limited_uses();
+            LeaderAccess::for_session(session) == LeaderAccess::AnyNode || session.tokens.has_limited_uses();
         if any_node_reaches_leader {
             return SearchStep::Done(None);
         }
@@ -243,7 +243,7 @@ impl ProbeSearch {
 
     /// Returns the time limit of a read at the node that passed a probe with this limit.
     pub fn read_limit(&self, probe_limit: Duration) -> Duration {
-        probe_limit.max(grown(self.expired_read_limit))
+        probe_limit.max(next_attempt_limit(self.expired_read_limit))
     }
 
     /// Records that a read at a node that passed the probe has timed out after `limit`.

@@ -1,4 +1,4 @@
-//! The table of [`LeaderAccess::of`].
+//! The table of [`LeaderAccess::for_session`].
 
 use super::leader::Standbys::{Absent, Forward, Hidden, Serve, Unknown};
 use super::*;
@@ -29,7 +29,7 @@ fn access(standbys: Standbys, index: Index, nodes: usize) -> LeaderAccess {
         }
         Index::Opaque => drop(session.index.note("opaque", None, IndexRequirement::Floor)),
     }
-    LeaderAccess::of(&session)
+    LeaderAccess::for_session(&session)
 }
 
 #[test]

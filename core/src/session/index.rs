@@ -79,7 +79,7 @@ impl Index {
     fn decode(text: &str) -> Option<Self> {
         let mut buffer = [0; MAX_INDEX_BYTES];
         let document = from_json(Base64::decode(text, &mut buffer).ok()?).ok();
-        let index = document.and_then(Object::of)?;
+        let index = document.and_then(Object::from_document)?;
         let value: &str = index.get("value")?;
         let is_sequence_number = value.contains('/');
         let value = match value.split_once('/') {

@@ -316,7 +316,7 @@ mod tests {
     use super::*;
 
     fn observation(version: u64, created: &str, gone: bool) -> Observation {
-        Observation::of(version, created, Some(gone))
+        Observation::new(version, created, Some(gone))
     }
 
     fn data(version: u64) -> Observation {

@@ -28,7 +28,7 @@ impl Mounts {
     }
 
     /// Records that the mount responded like KVv2.
-    pub fn saw_kv2(&mut self, mount: &str) {
+    pub fn record_kv2(&mut self, mount: &str) {
         if self.is_kv2(mount) != Some(true) {
             self.note(mount, true);
         }

@@ -120,7 +120,7 @@ impl Nodes {
     }
 
     /// Adds the node's address and the number of attempts to an error.
-    pub fn name_in(&self, error: Error, node: Option<NodeId>, attempts: u32) -> Error {
+    pub fn annotate_error(&self, error: Error, node: Option<NodeId>, attempts: u32) -> Error {
         match node.and_then(|node| self.origin(node)) {
             Some(origin) => error.at(origin.as_str(), attempts),
             None => error,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 
-use crate::call::secret_of;
+use crate::call::secret_path;
 use crate::host::{Host, Signal};
 use crate::http::Request;
 
@@ -120,7 +120,7 @@ impl Queues {
         if self.max_concurrent <= count {
             return None;
         }
-        let secret = secret_of(&request.target)?;
+        let secret = secret_path(&request.target)?;
         // Remove unused queues only when the map has doubled, so that the cost per request stays constant.
         if self.map.len() > 2 * self.in_use {
             self.map.retain(|_, slots| Arc::strong_count(slots) > 1);

@@ -40,7 +40,7 @@ struct WatchedSecret {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Watcher {
     /// The sequence number of the first poll that this watcher hasn't seen. `None` for a new watcher.
-    pub awaits: Option<u64>,
+    pub first_unseen_poll: Option<u64>,
     /// The newest version that the client has seen.
     pub seen: u64,
     pub interval: Duration,
@@ -74,7 +74,7 @@ impl Watches {
     ///
     /// A result older than the version that the client has seen isn't reported; the secret is polled again.
     pub fn next_action(&mut self, key: &Arc<str>, watcher: Watcher, now: Duration) -> WatchAction {
-        let Watcher { awaits, seen, interval, limit } = watcher;
+        let Watcher { first_unseen_poll, seen, interval, limit } = watcher;
         self.sweep(now);
         let watched = self.secrets.entry(key.clone()).or_default();
         let keep_until = now.saturating_add(limit).saturating_add(interval * IDLE_POLLS);
@@ -84,9 +84,10 @@ impl Watches {
         // intervals.
         let latest_due = watched.last_poll.saturating_add(interval * 2);
         let mut due = watched.next_poll.min(latest_due);
-        let unseen = watched.result.as_ref().filter(|(number, _)| awaits.is_none_or(|first| *number >= first));
+        let unseen =
+            watched.result.as_ref().filter(|(number, _)| first_unseen_poll.is_none_or(|first| *number >= first));
         if let Some((number, result)) = unseen {
-            let is_recent = match awaits {
+            let is_recent = match first_unseen_poll {
                 Some(_) => now < latest_due,
                 // Give a new watcher only a successful result that is less than one interval old. A stored error may be
                 // outdated, for example if a permission has been granted since.
@@ -108,7 +109,7 @@ impl Watches {
         }
         if now < due && !watched.poll.is_abandoned() {
             // Wait on the shared poll instead of sleeping, because a watcher with a shorter interval may poll first.
-            return WatchAction::Wait(awaits, watched.poll.waiter(), due.saturating_sub(now));
+            return WatchAction::Wait(first_unseen_poll, watched.poll.waiter(), due.saturating_sub(now));
         }
         self.polls += 1;
         watched.poll_number = self.polls;
@@ -168,10 +169,10 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     fn next_action(watches: &mut Watches, key: &str, watcher: (Option<u64>, u64), seconds: u32) -> WatchAction {
-        let (awaits, seen) = watcher;
+        let (first_unseen_poll, seen) = watcher;
         watches.next_action(
             &key.into(),
-            Watcher { awaits, seen, interval: 10 * SECOND, limit: 5 * SECOND },
+            Watcher { first_unseen_poll, seen, interval: 10 * SECOND, limit: 5 * SECOND },
             SECOND * seconds,
         )
     }

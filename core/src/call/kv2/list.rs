@@ -41,11 +41,11 @@ impl Folder {
         Ok(Self { mount: mount.wire().into(), path, is_kv1: false })
     }
 
-    pub fn of(prefix: &SecretPrefix) -> Self {
+    pub fn from_prefix(prefix: &SecretPrefix) -> Self {
         Self { mount: prefix.mount_wire().into(), path: prefix.path_wire().into(), is_kv1: false }
     }
 
-    pub fn of_kv1(folder: &Kv1Uri) -> Self {
+    pub fn from_kv1(folder: &Kv1Uri) -> Self {
         Self { mount: folder.mount.as_str().into(), path: folder.path.as_str().into(), is_kv1: true }
     }
 

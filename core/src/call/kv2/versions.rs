@@ -126,7 +126,7 @@ impl Versions {
     /// time may still be in the future by the server's clock.
     pub(crate) fn observation(&self) -> Observation {
         match self.newest() {
-            Some(newest) => Observation::of(newest.version, &newest.created_time, newest.destroyed.then_some(true)),
+            Some(newest) => Observation::new(newest.version, &newest.created_time, newest.destroyed.then_some(true)),
             None => Observation { version: self.current_version, ..Observation::default() },
         }
     }

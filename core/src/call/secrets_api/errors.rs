@@ -48,7 +48,7 @@ const REJECTIONS: [(&str, &str, &str); 10] = [
 /// Returns a Secrets API's error, and whether the token was rejected. Returns `None` if the response came from something
 /// else, such as a proxy.
 pub(crate) fn parse_error(spec: &RequestSpec, response: &Response) -> Option<(Error, bool)> {
-    let document = from_json(response.body()).ok().and_then(Object::of)?;
+    let document = from_json(response.body()).ok().and_then(Object::from_document)?;
     let name = document.get::<&str>("code")?;
     let kind = document.get::<&str>("error");
     let known = Code::ALL.iter().copied().find(|known| known.as_str() == name);

@@ -88,7 +88,7 @@ impl<H: Host> Direct<'_, H> {
     pub async fn change(&self, purpose: Purpose, uri: &SecretUri, value: SecretValue) -> Result<Change> {
         // Rotations aren't queued: if two run concurrently, one of them must fail with a conflict.
         let turn = match purpose {
-            Purpose::Write | Purpose::Copy => self.0.begin_queued(Address::of(uri)).await?,
+            Purpose::Write | Purpose::Copy => self.0.begin_queued(Address::from_uri(uri)).await?,
             Purpose::Rotate | Purpose::RotateExisting => self.0.begin_unqueued(),
         };
         let change = turn.operation.replace_newest(uri, purpose, |held| new_data(uri, held, &value)).await?;
@@ -99,30 +99,30 @@ impl<H: Host> Direct<'_, H> {
     }
 
     pub async fn patch(&self, uri: &SecretUri, changes: SecretValue) -> Result<Change> {
-        let at = Address::of(uri);
+        let at = Address::from_uri(uri);
         self.0.begin_queued(at).await?.operation.patch(at, &nest_under_fragment(uri, changes), None, uri).await
     }
 
     pub async fn delete(&self, uri: &SecretUri) -> Result<()> {
         let version = uri.version().map(u64::from);
-        self.0.begin().change_versions(Address::of(uri), VersionChange::Delete, version.as_slice(), None).await
+        self.0.begin().change_versions(Address::from_uri(uri), VersionChange::Delete, version.as_slice(), None).await
     }
 
     pub async fn undelete(&self, uri: &SecretUri, versions: &[u64]) -> Result<()> {
-        self.0.begin().undelete(Address::of(uri), versions).await
+        self.0.begin().undelete(Address::from_uri(uri), versions).await
     }
 
     pub async fn destroy(&self, uri: &SecretUri, versions: &[u64]) -> Result<()> {
-        self.0.begin().change_versions(Address::of(uri), VersionChange::Destroy, versions, None).await
+        self.0.begin().change_versions(Address::from_uri(uri), VersionChange::Destroy, versions, None).await
     }
 
     pub async fn metadata(&self, uri: &SecretUri, options: ReadOptions) -> Result<Metadata> {
-        Ok(*self.0.begin().require_metadata(Address::of(uri), options).await?)
+        Ok(*self.0.begin().require_metadata(Address::from_uri(uri), options).await?)
     }
 
     pub async fn set_owner(&self, uri: &SecretUri, owner: &str) -> Result<()> {
         let change = MetadataChange::new().custom(OWNER, owner);
-        let at = Address::of(uri);
+        let at = Address::from_uri(uri);
         self.0.begin_queued(at).await?.operation.change_metadata(at, &change, CustomMetadata::Merge, None).await
     }
 

@@ -9,7 +9,7 @@ use crate::drive::SharedSession;
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice, fill_random};
 use crate::observe::count_cache_hit;
-use crate::request_loop::grace;
+use crate::request_loop::grace_period;
 use crate::rules::Rule;
 use crate::secret::Secret;
 use crate::session::cache::{CacheMetrics, CachedSecret, Hit, Lookup, Partition, Query, Shared, SharedRead};
@@ -101,7 +101,7 @@ impl<H: Host> Client<H> {
             if let Some(outcome) = outcome {
                 let cached = outcome?;
                 let fragment = uri.fragment();
-                let secret = cached.show(fragment.as_deref());
+                let secret = cached.to_secret(fragment.as_deref());
                 return secret.ok_or_else(|| no_such_key(uri, cached.version()));
             }
             at = self.host.now();
@@ -170,8 +170,11 @@ impl<H: Host> Client<H> {
             Err(error) => {
                 // A permanent error applies to all waiters. After a transient error, waiters with a later deadline
                 // retry.
-                let until =
-                    if error.is_retryable() { deadline.saturating_add(grace(self.timeout)) } else { Duration::MAX };
+                let until = if error.is_retryable() {
+                    deadline.saturating_add(grace_period(self.timeout))
+                } else {
+                    Duration::MAX
+                };
                 let served = self
                     .shared
                     .with(|session| session.cache.fail(&guard.read, query, &error, until, &session.timeouts, now));

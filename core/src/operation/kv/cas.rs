@@ -268,10 +268,10 @@ impl<H: Host> Operation<'_, H> {
     /// Records the version created by an acknowledged write. This is as authoritative as a strong read: if a higher
     /// version was seen before the write was sent, the secret has been recreated.
     fn record_written(&self, at: Address<'_>, key: &str, written: &Written, seen_revision: u64) {
-        let seen = Observation::of(written.version(), written.created_time(), None);
+        let seen = Observation::new(written.version(), written.created_time(), None);
         let lowered_from = self.session(|session| {
             if !at.is_ambiguous() {
-                session.mounts.saw_kv2(at.parts().0);
+                session.mounts.record_kv2(at.parts().0);
             }
             session.record_write(key, &seen, None, seen_revision)
         });

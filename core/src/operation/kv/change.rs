@@ -99,7 +99,7 @@ impl<H: Host> Client<H> {
 
 /// Returns `held` if the secret and key that `uri` names exist. For a missing key, the error suggests a similar one.
 pub(super) fn require_existing(uri: &SecretUri, held: VersionState) -> Result<VersionState> {
-    let secret = require_data(held, Address::of(uri), uri, None)?;
+    let secret = require_data(held, Address::from_uri(uri), uri, None)?;
     let Some(fragment) = uri.fragment() else { return Ok(VersionState::Data(secret)) };
     // The stored data may be null, which is treated as having no keys.
     let data = secret.value.expose().as_object();

@@ -195,9 +195,9 @@ impl<H: Host> Client<H> {
     /// [`Pages::next`].
     pub fn list(&self, prefix: impl AsRef<str>) -> Result<Pages> {
         if let Some((provider, rest)) = self.as_kv1(prefix.as_ref()) {
-            return Ok(Pages::names(Folder::of_kv1(&self.settings.tenant().admit_kv1_folder(provider, rest)?)));
+            return Ok(Pages::names(Folder::from_kv1(&self.settings.tenant().admit_kv1_folder(provider, rest)?)));
         }
         let prefix = self.parse_prefix(prefix.as_ref())?;
-        Ok(Pages::names(Folder::of(prefix.prefix())))
+        Ok(Pages::names(Folder::from_prefix(prefix.prefix())))
     }
 }

@@ -100,7 +100,7 @@ impl<H: Host> Operation<'_, H> {
         let endpoint = [at.parts().0, "/metadata"].concat();
         let now = self.now();
         if self.session(|session| session.mounts.patches.is_allowed(&endpoint, now)) == Some(false) {
-            let merged = change.onto(base.custom_metadata());
+            let merged = change.merge_with(base.custom_metadata());
             match self.change_metadata_with_cas(at, &merged, CustomMetadata::Replace, cas).await {
                 // The earlier PATCH was rejected for a different secret. The policy for this secret may allow only
                 // PATCH, so try that.
@@ -140,7 +140,7 @@ impl<H: Host> Operation<'_, H> {
                     let Some(base) = base.take() else {
                         return Err(self.with_node(&run, error).indeterminate_if(in_doubt));
                     };
-                    call = change.onto(base.custom_metadata()).call(at, CustomMetadata::Replace, cas)?;
+                    call = change.merge_with(base.custom_metadata()).call(at, CustomMetadata::Replace, cas)?;
                     continue;
                 }
             }
@@ -160,7 +160,7 @@ impl<H: Host> Operation<'_, H> {
             }
             if version != cas {
                 let is_next = in_doubt && Some(version) == cas.checked_add(1);
-                if is_next && held.is_some_and(|held| change.is_in(&held, mode)) {
+                if is_next && held.is_some_and(|held| change.is_applied_to(&held, mode)) {
                     return Ok(call.spec.method);
                 }
                 return Err(self.with_node(&run, mark_indeterminate(conflict(at, version, cas))));

@@ -62,7 +62,7 @@ impl<'a> Read<'a> {
 impl<H: Host> Operation<'_, H> {
     /// Reads the whole secret that a URI names, ignoring its fragment.
     pub(super) async fn read_secret(&self, uri: &SecretUri, options: ReadOptions) -> Result<(Secret, CallSummary)> {
-        let at = Address::of(uri);
+        let at = Address::from_uri(uri);
         let pin = uri.version().map(u64::from);
         let (response, run) = self.read(&Read::with_options(at, pin, kv2::read_call(at, pin), options)).await?;
         self.name_node_on_error(require_data(response.version_state(), at, uri, pin), run)
@@ -139,7 +139,7 @@ impl<H: Host> Operation<'_, H> {
                         session.seen.record_position(key, seen.version, position);
                     }
                     if seen.version > 0 && !is_ambiguous {
-                        session.mounts.saw_kv2(read.at.parts().0);
+                        session.mounts.record_kv2(read.at.parts().0);
                     }
                 });
                 Ok(plain)

@@ -70,7 +70,7 @@ impl<H: Host> Client<H> {
         let (Code::SecretNotFound | Code::VersionNotFound, Ok(admitted)) = (code, self.parse_uri(uri)) else {
             return Ok(());
         };
-        let at = Address::of(admitted.uri());
+        let at = Address::from_uri(admitted.uri());
         at.hint().inspect(|hint| warn(hint));
         let (mount, _) = at.parts();
         if let Some((_, result)) = mounts.iter().find(|(known, _)| known == mount) {

@@ -82,7 +82,7 @@ impl<H: Host> Client<H> {
 impl<H: Host> Direct<'_, H> {
     pub async fn search(&self, prefix: &SecretPrefix, text: &str) -> Result<Search> {
         let client = self.0;
-        let folder = Folder::of(prefix);
+        let folder = Folder::from_prefix(prefix);
         let text = text.to_lowercase();
         let deadline = client.host.now().monotonic.saturating_add(client.timeout);
         let turn = client.queue(&client.searches);

@@ -45,7 +45,7 @@ impl<H: Host> ViaSecretsApi<'_, H> {
         if uri.version().is_some() {
             return read(0, options.strong).await;
         }
-        let (known, revision) = self.0.session(|session| session.last_seen(&Address::of(uri).key()));
+        let (known, revision) = self.0.session(|session| session.last_seen(&Address::from_uri(uri).key()));
         let least = options.min_version.max(known.version);
         let plain = if options.strong { None } else { Some(read(least, false).await) };
         let secret = match plain {
@@ -165,6 +165,6 @@ impl<H: Host> ViaSecretsApi<'_, H> {
     /// Records the newest version. `revision` is the session's revision from before the request was sent.
     fn record_version(&self, uri: &SecretUri, version: u64, revision: u64) {
         let seen = Observation { version, ..Observation::default() };
-        self.0.session(|session| session.seen.confirm(&Address::of(uri).key(), &seen, None, revision));
+        self.0.session(|session| session.seen.confirm(&Address::from_uri(uri).key(), &seen, None, revision));
     }
 }

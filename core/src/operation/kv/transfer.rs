@@ -245,7 +245,7 @@ impl<H: Host> Client<H> {
 
     /// Starts a copy or move. With `overwrite`, first waits for this client's earlier changes of the destination.
     pub(super) async fn begin_copy(&self, to: &SecretUri, options: CopyOptions) -> Result<Turn<'_, H>> {
-        if options.overwrite { self.begin_queued(Address::of(to)).await } else { Ok(self.begin_unqueued()) }
+        if options.overwrite { self.begin_queued(Address::from_uri(to)).await } else { Ok(self.begin_unqueued()) }
     }
 }
 
@@ -274,7 +274,7 @@ impl<H: Host> Operation<'_, H> {
 
     /// Deletes the copied versions, unless the source was recreated.
     async fn delete_copied(&self, from: &SecretUri, copied: &Copied) -> Result<()> {
-        let at = Address::of(from);
+        let at = Address::from_uri(from);
         let version = copied.source_version;
         let created = copied.created;
         let (held, run) = self.read_version(at, Some(version), Guarantee::Strong).await?;
@@ -298,7 +298,7 @@ impl<H: Host> Operation<'_, H> {
     }
 
     pub(super) async fn copy(&self, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<Copied> {
-        let at = Address::of(from);
+        let at = Address::from_uri(from);
         let pin = from.version().map(u64::from);
         let (held, run) = self.read_version(at, pin, Guarantee::Strong).await?;
         let created = held.observation().created;
@@ -337,7 +337,7 @@ impl<H: Host> Operation<'_, H> {
                 continue;
             }
             let base = Observation { version: new_version, is_assumed: is_first, ..Observation::default() };
-            let written = self.write(Address::of(to), &data, Some(Cas::new(base))).await.map_err(explain);
+            let written = self.write(Address::from_uri(to), &data, Some(Cas::new(base))).await.map_err(explain);
             let written = written.map_err(|error| match error.code() {
                 _ if !is_first => error.about(format!("{to}, which has the older copies up to version {new_version}")),
                 Code::CasConflict => error.because("the destination already has versions; overwrite adds one"),
@@ -366,7 +366,7 @@ impl<H: Host> Operation<'_, H> {
         // and the mount's settings. The copy has succeeded, so a failed read only ends the probe.
         let mut dropped = 0;
         for version in copies.take(copied.older.len()) {
-            match self.read_version(Address::of(destination), Some(version), Guarantee::Configured).await {
+            match self.read_version(Address::from_uri(destination), Some(version), Guarantee::Configured).await {
                 Ok((VersionState::Nothing, _)) => dropped += 1,
                 _ => break,
             }

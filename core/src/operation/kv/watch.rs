@@ -41,7 +41,7 @@ pub struct Watch {
     key: Arc<str>,
     interval: Duration,
     /// The sequence number of the first poll that this watcher hasn't seen, or `None` for a new watcher.
-    awaits: Option<u64>,
+    first_unseen_poll: Option<u64>,
     /// The version last reported, or `None` if there is none yet or the secret doesn't exist.
     reported: Option<Version>,
     /// Whether the last poll found the secret deleted or missing.
@@ -108,9 +108,17 @@ impl<H: Host> Client<H> {
         if uri.uri().version().is_some() {
             return Err(Error::new(Code::VersionNotAllowed).about(uri.uri().to_string()));
         }
-        let key = Address::of(uri.uri()).key().into();
+        let key = Address::from_uri(uri.uri()).key().into();
         let client = Arc::downgrade(&self.shared);
-        Ok(Watch { client, uri, key, interval: DEFAULT_INTERVAL, awaits: None, reported: None, is_deleted: false })
+        Ok(Watch {
+            client,
+            uri,
+            key,
+            interval: DEFAULT_INTERVAL,
+            first_unseen_poll: None,
+            reported: None,
+            is_deleted: false,
+        })
     }
 
     /// Waits for the next version of a watched secret. The first call returns the newest version, and later calls
@@ -164,7 +172,8 @@ impl<H: Host> Client<H> {
             let (is_closed, next_action) = self.shared.with(|session| {
                 let is_checked = session.rules.is_active(Rule::WatchIsMonotonic);
                 let seen = if is_checked { session.last_seen(&watch.key).0.newest_possible() } else { 0 };
-                let watcher = Watcher { awaits: watch.awaits, seen, interval: watch.interval, limit };
+                let watcher =
+                    Watcher { first_unseen_poll: watch.first_unseen_poll, seen, interval: watch.interval, limit };
                 (session.closed, session.watches.next_action(&watch.key, watcher, now))
             });
             if is_closed {
@@ -172,15 +181,15 @@ impl<H: Host> Client<H> {
             }
             match next_action {
                 WatchAction::Report(number, newest) => {
-                    watch.awaits = Some(number + 1);
+                    watch.first_unseen_poll = Some(number + 1);
                     return newest;
                 }
                 WatchAction::Poll(number, requester) => {
-                    watch.awaits = Some(number);
+                    watch.first_unseen_poll = Some(number);
                     self.poll(requester, watch).await;
                 }
-                WatchAction::Wait(awaits, waiter, limit) => {
-                    watch.awaits = awaits;
+                WatchAction::Wait(first_unseen_poll, waiter, limit) => {
+                    watch.first_unseen_poll = first_unseen_poll;
                     if self.host.wakes_across_tasks() {
                         waiter.wait(&self.host, limit).await;
                     } else {
@@ -198,7 +207,7 @@ impl<H: Host> Client<H> {
         let deadline = self.host.now().monotonic.saturating_add(self.settings.deadline());
         let operation = self.begin_with_deadline(deadline);
         let uri = watch.uri.uri();
-        let poll = operation.metadata(Address::of(uri), Guarantee::Configured);
+        let poll = operation.metadata(Address::from_uri(uri), Guarantee::Configured);
         // A watch may run for days, so its polls don't belong in the caller's trace.
         let result = self.span_for(Caller::Background, "watch", uri.as_ref()).run(poll).await;
         let outcome = match result {

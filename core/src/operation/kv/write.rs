@@ -206,7 +206,7 @@ impl<H: Host> Operation<'_, H> {
         make: impl Fn(VersionState) -> Result<SecretValue>,
     ) -> Result<Change> {
         let key = uri.fragment();
-        let read = Read::for_base(Address::of(uri), key.as_deref(), purpose.guarantee(key.is_some()));
+        let read = Read::for_base(Address::from_uri(uri), key.as_deref(), purpose.guarantee(key.is_some()));
         let mut write = Write { operation: self, uri, purpose, make, read, may_patch: true, rounds: Rounds::default() };
         write.run().await.map_err(|error| write.rounds.final_error(error))
     }

@@ -138,9 +138,9 @@ impl<H: Host> Operation<'_, H> {
     /// Discovers how to reach the leader, unless that is known. The requests carry no token, so they spend none of its
     /// uses. Fails only if a rate limit outlasts the deadline.
     pub(crate) async fn discover_leader_access(&self) -> Result<LeaderAccess> {
-        let known = || self.session(|session| (LeaderAccess::of(session), session.leader.standbys()));
+        let known = || self.session(|session| (LeaderAccess::for_session(session), session.leader.standbys()));
         if known() == (LeaderAccess::Unknown, Standbys::Unknown) {
-            let call = status::of_any_node();
+            let call = status::for_any_node();
             if let Some(response) = self.send_discovery(&call.spec).await?.filter(|response| !response.is_truncated()) {
                 self.session(|session| session.leader.note_status(call.parse(response).ok().as_ref()));
             }
@@ -184,7 +184,8 @@ impl<H: Host> Operation<'_, H> {
     /// Returns the default deadline for a search that started at `began`.
     fn default_search_deadline(&self, began: Duration) -> Duration {
         // If standbys forward reads, the read can succeed without the search, so keep half of the time for that.
-        let divisor = if self.session(|session| LeaderAccess::of(session)) == LeaderAccess::Forwarded { 2 } else { 1 };
+        let divisor =
+            if self.session(|session| LeaderAccess::for_session(session)) == LeaderAccess::Forwarded { 2 } else { 1 };
         self.deadline.min(began.saturating_add(LEADER_WAIT.min(self.client.timeout / 2) / divisor))
     }
 
@@ -265,7 +266,7 @@ impl<H: Host> Operation<'_, H> {
     async fn query_role(&self, node: NodeId, limit: Duration) -> HealthReport {
         let sent = self.now();
         let operation = self.sub_operation(Some(node), limit).with_attempt_limit(limit.max(ATTEMPT_TIMEOUT));
-        let status = operation.query_status(status::of_node()).await;
+        let status = operation.query_status(status::for_node()).await;
         let timed_out = status.is_none() && self.now().saturating_sub(sent) >= limit / 2;
         HealthReport { node, sent, status, timed_out }
     }

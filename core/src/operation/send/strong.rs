@@ -17,7 +17,7 @@ use crate::route::{Route, Routing};
 use crate::rules::Rule;
 use crate::secret::SecretValue;
 use crate::session::nodes::NodeId;
-use crate::timeouts::{ATTEMPT_TIMEOUT, RequestKind, grown};
+use crate::timeouts::{ATTEMPT_TIMEOUT, RequestKind, next_attempt_limit};
 
 /// How long OpenBao keeps a wrapped response, in seconds. It is unwrapped immediately. The value is deliberately
 /// unusual, to distinguish this wrapping token from one that a control group returns with its own TTL.
@@ -137,7 +137,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             if !response.is_success() && !response.is_deleted_version() {
                 return Ok(Some((response, run)));
             }
-            let Some(Ok(token)) = response.is_success().then(|| wrapping::token_of(&wrapped, &response)) else {
+            let Some(Ok(token)) = response.is_success().then(|| wrapping::extract_token(&wrapped, &response)) else {
                 self.on_missing_token(&response).await.map_err(|error| operation.with_node(&run, error))?;
                 continue;
             };
@@ -209,7 +209,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
         let result = self.operation.with_attempt_limit(self.unwrap_limit).send_request(spec, Routing::default()).await;
         let elapsed = self.operation.now().saturating_sub(sent);
         if result.is_err() {
-            self.unwrap_limit = self.unwrap_limit.max(grown(elapsed));
+            self.unwrap_limit = self.unwrap_limit.max(next_attempt_limit(elapsed));
         }
         result
     }

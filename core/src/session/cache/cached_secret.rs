@@ -41,7 +41,7 @@ impl CachedSecret {
     }
 
     pub fn observation(&self) -> Observation {
-        Observation::of(self.version, &self.created_time, Some(false))
+        Observation::new(self.version, &self.created_time, Some(false))
     }
 
     /// Returns `true` if the version hasn't expired at the wall-clock time `wall`.
@@ -50,7 +50,7 @@ impl CachedSecret {
     }
 
     /// Returns the whole secret, or only `key`. Returns `None` if the key doesn't exist.
-    pub fn show(&self, key: Option<&str>) -> Option<Secret> {
+    pub fn to_secret(&self, key: Option<&str>) -> Option<Secret> {
         let value = match (&self.data, key) {
             (Data::Keys(keys), None) => {
                 Value::Object(json_object(keys.iter().map(|(key, value)| (&**key, value.expose().clone()))))

@@ -82,7 +82,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         rotation: &'a Rotation,
         apply: Option<&'a A>,
     ) -> Result<Self> {
-        let at = Address::of(uri);
+        let at = Address::from_uri(uri);
         let external = apply.map(|apply| Ok((Stage::for_secret(at)?, apply))).transpose()?;
         let by = random_id(&operation.client.host)?;
         Ok(Self { operation, uri, at, rotation, external, by })
@@ -260,7 +260,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
     /// Writes the record, if the metadata hasn't changed since `found` was read.
     async fn write_record(&self, found: &SeenMetadata, record: &Record) -> Result<()> {
         self.operation.check_mount(self.at).await?;
-        let change = MetadataChange::new().custom(KEY, record.to_json_string()?).onto(&found.custom);
+        let change = MetadataChange::new().custom(KEY, record.to_json_string()?).merge_with(&found.custom);
         self.operation.change_metadata_with_cas(self.at, &change, CustomMetadata::Replace, Some(found.version)).await
     }
 

@@ -156,7 +156,7 @@ impl Record {
     /// A value that doesn't parse belongs to another application, so it is an error and is never overwritten.
     pub fn parse(text: &str, secret: &str) -> Result<Self> {
         let document = from_json(text.as_bytes()).ok();
-        let read = document.and_then(Object::of).and_then(|record| record.parse::<Self>());
+        let read = document.and_then(Object::from_document).and_then(|record| record.parse::<Self>());
         read.filter(|record| is_valid_id(&record.op)).ok_or_else(|| {
             let reason = format!("{KEY} in its custom_metadata isn't a rotation record; remove it if it is unused");
             Error::new(Code::RotationInProgress).about(secret.to_owned()).because(reason)
