@@ -471,7 +471,7 @@ impl Failure {
         Self { kind, reason: reason.into(), advice: None }
     }
 
-    /// Replaces the error's usual [advice](crate::Error::advice), for a platform where that doesn't apply.
+    /// Overrides the default [advice](crate::Error::advice) with one that is specific to this failure or platform.
     #[must_use]
     pub fn with_advice(self, advice: &'static str) -> Self {
         Self { advice: Some(advice), ..self }

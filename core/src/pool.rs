@@ -267,7 +267,7 @@ impl<H: Host + Clone> PoolCredential<H> {
         self.users().map(|(users, now)| users.oldest_generation(now))
     }
 
-    /// Returns the serving user if it is leased, and it is time to find out whether it owns any objects.
+    /// Returns the current database user's login if an ownership check is due. Only leased users are checked.
     ///
     /// Log in with it outside the pool, in the background, and pass the result of [`OWNERSHIP_QUERY`] to
     /// [`PoolCredential::record_ownership`]. Ignore a failure.

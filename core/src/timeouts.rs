@@ -67,7 +67,7 @@ pub(crate) enum Expired {
 
 /// The limit of an attempt before any growth.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum FirstLimit {
+pub(crate) enum InitialLimit {
     /// Another node can take over.
     Short,
     /// The default: [`ATTEMPT_TIMEOUT`].
@@ -218,7 +218,7 @@ pub(crate) struct Timeouts {
 impl Timeouts {
     /// Returns the limits of the next attempt of `spec`. `growth` comes from its earlier attempts, and `left` is the
     /// time until its deadline.
-    pub fn limits(&self, spec: &RequestSpec, first: FirstLimit, growth: &Growth, left: Duration) -> Limits {
+    pub fn limits(&self, spec: &RequestSpec, first: InitialLimit, growth: &Growth, left: Duration) -> Limits {
         let kind = RequestKind::for_request(spec);
         // One slow request in the past must not use up the time for a failover, unless requests are still that slow.
         let expected = self.expected(kind);
@@ -231,16 +231,16 @@ impl Timeouts {
         let raised = growth.attempt.max(inherited).max(self.time_to_connect(growth));
         let needed = raised.min(before_last_attempt.max(ATTEMPT_TIMEOUT)).max(allowance);
         let attempt = match first {
-            FirstLimit::Short => needed.max(SHORT_TIMEOUT),
-            FirstLimit::Ordinary => needed.max(ATTEMPT_TIMEOUT),
-            FirstLimit::Wrapped => needed.max(SHORT_TIMEOUT).max(ATTEMPT_TIMEOUT.min(left / 2)),
-            FirstLimit::UntilFallback(limit) => limit,
-            FirstLimit::Given(limit) => needed.max(limit),
-            FirstLimit::UntilDeadline => return Limits { attempt: left, connect: left.saturating_sub(left / 10) },
+            InitialLimit::Short => needed.max(SHORT_TIMEOUT),
+            InitialLimit::Ordinary => needed.max(ATTEMPT_TIMEOUT),
+            InitialLimit::Wrapped => needed.max(SHORT_TIMEOUT).max(ATTEMPT_TIMEOUT.min(left / 2)),
+            InitialLimit::UntilFallback(limit) => limit,
+            InitialLimit::Given(limit) => needed.max(limit),
+            InitialLimit::UntilDeadline => return Limits { attempt: left, connect: left.saturating_sub(left / 10) },
         };
 
         // Cancelling a request gains nothing if it can't be repeated, or if the server would keep working on it.
-        let is_given = matches!(first, FirstLimit::Given(_));
+        let is_given = matches!(first, InitialLimit::Given(_));
         let is_unlimited = spec.is_expensive || (spec.replay == Replay::Unsafe && !is_given);
         let attempt = if is_unlimited { Duration::MAX } else { attempt };
 

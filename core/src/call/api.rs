@@ -163,7 +163,7 @@ impl ApiRequest {
         if let Some(body) = self.body.clone() {
             let body = body?;
             spec.set_body(body.clone())?;
-            if size::may_be_unreadable(body.as_ref().len())
+            if size::may_exceed_response_limit(body.as_ref().len())
                 && let Ok(document) = from_json(body.as_ref())
             {
                 size::require_readable(document.expose(), spec.path())?;

@@ -19,7 +19,7 @@ const ESCAPE_BYTES: usize = 6;
 const NUMBER_BYTES: usize = 25;
 
 /// Returns `true` if a request body of `length` bytes is large enough to need the [`require_readable`] check.
-pub(super) fn may_be_unreadable(length: usize) -> bool {
+pub(super) fn may_exceed_response_limit(length: usize) -> bool {
     length > MAX_VALUE_BYTES / ESCAPE_BYTES
 }
 

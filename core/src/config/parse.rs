@@ -32,7 +32,7 @@ pub(super) fn go_boolean(text: &str) -> Result<bool, &'static str> {
 
 /// Parses a decimal integer without sign or leading zeros.
 pub fn whole(text: &str) -> Result<usize, &'static str> {
-    let number = if is_whole(text) { text.parse().ok() } else { None };
+    let number = if is_canonical_integer(text) { text.parse().ok() } else { None };
     number.ok_or("a whole number must be decimal digits, without sign, whitespace or leading zeros")
 }
 
@@ -78,7 +78,7 @@ fn split(text: &str, end: fn(char) -> bool) -> (&str, &str) {
 /// Parses a number of seconds with up to nine decimal places.
 fn plain_seconds(text: &str) -> Option<Duration> {
     let (whole, decimals) = text.split_once('.').unwrap_or((text, "0"));
-    if !is_whole(whole) || !(1..=9).contains(&decimals.len()) || !is_digits(decimals) {
+    if !is_canonical_integer(whole) || !(1..=9).contains(&decimals.len()) || !is_digits(decimals) {
         return None;
     }
     // Pad the decimals to nanoseconds: the `5` of `2.5` becomes `500000000`.
@@ -151,7 +151,7 @@ pub fn list(text: &str) -> Result<Vec<&str>, &'static str> {
     Ok(entries)
 }
 
-fn is_whole(text: &str) -> bool {
+fn is_canonical_integer(text: &str) -> bool {
     is_digits(text) && (text == "0" || !text.starts_with('0'))
 }
 

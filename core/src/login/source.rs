@@ -19,7 +19,7 @@ pub(crate) const TOKEN_FUNCTION: &str = "the function that returns the token";
 pub(crate) const JWT_FUNCTION: &str = "the function that returns the JWT";
 pub(crate) const LOGIN_FUNCTION: &str = "the login function";
 
-/// The bounds of the pause between requests to an unavailable identity service, which doubles with each failure.
+/// The bounds of the backoff for an unavailable identity service. The pause doubles with each failure.
 const MIN_PAUSE: Duration = Duration::from_millis(250);
 const MAX_PAUSE: Duration = Duration::from_secs(4);
 

@@ -7,7 +7,7 @@ use super::verdict;
 use crate::call::Needs;
 use crate::http::{Failure, FailureKind};
 use crate::session::Session;
-use crate::timeouts::{ATTEMPT_TIMEOUT, Expired, FirstLimit, Limits};
+use crate::timeouts::{ATTEMPT_TIMEOUT, Expired, InitialLimit, Limits};
 
 const SLOW_CONNECTION_ADVICE: &str =
     "check the address, DNS, and any firewall or proxy; on a slow link, raise the timeout (timeout, OPENBAO_TIMEOUT)";
@@ -20,17 +20,17 @@ impl RetriedRequest {
         let until_fallback = self.routing.start_timer(session, now, self.deadline, needed);
         let has_other_nodes = session.nodes.len() > 1 && self.affects_node_health();
         let first = if let Some(limit) = self.attempt_limit {
-            FirstLimit::Given(limit)
+            InitialLimit::Given(limit)
         } else if self.is_only_attempt() && self.spec.is_ordinary() {
-            FirstLimit::UntilDeadline
+            InitialLimit::UntilDeadline
         } else if let Some(limit) = until_fallback {
-            FirstLimit::UntilFallback(limit)
+            InitialLimit::UntilFallback(limit)
         } else if has_other_nodes && self.spec.is_read() && self.spec.wrap_ttl.is_some() {
-            FirstLimit::Wrapped
+            InitialLimit::Wrapped
         } else if has_other_nodes && self.spec.may_time_out_early() {
-            FirstLimit::Short
+            InitialLimit::Short
         } else {
-            FirstLimit::Ordinary
+            InitialLimit::Ordinary
         };
         timeouts.limits(&self.spec, first, &self.growth, self.deadline.saturating_sub(now))
     }

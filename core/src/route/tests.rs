@@ -25,9 +25,11 @@ fn access(standbys: Standbys, index: Index, nodes: usize) -> LeaderAccess {
         Index::NotYet => {}
         Index::Missing => session.index.note_absence(),
         Index::OpenBao => {
-            drop(session.index.note("eyJjbHVzdGVyIjoiYyIsInZhbHVlIjoiOCJ9", None, IndexRequirement::Floor))
+            session.index.note("eyJjbHVzdGVyIjoiYyIsInZhbHVlIjoiOCJ9", None, IndexRequirement::Floor);
         }
-        Index::Opaque => drop(session.index.note("opaque", None, IndexRequirement::Floor)),
+        Index::Opaque => {
+            session.index.note("opaque", None, IndexRequirement::Floor);
+        }
     }
     LeaderAccess::for_session(&session)
 }

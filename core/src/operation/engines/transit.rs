@@ -25,7 +25,7 @@ pub use batch::MAX_BATCH;
 pub use data_key::DataKey;
 
 /// The operations that derive a key from a context.
-const DERIVING_ACTIONS: &[EngineAction] =
+const ACTIONS_WITH_CONTEXT: &[EngineAction] =
     &[Encrypt, Decrypt, Rewrap, Sign, Verify, EngineAction::DataKey, WrappedDataKey];
 
 /// Decrypted bytes. They are redacted when printed, and wiped on drop.
@@ -83,7 +83,7 @@ impl<H: Host> Transit<'_, H> {
     /// Sets the context from which a derived key is computed, such as a tenant's ID. OpenBao ignores it if the
     /// key isn't derived; [`Transit::associated_data`] binds a ciphertext to its owner with any AEAD key.
     pub fn context(self, context: &[u8]) -> Self {
-        self.with_option("context", Base64::encode_string(context), DERIVING_ACTIONS, true)
+        self.with_option("context", Base64::encode_string(context), ACTIONS_WITH_CONTEXT, true)
     }
 
     /// Sets a [context](Transit::context) for each item of a batch, in the order of the items.

@@ -6,7 +6,7 @@ use super::Operation;
 use super::cas::is_unreadable;
 use super::guarantee::Guarantee;
 use super::rounds::Rounds;
-use super::versions::trust_if_unreadable;
+use super::versions::assume_applied_if_denied;
 use crate::call::Call;
 use crate::call::kv2::config::{self, Kv2Config};
 use crate::call::kv2::{Address, VersionState};
@@ -201,7 +201,7 @@ impl<H: Host> Operation<'_, H> {
             let held = self.version_at_leader(at, None).await;
             let held =
                 held.map(|held| if matches!(held, VersionState::Nothing) { None } else { Some(held.observation()) });
-            let Some(newest) = trust_if_unreadable(held)? else { return Ok(()) };
+            let Some(newest) = assume_applied_if_denied(held)? else { return Ok(()) };
             self.mark_suspect(&run);
             // Repeat only for the version seen earlier: any other may belong to a recreated key.
             let is_same = newest.version == before.version && newest.created == before.created;

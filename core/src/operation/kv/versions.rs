@@ -63,7 +63,7 @@ impl<H: Host> Operation<'_, H> {
             return Ok(());
         }
         loop {
-            let Some(held) = trust_if_unreadable(self.find_unapplied(at, change, versions).await)? else {
+            let Some(held) = assume_applied_if_denied(self.find_unapplied(at, change, versions).await)? else {
                 return Ok(());
             };
             let version = held.version();
@@ -132,7 +132,7 @@ impl<H: Host> Operation<'_, H> {
 
 /// Maps the errors of the strong read that verifies an acknowledged change. If the read is denied, trusts the
 /// acknowledgement and returns `None`, which means that the change was applied. Other errors become indeterminate.
-pub(super) fn trust_if_unreadable<T>(unapplied: Result<Option<T>>) -> Result<Option<T>> {
+pub(super) fn assume_applied_if_denied<T>(unapplied: Result<Option<T>>) -> Result<Option<T>> {
     match unapplied {
         Err(error) if is_unreadable(&error) => Ok(None),
         unapplied => unapplied.map_err(Error::into_indeterminate),

@@ -165,7 +165,7 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
     fn prepare_retry(&mut self, error: Error, may_have_missed_secret: bool) -> Result<()> {
         let is_key = self.read.replaced.is_some();
         if self.may_patch && has_no_data(&error) {
-            // The version was deleted or destroyed, so the next one has only the new key.
+            // A deleted or destroyed version can't be patched. Write a new version that contains only this key.
             self.may_patch = false;
             self.read.guarantee = self.purpose.guarantee(is_key);
             return Ok(());

@@ -27,7 +27,7 @@ const WRAP_TTL_SECONDS: u64 = 61;
 const MAX_CONFIRMATIONS: u32 = 5;
 
 /// How many times a wrapped read is repeated after a damaged response. Each may leave a copy of the secret behind.
-const MAX_DAMAGED_RETRIES: u32 = 3;
+const MAX_DAMAGED_RESPONSES: u32 = 3;
 
 /// The result of a search for the leader.
 enum SearchOutcome {
@@ -226,7 +226,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             return Err(not_wrapped);
         }
         self.damaged_responses += 1;
-        let is_persistent = self.damaged_responses > MAX_DAMAGED_RETRIES;
+        let is_persistent = self.damaged_responses > MAX_DAMAGED_RESPONSES;
         if is_persistent && !is_truncated {
             return Err(not_wrapped);
         }

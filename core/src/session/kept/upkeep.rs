@@ -24,7 +24,8 @@ use crate::rules::{Rule, Rules};
 use crate::secret::SecretValue;
 use crate::session::token_bucket::TokenBucket;
 
-const SECOND: Duration = Duration::from_secs(1);
+/// How late a job may be before another caller takes it over.
+const GRACE_PERIOD: Duration = Duration::from_secs(1);
 
 /// The shortest usable TTL, and the least time that a renewal gets.
 const MIN_TTL: Duration = Duration::from_secs(2);
@@ -186,7 +187,7 @@ impl Upkeep {
 
     /// Returns `true` if a job should have started a while ago.
     pub fn is_overdue(&self, now: Duration) -> bool {
-        !self.is_closed && self.has_work(now.saturating_sub(SECOND))
+        !self.is_closed && self.has_work(now.saturating_sub(GRACE_PERIOD))
     }
 
     /// Returns the error that explains why there is no valid value.
@@ -339,7 +340,8 @@ impl Upkeep {
             deadline = deadline.min(now.saturating_add(limit));
         }
         self.attempts += 1;
-        self.attempt = Some(Attempt { job: job.clone(), started: now, takeover_at: deadline.saturating_add(SECOND) });
+        self.attempt =
+            Some(Attempt { job: job.clone(), started: now, takeover_at: deadline.saturating_add(GRACE_PERIOD) });
         Step::Run { job, number: self.attempts, deadline }
     }
 

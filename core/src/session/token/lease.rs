@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::call::auth::LeasedProof;
 
-/// The maximum margin before expiry, during which a token is no longer used.
+/// A token isn't used in the last tenth of its lease, because it could expire in transit. This caps that margin.
 const MAX_EXPIRY_MARGIN: Duration = Duration::from_secs(30);
 
 /// The minimum delay before retrying a renewal that got no response.

@@ -6,7 +6,9 @@ use futures_util::stream::{FuturesOrdered, StreamExt};
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-use super::{DERIVING_ACTIONS, Plaintext, ResultParser, Transit, ciphertext_item, input_item, invalid, plaintext_item};
+use super::{
+    ACTIONS_WITH_CONTEXT, Plaintext, ResultParser, Transit, ciphertext_item, input_item, invalid, plaintext_item,
+};
 use crate::call::engine::EngineAction::{self, Decrypt, Encrypt, Hmac, Rewrap, Sign, Verify, VerifyHmac};
 use crate::call::object::Object;
 use crate::call::{RequestSpec, ServerResponse};
@@ -157,7 +159,7 @@ impl<H: Host> Transit<'_, H> {
 
     fn add_contexts(&self, action: EngineAction, items: &mut [SecretValue]) -> Result<()> {
         let Some(contexts) = &self.contexts else { return Ok(()) };
-        if !DERIVING_ACTIONS.contains(&action) {
+        if !ACTIONS_WITH_CONTEXT.contains(&action) {
             return Err(invalid("contexts", "it doesn't apply to an HMAC: remove it"));
         }
         if self.options.iter().any(|option| option.name == "context") {

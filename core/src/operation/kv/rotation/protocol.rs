@@ -69,7 +69,7 @@ pub(super) struct Intent {
     pub record: Record,
     /// Whether this call starts the rotation, as opposed to resuming it.
     pub is_new: bool,
-    /// The secret's newest version when the intent was prepared.
+    /// The state of the secret's newest version, as it was read when this intent was prepared.
     pub held: VersionState,
     /// The new value, if the base is still the newest version.
     pub value: Option<SecretValue>,

@@ -3,11 +3,16 @@
 use std::time::Duration;
 
 use super::held::{HeldValue, expiry_margin};
-use super::{Attempt, Failure, Job, JobResult, Lease, MIN_TTL, SECOND, Upkeep, is_transient, random_part};
+use super::{Attempt, Failure, Job, JobResult, Lease, MIN_TTL, Upkeep, is_transient, random_part};
 use crate::error::{Code, Error, Family, Result};
 use crate::host::Now;
 use crate::secret::SecretValue;
 use crate::session::kept::{ChangeReason, KeptValue};
+
+/// How long a new credential isn't replaced, even if the application reports a rejection.
+const MIN_AGE: Duration = Duration::from_secs(1);
+
+const MIN_READ_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The bounds of the delay after a failed job, which doubles with each failure.
 const MIN_BACKOFF: Duration = Duration::from_millis(250);
@@ -78,13 +83,13 @@ impl Upkeep {
                 // backs off.
                 if ttl < MIN_TTL || has_expired_in_transit {
                     self.retire_lease(lease);
-                    return Err(Error::new(Code::CredentialExpired).about(self.name.clone()).because(
-"the new credential expires immediately: check the TTLs of the role and the token, and the clock",
-));
+                    let reason = "the new credential expires immediately: check the TTLs of the role and the token, \
+                                  and the clock";
+                    return Err(Error::new(Code::CredentialExpired).about(self.name.clone()).because(reason));
                 }
                 // Logins with the previous credential may still be in flight. Their rejections must not replace the new
                 // one.
-                let fresh_until = now.saturating_add(SECOND);
+                let fresh_until = now.saturating_add(MIN_AGE);
                 let held = self.replace_value(value, ChangeReason::Expiring, fresh_until, lease);
                 held.apply_ttl(ttl, started, jitter);
             }
@@ -101,7 +106,7 @@ impl Upkeep {
                 self.fetch_reason = None;
                 // Read at most once a second. A static role reports a TTL of 0 until it is rotated, which would cause a
                 // busy loop.
-                self.not_before = started.saturating_add(SECOND);
+                self.not_before = started.saturating_add(MIN_READ_INTERVAL);
             }
             JobResult::Renewed { ttl, is_renewable } => self.apply_renewal(ttl, is_renewable, started, jitter),
             JobResult::Revoked => {}
