@@ -82,7 +82,7 @@ export interface SharedOptions {
   timeout?: number | null | undefined;
   /** The number of idle connections kept per node. Ignored in JavaScript, OkHttp and URLSession. Default: the value of `maxConcurrent`. */
   poolSize?: number | null | undefined;
-  /** How long before expiry a login's token is renewed, capped at a third of its lease. A token that you supply is renewed halfway through its lease, or never if this is 0. The unit is seconds. Default: 600s. */
+  /** How long before expiry a login's token is renewed, capped at a third of its lease. A token that you supply is renewed halfway through its lease instead. With 0, a supplied token is never renewed. The unit is seconds. Default: 600s. */
   renewalThreshold?: number | null | undefined;
   /** The maximum number of concurrent operations. Others queue until their deadline. Default: 50. */
   maxConcurrent?: number | null | undefined;
@@ -169,7 +169,7 @@ export interface Variables {
   OPENBAO_TIMEOUT?: Variable | undefined;
   /** The number of idle connections kept per node. Ignored in JavaScript, OkHttp and URLSession. */
   OPENBAO_POOL_SIZE?: Variable | undefined;
-  /** How long before expiry a login's token is renewed, capped at a third of its lease. A token that you supply is renewed halfway through its lease, or never if this is 0. */
+  /** How long before expiry a login's token is renewed, capped at a third of its lease. A token that you supply is renewed halfway through its lease instead. With 0, a supplied token is never renewed. */
   OPENBAO_TOKEN_RENEWAL_THRESHOLD?: Variable | undefined;
   /** The maximum number of concurrent operations. Others queue until their deadline. There is also a limit for one secret (docs/reads.md#many-requests-for-one-secret). */
   OPENBAO_MAX_CONCURRENT_OPERATIONS?: Variable | undefined;

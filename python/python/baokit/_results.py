@@ -196,7 +196,8 @@ class Metadata(NamedTuple):
 
 
 class Entry(NamedTuple):
-    """An entry of a folder: a subfolder, or a secret with its metadata if a detailed list was requested."""
+    """An entry of a folder: a subfolder, or a secret with its metadata if a detailed list was requested.
+    See Kv2::list_detailed."""
 
     name: str
     """The name, ready to use in a path. A folder's name ends in a slash."""

@@ -123,7 +123,7 @@ class Settings(TypedDict, total=False):
     `max_concurrent`."""
     renewal_threshold: float | timedelta | None
     """How long before expiry a login's token is renewed, capped at a third of its lease. A token that you supply is renewed
-    halfway through its lease, or never if this is 0. The unit is seconds. Default: 600s."""
+    halfway through its lease instead. With 0, a supplied token is never renewed. The unit is seconds. Default: 600s."""
     max_concurrent: int | None
     """The maximum number of concurrent operations. Others queue until their deadline. Default: 50."""
     tenant_id: str | None
