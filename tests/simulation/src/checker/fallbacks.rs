@@ -110,7 +110,9 @@ impl<'a> Reader<'a> {
         let lacks_way = !self.before(op.start).any(|(sent, _)| sent.is_forwarded)
             && own().filter(|sent| sent.reads_secret()).last().is_some_and(|first| !first.is_forwarded)
             && (has_failed || self.found_only_followers(op.start.saturating_sub(SEARCH_VALIDITY), end));
-        lacks_way || self.is_in_period(op.start, end)
+        // While the circuit breaker is open, a read may wait for the leader until its deadline, without a request.
+        let has_waited = end.saturating_sub(op.start) >= self.timeout && self.may_give_up(op, end);
+        lacks_way || has_waited || self.is_in_period(op.start, end)
     }
 
     /// Returns `true` if every listed node reported between `since` and `at` that it isn't the leader.
