@@ -13,9 +13,9 @@
 //!
 //! | type | role |
 //! |---|---|
-//! | [`Call`] | a call to an endpoint: the request and its response parser |
+//! | `Call` | a call to an endpoint: the request and its response parser |
 //! | `RequestSpec` | that request, without node and token |
-//! | [`CallRun`] | a call in progress: login, attempts and response |
+//! | `CallRun` | a call in progress: login, attempts and response |
 //! | `RetriedRequest` | the attempts to send its request, with failover between nodes |
 //! | [`Request`](crate::http::Request) | one attempt, as the host sends it |
 

@@ -413,10 +413,11 @@ impl Secret {
     /// Returns a string field of a whole secret, such as `password`.
     ///
     /// ```
-    /// let secret = baokit_core::Secret::new(1, serde_json::json!({"user": "app", "port": 5432}));
+    /// # use baokit_core as baokit;
+    /// let secret = baokit::Secret::new(1, serde_json::json!({"user": "app", "port": 5432}));
     /// assert_eq!(secret.expose_field("user")?, "app");
     /// assert!(secret.expose_field("port").is_err());
-    /// # Ok::<(), baokit_core::Error>(())
+    /// # Ok::<(), baokit::Error>(())
     /// ```
     ///
     /// # Errors

@@ -496,11 +496,11 @@ fn late_unwrap_response_is_kept_after_another_call_found_the_files_token_spent()
     let client = world.client(settings);
     world.put_file("/run/wrapped", CANARY_WRAP);
     let mut first = Box::pin(client.read(URI));
-    for _ in 0..10 {
-        if world.targets().is_empty() {
-            world.poll_once(&mut first);
-        }
-    }
+    world.poll_once(&mut first);
+    // Let it finish reading the file.
+    world.pass(1);
+    world.poll_once(&mut first);
+    assert_eq!(world.targets(), [UNWRAP]);
     // The first task isn't polled until its lease on the login has expired.
     world.pass(7);
     assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::WrappingTokenSpent);
