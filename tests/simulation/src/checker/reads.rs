@@ -95,8 +95,10 @@ fn behind_index(it: &CheckedOp<'_, '_>) -> Option<usize> {
     let is_fallback = freshness::fell_back(it);
     let is_own = |entry: usize| {
         let op = it.case.log.get(entry).and_then(|entry| it.case.history.operation_of(entry.by?));
+        // A cancelled change has no response from which the client could learn its index.
+        let is_acknowledged = |op: &Operation| op.code().is_none() && op.outcome != Outcome::Cancelled;
         op.and_then(|op| it.case.history.get(op))
-            .is_some_and(|op| op.client == it.op.client && op.code().is_none() && op.kind.writes())
+            .is_some_and(|op| op.client == it.op.client && is_acknowledged(op) && op.kind.writes())
     };
     let entry = seen_by(it, it.op.start).map(|seen| seen.entry).filter(|entry| !is_fallback || is_own(*entry)).max()?;
     (!it.matches_since(entry)).then_some(entry)
