@@ -237,6 +237,15 @@ const HISTORIES: &str = "
     x commits 1 2, x wipes, x commits 1 anew, b read -> 1 anew, c read -> 2 | behind-its-index
     before 2.7, x commits 1 2, x wipes, x commits 1 anew, b read -> 1 anew, c read -> 2, d read -> 2
     before 2.7, x commits 1 2, a read -> 2, x wipes, x commits 1 anew, b put, b commits 2, b -> 2, c read -> 2
+    // The client doesn't remember whether a version is deleted or destroyed, also after a restore.
+    before 2.7, x commits 1, x removes, x destroys 1, x commits 2, a read -> 2, x restores 4, b versions -> 1, c read, c gets 2, c -> SECRET_DELETED
+    before 2.7, x commits 1, x removes, x destroys 1, x commits 2, a read -> 2, x restores 4, b versions -> 1, c read, c gets 1, c -> 1 | stale-read
+    // A read may use a standby's response after waiting out an outage that another request has met at the leader.
+    before 2.7, at the leader, x commits 1, a read, a gets 1 node=1, b put, b probes leads node=0, b sends lost node=0, 30000 ms, a -> 1
+    before 2.7, at the leader, x commits 1, a read, a gets 1 node=1, b put, b probes leads node=0, 30000 ms, a -> 1 | needless-fallback
+    // A fallback must have reached the client's acknowledged writes, but not a cancelled one.
+    at the leader, x commits 1 2, a put k1, a commits k1 1, a -> cut, b read k1, b tries k1 3, b -> 1 op-0, c read, c tries*8 lost, c gets 1, c -> 1
+    at the leader, x commits 1 2, a put k1, a commits k1 1, a -> 1, c read, c tries*8 lost, c gets 1, c -> 1 | behind-its-index
     // A poll starts at most 20 reads per second, and each may fail over to all three nodes.
     x commits 1 2 3, a watch, a hears 3, a looks*20
     x commits 1 2 3, a watch, a hears 3, a looks*21 | too-many-polls
