@@ -110,8 +110,11 @@ impl<'a> Reader<'a> {
         let lacks_way = !self.before(op.start).any(|(sent, _)| sent.is_forwarded)
             && own().filter(|sent| sent.reads_secret()).last().is_some_and(|first| !first.is_forwarded)
             && (has_failed || self.found_only_followers(op.start.saturating_sub(SEARCH_VALIDITY), end));
-        // While the circuit breaker is open, a read may wait for the leader until its deadline, without a request.
-        let has_waited = end.saturating_sub(op.start) >= self.timeout && self.may_give_up(op, end);
+        // During an outage, a read may wait for the circuit breaker or for a login until its deadline, and never get to
+        // send its request to the leader.
+        let mut during = self.before(end).take_while(|(sent, _)| sent.at >= op.start);
+        let is_outage = during.any(|(sent, _)| self.is_failure(sent, end));
+        let has_waited = is_outage && end.saturating_sub(op.start) >= self.timeout;
         lacks_way || has_waited || self.is_in_period(op.start, end)
     }
 

@@ -240,7 +240,7 @@ const HISTORIES: &str = "
     // The client doesn't remember whether a version is deleted or destroyed, also after a restore.
     before 2.7, x commits 1, x removes, x destroys 1, x commits 2, a read -> 2, x restores 4, b versions -> 1, c read, c gets 2, c -> SECRET_DELETED
     before 2.7, x commits 1, x removes, x destroys 1, x commits 2, a read -> 2, x restores 4, b versions -> 1, c read, c gets 1, c -> 1 | stale-read
-    // A read may use a standby's response after waiting out an outage that another request has met at the leader.
+    // A read may use a standby's response at its deadline, if another request has met an outage.
     before 2.7, at the leader, x commits 1, a read, a gets 1 node=1, b put, b probes leads node=0, b sends lost node=0, 30000 ms, a -> 1
     before 2.7, at the leader, x commits 1, a read, a gets 1 node=1, b put, b probes leads node=0, 30000 ms, a -> 1 | needless-fallback
     // A fallback must have reached the client's acknowledged writes, but not a cancelled one.
