@@ -108,7 +108,7 @@ class ResolverVectorsTest extends ApplicationFixture {
   }
 
   private static <T> List<T> load(String file, String key) throws IOException {
-    String json = Files.readString(Path.of("..", "vectors", file));
+    String json = Files.readString(Path.of("../../vectors", file));
     return (List<T>) JsonParserFactory.getJsonParser().parseMap(json).get(key);
   }
 }
