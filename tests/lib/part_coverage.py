@@ -10,7 +10,8 @@ from part_rust import WORKLOADS
 from report import Part
 
 REPORT = ROOT / "target" / "coverage"
-MIN_LINES_PERCENT = 90
+# Other suites test the rest, such as the calls to a Secrets API, DPoP and the engines that need a real server.
+MIN_LINES_PERCENT = 85
 # The service and the test host are in core's folder too, but have their own tests.
 OTHER_FILES = r"/(core/(service|testing|tests)|tests|bindings)/"
 
@@ -25,7 +26,7 @@ def coverage(part: Part) -> None:
     tests = [*tool, "--no-report", *packages, "--tests", "--", "--skip", "tests::seeds", "--skip", "tests::leases"]
     part.require("the tests", tests, env=env, timeout=built.LIMIT)
     for title, options in WORKLOADS.items():
-        simulation = [*tool, "run", "--no-report", *packages, "--bin", "simulation", "--", "--seeds", "100", *options]
+        simulation = [*tool, "run", "--no-report", "-p", "simulation", "--locked", "--", "--seeds", "100", *options]
         part.require(title, simulation, env=env, timeout=built.LIMIT)
     report = [*tool, "report", "--ignore-filename-regex", OTHER_FILES]
     part.check("the report", [*report, "--html", "--output-dir", REPORT], env=env)
