@@ -93,7 +93,10 @@ async fn read_versions(client: &Client, location: &Location) -> Result<(Secrets,
     };
     // A deleted version has no keys. Comparing with it shows what a rollback would restore.
     let (newest, number) = match client.read_uri(&uri.with_version(None)?, ReadOptions::new()).await {
-        Ok(secret) => (Secrets::from([(String::new(), secret.clone())]), secret.version()),
+        Ok(secret) => {
+            let number = secret.version();
+            (Secrets::from([(String::new(), secret)]), number)
+        }
         Err(error) if matches!(error.code(), Code::SecretDeleted | Code::SecretDestroyed) => {
             let number = client.versions(uri.with_version(None)?.as_str()).await?.current_version();
             log::warn!("the newest version ({number}) is deleted or destroyed");
