@@ -10,7 +10,7 @@ use crate::pages::Pages;
 
 impl Client {
     /// Reads a secret, or one key if the URI has a fragment. Returns the newest version unless `?version=` pins one. If
-    /// there is none, the error [`is_not_found`](crate::Error::is_not_found).
+    /// it doesn't exist, [`Error::is_not_found`](crate::Error::is_not_found) returns `true`.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
