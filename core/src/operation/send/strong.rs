@@ -75,7 +75,7 @@ struct AttemptState {
     confirmations: u32,
     /// The number of unwraps that the server or a proxy rejected.
     rejected_unwraps: u32,
-    /// Whether any search got a response other than "not found".
+    /// Whether any search found the secret, or a deleted version of it.
     was_found: bool,
 }
 
@@ -118,8 +118,10 @@ impl<'a, H: Host> StrongRead<'a, H> {
                 // Either there was nothing to wrap, so a stale node may have responded, or no node could wrap the read.
                 read => match self.search(&mut state.last_error).await? {
                     SearchOutcome::Read(found) => {
-                        let is_missing = found.0.is_not_found();
-                        state.was_found |= !is_missing;
+                        let (response, _) = &found;
+                        let is_missing = response.is_not_found();
+                        // An error, such as the 403 of a node that doesn't know the token yet, is no sign of a secret.
+                        state.was_found |= response.is_success() || response.is_deleted_version();
                         let failed_to_wrap = matches!(read, Some(Err(_)));
                         if !self.needs_confirmation(&state, is_missing, failed_to_wrap) {
                             return Ok(Some(found));
@@ -162,7 +164,9 @@ impl<'a, H: Host> StrongRead<'a, H> {
         // A failed probe causes only one confirmation.
         let has_failed_probe = self.probes.rounds > 1;
         let reached_other_node = failed_to_wrap || (has_failed_probe && state.confirmations == 0);
-        state.was_found || reached_other_node
+        // "Not found" is the only result that agrees with the wrapped read, and only if no node has found the secret.
+        let nodes_disagree = !is_missing || state.was_found;
+        nodes_disagree || reached_other_node
     }
 
     /// Unwraps `token`. Returns `None` if the read must start again: a failed unwrap may have consumed the token, so

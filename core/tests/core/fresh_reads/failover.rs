@@ -196,6 +196,27 @@ fn strong_read_gives_slow_probes_more_time_in_each_round() {
     assert_eq!(error.code(), Code::SecretNotFound, "{error}");
 }
 
+/// Found by the simulator's seed 79044791.
+#[test]
+fn denial_after_a_probe_costs_a_missing_secret_only_one_more_search() {
+    let mut probes = 0;
+    let world = World::slow(move |seen| {
+        let reply = if seen.target == "/v1/sys/wrapping/wrap" {
+            probes += 1;
+            scenario::json(200, scenario::wrap_info("nothing"))
+        } else if probes == 1 && !seen.is_wrapped() {
+            errors(403, "1 error occurred:\n\t* permission denied\n\n")
+        } else {
+            scenario::nothing()
+        };
+        (SECOND / 100, reply)
+    });
+    let client = world.client(World::settings(1));
+    let error = world.run(client.kv2_read("secret", "app", None, ReadOptions::new().strong())).unwrap_err();
+    assert_eq!(error.code(), Code::SecretNotFound, "{error}");
+    assert_eq!(world.seen().iter().filter(|seen| seen.target == "/v1/sys/wrapping/wrap").count(), 2);
+}
+
 /// Bodies that a proxy has cut short, with a matching `Content-Length`.
 const TRUNCATED: [&str; 2] = ["", r#"{"request_id":"#];
 
