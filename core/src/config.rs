@@ -51,7 +51,7 @@ use serde_json::Value;
 pub use self::builder::{Builder, FromSettings, SettingsBuilder};
 pub use self::cache::CacheConfig;
 pub use self::consistency::Consistency;
-// Released code may use this name.
+// An earlier name of `NonExhaustive`, kept because code written for a released version may use it.
 #[cfg_attr(not(semver_checks), doc(hidden))]
 pub use self::credential::NonExhaustive as Gate;
 pub use self::credential::{ComputedLogin, Credential, JwtSource, LoginRequest, SERVICE_ACCOUNT_TOKEN};
@@ -103,7 +103,7 @@ pub struct Settings {
     warnings: Vec<Warning>,
 }
 
-/// The provider, and the settings that have a default and don't depend on other settings.
+/// The provider and the simple settings: each has a default, and is copied from the builder into [`Settings`].
 #[derive(Clone, Debug)]
 struct Values {
     provider: Provider,
@@ -175,8 +175,8 @@ impl Settings {
         &self.nodes
     }
 
-    /// The credential used to log in. It is `None` in a client's settings: the client takes the only copy, so that
-    /// closing the client wipes the credential.
+    /// The credential used to log in. Returns `None` once these settings belong to a client. The client takes the only
+    /// copy of the credential, so that closing the client wipes it.
     #[must_use]
     pub fn credential(&self) -> Option<&Credential> {
         self.credential.as_ref()
@@ -198,8 +198,9 @@ impl Settings {
         self.values.consistency.unwrap_or_default()
     }
 
-    /// Adapts the settings for a web page of another origin, which [can't send](crate::http::Request::from_page) the
-    /// headers that direct a read to the leader. The consistency becomes [`Consistency::Session`].
+    /// Adapts the settings for a web page whose origin differs from the server's. Such a page [can't
+    /// send](crate::http::Request::from_page) the headers that direct a read to the leader. The consistency becomes
+    /// [`Consistency::Session`].
     ///
     /// # Errors
     /// [`Code::InvalidSetting`](crate::Code::InvalidSetting) if [`Consistency::Leader`] was set explicitly.
@@ -215,6 +216,7 @@ impl Settings {
         }
     }
 
+    /// Returns `true` if the client runs in a cross-origin web page; see [`Settings::for_page`].
     pub(crate) fn is_for_page(&self) -> bool {
         self.values.is_for_page
     }
@@ -236,7 +238,8 @@ impl Settings {
     }
 
     /// Returns the name of the first setting that changes how connections are opened: a Unix socket, a proxy, or a TLS
-    /// setting if a node uses `https`. A host whose platform opens the connections must reject it, not ignore it.
+    /// setting if a node uses `https`. A host that can't control its connections, such as a browser, must reject that
+    /// setting instead of ignoring it.
     #[must_use]
     pub fn connection_setting(&self) -> Option<&str> {
         let tls = self.tls();
@@ -281,7 +284,8 @@ impl Settings {
         self.values.pool_size.unwrap_or(self.max_concurrent().min(MAX_POOL_SIZE))
     }
 
-    /// Whether the pool size was set explicitly, so that a host without a pool of its own can warn.
+    /// Whether the pool size was set explicitly. A host that has no connection pool of its own uses this to warn that
+    /// the setting is ignored.
     #[must_use]
     pub fn has_pool_size(&self) -> bool {
         self.values.pool_size.is_some()
@@ -303,7 +307,7 @@ impl Settings {
         Self { tenant, ..self.clone() }
     }
 
-    /// Whether URIs are parsed leniently.
+    /// Whether URIs with duplicate slashes or surrounding whitespace are accepted.
     #[must_use]
     pub fn accept_legacy(&self) -> bool {
         self.values.accept_legacy
@@ -352,7 +356,7 @@ impl Settings {
             Pem::Text(_) => Value::from("[text]"),
         };
         let client = self.tls().client().map(|client| vec![file(&client.certificate), file(&client.key)]);
-        // These fields don't correspond to a single row of the settings table.
+        // These fields have no getter of their own in `SETTINGS`, so they are computed here.
         let derived = [
             ("nodes", self.nodes.iter().map(Origin::as_str).collect()),
             ("credential", self.credential_kind.into()),
@@ -365,13 +369,14 @@ impl Settings {
     }
 }
 
-/// Returns the float closest to the duration. `as_secs_f64` rounds twice, and turns 1.14 s into 1.1400000000000001.
-fn seconds_json(duration: Duration) -> Value {
+/// Returns the duration in seconds, as the closest float. It avoids `as_secs_f64`, which rounds twice and turns 1.14 s
+/// into 1.1400000000000001.
+fn seconds_to_json(duration: Duration) -> Value {
     (duration.as_nanos() as f64 / 1e9).into()
 }
 
-/// The TLS settings for connections to the nodes. A host that can't control TLS, such as a browser, must reject the
-/// settings that it would ignore.
+/// The TLS settings for connections to the nodes. A host that can't control TLS, such as a browser, must reject these
+/// settings instead of ignoring them.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -398,7 +403,7 @@ pub struct Tls {
     client_settings: (String, String),
 }
 
-/// Verifies the server with the system's CAs, and has no client certificate.
+/// By default, the server is verified with the system's CAs, and there is no client certificate.
 impl Default for Tls {
     fn default() -> Self {
         let (ca_setting, client_settings) = Default::default();

@@ -50,7 +50,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 pub use self::engine::{Engine, EngineUri};
 pub(crate) use self::kv1::Kv1Uri;
 pub(crate) use self::names::excerpt;
-use self::names::{Context, in_path_notation};
+use self::names::{Context, to_path_notation};
 pub use self::names::{escape, unescape};
 use self::path::{Mount, SecretPath};
 pub use self::pointer::{PointerTarget, SecretPointer, SecretRef};
@@ -130,13 +130,13 @@ impl SecretUri {
     /// It is the first segment, unless the tenant guard or [`ParseOptions::mounts`] lists a multi-segment mount.
     #[must_use]
     pub fn mount(&self) -> Cow<'_, str> {
-        in_path_notation(self.mount_wire(), Context::Mount)
+        to_path_notation(self.mount_wire(), Context::Mount)
     }
 
     /// The path in the mount, as accepted by `Kv2::read` and similar methods.
     #[must_use]
     pub fn path(&self) -> Cow<'_, str> {
-        in_path_notation(self.path_wire(), Context::Secret)
+        to_path_notation(self.path_wire(), Context::Secret)
     }
 
     /// The unescaped key that the fragment selects, if any.
@@ -169,7 +169,8 @@ impl SecretUri {
         self.text.get(self.provider.prefix().len()..self.path_end.into()).unwrap_or_default()
     }
 
-    /// Treats the first `length` bytes after the provider as the mount. A slash must follow them.
+    /// Moves the boundary between mount and path, so that the mount is the first `length` bytes after `://`. The next
+    /// byte must be a slash.
     fn with_mount(mut self, length: usize) -> Self {
         self.mount_end = end_of_mount(self.provider, length);
         self
@@ -199,7 +200,7 @@ impl SecretUri {
             text.push_str("?version=");
             text.push_str(&version.to_string());
         }
-        Ok(Self { text: grammar::finish(text)?, version, ..*self })
+        Ok(Self { text: grammar::box_checked(text)?, version, ..*self })
     }
 }
 
@@ -284,8 +285,8 @@ impl<'a> ParseOptions<'a> {
     /// The errors of [`SecretUri::parse`] and [`mount`](Self::mount).
     pub fn parse(&self, text: &str) -> Result<SecretUri> {
         let uri = grammar::parse_secret(text, self.accept_legacy)?;
-        self.refuse_second_mount(after_provider(uri.provider, &uri.text))?;
-        Ok(match longest_mount(self.mounts, after_provider(uri.provider, &uri.text)) {
+        self.reject_second_mount(after_provider(uri.provider, &uri.text))?;
+        Ok(match longest_mount_length(self.mounts, after_provider(uri.provider, &uri.text)) {
             Some(length) => uri.with_mount(length),
             None => uri,
         })
@@ -294,8 +295,8 @@ impl<'a> ParseOptions<'a> {
     /// Parses a reference to one credential: a pointer or a secret URI.
     ///
     /// # Errors
-    /// The errors of [`SecretPointer::parse`] or [`ParseOptions::parse`]. A pointer has no mount, so passing one with
-    /// it is [`Code::AmbiguousMount`].
+    /// The errors of [`SecretPointer::parse`] or [`ParseOptions::parse`]. A pointer has no mount, so combining it with
+    /// the [`mount`](Self::mount) option fails with [`Code::AmbiguousMount`].
     pub fn parse_ref(&self, text: &str) -> Result<SecretRef> {
         match (pointer::parse_if_pointer(text), self.mount) {
             (None, _) => self.parse(text).map(SecretRef::Uri),
@@ -312,17 +313,17 @@ impl<'a> ParseOptions<'a> {
     /// The errors of [`SecretPrefix::parse`] and [`mount`](Self::mount).
     pub fn parse_prefix(&self, text: &str) -> Result<SecretPrefix> {
         let prefix = grammar::parse_prefix(text, self.accept_legacy, self.wildcard)?;
-        self.refuse_second_mount(after_provider(prefix.provider, &prefix.text))?;
-        Ok(match longest_mount(self.mounts, after_provider(prefix.provider, &prefix.text)) {
+        self.reject_second_mount(after_provider(prefix.provider, &prefix.text))?;
+        Ok(match longest_mount_length(self.mounts, after_provider(prefix.provider, &prefix.text)) {
             Some(length) => prefix.with_mount(length),
             None => prefix,
         })
     }
 
-    fn refuse_second_mount(&self, names: &str) -> Result<()> {
+    fn reject_second_mount(&self, names: &str) -> Result<()> {
         let Some(second) = self.mount else { return Ok(()) };
         let code = match Mount::parse(second) {
-            Ok(second) if is_below(names, &second) => Code::DoubleMountSource,
+            Ok(second) if is_in_mount(names, &second) => Code::DoubleMountSource,
             _ => Code::AmbiguousMount,
         };
         Err(Error::new(code).about(format!("mount \"{}\"", excerpt(second))))
@@ -334,15 +335,17 @@ fn after_provider(provider: Provider, text: &str) -> &str {
     text.get(provider.prefix().len()..).unwrap_or_default()
 }
 
-/// Returns the length of the longest mount that contains the path. OpenBao's router chooses the same one.
-fn longest_mount(mounts: &[Mount], names: &str) -> Option<usize> {
-    mounts.iter().filter(|mount| is_below(names, mount)).map(|mount| mount.wire().len()).max()
+/// Returns the length of the longest of `mounts` that `names` (a URI's mount and path) starts with. OpenBao's router
+/// also picks the longest match.
+fn longest_mount_length(mounts: &[Mount], names: &str) -> Option<usize> {
+    mounts.iter().filter(|mount| is_in_mount(names, mount)).map(|mount| mount.wire().len()).max()
 }
 
-fn is_below(names: &str, mount: &Mount) -> bool {
+fn is_in_mount(names: &str, mount: &Mount) -> bool {
     names.strip_prefix(mount.wire()).is_some_and(|rest| rest.starts_with('/'))
 }
 
+/// Returns the offset in a canonical URI at which a mount of `length` bytes ends.
 fn end_of_mount(provider: Provider, length: usize) -> u16 {
     u16::try_from(provider.prefix().len() + length).unwrap_or(u16::MAX)
 }
@@ -364,7 +367,7 @@ impl TryFrom<&str> for SecretUri {
 }
 
 /// Implements equality, ordering, hashing, formatting and serde for a type in terms of its canonical form.
-macro_rules! by_canonical_text {
+macro_rules! impl_traits_by_canonical_form {
     ($name:ident) => {
         impl PartialEq for $name {
             fn eq(&self, other: &Self) -> bool {
@@ -424,6 +427,6 @@ macro_rules! by_canonical_text {
     };
 }
 
-by_canonical_text!(SecretUri);
-by_canonical_text!(SecretPrefix);
-by_canonical_text!(SecretPointer);
+impl_traits_by_canonical_form!(SecretUri);
+impl_traits_by_canonical_form!(SecretPrefix);
+impl_traits_by_canonical_form!(SecretPointer);

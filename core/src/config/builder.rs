@@ -77,7 +77,7 @@ impl<T> Builder<T> {
     /// Reads settings through `lookup`, which maps variable names to values. Later builder calls can add to or override
     /// these settings.
     pub fn from_lookup(provider: Provider, lookup: impl Fn(&str) -> Option<String>) -> Self {
-        Self::new(provider).attempt(|draft| super::lookup::read(draft, &lookup))
+        Self::new(provider).try_set(|draft| super::lookup::read(draft, &lookup))
     }
 
     /// Sets the address of a single node or load balancer: `https://host:port`, with a path prefix if OpenBao is behind
@@ -94,7 +94,7 @@ impl<T> Builder<T> {
         I::Item: AsRef<str>,
     {
         let urls: Vec<_> = urls.into_iter().collect();
-        self.attempt(|draft| draft.put_urls("urls", urls.iter().map(AsRef::as_ref)))
+        self.try_set(|draft| draft.put_urls("urls", urls.iter().map(AsRef::as_ref)))
     }
 
     /// Connects to a Secrets API instead of OpenBao, for applications that have no OpenBao token, such as mobile apps.
@@ -110,7 +110,7 @@ impl<T> Builder<T> {
     /// # assert!(built.is_ok());
     /// ```
     pub fn secrets_api(self, url: impl AsRef<str>) -> Self {
-        self.attempt(|draft| draft.put_secrets_api(url.as_ref()))
+        self.try_set(|draft| draft.put_secrets_api(url.as_ref()))
     }
 
     /// Sets the key that access tokens for the Secrets API are bound to (DPoP, RFC 9449).
@@ -125,8 +125,8 @@ impl<T> Builder<T> {
         self.credential(Credential::token(token.into()))
     }
 
-    /// Like [`token`](Self::token), but takes a `SecretString`. For other logins, pass one to a constructor of
-    /// [`Credential`], and the result to [`credential`](Self::credential).
+    /// Like [`token`](Self::token), but takes a `SecretString`. To use a `SecretString` with another login, create a
+    /// [`Credential`] from it and pass that to [`credential`](Self::credential).
     pub fn secret_token(self, token: SecretString) -> Self {
         self.credential(Credential::token(token))
     }
@@ -172,7 +172,7 @@ impl<T> Builder<T> {
 
     /// Like [`credential`](Self::credential), but takes a `Result`. [`build`](Self::build) reports the error.
     pub fn try_credential(self, credential: Result<Credential>) -> Self {
-        self.attempt(|draft| {
+        self.try_set(|draft| {
             let credential = credential?;
             Login::from(&credential).check()?;
             draft.login.put_credential(credential);
@@ -187,7 +187,7 @@ impl<T> Builder<T> {
 
     /// Sets the private CA that signs the nodes' certificates. It replaces the system's CAs, which are the default.
     pub fn ca(self, ca: Pem) -> Self {
-        self.attempt(|draft| draft.put_ca("ca", ca))
+        self.try_set(|draft| draft.put_ca("ca", ca))
     }
 
     /// Sets the private CA from PEM text.
@@ -204,7 +204,7 @@ impl<T> Builder<T> {
     /// Sets the TLS client certificate and its key. If one PEM file contains both, pass it twice.
     pub fn client_certificate(self, certificate: Pem, key: Pem) -> Self {
         let keys = ("client_certificate", "client_certificate key");
-        self.attempt(|draft| draft.put_client_certificate(keys, certificate, key))
+        self.try_set(|draft| draft.put_client_certificate(keys, certificate, key))
     }
 
     /// Sets the TLS client certificate and its key from PEM text. To log in with it, call `certificate`.
@@ -215,7 +215,7 @@ impl<T> Builder<T> {
     /// Sets whether the nodes' certificates are verified; `true` by default. Disabling this lets anyone on the network
     /// path read every secret, and produces a warning.
     pub fn verify_tls(mut self, verify: bool) -> Self {
-        self.draft.put_verify("verify_tls", verify);
+        self.draft.put_verify_tls("verify_tls", verify);
         self
     }
 
@@ -252,26 +252,26 @@ impl<T> Builder<T> {
     /// # assert!(built.is_ok());
     /// ```
     pub fn header(self, name: &str, value: impl Into<SecretString>) -> Self {
-        self.attempt(|draft| draft.put_header("headers", name, value.into()))
+        self.try_set(|draft| draft.put_header("headers", name, value.into()))
     }
 
     /// Sets the timeout for a whole operation, including retries and logins: 30 s by default, above 0 and at most a
-    /// day. When it passes, the operation fails with [`DeadlineExceeded`](crate::Code::DeadlineExceeded), or with the
-    /// error that it was retrying.
+    /// day. When the time is up, the operation fails with [`DeadlineExceeded`](crate::Code::DeadlineExceeded), or with
+    /// the error that it was retrying.
     pub fn timeout(self, timeout: Duration) -> Self {
-        self.attempt(|draft| draft.put_deadline("timeout", timeout))
+        self.try_set(|draft| draft.put_deadline("timeout", timeout))
     }
 
     /// The earlier name of [`timeout`](Self::timeout).
     pub fn deadline(self, deadline: Duration) -> Self {
-        self.attempt(|draft| draft.put_deadline("deadline", deadline))
+        self.try_set(|draft| draft.put_deadline("deadline", deadline))
     }
 
     /// Sets how long before expiry a token is renewed, or replaced by a new login if it isn't renewable: 600 s by
-    /// default, 0 to 30 days, capped at a third of the lease. Renewal happens during an operation, never in the
-    /// background. With 0, a supplied token is never renewed.
+    /// default, 0 to 30 days, capped at a third of the lease. Renewal happens during an operation, and in the
+    /// background only with the option `keep_token_alive`. With 0, a supplied token is never renewed.
     pub fn renewal_threshold(self, threshold: Duration) -> Self {
-        self.attempt(|draft| draft.put_renewal_threshold("renewal_threshold", threshold))
+        self.try_set(|draft| draft.put_renewal_threshold("renewal_threshold", threshold))
     }
 
     /// Sets the number of idle connections kept per node, 1 to 10,000. Defaults to `max_concurrent`, because every
@@ -329,7 +329,7 @@ impl<T> Builder<T> {
     /// # assert!(built.is_ok());
     /// ```
     pub fn cache(self, cache: super::CacheConfig) -> Self {
-        self.attempt(|draft| {
+        self.try_set(|draft| {
             cache.check("cache")?;
             draft.values.cache = Some(cache);
             Ok(())
@@ -405,17 +405,17 @@ impl<T> Builder<T> {
         S: Into<SecretString>,
         E: Display,
     {
-        self.jwt_source(Loader::Function(TokenFunction::new(function), JWT_FUNCTION))
+        self.jwt_loader(Loader::Function(TokenFunction::new(function), JWT_FUNCTION))
     }
 
     /// Like [`Self::jwt_from`], but the host owns the function, and calls it in [`Host::load`](crate::Host::load).
     #[cfg_attr(not(semver_checks), doc(hidden))]
     pub fn host_jwt(self) -> Self {
-        self.jwt_source(Loader::Host(JWT_FUNCTION))
+        self.jwt_loader(Loader::Host(JWT_FUNCTION))
     }
 
-    fn jwt_source(mut self, source: Loader) -> Self {
-        self.draft.login.override_variables("id_token");
+    fn jwt_loader(mut self, source: Loader) -> Self {
+        self.draft.login.discard_env_credentials("id_token");
         self.draft.login.jwt_function = Some(source);
         self
     }
@@ -488,8 +488,8 @@ impl<T> Builder<T> {
         self.option("inline", "true")
     }
 
-    /// Runs `setter` and records its error. Does nothing if an earlier setter failed.
-    pub(super) fn attempt(mut self, setter: impl FnOnce(&mut Draft) -> Result<()>) -> Self {
+    /// Runs `setter` on the draft, and saves any error for `build` to report. Does nothing if an earlier setter failed.
+    pub(super) fn try_set(mut self, setter: impl FnOnce(&mut Draft) -> Result<()>) -> Self {
         if self.draft.first_error.is_none() {
             self.draft.first_error = setter(&mut self.draft).err();
         }

@@ -3,15 +3,16 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use super::draft::{DAY, within};
+use super::draft::{DAY, check_range};
 use crate::error::Result;
 
-const TTL: RangeInclusive<Duration> = Duration::from_secs(1)..=DAY;
-const STALE: RangeInclusive<Duration> = Duration::ZERO..=DAY;
-const ENTRIES: RangeInclusive<usize> = 1..=10_000_000;
+const TTL_RANGE: RangeInclusive<Duration> = Duration::from_secs(1)..=DAY;
+const STALE_RANGE: RangeInclusive<Duration> = Duration::ZERO..=DAY;
+const ENTRIES_RANGE: RangeInclusive<usize> = 1..=10_000_000;
 const TTL_REASON: &str = "it must be 1 to 86400 seconds";
 const STALE_REASON: &str = "it must be at most 86400 seconds";
-const BYTES: RangeInclusive<usize> = 1024..=usize::MAX / 2;
+const BYTES_RANGE: RangeInclusive<usize> = 1024..=usize::MAX / 2;
+
 /// The TTL and size limits of a client's cache. See [`SettingsBuilder::cache`](super::SettingsBuilder::cache).
 ///
 /// A cached read may miss changes by *other* clients for up to `ttl`, plus `stale_if_error` while the cluster is
@@ -85,21 +86,21 @@ impl CacheConfig {
     }
 
     pub(super) fn put_ttl(&mut self, key: &str, ttl: Duration) -> Result<()> {
-        self.ttl = within(key, &TTL, ttl, TTL_REASON)?;
+        self.ttl = check_range(key, &TTL_RANGE, ttl, TTL_REASON)?;
         Ok(())
     }
 
     pub(super) fn put_stale_if_error(&mut self, key: &str, duration: Duration) -> Result<()> {
-        self.stale_if_error = within(key, &STALE, duration, STALE_REASON)?;
+        self.stale_if_error = check_range(key, &STALE_RANGE, duration, STALE_REASON)?;
         Ok(())
     }
 
     pub(super) fn check(&self, key: &str) -> Result<()> {
         let name = |part: &str| format!("{key}.{part}");
-        within(&name("ttl"), &TTL, self.ttl, TTL_REASON)?;
-        within(&name("stale_if_error"), &STALE, self.stale_if_error, STALE_REASON)?;
-        within(&name("max_entries"), &ENTRIES, self.max_entries, "it must be 1 to 10000000")?;
-        within(&name("max_bytes"), &BYTES, self.max_bytes, "it must be at least 1024")?;
+        check_range(&name("ttl"), &TTL_RANGE, self.ttl, TTL_REASON)?;
+        check_range(&name("stale_if_error"), &STALE_RANGE, self.stale_if_error, STALE_REASON)?;
+        check_range(&name("max_entries"), &ENTRIES_RANGE, self.max_entries, "it must be 1 to 10000000")?;
+        check_range(&name("max_bytes"), &BYTES_RANGE, self.max_bytes, "it must be at least 1024")?;
         Ok(())
     }
 }

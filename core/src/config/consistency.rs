@@ -1,7 +1,7 @@
 //! The setting `consistency`.
 
-/// Which changes a read, list or metadata call is guaranteed to see. The [cache](super::CacheConfig) has its own rules,
-/// and a change starts from the leader's state in both modes.
+/// Which changes a read, list or metadata call is guaranteed to see. The [cache](super::CacheConfig) has its own rules.
+/// In both modes, an operation that changes a secret starts from the leader's state.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -21,11 +21,12 @@
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Consistency {
-    /// Every change that any client had completed before the call began. The leader serves the call. While it doesn't
-    /// respond, standbys serve, but never an older version of a secret than this client has seen.
+    /// A call sees every change that any client had completed before the call began, because the leader serves it.
+    /// While the leader doesn't respond, standbys serve the call instead. Even then, it never returns an older version
+    /// of a secret than this client has already seen.
     #[default]
     Leader,
-    /// Every change that this client has made or seen. Standbys serve the call, which spreads the load.
+    /// A call sees every change that this client has made or already seen. Standbys serve it, which spreads the load.
     Session,
 }
 

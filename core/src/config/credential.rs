@@ -47,9 +47,10 @@ pub enum Credential {
     /// A token that was obtained elsewhere. The client can't replace it once it expires.
     ///
     /// While in use, the token is renewed halfway through its lease. To learn the lease, the client calls
-    /// `auth/token/lookup-self` (allowed by the default policy) once, ahead of a later request. It does so once the
+    /// `auth/token/lookup-self` once, which the default policy allows. This lookup precedes the next request after the
     /// token has been in use for 20 s, or for 2 s if it has already been used five times. The lookup consumes one use
-    /// of a limited-use token. A [`renewal_threshold`](super::SettingsBuilder::renewal_threshold) of 0 disables it.
+    /// of a limited-use token. A [`renewal_threshold`](super::SettingsBuilder::renewal_threshold) of 0 disables the
+    /// lookup.
     Token(SecretString),
     /// A token file that another process, such as OpenBao's agent, keeps up to date. It is read when a token is first
     /// needed, and again when the server rejects that token.
@@ -201,7 +202,7 @@ impl Credential {
     /// # Errors
     /// [`Code::InvalidSetting`] if the namespace is invalid.
     pub fn in_namespace(self, namespace: &str) -> Result<Self> {
-        let path = super::login::namespace(namespace).map_err(|reason| invalid("auth_namespace", reason))?;
+        let path = super::login::parse_namespace(namespace).map_err(|reason| invalid("auth_namespace", reason))?;
         Ok(Self::Elsewhere(Box::new(self), path.unwrap_or_default().into()))
     }
 
@@ -211,13 +212,13 @@ impl Credential {
     /// See [`ApiPath::parse`].
     pub fn at(mut self, path: &str) -> Result<Self> {
         let path = ApiPath::parse(path)?;
-        if let Some(mount) = self.mount() {
+        if let Some(mount) = self.mount_mut() {
             *mount = path;
         }
         Ok(self)
     }
 
-    fn mount(&mut self) -> Option<&mut ApiPath> {
+    fn mount_mut(&mut self) -> Option<&mut ApiPath> {
         match self {
             Self::AppRole { mount, .. }
             | Self::AppRoleId { mount, .. }
@@ -226,7 +227,7 @@ impl Credential {
             | Self::Jwt { mount, .. }
             | Self::Computed { mount, .. }
             | Self::Certificate { mount, .. } => Some(mount),
-            Self::Inline(inner, _) | Self::Elsewhere(inner, _) => inner.mount(),
+            Self::Inline(inner, _) | Self::Elsewhere(inner, _) => inner.mount_mut(),
             Self::None
             | Self::AutoAuth
             | Self::Token(_)
@@ -254,8 +255,9 @@ impl Credential {
     ///
     /// The operation fails with [`Code::LocalIo`] and the function's message if the function fails, with
     /// [`Code::DeadlineExceeded`] if it misses the deadline, with [`Code::InvalidSetting`] if it returns a malformed
-    /// token, and with [`Code::AuthenticationFailed`] if it returns one that the server has rejected. The next
-    /// operation calls it again. Its error messages aren't redacted, so they must not contain the token.
+    /// token, and with [`Code::AuthenticationFailed`] if it returns a token that the server has rejected. The next
+    /// operation calls the function again. The function's error messages aren't redacted, so they must not contain the
+    /// token.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -281,7 +283,7 @@ impl Credential {
     ///
     /// The first operation fails with [`Code::WrappingTokenSpent`] if the token was already unwrapped, with
     /// [`Code::AuthenticationFailed`] if it wraps anything but a secret ID of `role`, and with [`Code::Indeterminate`]
-    /// if the unwrap response was lost, most likely along with the secret ID.
+    /// if the unwrap response was lost. In the last case, the secret ID is most likely lost too.
     ///
     /// # Errors
     /// [`Code::IllegalSegment`] if the role name is invalid.

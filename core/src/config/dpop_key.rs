@@ -56,7 +56,7 @@ impl DpopKey {
         let (Some("EC"), Some("P-256"), Some(x), Some(y)) = (text("kty"), text("crv"), number("x"), number("y")) else {
             return Err(invalid("dpop_key", "it isn't the JWK of a P-256 key"));
         };
-        // A panic in the callback can't corrupt the client's state.
+        // Asserting unwind safety is sound, because a panic in the callback can't corrupt the client's state.
         let sign = AssertUnwindSafe(sign);
         let sign = move |text| -> SignatureFuture {
             let signature = (*sign)(text);

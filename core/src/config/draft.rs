@@ -21,7 +21,8 @@ const RENEWAL_THRESHOLD_RANGE: RangeInclusive<Duration> = Duration::ZERO..=Durat
 /// The parameter that lists the tenant's mounts.
 const MOUNTS_OPTION: &str = "allowed_mounts";
 
-/// The settings collected so far, with the keys that set them for use in errors and warnings.
+/// The settings collected so far. It also remembers which variable or option set a value, so that errors and warnings
+/// can name it.
 #[derive(Clone, Debug)]
 pub(super) struct Draft {
     pub values: Values,
@@ -29,14 +30,15 @@ pub(super) struct Draft {
     /// The variable or option that set `urls`.
     urls_key: String,
     pub login: LoginSettings,
-    /// A client certificate whose key isn't set yet. If no key follows, the certificate's PEM text must contain one.
-    pub certificate: Option<RawSetting>,
+    /// A client certificate whose private key isn't set yet. If the key is never set, the certificate's PEM text must
+    /// contain it.
+    pub pending_certificate: Option<RawSetting>,
     warnings: Vec<Warning>,
     /// The variable or option that turned TLS verification on or off.
     verify_key: String,
     pub tenant_id: String,
     mounts: Vec<String>,
-    /// Whether the mounts were set in code. If so, errors name the parameter instead of the variable.
+    /// Whether the mounts were set in code. If so, errors name `allowed_mounts` instead of `TENANT_ALLOWED_MOUNTS`.
     mounts_in_code: bool,
     /// The error for the first invalid setting.
     pub first_error: Option<Error>,
@@ -50,7 +52,7 @@ impl Draft {
             urls: Vec::new(),
             urls_key: String::new(),
             login: LoginSettings::default(),
-            certificate: None,
+            pending_certificate: None,
             warnings: Vec::new(),
             verify_key: String::new(),
             tenant_id: "dev".to_owned(),
@@ -60,7 +62,8 @@ impl Draft {
         }
     }
 
-    /// Validates the settings as a whole. Reports the first invalid one.
+    /// Validates the settings as a whole and builds the [`Settings`]. Fails with the error of the first invalid
+    /// setting.
     pub fn finish(mut self) -> Result<Settings> {
         let missing = |key: String, parameter| {
             let reason = format!("neither the variable nor the parameter {parameter} is set");
@@ -70,14 +73,15 @@ impl Draft {
         if let Some(error) = self.first_error.take() {
             return Err(error);
         }
-        if let Some(certificate) = self.certificate.take() {
+        if let Some(certificate) = self.pending_certificate.take() {
             let key = &certificate.key;
             if !certificate.has_private_key() {
                 return Err(invalid("client_key_pem", format!("{key} is set without it, and contains no private key")));
             }
             self.put_client_certificate((key, key), certificate.pem(), certificate.pem())?;
         }
-        // `Draft::cache` starts with a TTL of zero, so zero means that only another cache option was set.
+        // Setting any cache option enables the cache with a placeholder TTL of zero. If the TTL is still zero,
+        // `cache_ttl` was never set.
         if self.values.cache.is_some_and(|cache| cache.ttl.is_zero()) {
             return Err(invalid("cache_ttl", "cache_stale_if_error is set without it"));
         }
@@ -86,7 +90,8 @@ impl Draft {
         }
         let is_agent = self.urls_key.ends_with("_AGENT_ADDR") || self.urls.iter().all(|node| node.socket().is_some());
         if let Some(file) = self.login.take_cli_token_file() {
-            self.ignore(&file.key, "it is the CLI's token file; to read the JWT from a file, set OPENBAO_TOKEN_FILE");
+            let reason = "it is the CLI's token file; to read the JWT from a file, set OPENBAO_TOKEN_FILE";
+            self.warn_ignored(&file.key, reason);
         }
         self.login.prefix = prefix;
         let Some((credential, ignored_token)) = self.login.resolve(is_agent)? else {
@@ -111,7 +116,8 @@ impl Draft {
             self.warnings.push(Warning::new(WarningCode::TlsNotVerified, text));
         }
         if self.values.is_via_secrets_api {
-            // Disable the token lookup and renewal, which work only for OpenBao tokens, not for access tokens.
+            // A threshold of zero disables token lookup and renewal. Both work only for OpenBao tokens, not for the
+            // access tokens of a Secrets API.
             self.values.renewal_threshold = Duration::ZERO;
         }
         Ok(Settings {
@@ -151,10 +157,11 @@ impl Draft {
             }
             guard => guard?,
         };
-        Ok(if self.values.is_via_secrets_api { guard.left_to_server() } else { guard })
+        Ok(if self.values.is_via_secrets_api { guard.defer_to_server() } else { guard })
     }
 
-    /// Returns the nodes without duplicates, and warns of those that are reached over the network without TLS.
+    /// Returns the nodes without duplicates. Plain HTTP to a remote node causes a warning, or an error for a Secrets
+    /// API.
     fn take_nodes(&mut self) -> Result<Vec<Origin>> {
         let urls = std::mem::take(&mut self.urls);
         let mut nodes: Vec<Origin> = Vec::with_capacity(urls.len());
@@ -188,7 +195,7 @@ impl Draft {
     /// Parses and applies the value of a variable or option.
     pub fn put(&mut self, setting: &Setting, raw: RawSetting) -> Result<()> {
         let set = setting.set.ok_or_else(|| unknown_setting(setting.name))?;
-        self.warn_of_other_product(&raw.key);
+        self.warn_if_other_product(&raw.key);
         set(self, raw)
     }
 
@@ -203,7 +210,7 @@ impl Draft {
         let label = |index: usize| if count == 1 { key.to_owned() } else { format!("{key}, entry {}", index + 1) };
         let urls = urls.enumerate().map(|(index, url)| Origin::parse(url).map_err(|error| error.about(label(index))));
         self.urls = urls.collect::<Result<_>>()?;
-        self.warn_of_other_product(key);
+        self.warn_if_other_product(key);
         self.urls_key = key.to_owned();
         Ok(())
     }
@@ -216,13 +223,13 @@ impl Draft {
         self.put_urls("secrets_api", [url].into_iter())
     }
 
-    /// Warns that a variable has no effect.
-    pub fn ignore(&mut self, key: &str, reason: &str) {
+    /// Adds a warning that the variable `key` has no effect.
+    pub fn warn_ignored(&mut self, key: &str, reason: &str) {
         self.warnings.push(Warning::new(WarningCode::VariableIgnored, format!("{key} has no effect: {reason}")));
     }
 
     /// Warns if a client for Vault reads one of OpenBao's variables.
-    fn warn_of_other_product(&mut self, key: &str) {
+    fn warn_if_other_product(&mut self, key: &str) {
         if self.values.provider == Provider::HashiCorp && key.starts_with("BAO_") {
             let text = format!("{key} is meant for OpenBao, and this is a client for Vault: set VAULT_* instead");
             self.warnings.push(Warning::new(WarningCode::OtherProduct, text));
@@ -240,28 +247,29 @@ impl Draft {
         let (certificate_setting, key_setting) = settings;
         let certificate = checked_pem(certificate_setting, certificate)?;
         let key = checked_pem(key_setting, key)?;
-        self.warn_of_other_product(certificate_setting);
-        self.certificate = None;
+        self.warn_if_other_product(certificate_setting);
+        self.pending_certificate = None;
         self.values.tls.client = Some(ClientCertificate { certificate, key });
         self.values.tls.client_settings = (certificate_setting.to_owned(), key_setting.to_owned());
         Ok(())
     }
 
-    /// Adds the key to the pending client certificate.
+    /// Sets the private key of the client certificate that was set earlier. Fails if there is no such certificate.
     pub fn put_client_key(&mut self, key: &RawSetting) -> Result<()> {
         let missing = || invalid("client_certificate_pem", "client_key_pem is set without it");
-        let certificate = self.certificate.take().ok_or_else(missing)?;
+        let certificate = self.pending_certificate.take().ok_or_else(missing)?;
         self.put_client_certificate((&certificate.key, &key.key), certificate.pem(), key.pem())
     }
 
-    pub fn put_verify_text(&mut self, raw: &RawSetting) -> Result<()> {
+    /// Parses and sets whether TLS certificates are verified. The `*_SKIP_VERIFY` variables have the opposite meaning.
+    pub fn put_raw_verify_tls(&mut self, raw: &RawSetting) -> Result<()> {
         let is_negated = raw.key.ends_with("SKIP_VERIFY");
         let verify = if is_negated { !raw.parse(parse::go_boolean)? } else { raw.parse(parse::boolean)? };
-        self.put_verify(&raw.key, verify);
+        self.put_verify_tls(&raw.key, verify);
         Ok(())
     }
 
-    pub fn put_verify(&mut self, key: &str, verify: bool) {
+    pub fn put_verify_tls(&mut self, key: &str, verify: bool) {
         self.values.tls.verify = verify;
         self.verify_key = key.to_owned();
     }
@@ -270,13 +278,14 @@ impl Draft {
         let key = &raw.key;
         let value = raw.value.as_str();
         let deadline = raw.parse(parse::seconds)?;
-        // Like the Go client, keep the default timeout if this variable is zero.
+        // As in OpenBao's Go client, `*_CLIENT_TIMEOUT=0` keeps the default timeout.
         if deadline.is_zero() && key.ends_with("CLIENT_TIMEOUT") {
             return Ok(());
         }
         self.put_deadline(key, deadline)?;
         let has_unit = value.ends_with(|c: char| c.is_ascii_alphabetic());
-        // `OPENBAO_TIMEOUT=30000` was probably meant as milliseconds, and would let a call hang for eight hours.
+        // `OPENBAO_TIMEOUT=30000` was probably meant as milliseconds, and would let a call hang for eight hours. Warn
+        // about it.
         if deadline > HOUR && !has_unit {
             let text = format!("{key} is {value} seconds, more than an hour: it doesn't count milliseconds");
             self.warnings.push(Warning::new(WarningCode::LongTimeout, text));
@@ -286,18 +295,18 @@ impl Draft {
 
     pub fn put_deadline(&mut self, key: &str, deadline: Duration) -> Result<()> {
         self.values.deadline =
-            within(key, &DEADLINE_RANGE, deadline, "a deadline must be above 0 and at most 86400 seconds")?;
+            check_range(key, &DEADLINE_RANGE, deadline, "a deadline must be above 0 and at most 86400 seconds")?;
         Ok(())
     }
 
     pub fn put_renewal_threshold(&mut self, key: &str, threshold: Duration) -> Result<()> {
         self.values.renewal_threshold =
-            within(key, &RENEWAL_THRESHOLD_RANGE, threshold, "it must be at most 2592000 seconds")?;
+            check_range(key, &RENEWAL_THRESHOLD_RANGE, threshold, "it must be at most 2592000 seconds")?;
         Ok(())
     }
 
     /// Enables the cache and returns its settings. [`Draft::finish`] fails unless a TTL has been set by then.
-    pub fn cache(&mut self) -> &mut CacheConfig {
+    pub fn enable_cache(&mut self) -> &mut CacheConfig {
         self.values.cache.get_or_insert(CacheConfig::new(Duration::ZERO))
     }
 
@@ -307,7 +316,8 @@ impl Draft {
     }
 }
 
-/// Returns the prefix of the provider's own variables, as named in errors.
+/// Returns the prefix of baokit's own environment variables for `provider`, such as `OPENBAO`. Errors name variables
+/// with this prefix.
 pub(super) fn variable_prefix(provider: Provider) -> Result<&'static str> {
     match provider {
         Provider::OpenBao => Ok("OPENBAO"),
@@ -320,7 +330,7 @@ pub(super) fn variable_prefix(provider: Provider) -> Result<&'static str> {
 }
 
 /// Returns `value` if it is within `limits`, and otherwise an error with `reason`, which states the limits.
-pub(super) fn within<T: PartialOrd>(
+pub(super) fn check_range<T: PartialOrd>(
     key: &str,
     limits: &RangeInclusive<T>,
     value: T,
@@ -343,6 +353,7 @@ fn unknown_setting(name: &str) -> Error {
     invalid(name, "there is no such setting")
 }
 
+/// Builds the `InvalidSetting` error for the variable or option `key`.
 pub(crate) fn invalid(key: &str, reason: impl Into<std::borrow::Cow<'static, str>>) -> Error {
     Error::new(Code::InvalidSetting).about(key.to_owned()).because(reason)
 }

@@ -1,4 +1,4 @@
-//! The setting `headers`: what a gateway in front of the nodes requires of each request.
+//! The `headers` setting: extra request headers that a gateway in front of the nodes requires.
 
 use secrecy::SecretString;
 
@@ -10,23 +10,23 @@ use crate::secret::from_json;
 
 const MAX_HEADERS: usize = 32;
 
-/// The limit of all names and values together. Servers and proxies rarely accept more.
+/// The maximum total size of all header names and values. Servers and proxies rarely accept more.
 const MAX_BYTES: usize = 32 * 1024;
 
-/// The headers that baokit sets, besides `X-Vault-…`.
+/// Headers that users can't set, because baokit sets them itself. All `X-Vault-…` headers are reserved too.
 const RESERVED_HEADERS: [&str; 6] =
     ["accept-encoding", "content-type", "dpop", "traceparent", "user-agent", "x-requested-with"];
 
-const SYNTAX: &str = r#"it must be a JSON object of strings, such as {"CF-Access-Client-Id": "…"}"#;
+const SYNTAX_REASON: &str = r#"it must be a JSON object of strings, such as {"CF-Access-Client-Id": "…"}"#;
 
 impl Draft {
     /// Replaces the headers with those of a JSON object.
     pub(super) fn put_headers(&mut self, raw: &RawSetting) -> Result<()> {
-        let document = from_json(raw.value.as_bytes()).map_err(|_| invalid(&raw.key, SYNTAX))?;
-        let fields = document.expose().as_object().ok_or_else(|| invalid(&raw.key, SYNTAX))?;
+        let document = from_json(raw.value.as_bytes()).map_err(|_| invalid(&raw.key, SYNTAX_REASON))?;
+        let fields = document.expose().as_object().ok_or_else(|| invalid(&raw.key, SYNTAX_REASON))?;
         self.values.headers.clear();
         for (name, value) in fields {
-            let value = value.as_str().ok_or_else(|| invalid(&raw.key, SYNTAX))?;
+            let value = value.as_str().ok_or_else(|| invalid(&raw.key, SYNTAX_REASON))?;
             // Header names are case-insensitive, so `X-Key` would silently replace `x-key`.
             if self.values.headers.iter().any(|known| known.name().eq_ignore_ascii_case(name)) {
                 return Err(invalid(&raw.key, "two names differ only in case"));
@@ -36,7 +36,7 @@ impl Draft {
         Ok(())
     }
 
-    /// Adds a header, or replaces the one of that name. Errors name the setting `key`.
+    /// Adds a header, replacing any header with the same name. `key` is the name of the setting, for error messages.
     pub(super) fn put_header(&mut self, key: &str, name: &str, value: SecretString) -> Result<()> {
         // Don't quote an invalid name in the error: it may be a secret that was put in the wrong place.
         let header = Header::custom(name, value)

@@ -1,4 +1,5 @@
-//! Selects the credential from the login settings, by the [table of precedence](precedence).
+//! Selects the credential from the login settings. If several logins are configured, the [precedence table](precedence)
+//! decides which one is used.
 
 mod precedence;
 
@@ -17,14 +18,15 @@ use crate::uri::path::ApiPath;
 const UNKNOWN_METHOD: &str =
     "it must be approle, aws, cert, jwt, kubernetes, token, none, or userpass or ldap with a username and a password";
 
-/// The settings that supply an AppRole's secret ID in another way than `secret_id`.
+/// The alternatives to `secret_id`: settings that supply an AppRole's secret ID from a file or a wrapping token.
 pub(super) const SECRET_ID_SOURCES: [&str; 3] = ["secret_id_file", "wrapped_secret_id", "wrapped_secret_id_file"];
 
 /// The login settings from the environment and from code.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LoginSettings {
-    /// The values, by the names of their settings.
+    /// The raw values, each with the name of its setting.
     values: Vec<(&'static str, RawSetting)>,
+    /// A complete credential that was set in code.
     pub credential: Option<Credential>,
     pub jwt_function: Option<Loader>,
     /// Whether the credential is sent with every request.
@@ -49,21 +51,23 @@ impl LoginSettings {
     pub fn put(&mut self, name: &'static str, raw: RawSetting) -> Result<()> {
         // A credential set in code overrides one from the environment, whatever their order in the precedence table.
         if !raw.is_variable() && is_credential(name) {
-            self.override_variables(name);
+            self.discard_env_credentials(name);
         }
         self.values.retain(|(known, _)| *known != name);
         self.values.push((name, raw));
         Ok(())
     }
 
-    /// Replaces all settings, except `inline` and a login namespace from code, which apply to any credential.
+    /// Sets a complete credential from code, and discards the other login settings. Only `inline` and an
+    /// `auth_namespace` that was set in code are kept, because they apply to any credential.
     pub fn put_credential(&mut self, credential: Credential) {
         self.values.retain(|(name, raw)| *name == "auth_namespace" && !raw.is_variable());
         self.credential = Some(credential);
         self.jwt_function = None;
     }
 
-    /// Discards any earlier login, because a cloud login in code replaces it. Keeps the options of cloud logins.
+    /// Discards the login settings so far, because a cloud login set in code replaces them. Keeps the cloud options,
+    /// such as `aws_region`, and an `auth_namespace` that was set in code.
     pub fn prepare_cloud_login(&mut self) {
         self.values.retain(|(name, raw)| match *name {
             "aws_region" | "aws_server_id" | "identity_client_id" | "identity_url" => true,
@@ -74,9 +78,9 @@ impl LoginSettings {
         self.jwt_function = None;
     }
 
-    /// Discards the credentials from the environment, because `setting` supplies one in code. Keeps the variables that
-    /// `setting` needs to be complete.
-    pub fn override_variables(&mut self, setting: &str) {
+    /// Discards the credentials from the environment, because code has set the credential option `setting`. Keeps the
+    /// variables that complete that option, such as the username for `password_file`.
+    pub fn discard_env_credentials(&mut self, setting: &str) {
         let is_secret_id_source = SECRET_ID_SOURCES.contains(&setting);
         // Whether the variables for the method, role, mount and namespace still apply.
         let keeps_auth_variables = match setting {
@@ -101,15 +105,15 @@ impl LoginSettings {
         self.credential = None;
     }
 
-    /// Returns `true` if both AppRole IDs are set, or if a token is set and neither ID is.
-    pub fn has_credential(&self) -> bool {
+    /// Returns `true` if there is a complete AppRole (role ID and secret ID), or a token and no part of an AppRole.
+    pub fn has_token_or_app_role(&self) -> bool {
         let has_role_id = self.has("role_id");
         let has_secret_id = self.has("secret_id") || SECRET_ID_SOURCES.iter().any(|name| self.has(name));
         has_role_id == has_secret_id && (has_role_id || self.has("token"))
     }
 
-    /// Removes and returns the CLI's token file if the login has a JWT from another source. That file contains an
-    /// OpenBao token, which must not be sent as the JWT.
+    /// Removes and returns `BAO_TOKEN_PATH` or `VAULT_TOKEN_PATH`, if the login gets its JWT from another source. These
+    /// variables name the CLI's token file. It contains an OpenBao token, which must not be sent as the JWT.
     pub fn take_cli_token_file(&mut self) -> Option<RawSetting> {
         let has_jwt = self.method() == "kubernetes" || (self.method() == "jwt" && self.has("id_token"));
         if !has_jwt {
@@ -121,17 +125,18 @@ impl LoginSettings {
         Some(raw)
     }
 
-    /// Returns the credential, and a warning if it displaces the environment's token. If no credential is set, returns
-    /// `AutoAuth` if the node is an agent, and `None` otherwise.
+    /// Selects and builds the credential. Also returns a warning if a token or secret ID in the environment is ignored
+    /// as a result. If no credential is set, returns `AutoAuth` if the node is an agent, and `None` otherwise.
     pub fn resolve(&self, is_agent: bool) -> Result<Option<(Credential, Option<Warning>)>> {
-        self.reject_unused()?;
+        self.reject_unused_options()?;
         let method = self.method();
-        let mut rows = ROWS.iter().filter(|row| self.selects(row, &method));
+        let mut rows = ROWS.iter().filter(|row| self.is_row_selected(row, &method));
         let Some(row) = rows.next() else {
             let credential = self.default_credential(&method, is_agent)?;
             return Ok(credential.map(|credential| (credential, None)));
         };
-        // Combining an exclusive login with another login is ambiguous, so fail instead of guessing the identity.
+        // Some logins are exclusive: if another login is configured too, it is unclear which identity the user wants.
+        // Fail instead of guessing.
         if let Some(companions) = row.exclusive_except {
             let in_code = self.values.iter().filter(|(name, raw)| !raw.is_variable() && is_credential(name));
             let in_code = in_code.map(|(name, _)| *name).chain(self.credential.as_ref().map(|_| CREDENTIAL));
@@ -143,24 +148,25 @@ impl LoginSettings {
                 return Err(invalid(self.key(row.setting), reason));
             }
         }
-        // An auth method's default mount is its name.
+        // Find the auth method: the configured one, or else the row's default. Its name is also its default mount.
         let Some(mount) = row.methods.iter().find(|known| method.is_empty() || method == **known) else {
             let reason = format!("it needs the auth method {}", row.methods.join(" or "));
             return Err(invalid(self.key(row.setting), reason));
         };
         let credential = (row.build)(self, mount)?;
         let credential = self.apply_options(credential)?;
-        Ok(Some((credential, self.displacement_warning(row, &method))))
+        Ok(Some((credential, self.ignored_token_warning(row, &method))))
     }
 
-    /// Handles settings that match no row: returns an agent's auto-auth, `None`, or an error that says what is missing.
+    /// Handles the case that no row of the precedence table applies. Returns `AutoAuth` for an agent, `None` if no
+    /// login is configured, or an error that says which setting is missing or invalid.
     fn default_credential(&self, method: &str, is_agent: bool) -> Result<Option<Credential>> {
         let Some(raw_method) = self.get("auth_method") else {
             if is_agent {
                 return self.apply_options(Credential::AutoAuth).map(Some);
             }
             if self.has("auth_role") {
-                return Err(self.missing("auth_method"));
+                return Err(self.missing_error("auth_method"));
             }
             if self.inline {
                 return Err(invalid("inline", "set a credential first"));
@@ -168,8 +174,8 @@ impl LoginSettings {
             return Ok(None);
         };
         Err(match method {
-            "approle" => self.missing("role_id"),
-            "token" => self.missing("token"),
+            "approle" => self.missing_error("role_id"),
+            "token" => self.missing_error("token"),
             "jwt" => Error::new(Code::MissingSetting).about(format!("{}_TOKEN_FILE, with the JWT", self.prefix)),
             "oidc" => {
                 invalid(&raw_method.key, "single sign-on needs a browser").with_advice(self.stored_login_advice())
@@ -178,8 +184,9 @@ impl LoginSettings {
         })
     }
 
-    /// Returns `true` if `row` applies, or if its setting contradicts `method` and mustn't be ignored.
-    fn selects(&self, row: &Row, method: &str) -> bool {
+    /// Returns `true` if the settings select the login in `row`. Some rows are selected even though they contradict the
+    /// auth method `method`, so that the mistake is reported instead of ignored.
+    fn is_row_selected(&self, row: &Row, method: &str) -> bool {
         let suits_method = if method.is_empty() { row.is_inferred } else { row.methods.contains(&method) };
         match (row.setting, self.get(row.setting)) {
             (CREDENTIAL, _) => matches!(
@@ -193,8 +200,9 @@ impl LoginSettings {
             ("secret_id", Some(_)) if !self.has("role_id") => method != "token" || !self.has("token"),
             // `OPENBAO_USERNAME` only completes `password_file`, and selects no login by itself.
             ("username", Some(raw)) => !raw.is_variable(),
-            // Another tool may have set a variable such as `VAULT_AUTH_METHOD=kubernetes`. That must not silently
-            // replace the workload's identity with another login.
+            // Another tool may have set a variable such as `VAULT_AUTH_METHOD=kubernetes`, which must not silently
+            // replace the `identity` login. Select this row anyway, so that `resolve` reports the conflict. Only the
+            // methods `token` and `none` turn `identity` off.
             ("identity", Some(raw))
                 if raw.is_variable() && self.get("auth_method").is_some_and(RawSetting::is_variable) =>
             {
@@ -209,9 +217,9 @@ impl LoginSettings {
         }
     }
 
-    /// Returns a warning if `row` takes precedence over the environment's token or secret ID. Except for AppRole, there
-    /// is no warning if `auth_method` is set, since that choice is explicit.
-    fn displacement_warning(&self, row: &Row, method: &str) -> Option<Warning> {
+    /// Returns a warning if the login in `row` is used instead of a token or secret ID from the environment. There is
+    /// no warning if `auth_method` chose the login explicitly, except in the rows `secret_id` and `secret_id_file`.
+    fn ignored_token_warning(&self, row: &Row, method: &str) -> Option<Warning> {
         let (displaced, login) = match row.setting {
             "secret_id" | "secret_id_file" => (self.get("token"), format!("the AppRole ({})", self.key("role_id"))),
             setting if method.is_empty() && row.exclusive_except.is_some() => {
@@ -224,8 +232,9 @@ impl LoginSettings {
         Some(Warning::new(WarningCode::TokenIgnored, text))
     }
 
-    /// Rejects an option in code that the login doesn't use. Variables are allowed: they may be for another process.
-    fn reject_unused(&self) -> Result<()> {
+    /// Rejects a cloud login option that was set in code but that the login doesn't use. Unused environment variables
+    /// are allowed, because they may be meant for another process.
+    fn reject_unused_options(&self) -> Result<()> {
         let identity = self.get("identity");
         let is_aws = self.method() == "aws";
         let is_azure = identity.is_some_and(|identity| identity.value.eq_ignore_ascii_case("azure"));
@@ -243,7 +252,7 @@ impl LoginSettings {
         Ok(())
     }
 
-    /// Applies the mount, `inline` and the login's namespace, and validates the result.
+    /// Applies `auth_mount`, `inline` and `auth_namespace` to the credential, and validates the result.
     fn apply_options(&self, credential: Credential) -> Result<Credential> {
         let has_own_path = matches!(Login::from(&credential).method, Method::Request);
         let credential = match self.get("auth_mount") {
@@ -269,7 +278,8 @@ impl LoginSettings {
         Ok(credential)
     }
 
-    /// Returns the advice for a client without a credential. Libraries don't read the stored login by themselves.
+    /// Returns the advice for the error that a credential is missing. It explains how to use the token that
+    /// `baokit login` stores, because the libraries don't read that file automatically.
     pub fn stored_login_advice(&self) -> &'static str {
         match self.prefix {
             "OPENBAO" => "set a credential; after `baokit login`, set OPENBAO_TOKEN_FILE=$HOME/.vault-token",
@@ -290,30 +300,30 @@ impl LoginSettings {
         self.text("auth_method").unwrap_or_default().to_ascii_lowercase()
     }
 
-    /// Returns the variable or option that has set `name`.
+    /// Returns the name of the variable or option that supplied the setting `name`, or `name` itself if it is unset.
     fn key<'a>(&'a self, name: &'a str) -> &'a str {
         self.get(name).map_or(name, |raw| &raw.key)
     }
 
-    fn missing(&self, name: &str) -> Error {
+    fn missing_error(&self, name: &str) -> Error {
         Error::new(Code::MissingSetting).about(format!("{}_{}", self.prefix, name.to_ascii_uppercase()))
     }
 
     fn require(&self, name: &str) -> Result<&RawSetting> {
-        self.get(name).ok_or_else(|| self.missing(name))
+        self.get(name).ok_or_else(|| self.missing_error(name))
     }
 
-    /// Returns the setting `name`, which the setting `required_by` requires.
+    /// Returns the setting `name`, which must be set because `required_by` is. Fails if it is missing.
     fn require_for(&self, name: &str, required_by: &str) -> Result<&RawSetting> {
         self.get(name).ok_or_else(|| match self.get(required_by).filter(|raw| raw.is_variable()) {
             // Use the same prefix: if `VAULT_SECRET_ID` is set, report `VAULT_ROLE_ID` as missing.
             Some(raw) => Error::new(Code::MissingSetting)
-                .about(raw.sibling(&required_by.to_ascii_uppercase(), &name.to_ascii_uppercase())),
+                .about(raw.sibling_key(&required_by.to_ascii_uppercase(), &name.to_ascii_uppercase())),
             None => invalid(name, format!("{} is set without it", self.key(required_by))),
         })
     }
 
-    /// Returns the value of `name`, after `check` has accepted it.
+    /// Returns the required setting `name` as a secret, after validating it with `check`.
     fn secret(&self, name: &str, check: fn(&str, &SecretString) -> Result<()>) -> Result<SecretString> {
         let secret = self.require(name)?.secret();
         check(self.key(name), &secret).map(|()| secret)
@@ -321,7 +331,7 @@ impl LoginSettings {
 }
 
 /// Validates a namespace and strips the surrounding slashes. Returns `None` for the root.
-pub(super) fn namespace(text: &str) -> Result<Option<String>, &'static str> {
+pub(super) fn parse_namespace(text: &str) -> Result<Option<String>, &'static str> {
     let path = text.strip_prefix('/').unwrap_or(text);
     let path = path.strip_suffix('/').unwrap_or(path);
     // An empty string and `/` are the root namespace, but `//` is invalid.
@@ -338,14 +348,14 @@ pub(super) fn namespace(text: &str) -> Result<Option<String>, &'static str> {
 }
 
 /// Checks the name of an AWS region, which becomes a part of a host name.
-pub(super) fn region(text: &str) -> Result<(), &'static str> {
+pub(super) fn check_region(text: &str) -> Result<(), &'static str> {
     let is_valid =
         (1..64).contains(&text.len()) && text.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
     if is_valid { Ok(()) } else { Err("it must be a region, such as eu-west-1") }
 }
 
-/// Checks a value that is sent in a signed header.
-pub(super) fn header_value(text: &str) -> Result<(), &'static str> {
+/// Checks a value that the AWS login sends in a signed header, such as `aws_server_id`.
+pub(super) fn check_header_value(text: &str) -> Result<(), &'static str> {
     let is_valid = (1..=1024).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic());
     if is_valid { Ok(()) } else { Err("it must have 1 to 1024 visible ASCII characters") }
 }

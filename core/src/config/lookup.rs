@@ -29,7 +29,7 @@ impl RawSetting {
     }
 
     /// Parses an integer within `limits`.
-    pub fn count(&self, limits: RangeInclusive<usize>) -> Result<usize> {
+    pub fn parse_count(&self, limits: RangeInclusive<usize>) -> Result<usize> {
         let count = Some(self.parse(parse::whole)?).filter(|count| limits.contains(count));
         count.ok_or_else(|| invalid(&self.key, format!("it must be {} to {}", limits.start(), limits.end())))
     }
@@ -38,7 +38,7 @@ impl RawSetting {
         SecretString::from(self.value.as_str())
     }
 
-    /// Returns PEM text if the key ends with `_BYTES`, and a file name otherwise.
+    /// Interprets the value as PEM text if the key ends with `_BYTES`, and as a file path otherwise.
     pub fn file_or_pem(&self) -> Pem {
         if self.key.ends_with("_BYTES") { self.pem() } else { Pem::File(self.value.to_string()) }
     }
@@ -58,8 +58,9 @@ impl RawSetting {
         self.key.starts_with(|letter: char| letter.is_ascii_uppercase())
     }
 
-    /// Returns the key with its suffix `own` replaced by `other`.
-    pub fn sibling(&self, own: &str, other: &str) -> String {
+    /// Returns the name of a related variable with the same prefix, by replacing the key's suffix `own` with `other`.
+    /// For example, `VAULT_SECRET_ID` becomes `VAULT_ROLE_ID`.
+    pub fn sibling_key(&self, own: &str, other: &str) -> String {
         format!("{}{other}", self.key.strip_suffix(own).unwrap_or_default())
     }
 }
@@ -73,15 +74,17 @@ impl fmt::Debug for RawSetting {
 /// The environment variables of one provider.
 pub(super) struct Variables<'a> {
     lookup: Lookup<'a>,
-    /// Prefixes in order of precedence, such as `OPENBAO` (baokit), `BAO` (official client), `VAULT` (other product).
+    /// The variable prefixes in order of precedence: baokit's own, the official client's, and the other product's. For
+    /// OpenBao, they are `OPENBAO`, `BAO` and `VAULT`.
     prefixes: [&'static str; 3],
 }
 
 impl Variables<'_> {
-    /// Returns the first of these variables that is set. See [`Setting::variables`] for their notation.
+    /// Returns the first of the variables `names` that is set. See [`Setting::variables`] for their notation.
     ///
-    /// An empty variable counts as unset, as in the official clients. The exception is baokit's own variable for a
-    /// numeric or boolean setting (the first of `names`): an empty value is returned, and later fails to parse.
+    /// An empty variable counts as unset, as in the official clients. There is one exception: for a numeric or boolean
+    /// setting, the first of `names` (baokit's own name for it) is returned even if it is empty. Parsing the empty
+    /// value then reports an error.
     fn first(&self, names: &[&str], kind: Kind) -> Option<RawSetting> {
         names.iter().enumerate().find_map(|(index, name)| {
             let keeps_empty = index == 0 && matches!(kind, Kind::Bool | Kind::Count | Kind::Seconds);
@@ -94,10 +97,11 @@ impl Variables<'_> {
         })
     }
 
-    /// Returns the first non-empty variable `name` under any prefix.
+    /// Looks up `<prefix>_<name>` for each prefix in order, and returns the first variable that is set and not empty.
     fn first_non_empty(&self, name: &str) -> Option<RawSetting> {
-        // As in the official client, an empty `BAO_NAMESPACE` masks `VAULT_NAMESPACE`. An empty address or credential
-        // masks nothing, because Docker Compose expands an unset `${…}` to an empty string.
+        // As in the official client, an empty `BAO_NAMESPACE` hides `VAULT_NAMESPACE`, so the setting stays unset.
+        // Addresses and credentials are exempt. They are often empty by accident, because Docker Compose expands an
+        // unset `${…}` to an empty string.
         let can_mask = !matches!(name, "URL" | "TOKEN" | "ROLE_ID" | "SECRET_ID");
         let [own, official, _] = self.prefixes;
         for prefix in self.prefixes {
@@ -121,10 +125,10 @@ impl Variables<'_> {
         self.get(key.to_owned()).filter(|found| !found.value.is_empty())
     }
 
-    /// Returns the first variable `name` under any prefix, even if it is empty.
+    /// Looks up `<prefix>_<name>` for each prefix in order, and returns the first variable that is set, even if empty.
     fn first_set(&self, name: &str) -> Option<RawSetting> {
         let [own, official, other] = self.prefixes;
-        // A client for Vault still reads numbers and booleans from `OPENBAO_…`.
+        // `OPENBAO` is listed explicitly so that a client for Vault also reads numbers and booleans from `OPENBAO_…`.
         [own, official, "OPENBAO", other].iter().find_map(|prefix| self.get(format!("{prefix}_{name}")))
     }
 
@@ -138,8 +142,9 @@ impl Variables<'_> {
 pub(super) const CLIENT_CERT: &[&str] = &["*_CLIENT_CERT", "*_CLIENT_CERT_BYTES"];
 pub(super) const CLIENT_KEY: &[&str] = &["*_CLIENT_KEY", "*_CLIENT_KEY_BYTES"];
 
-/// Variables of the official clients that have no effect here, each with the alternative.
-const WITHOUT_EFFECT: [(&str, &str); 6] = [
+/// Variables of the official clients that baokit ignores. Each name, without its prefix, is paired with the advice that
+/// the warning gives.
+const IGNORED_VARIABLES: [(&str, &str); 6] = [
     ("MAX_RETRIES", "the deadline limits retries"),
     ("RATE_LIMIT", "OPENBAO_MAX_CONCURRENT_OPERATIONS limits the load"),
     ("SRV_LOOKUP", "list all nodes in the url setting"),
@@ -150,10 +155,11 @@ const WITHOUT_EFFECT: [(&str, &str); 6] = [
 
 /// Reads all settings from `lookup` into `draft`.
 pub(super) fn read(draft: &mut Draft, lookup: Lookup<'_>) -> Result<()> {
-    parse::with_plain_values(lookup, |lookup| read_plain(draft, lookup))
+    parse::with_plain_values(lookup, |lookup| read_settings(draft, lookup))
 }
 
-fn read_plain(draft: &mut Draft, lookup: Lookup<'_>) -> Result<()> {
+/// Does the work of [`read`], with a `lookup` that has already stripped quotes and newlines from the values.
+fn read_settings(draft: &mut Draft, lookup: Lookup<'_>) -> Result<()> {
     let own = variable_prefix(draft.values.provider)?;
     let prefixes = match draft.values.provider {
         Provider::HashiCorp => [own, "VAULT", "BAO"],
@@ -163,12 +169,12 @@ fn read_plain(draft: &mut Draft, lookup: Lookup<'_>) -> Result<()> {
     for setting in SETTINGS {
         (setting.read)(draft, &variables, setting)?;
     }
-    for (name, instead) in WITHOUT_EFFECT {
-        // Don't warn about a variable that turns its feature off, except for `MAX_RETRIES=0`: baokit retries
-        // regardless.
+    for (name, instead) in IGNORED_VARIABLES {
+        // A variable that turns its feature off needs no warning, since baokit lacks the feature anyway.
+        // `MAX_RETRIES=0` does need one, because baokit still retries.
         let is_off = |value: &str| name != "MAX_RETRIES" && parse::go_boolean(value) == Ok(false);
         if let Some(RawSetting { key, .. }) = variables.first_non_empty(name).filter(|found| !is_off(&found.value)) {
-            draft.ignore(&key, instead);
+            draft.warn_ignored(&key, instead);
         }
     }
     Ok(())
@@ -179,40 +185,42 @@ pub(super) fn read_first(draft: &mut Draft, variables: &Variables<'_>, setting: 
     let Some(found) = variables.first(setting.variables, setting.kind) else { return Ok(()) };
     let own = variables.prefixes[0];
     let is_set = |name| variables.non_empty(&format!("{own}_{name}")).is_some();
-    let uses_token_or_app_role = || draft.login.has_credential() && !is_set("IDENTITY") && !is_set("PASSWORD_FILE");
-    // CI systems export `VAULT_AUTH_PATH` and `VAULT_AUTH_METHOD` for other tools. They must not redirect the login of
-    // a token or an AppRole.
+    let uses_token_or_app_role =
+        || draft.login.has_token_or_app_role() && !is_set("IDENTITY") && !is_set("PASSWORD_FILE");
+    // CI systems export `VAULT_AUTH_PATH` and `VAULT_AUTH_METHOD` for other tools, and those must not change how this
+    // client logs in. So with a token or an AppRole, only `auth_*` variables with baokit's own prefix apply.
     if setting.name.starts_with("auth_") && uses_token_or_app_role() && !found.key.starts_with(own) {
         let is_harmless = setting.name == "auth_role" || matches!(found.value.as_str(), "token" | "approle");
         if !is_harmless {
-            draft.ignore(&found.key, &format!("with a token or an AppRole, only {own}_AUTH_* is used"));
+            draft.warn_ignored(&found.key, &format!("with a token or an AppRole, only {own}_AUTH_* is used"));
         }
         return Ok(());
     }
     draft.put(setting, found)
 }
 
-/// Reads the variable with baokit's own prefix only. Other tools use names such as `VAULT_PASSWORD_FILE` differently.
-pub(super) fn read_own(draft: &mut Draft, variables: &Variables<'_>, setting: &Setting) -> Result<()> {
+/// Reads the setting's variable only with baokit's own prefix, such as `OPENBAO_`. Other tools give names such as
+/// `VAULT_PASSWORD_FILE` a different meaning.
+pub(super) fn read_own_prefix_only(draft: &mut Draft, variables: &Variables<'_>, setting: &Setting) -> Result<()> {
     let name = setting.variables.first().map(|name| name.replacen('*', variables.prefixes[0], 1));
     let Some(found) = name.and_then(|name| variables.non_empty(&name)) else { return Ok(()) };
     let is_secret_id_source = super::login::SECRET_ID_SOURCES.contains(&setting.name);
-    // A secret ID in a variable wins over its file: a container's entry point may have read or unwrapped the file
-    // already.
+    // A secret ID in a variable takes precedence over a secret ID file or a wrapped secret ID. A container's entry
+    // point may already have read or unwrapped those, and exported the result.
     if is_secret_id_source && let Some(secret_id) = draft.login.get("secret_id") {
         let reason = format!("{} is used instead", secret_id.key);
-        draft.ignore(&found.key, &reason);
+        draft.warn_ignored(&found.key, &reason);
         return Ok(());
     }
     draft.put(setting, found)
 }
 
-/// Reads `identity`, and the variables of GitHub Actions.
+/// Reads the `identity` setting, and the variables that a GitHub Actions job needs to request its identity token.
 pub(super) fn read_identity(draft: &mut Draft, variables: &Variables<'_>, setting: &Setting) -> Result<()> {
-    // Read these even if the variable for `identity` is unset, because code may set the option later.
+    // Read GitHub's variables even if `*_IDENTITY` is unset, because code may set the `identity` option later.
     draft.login.github_url = variables.non_empty("ACTIONS_ID_TOKEN_REQUEST_URL");
     draft.login.github_token = variables.non_empty("ACTIONS_ID_TOKEN_REQUEST_TOKEN");
-    read_own(draft, variables, setting)
+    read_own_prefix_only(draft, variables, setting)
 }
 
 pub(super) fn read_mounts(draft: &mut Draft, variables: &Variables<'_>, setting: &Setting) -> Result<()> {
@@ -224,7 +232,7 @@ pub(super) fn read_mounts(draft: &mut Draft, variables: &Variables<'_>, setting:
 }
 
 pub(super) fn read_urls(draft: &mut Draft, variables: &Variables<'_>, _: &Setting) -> Result<()> {
-    let Some(RawSetting { key, value }) = address(draft, variables) else { return Ok(()) };
+    let Some(RawSetting { key, value }) = address_variable(draft, variables) else { return Ok(()) };
     let urls = parse::list(&value).map_err(|reason| invalid(&key, reason))?;
     draft.put_urls(&key, urls.into_iter())
 }
@@ -232,12 +240,12 @@ pub(super) fn read_urls(draft: &mut Draft, variables: &Variables<'_>, _: &Settin
 /// Returns the variable with the node addresses. As in the official clients, an agent's address overrides a server's.
 /// There are two exceptions: baokit's own `*_URL` overrides both, and a Vault client prefers a Vault server to an
 /// OpenBao agent.
-fn address(draft: &mut Draft, variables: &Variables<'_>) -> Option<RawSetting> {
+fn address_variable(draft: &mut Draft, variables: &Variables<'_>) -> Option<RawSetting> {
     let own = variables.prefixes[0];
     let agent = variables.first_non_empty("AGENT_ADDR");
     if let Some(url) = variables.non_empty(&format!("{own}_URL")) {
         if let Some(agent) = agent {
-            draft.ignore(&agent.key, &format!("{} is used instead", url.key));
+            draft.warn_ignored(&agent.key, &format!("{} is used instead", url.key));
         }
         return Some(url);
     }

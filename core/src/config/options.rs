@@ -51,7 +51,7 @@ pub struct Options {
     pub tenant_id: Option<String>,
     /// The mounts that URIs may refer to.
     pub allowed_mounts: Option<Vec<String>>,
-    /// Whether URIs are parsed leniently.
+    /// Whether URIs with duplicate slashes or surrounding whitespace are accepted.
     pub accept_legacy: Option<bool>,
 }
 
@@ -154,7 +154,7 @@ impl<T> Builder<T> {
         };
         let builder = match provider.map_or(Ok(Provider::OpenBao), str::parse) {
             Ok(provider) => Self::from_lookup(provider, lookup),
-            Err(unknown) => Self::new(Provider::OpenBao).attempt(|_| Err(unknown)),
+            Err(unknown) => Self::new(Provider::OpenBao).try_set(|_| Err(unknown)),
         };
         failure.into_inner().map_or(Ok(builder), Err)
     }
@@ -173,11 +173,12 @@ impl<T> Builder<T> {
         self.options([(name, value.to_owned())])
     }
 
-    /// Sets several options in order, like [`option`](Self::option). Zeroizes all values, even after an invalid one.
+    /// Sets several options in order, like [`option`](Self::option). All values are zeroized, including those that are
+    /// skipped because an earlier option was invalid.
     pub fn options(self, options: impl IntoIterator<Item = (impl AsRef<str>, String)>) -> Self {
         options.into_iter().fold(self, |builder, (name, value)| {
             let raw = RawSetting { key: name.as_ref().to_owned(), value: Zeroizing::new(value) };
-            builder.attempt(|draft| draft.put_option(name.as_ref(), raw))
+            builder.try_set(|draft| draft.put_option(name.as_ref(), raw))
         })
     }
 }

@@ -82,12 +82,13 @@ impl Origin {
             }
             return Ok(Self { text: text.into(), port: Scheme::Http.default_port(), scheme: Scheme::Http });
         }
-        // Some env files keep a trailing comment in the value, as in `https://bao:8200 # production`.
+        // Some env files keep a trailing comment in the value, as in `https://bao:8200 # production`. Give that mistake
+        // its own error.
         if text.contains([' ', '\t']) {
             return Err(invalid_url("a URL must not contain whitespace; a comment needs a line of its own"));
         }
-        let (origin, rest) = split(text)?;
-        match prefix(rest).map_err(invalid_url)? {
+        let (origin, rest) = split_origin(text)?;
+        match parse_path_prefix(rest).map_err(invalid_url)? {
             "" => Ok(origin),
             prefix => Ok(Self { text: format!("{}{prefix}", origin.text).into(), ..origin }),
         }
@@ -98,7 +99,7 @@ impl Origin {
     /// Returns `None` if the URL is relative or [`parse`](Self::parse) rejects its origin.
     #[must_use]
     pub fn of_location(location: &str) -> Option<(Self, &str)> {
-        split(location).ok()
+        split_origin(location).ok()
     }
 
     /// Returns the canonical address.
@@ -122,7 +123,7 @@ impl Origin {
     /// Returns the reverse proxy's path prefix, such as `/openbao`. It is usually empty, and OpenBao never sees it.
     #[must_use]
     pub fn prefix(&self) -> &str {
-        self.parts().1
+        self.authority_and_prefix().1
     }
 
     /// Returns the scheme.
@@ -134,18 +135,19 @@ impl Origin {
     /// Returns the host, with brackets for an IPv6 address, or `localhost` for a socket.
     #[must_use]
     pub fn host(&self) -> &str {
-        let authority = self.parts().0;
+        let authority = self.authority_and_prefix().0;
         authority.rsplit_once(':').map_or(authority, |(host, _)| host)
     }
 
     /// Returns `host:port` and the path prefix.
-    fn parts(&self) -> (&str, &str) {
+    fn authority_and_prefix(&self) -> (&str, &str) {
         let rest = self.base().get(self.scheme.as_str().len() + "://".len()..).unwrap_or_default();
         rest.split_at_checked(rest.find('/').unwrap_or(rest.len())).unwrap_or((rest, ""))
     }
 
-    /// Returns `true` if a redirect to `origin` and `path` (from [`of_location`](Self::of_location)) points to `target`
-    /// on this node. OpenBao doesn't know the path prefix, so a redirect may omit it.
+    /// Returns `true` if a redirect points to the request path `target` on this node. `origin` and `path` are the parts
+    /// of the redirect's URL, from [`of_location`](Self::of_location). `path` may lack this node's path prefix, because
+    /// OpenBao doesn't know about the reverse proxy.
     pub(crate) fn matches_redirect(&self, origin: &Self, path: &str, target: &str) -> bool {
         let prefix = self.prefix();
         let is_same_origin = self.text.strip_suffix(prefix) == Some(origin.as_str());
@@ -171,7 +173,7 @@ impl Origin {
 }
 
 /// Parses the origin at the start of `text`. The remainder is empty or starts with `/`, `?` or `#`.
-fn split(text: &str) -> Result<(Origin, &str)> {
+fn split_origin(text: &str) -> Result<(Origin, &str)> {
     const SCHEMES: &str = "a URL must begin with https:// or http://, or with unix:// for a socket";
     let (scheme, rest) = text.split_once("://").ok_or_else(|| invalid_url(SCHEMES))?;
     let scheme = if scheme.eq_ignore_ascii_case("https") {
@@ -197,11 +199,11 @@ fn split(text: &str) -> Result<(Origin, &str)> {
         None => {
             let end = authority.find(':').unwrap_or(authority.len());
             let (name, port) = authority.split_at_checked(end).unwrap_or((authority, ""));
-            (name_or_v4(name).map_err(invalid_url)?, port)
+            (parse_host(name).map_err(invalid_url)?, port)
         }
     };
     let port = match port.strip_prefix(':') {
-        Some(digits) => port_number(digits).ok_or_else(|| invalid_url("a port must be a number from 1 to 65535"))?,
+        Some(digits) => parse_port(digits).ok_or_else(|| invalid_url("a port must be a number from 1 to 65535"))?,
         None if port.is_empty() => scheme.default_port(),
         None => return Err(invalid_url("unexpected characters between the IPv6 address and the port")),
     };
@@ -210,7 +212,7 @@ fn split(text: &str) -> Result<(Origin, &str)> {
 }
 
 /// Validates the path prefix that follows host and port, and strips its trailing slash.
-fn prefix(rest: &str) -> Result<&str, &'static str> {
+fn parse_path_prefix(rest: &str) -> Result<&str, &'static str> {
     if rest.contains(['?', '#']) {
         return Err("a node URL must not have a query or fragment");
     }
@@ -238,11 +240,11 @@ fn canonical_ipv6(address: &str) -> Result<String, &'static str> {
     Ok(format!("[{address}]"))
 }
 
-/// Validates a DNS name or IPv4 address.
+/// Validates a DNS name or IPv4 address, and returns it in lowercase.
 ///
 /// WHATWG URL parsers treat any host that ends in a number as IPv4, in one of many notations (`127.1`, `0x7f.1`).
 /// Only dotted decimal is accepted here, so that all parsers agree.
-pub(super) fn name_or_v4(name: &str) -> Result<String, &'static str> {
+pub(super) fn parse_host(name: &str) -> Result<String, &'static str> {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
     if name.is_empty() || name.len() > MAX_HOST_BYTES {
         return Err("a host must be 1 to 253 bytes long");
@@ -266,7 +268,7 @@ pub(super) fn name_or_v4(name: &str) -> Result<String, &'static str> {
     Ok(name)
 }
 
-fn port_number(digits: &str) -> Option<u16> {
+fn parse_port(digits: &str) -> Option<u16> {
     // `parse` alone would also accept `0`, `+80` and `080`.
     let is_plain = !digits.starts_with('0') && digits.bytes().all(|byte| byte.is_ascii_digit());
     if is_plain { digits.parse().ok() } else { None }

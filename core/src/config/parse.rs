@@ -47,8 +47,8 @@ pub fn seconds(text: &str) -> Result<Duration, &'static str> {
     let mut sum = Duration::ZERO;
     // Each round consumes one number and its unit: `1h`, and then `30m`.
     while !rest.is_empty() {
-        let (number, after_number) = split(rest, |c| !c.is_ascii_digit() && c != '.');
-        let (unit, next) = split(after_number, |c| c.is_ascii_digit());
+        let (number, after_number) = split_before(rest, |c| !c.is_ascii_digit() && c != '.');
+        let (unit, next) = split_before(after_number, |c| c.is_ascii_digit());
         let factor = match unit {
             "ms" | "s" => 1,
             "m" => 60,
@@ -71,7 +71,7 @@ pub fn seconds_text(seconds: f64) -> String {
 }
 
 /// Splits `text` before the first character for which `end` returns `true`, or at its end.
-fn split(text: &str, end: fn(char) -> bool) -> (&str, &str) {
+fn split_before(text: &str, end: fn(char) -> bool) -> (&str, &str) {
     text.split_at_checked(text.find(end).unwrap_or(text.len())).unwrap_or((text, ""))
 }
 
@@ -109,7 +109,8 @@ pub fn plain(text: &str) -> Result<&str, &'static str> {
         if begins && ends && count == 2 {
             return Ok(bare.trim_matches(quote));
         }
-        // An odd number of quotes means that one is missing, as in `"secret`. In `a "b"`, they are part of the value.
+        // An odd number of quotes means that one is missing, as in `"secret`. Paired quotes, as in `a "b"`, are part of
+        // the value.
         if (begins || ends) && count % 2 == 1 {
             return Err("it has a quote on one side only");
         }
@@ -117,10 +118,11 @@ pub fn plain(text: &str) -> Result<&str, &'static str> {
     Ok(text)
 }
 
-/// Calls `read` with a lookup that passes each value through [`plain`]. If that fails for any value, returns the first
-/// such error, which names the key.
+/// Calls `read` with a lookup that strips quotes and newlines from each value, using [`plain`]. If `plain` rejects a
+/// value, the first such error is returned instead of the result of `read`. The error names the key.
 ///
-/// Also finds keys prefixed with a byte-order mark, which some tools treat as part of a file's first key.
+/// The lookup also tries each key with a byte-order mark in front, because some tools treat the mark at the start of an
+/// env file as part of the first key.
 pub fn with_plain_values<T>(
     lookup: &dyn Fn(&str) -> Option<String>,
     read: impl FnOnce(&dyn Fn(&str) -> Option<String>) -> crate::Result<T>,

@@ -44,7 +44,8 @@ impl Proxy {
         };
         let address = Origin::parse(&format!("{scheme}://{host}"))
             .map_err(|error| if error.has_reason(&Reason::BareIpv6) { error } else { invalid_proxy() })?;
-        // In `http://user:pa/ss@host`, a URL parser ends the authority at the `/` and takes `user` for the host.
+        // In `http://user:pa/ss@host`, a URL parser ends the authority at the `/` and takes `user` for the host. So
+        // `/`, `?` and `#` must be percent-encoded in the credentials.
         let is_escaped = userinfo.bytes().all(|byte| byte.is_ascii_graphic() && !b"/?#".contains(&byte));
         if !is_escaped || address.socket().is_some() || !address.prefix().is_empty() {
             return Err(invalid_proxy());

@@ -10,8 +10,8 @@ use self::Group::{Cache, Cluster, Internal, Load, Login, Tenant, Tls};
 use self::Kind::{Bool, Choice, Count, List, Map, Path, Seconds, Text};
 use super::draft::Draft;
 use super::lookup::{self, RawSetting, Variables};
-use super::origin::name_or_v4;
-use super::{Consistency, MAX_POOL_SIZE, Proxy, Settings, login, parse, seconds_json};
+use super::origin::parse_host;
+use super::{Consistency, MAX_POOL_SIZE, Proxy, Settings, login, parse, seconds_to_json};
 use crate::error::Result;
 use crate::identity;
 
@@ -25,7 +25,7 @@ pub const SETTINGS: &[Setting] = &[
         .note("In Rust: `Builder::new(Provider::HashiCorp)`")
         .default(Words("`openbao+kv2`"))
         .get(|settings| settings.provider().as_str().into()),
-    // Resets the login settings, so it must come before all credentials.
+    // Setting `secrets_api` resets the login settings, so this row must come before all credentials.
     Setting::new("secrets_api", Internal, Text).set(|draft, raw| draft.put_secrets_api(&raw.value)),
     Setting::new("url", Cluster, Text)
         .doc("The address of a node or load balancer: `https://host:port`, with a path prefix behind a reverse proxy, \
@@ -134,13 +134,13 @@ pub const SETTINGS: &[Setting] = &[
         .variables(&["*_AWS_REGION"])
         .default(Words("the global endpoint"))
         .own_prefix_only()
-        .set(|draft, raw| raw.parse(login::region).and_then(|()| draft.login.put("aws_region", raw))),
+        .set(|draft, raw| raw.parse(login::check_region).and_then(|()| draft.login.put("aws_region", raw))),
     Setting::new("aws_server_id", Login, Text)
         .doc("The `iam_server_id_header_value` of the server's `aws` method")
         .variables(&["*_AWS_SERVER_ID"])
         .own_prefix_only()
         .set(|draft, raw| {
-            raw.parse(login::header_value).and_then(|()| draft.login.put("aws_server_id", raw))
+            raw.parse(login::check_header_value).and_then(|()| draft.login.put("aws_server_id", raw))
         }),
     Setting::new("username", Login, Text)
         .doc("The username for `userpass` and `ldap`")
@@ -178,7 +178,7 @@ pub const SETTINGS: &[Setting] = &[
         .doc("The namespace: ASCII names separated by slashes")
         .variables(&["*_NAMESPACE"])
         .default(Words("the root namespace"))
-        .set(|draft, raw| store(&mut draft.values.namespace, raw.parse(login::namespace)?))
+        .set(|draft, raw| store(&mut draft.values.namespace, raw.parse(login::parse_namespace)?))
         .get(|settings| settings.namespace().into()),
     Setting::new("consistency", Cluster, Choice(&["leader", "session"]))
         .doc("With `leader`, a read sees the completed changes of all clients. With `session`, standbys serve reads, \
@@ -200,7 +200,7 @@ pub const SETTINGS: &[Setting] = &[
         .doc("The name to expect in the nodes' certificates")
         .variables(&["*_TLS_SERVER_NAME"])
         .default(Words("the URL's host"))
-        .set(|draft, raw| store(&mut draft.values.tls.server_name, raw.parse(name_or_v4)?))
+        .set(|draft, raw| store(&mut draft.values.tls.server_name, raw.parse(parse_host)?))
         .get(|settings| settings.tls().server_name().into()),
     Setting::new("proxy", Tls, Text)
         .doc("An HTTP proxy: `http://host:port` or `http://user:password@host:port`")
@@ -222,7 +222,7 @@ pub const SETTINGS: &[Setting] = &[
         .variables(lookup::CLIENT_CERT)
         .note("`OPENBAO_CLIENT_CERT` is a path; `OPENBAO_CLIENT_CERT_BYTES` and the option are PEM text")
         .read(lookup::read_client_certificate)
-        .set(|draft, raw| store(&mut draft.certificate, raw)),
+        .set(|draft, raw| store(&mut draft.pending_certificate, raw)),
     Setting::new("client_key_pem", Tls, Text)
         .doc("The client certificate's key")
         .variables(lookup::CLIENT_KEY)
@@ -235,7 +235,7 @@ pub const SETTINGS: &[Setting] = &[
         .variables(&["*_VERIFY_SSL", "*_SKIP_VERIFY"])
         .note("`OPENBAO_SKIP_VERIFY` is the inverse, and also accepts `t` and `f`")
         .default(Literal("true"))
-        .set(|draft, raw| draft.put_verify_text(&raw))
+        .set(|draft, raw| draft.put_raw_verify_tls(&raw))
         .get(|settings| settings.tls().verify().into()),
     Setting::new("timeout", Load, Seconds)
         .doc("The deadline for a whole operation, including login, retries and queueing")
@@ -243,12 +243,12 @@ pub const SETTINGS: &[Setting] = &[
         .note("`OPENBAO_CLIENT_TIMEOUT=0` selects the default, as in OpenBao's Go client")
         .default(Literal("30s"))
         .set(|draft, raw| draft.put_timeout(&raw))
-        .get(|settings| seconds_json(settings.deadline())),
+        .get(|settings| seconds_to_json(settings.deadline())),
     Setting::new("pool_size", Load, Count)
         .doc("The number of idle connections kept per node. Ignored in JavaScript, OkHttp and URLSession")
         .variables(&["*_POOL_SIZE"])
         .default(Words("the value of `max_concurrent`"))
-        .set(|draft, raw| store(&mut draft.values.pool_size, raw.count(1..=MAX_POOL_SIZE)?))
+        .set(|draft, raw| store(&mut draft.values.pool_size, raw.parse_count(1..=MAX_POOL_SIZE)?))
         .get(|settings| settings.pool_size().into()),
     Setting::new("renewal_threshold", Load, Seconds)
         .doc("How long before expiry a login's token is renewed, capped at a third of its lease. A token that you \
@@ -256,13 +256,13 @@ pub const SETTINGS: &[Setting] = &[
         .variables(&["*_TOKEN_RENEWAL_THRESHOLD"])
         .default(Literal("600s"))
         .set(|draft, raw| draft.put_renewal_threshold(&raw.key, raw.parse(parse::seconds)?))
-        .get(|settings| seconds_json(settings.renewal_threshold())),
+        .get(|settings| seconds_to_json(settings.renewal_threshold())),
     Setting::new("max_concurrent", Load, Count)
         .doc("The maximum number of concurrent operations. Others queue until their deadline")
         .variables(&["*_MAX_CONCURRENT_OPERATIONS"])
         .note("There is also a [limit for one secret](reads.md#many-requests-for-one-secret)")
         .default(Literal("50"))
-        .set(|draft, raw| store(&mut draft.values.max_concurrent, raw.count(1..=100_000)?))
+        .set(|draft, raw| store(&mut draft.values.max_concurrent, raw.parse_count(1..=100_000)?))
         .get(|settings| settings.max_concurrent().into()),
     Setting::new("tenant_id", Tenant, Text)
         .doc("The tenant ID shown in errors, 1 to 128 bytes")
@@ -289,12 +289,12 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new("cache_ttl", Cache, Seconds)
         .doc("How long a secret is cached, from 1 s to a day. A cached read may miss changes by other clients")
         .default(Words("no cache"))
-        .set(|draft, raw| draft.cache().put_ttl(&raw.key, raw.parse(parse::seconds)?)),
+        .set(|draft, raw| draft.enable_cache().put_ttl(&raw.key, raw.parse(parse::seconds)?)),
     Setting::new("cache_stale_if_error", Cache, Seconds)
         .doc("How long an expired secret may be served while the cluster is unreachable, sealed or without a leader. \
               The maximum is a day")
         .default(Words("0"))
-        .set(|draft, raw| draft.cache().put_stale_if_error(&raw.key, raw.parse(parse::seconds)?)),
+        .set(|draft, raw| draft.enable_cache().put_stale_if_error(&raw.key, raw.parse(parse::seconds)?)),
 ];
 
 /// A row of [`SETTINGS`].
@@ -307,26 +307,28 @@ pub struct Setting {
     pub kind: Kind,
     /// The description in Markdown, for the docs and for editor tooltips.
     pub doc: &'static str,
-    /// Its environment variables; the first that is set wins. `*` is a placeholder for the provider's prefixes.
+    /// The setting's environment variables; the first that is set wins. `*` stands for each of the provider's prefixes,
+    /// such as `OPENBAO`, `BAO` and `VAULT`.
     pub variables: &'static [&'static str],
     /// Extra text that appears only in `docs/settings.md`.
     pub note: &'static str,
     /// The documented default.
     pub default: DefaultValue,
-    /// Whether setting the option overrides credentials from the environment.
+    /// Whether the setting is a credential, or part of one. Setting it in code overrides credentials from the
+    /// environment.
     pub is_credential: bool,
     /// Whether its variable exists only with baokit's own prefix, and not as `BAO_…` or `VAULT_…`.
     pub has_own_prefix_only: bool,
     /// Reads the variables into the draft.
-    pub(super) read: Read,
+    pub(super) read: ReadFn,
     /// Validates and stores a value. `None` for lists, and for options that a binding applies itself.
-    pub(super) set: Option<Set>,
+    pub(super) set: Option<SetFn>,
     /// Returns the value for [`Settings::describe`]. `None` if `describe` omits the setting or computes it separately.
     pub(super) get: Option<fn(&Settings) -> Value>,
 }
 
-type Read = fn(&mut Draft, &Variables<'_>, &Setting) -> Result<()>;
-type Set = fn(&mut Draft, RawSetting) -> Result<()>;
+type ReadFn = fn(&mut Draft, &Variables<'_>, &Setting) -> Result<()>;
+type SetFn = fn(&mut Draft, RawSetting) -> Result<()>;
 
 /// A section of `docs/settings.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -358,7 +360,7 @@ pub enum Kind {
     Path,
     /// A list of strings.
     List,
-    /// Strings by name. As text, it is a JSON object.
+    /// A map from strings to strings. In a variable or string option, it is written as a JSON object.
     Map,
     /// A boolean.
     Bool,
@@ -371,7 +373,8 @@ pub enum Kind {
 /// A default value as shown in the docs.
 #[derive(Clone, Copy, Debug)]
 pub enum DefaultValue {
-    /// The default, written as a value of the first variable. `tests/docs` checks that setting it changes nothing.
+    /// The default as a literal value for the setting's first variable. `tests/docs` checks that setting the variable
+    /// to this value changes nothing.
     Literal(&'static str),
     /// A description of the default in prose.
     Words(&'static str),
@@ -439,18 +442,18 @@ impl Setting {
     }
 
     const fn own_prefix_only(self) -> Self {
-        Self { has_own_prefix_only: true, read: lookup::read_own, ..self }
+        Self { has_own_prefix_only: true, read: lookup::read_own_prefix_only, ..self }
     }
 
     const fn credential(self) -> Self {
         Self { is_credential: true, ..self }
     }
 
-    const fn read(self, read: Read) -> Self {
+    const fn read(self, read: ReadFn) -> Self {
         Self { read, ..self }
     }
 
-    const fn set(self, set: Set) -> Self {
+    const fn set(self, set: SetFn) -> Self {
         Self { set: Some(set), ..self }
     }
 

@@ -1,8 +1,9 @@
 //! Characters that are never allowed in a name, whether raw or escaped.
 //!
-//! OpenBao rejects paths with unprintable characters (`unicode.IsPrint` in Go) with an empty 400. They are usually
-//! pasted from a web page or a terminal, so they are rejected here with an explanation. All other characters are
-//! allowed: names are sent as percent-encoded ASCII, in which no two look alike.
+//! If a path has a character that Go's `unicode.IsPrint` rejects, OpenBao responds with a 400 and no message. Such
+//! characters are usually pasted by accident from a web page or a terminal, so they are rejected here with an
+//! explanation. All other characters are allowed, even look-alikes: names are sent as percent-encoded ASCII, which
+//! tells them apart.
 
 /// Returns why `character` is rejected, or `None` if it is allowed in a name.
 pub(super) fn rejection_reason(character: char) -> Option<&'static str> {
@@ -49,7 +50,7 @@ const INVISIBLE: &[(char, char)] = &[
     ('\u{E0001}', '\u{E007F}'),
 ];
 
-/// Private-use code points, noncharacters, and the replacement character. A lone surrogate in a JavaScript string
-/// arrives as U+FFFD, so the intended name is unknown.
+/// Private-use code points, noncharacters, and the replacement character. The replacement character (U+FFFD) is
+/// rejected because a lone surrogate in a JavaScript string is converted to it, which loses the intended name.
 const UNPRINTABLE: &[(char, char)] =
     &[('\u{E000}', '\u{F8FF}'), ('\u{FDD0}', '\u{FDEF}'), ('\u{FFFD}', '\u{FFFD}'), ('\u{F0000}', '\u{10FFFF}')];

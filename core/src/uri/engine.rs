@@ -1,16 +1,17 @@
 //! URIs of the database, transit and PKI engines, such as `openbao+database://database/app`.
 //!
-//! The last segment is the role or key, and the rest is the mount. Both follow the rules of [`SecretUri`](super::SecretUri).
+//! The last segment is the role or key, and the rest is the mount. Both follow the rules of
+//! [`SecretUri`](super::SecretUri).
 
 use std::fmt;
 
-use super::provider::same_scheme;
+use super::provider::is_same_scheme;
 use super::tenant::TenantGuard;
 use super::{Provider, excerpt, grammar};
 use crate::error::{Code, Error, Result};
 
 /// The segment that marks a static database role: `openbao+database://database/static-creds/app`.
-const STATIC_ROLES: &str = "/static-creds";
+const STATIC_CREDS: &str = "/static-creds";
 
 /// A secrets engine other than KV.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +44,7 @@ impl Engine {
     /// Splits a URI into its engine and what follows `://`. Returns `None` for any other scheme.
     pub(crate) fn split(text: &str) -> Option<(Self, &str)> {
         let (scheme, rest) = text.split_once("://")?;
-        Some((Self::ALL.into_iter().find(|engine| same_scheme(scheme, engine.scheme()))?, rest))
+        Some((Self::ALL.into_iter().find(|engine| is_same_scheme(scheme, engine.scheme()))?, rest))
     }
 }
 
@@ -76,14 +77,15 @@ impl EngineUri {
 
 impl fmt::Display for EngineUri {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let kind = if self.is_static_role { STATIC_ROLES } else { "" };
+        let kind = if self.is_static_role { STATIC_CREDS } else { "" };
         write!(f, "{}://{}{kind}/{}", self.engine.scheme(), self.mount, self.name)
     }
 }
 
 impl TenantGuard {
-    /// Parses the URI of a role or key of `engine`, and checks its mount. The mount must be listed with its engine, as
-    /// in `openbao+database:database`, so that allowing a KV mount allows nothing else.
+    /// Parses the URI of a role or key of `engine`, and checks its mount. The allowed mounts must list it with the
+    /// engine's scheme, as in `openbao+database:database`. That way, allowing a KV mount doesn't give access to other
+    /// engines.
     ///
     /// # Errors
     /// URI syntax errors; [`Code::UnsupportedEngine`] for another scheme; [`Code::FragmentNotAllowed`] and
@@ -93,12 +95,14 @@ impl TenantGuard {
             let reason = format!("this operation requires a URI that starts with {}://", engine.scheme());
             return Err(Error::new(Code::UnsupportedEngine).because(reason));
         };
+        // The parser needs a provider, so prepend `yaml://` as a placeholder.
         let parsed = grammar::parse_secret(&[Provider::Yaml.prefix(), rest].concat(), false)?;
         let (mount, name) = parsed.key().rsplit_once('/').unwrap_or_default();
-        // Require an exact mount match. Otherwise `pki/issuer/default/web` would be an alias of the role `pki/web`.
+        // The mount must equal an allowed mount, not just start with one. Otherwise, allowing `pki` would admit
+        // `pki/issuer/default/web`, a second URI for the role `pki/web`.
         let entry = |mount| format!("{}:{mount}", engine.scheme());
         let is_listed = |mount| self.check(&entry(mount)).is_ok();
-        let parent = mount.strip_suffix(STATIC_ROLES).filter(|_| engine == Engine::Database && !is_listed(mount));
+        let parent = mount.strip_suffix(STATIC_CREDS).filter(|_| engine == Engine::Database && !is_listed(mount));
         let is_static_role = parent.is_some();
         let mount = parent.unwrap_or(mount);
         if !is_listed(mount) {

@@ -1,6 +1,7 @@
-//! Splits a URI into mount, path, fragment and query. `names` validates their contents.
+//! Splits a URI into mount, path, fragment and query. The module `names` validates their contents.
 //!
-//! Errors are reported in canonical order: length, provider, mount and path, trailing slash, fragment, query.
+//! If a URI has several errors, the first in this order is reported: length, provider, mount and path, trailing slash,
+//! fragment, query.
 
 use std::borrow::Cow;
 use std::num::NonZeroU64;
@@ -11,22 +12,22 @@ use super::names::Context;
 use super::{MAX_LENGTH, MAX_VERSION, Provider, SecretPrefix, SecretUri, end_of_mount, names};
 use crate::error::{Code, Error, Result};
 
-const VERSION: &str = "?version=";
+const VERSION_QUERY: &str = "?version=";
 
 /// Parses the URI of one secret.
 pub(super) fn parse_secret(text: &str, legacy: bool) -> Result<SecretUri> {
     let parts = Parts::split(text, legacy)?;
-    secret_of_parts(&parts, text.len()).map_err(|error| without_password(text, error))
+    secret_from_parts(&parts, text.len()).map_err(|error| hide_password(text, error))
 }
 
-fn secret_of_parts(parts: &Parts<'_>, length: usize) -> Result<SecretUri> {
+fn secret_from_parts(parts: &Parts<'_>, length: usize) -> Result<SecretUri> {
     let (names, slash) = match parts.names.strip_suffix('/') {
         Some(names) => (names, true),
         None => (&*parts.names, false),
     };
-    let mut out = parts.begin_text(length);
+    let mut out = parts.start_canonical_form(length);
     let mount_end = parts.push_names(names, &mut out)?;
-    let path_end = offset(&out);
+    let path_end = end_offset(&out);
     if slash {
         return Err(Error::new(Code::TrailingSlash));
     }
@@ -38,30 +39,30 @@ fn secret_of_parts(parts: &Parts<'_>, length: usize) -> Result<SecretUri> {
             return Err(Error::new(Code::InvalidFragment).because("nothing follows the #"));
         }
         out.push('#');
-        names::append(fragment, Context::Fragment, &mut out)?;
+        names::append_canonical(fragment, Context::Fragment, &mut out)?;
     }
-    let fragment_end = offset(&out);
+    let fragment_end = end_offset(&out);
     let version = parts.query.map(parse_version).transpose()?;
     if let Some((digits, _)) = version {
-        out.push_str(VERSION);
+        out.push_str(VERSION_QUERY);
         out.push_str(digits);
     }
     let version = version.map(|(_, number)| number);
-    Ok(SecretUri { text: finish(out)?, mount_end, path_end, fragment_end, provider: parts.provider, version })
+    Ok(SecretUri { text: box_checked(out)?, mount_end, path_end, fragment_end, provider: parts.provider, version })
 }
 
 /// Parses a prefix. Its canonical form ends in a slash or, if allowed, a wildcard.
 pub(super) fn parse_prefix(text: &str, legacy: bool, allow_wildcard: bool) -> Result<SecretPrefix> {
     let parts = Parts::split(text, legacy)?;
-    prefix_of_parts(&parts, text.len(), allow_wildcard).map_err(|error| without_password(text, error))
+    prefix_from_parts(&parts, text.len(), allow_wildcard).map_err(|error| hide_password(text, error))
 }
 
-fn prefix_of_parts(parts: &Parts<'_>, length: usize, allow_wildcard: bool) -> Result<SecretPrefix> {
+fn prefix_from_parts(parts: &Parts<'_>, length: usize, allow_wildcard: bool) -> Result<SecretPrefix> {
     let starless = if allow_wildcard { parts.names.strip_suffix("/*") } else { None };
     let names = starless.or_else(|| parts.names.strip_suffix('/')).unwrap_or(&parts.names);
-    let mut out = parts.begin_text(length + 1);
+    let mut out = parts.start_canonical_form(length + 1);
     let mount_end = parts.push_names(names, &mut out)?;
-    let path_end = offset(&out);
+    let path_end = end_offset(&out);
     if parts.fragment.is_some() {
         return Err(Error::new(Code::FragmentNotAllowed).because("a prefix names secrets, not a key in one"));
     }
@@ -71,11 +72,12 @@ fn prefix_of_parts(parts: &Parts<'_>, length: usize, allow_wildcard: bool) -> Re
     }
     let wildcard = starless.is_some();
     out.push_str(if wildcard { "/*" } else { "/" });
-    Ok(SecretPrefix { text: finish(out)?, mount_end, path_end, provider: parts.provider, wildcard })
+    Ok(SecretPrefix { text: box_checked(out)?, mount_end, path_end, provider: parts.provider, wildcard })
 }
 
-/// Replaces `error` if it could quote a password. As in a database URL, the input may have one before the mount.
-fn without_password(text: &str, error: Error) -> Error {
+/// Returns `error`, unless `text` has `user:password@` before the mount, like a database URL. In that case `error`
+/// might quote the password, so an error that quotes nothing is returned instead.
+fn hide_password(text: &str, error: Error) -> Error {
     let names = text.split_once("://").map_or("", |(_, names)| names);
     if has_password(names) { password_error() } else { error }
 }
@@ -101,13 +103,13 @@ pub(super) fn password_error() -> Error {
 /// Builds a URI from validated parts.
 pub(super) fn assemble(provider: Provider, mount: &str, path: &str) -> Result<SecretUri> {
     let text = format!("{}{mount}/{path}", provider.prefix());
-    let path_end = offset(&text);
+    let path_end = end_offset(&text);
     let mount_end = end_of_mount(provider, mount.len());
-    Ok(SecretUri { text: finish(text)?, mount_end, path_end, fragment_end: path_end, provider, version: None })
+    Ok(SecretUri { text: box_checked(text)?, mount_end, path_end, fragment_end: path_end, provider, version: None })
 }
 
-/// Rejects a canonical form that is too long to be parsed again.
-pub(super) fn finish(text: String) -> Result<Box<str>> {
+/// Boxes a finished canonical form. Fails if it exceeds [`MAX_LENGTH`], because it could not be parsed again.
+pub(super) fn box_checked(text: String) -> Result<Box<str>> {
     check_length(text.len())?;
     Ok(text.into_boxed_str())
 }
@@ -122,16 +124,16 @@ pub(super) fn check_length(length: usize) -> Result<()> {
     Err(Error::new(Code::UriTooLong).because(reason))
 }
 
-/// Returns the current length as an offset. Escaping at most triples an input of [`MAX_LENGTH`] bytes, so it fits in a
-/// `u16`. [`finish`] later rejects a canonical form that exceeds [`MAX_LENGTH`].
-fn offset(text: &str) -> u16 {
+/// Returns the length of `text` as a `u16` offset. It always fits, because the input has at most [`MAX_LENGTH`] bytes
+/// and escaping at most triples that. [`box_checked`] later rejects a canonical form that exceeds [`MAX_LENGTH`].
+fn end_offset(text: &str) -> u16 {
     u16::try_from(text.len()).unwrap_or(u16::MAX)
 }
 
 /// A URI split into its parts, not yet validated.
 struct Parts<'a> {
     provider: Provider,
-    /// Mount and path.
+    /// The mount and the path, as in `secret/app/api`.
     names: Cow<'a, str>,
     fragment: Option<&'a str>,
     query: Option<&'a str>,
@@ -158,20 +160,21 @@ impl<'a> Parts<'a> {
     }
 
     /// Starts the canonical form with the provider prefix.
-    fn begin_text(&self, capacity: usize) -> String {
+    fn start_canonical_form(&self, capacity: usize) -> String {
         let mut out = String::with_capacity(capacity);
         out.push_str(self.provider.prefix());
         out
     }
 
-    /// Appends mount and path, and returns where the first segment ends. That segment is the mount, unless
-    /// `ParseOptions::mounts` or the tenant guard lists a multi-segment mount.
+    /// Validates `names` (the mount and path) and appends their canonical form to `out`. Returns the offset at which
+    /// the first segment ends. That segment is the mount, unless `ParseOptions::mounts` or the tenant guard lists a
+    /// multi-segment mount.
     fn push_names(&self, names: &str, out: &mut String) -> Result<u16> {
         if self.names.is_empty() {
             return Err(Error::new(Code::InvalidUri).because("the mount is missing"));
         }
         let start = out.len();
-        names::append(names, Context::Uri, out)?;
+        names::append_canonical(names, Context::Uri, out)?;
         let mut has_at = false;
         let mount = out.bytes().skip(start).position(|byte| {
             has_at |= byte == b'@';

@@ -3,12 +3,12 @@
 
 use std::fmt;
 
-use super::provider::same_scheme;
+use super::provider::is_same_scheme;
 use super::tenant::TenantGuard;
 use super::{Provider, excerpt, grammar};
 use crate::error::{Code, Error, Result};
 
-/// A secret or a folder that the tenant guard has admitted.
+/// The URI of a KVv1 secret or folder whose mount the tenant guard has allowed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Kv1Uri {
     scheme: &'static str,
@@ -22,7 +22,7 @@ impl Kv1Uri {
     pub fn split(text: &str) -> Option<(Provider, &str)> {
         let (given, rest) = text.split_once("://")?;
         let provider =
-            [Provider::OpenBao, Provider::HashiCorp].into_iter().find(|it| same_scheme(given, scheme(*it)))?;
+            [Provider::OpenBao, Provider::HashiCorp].into_iter().find(|it| is_same_scheme(given, scheme(*it)))?;
         Some((provider, rest))
     }
 }
@@ -38,8 +38,10 @@ impl fmt::Display for Kv1Uri {
 }
 
 impl TenantGuard {
-    /// Parses what follows `://` as a secret, and checks its mount. Returns the secret and the `#key`.
+    /// Parses `rest`, the part of a URI after `://`, as a secret, and checks that its mount is allowed. Returns the
+    /// secret's URI and the key after `#`, if any.
     pub(crate) fn admit_kv1(&self, provider: Provider, rest: &str) -> Result<(Kv1Uri, Option<String>)> {
+        // The parser needs a provider, so prepend `yaml://` as a placeholder.
         let parsed = grammar::parse_secret(&[Provider::Yaml.prefix(), rest].concat(), false)?;
         let uri = self.locate_kv1(provider, parsed.key())?;
         if uri.path.is_empty() {
@@ -53,14 +55,14 @@ impl TenantGuard {
         Ok((uri, parsed.fragment().map(String::from)))
     }
 
-    /// Parses what follows `://` as a folder, and checks its mount.
+    /// Parses `rest`, the part of a URI after `://`, as a folder, and checks that its mount is allowed.
     pub(crate) fn admit_kv1_folder(&self, provider: Provider, rest: &str) -> Result<Kv1Uri> {
         let parsed = grammar::parse_prefix(&[Provider::Yaml.prefix(), rest].concat(), false, false)?;
         self.locate_kv1(provider, [parsed.mount_wire(), "/", parsed.path_wire()].concat().trim_end_matches('/'))
     }
 
-    /// Finds the allowed KVv1 mount that contains `names`. The mount must be listed with its engine, so that allowing a
-    /// KVv2 mount doesn't also allow KVv1 access.
+    /// Splits `names` into the longest allowed KVv1 mount and the path in it. The allowed mounts must list it with the
+    /// scheme, as in `openbao+kv1:legacy`, so that allowing a KVv2 mount doesn't also allow KVv1 access.
     fn locate_kv1(&self, provider: Provider, names: &str) -> Result<Kv1Uri> {
         let scheme = scheme(provider);
         let mounts = self.mounts().iter().filter_map(|entry| entry.wire().strip_prefix(scheme)?.strip_prefix(':'));

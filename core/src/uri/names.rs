@@ -1,8 +1,8 @@
 //! Validation and encoding of names.
 //!
-//! A *name* is a segment of a path, mount or fragment. Its canonical form is ASCII: the characters in [`PLAIN`] are
-//! literal, and all others are percent-encoded as UTF-8 with upper-case hex digits. The same form is sent on the wire,
-//! so nothing is encoded twice, and URL parsers leave it unchanged.
+//! A *name* is a segment of a path, mount or fragment. Its canonical form is ASCII: the characters in [`PLAIN_BYTES`]
+//! are literal, and all others are percent-encoded as UTF-8 with upper-case hex digits. The same form is sent on the
+//! wire, so nothing is encoded twice, and URL parsers leave it unchanged.
 //!
 //! In a URI, reserved characters such as `?` must be escaped. In a standalone mount or path, `%XX` is an escape and
 //! everything else is literal.
@@ -28,9 +28,10 @@ impl NameError {
 }
 
 /// The bytes that stay unescaped in canonical names: RFC 3986's unreserved characters, `:`, `@`, and the sub-delimiters
-/// that Go doesn't escape. A standby's redirect uses Go's escaping, so characters such as `(` must be escaped here too,
-/// or the redirect would appear to change the path. This is a lookup table because every byte of every path is checked.
-const PLAIN: [bool; 256] = {
+/// that Go doesn't escape. Characters that Go does escape, such as `(`, must be escaped here too. A standby escapes the
+/// path in its redirects with Go's rules, and any difference would look like a redirect to another path. This is a
+/// lookup table because every byte of every path is checked.
+const PLAIN_BYTES: [bool; 256] = {
     let mut table = [false; 256];
     let mut rest: &mut [bool] = &mut table;
     let mut byte = 0_u8;
@@ -46,7 +47,7 @@ const PLAIN: [bool; 256] = {
 };
 
 fn is_plain(byte: u8) -> bool {
-    PLAIN.get(usize::from(byte)).copied().unwrap_or_default()
+    PLAIN_BYTES.get(usize::from(byte)).copied().unwrap_or_default()
 }
 
 /// Where a name appears. This determines which characters must be escaped, and how errors refer to the name.
@@ -55,15 +56,16 @@ pub(super) enum Context {
     /// Mount and path in a URI.
     Uri,
     Fragment,
-    /// A standalone mount. Like `Secret` and `Api`, it appears outside a URI.
+    /// A mount outside a URI, as passed to `Client::kv2`.
     Mount,
+    /// A secret's path outside a URI.
     Secret,
     /// The path of a raw request. Users often append a query, so the error for `?` explains how to pass one.
     Api,
 }
 
 /// Validates one or more names, separated by single slashes, and appends their canonical form.
-pub(super) fn append(raw: &str, context: Context, out: &mut String) -> Result<()> {
+pub(super) fn append_canonical(raw: &str, context: Context, out: &mut String) -> Result<()> {
     let start = out.len();
     let mut rest = raw;
     let mut has_backslash = false;
@@ -79,29 +81,31 @@ pub(super) fn append(raw: &str, context: Context, out: &mut String) -> Result<()
         has_backslash |= out.ends_with(BACKSLASH);
     }
     let names = out.get(start..).unwrap_or_default();
-    let checked = refuse_dots_and_empty(names)
-        .and_then(|()| if has_backslash { refuse_dots_at_backslashes(names) } else { Ok(()) });
-    checked.map_err(|reason| error(Code::IllegalSegment, context, raw).because(reason))
+    let checked = reject_dots_and_empty(names)
+        .and_then(|()| if has_backslash { reject_dots_at_backslashes(names) } else { Ok(()) });
+    checked.map_err(|reason| name_error(Code::IllegalSegment, context, raw).because(reason))
 }
 
-const DOTS: &str = "a name may not be . or ..";
+const DOTS_REASON: &str = "a name may not be . or ..";
 
 /// A backslash in canonical form. Some proxies treat it as a slash.
 const BACKSLASH: &str = "%5C";
 
-fn refuse_dots_at_backslashes(names: &str) -> Result<(), &'static str> {
+/// Rejects `.` and `..` that backslashes delimit, as in `a\..\b`. A proxy that treats a backslash as a slash would
+/// resolve them and change the path.
+fn reject_dots_at_backslashes(names: &str) -> Result<(), &'static str> {
     let has_dots = names.replace(BACKSLASH, "/").split('/').any(|name| matches!(name, "." | ".."));
-    if has_dots { Err(DOTS) } else { Ok(()) }
+    if has_dots { Err(DOTS_REASON) } else { Ok(()) }
 }
 
 /// Rejects empty names, `.` and `..`, which a URL parser would remove, changing the path.
-fn refuse_dots_and_empty(names: &str) -> Result<(), &'static str> {
-    const EMPTY: &str = "an empty name: an extra slash, or a missing name";
-    // A sliding window of four bytes, enough for `..` and the slashes around it.
+fn reject_dots_and_empty(names: &str) -> Result<(), &'static str> {
+    const EMPTY_REASON: &str = "an empty name: an extra slash, or a missing name";
+    // `last` is a sliding window over the last four bytes, enough for `..` and the slashes around it.
     let mut last = u32::from(b'/');
     let check = |last: u32| match last.to_be_bytes() {
-        [_, _, b'/', b'/'] => Err(EMPTY),
-        [_, b'/', b'.', b'/'] | [b'/', b'.', b'.', b'/'] => Err(DOTS),
+        [_, _, b'/', b'/'] => Err(EMPTY_REASON),
+        [_, b'/', b'.', b'/'] | [b'/', b'.', b'.', b'/'] => Err(DOTS_REASON),
         _ => Ok(()),
     };
     for byte in names.bytes() {
@@ -201,7 +205,7 @@ pub fn unescape(text: &str) -> Cow<'_, str> {
 }
 
 /// Converts the canonical form to the notation of standalone mounts and paths; see [`path`](super::path).
-pub(super) fn in_path_notation(canonical: &str, context: Context) -> Cow<'_, str> {
+pub(super) fn to_path_notation(canonical: &str, context: Context) -> Cow<'_, str> {
     match unescape(canonical) {
         Cow::Borrowed(plain) => plain.into(),
         Cow::Owned(plain) if context == Context::Secret => escape(&plain).into_owned().into(),
@@ -244,7 +248,8 @@ fn unescape_byte(text: &str) -> Result<(u8, &str), NameError> {
     Ok((byte, text.get(3..).unwrap_or_default()))
 }
 
-/// Builds the error for the first character of `rest`, the unparsed remainder of `raw`.
+/// Builds the error for an invalid character. `raw` is the whole input, and `rest` is the part of it that starts at
+/// that character. The error quotes only the segment that contains the character.
 fn invalid_character_error(raw: &str, rest: &str, context: Context, NameError(code, reason): NameError) -> Error {
     let code = match (context, rest.bytes().next()) {
         (Context::Fragment, Some(b'#')) => Code::InvalidFragment,
@@ -254,10 +259,10 @@ fn invalid_character_error(raw: &str, rest: &str, context: Context, NameError(co
     let (before, after) = raw.split_at_checked(raw.len().saturating_sub(rest.len())).unwrap_or((raw, ""));
     let head = before.rsplit('/').next().unwrap_or_default();
     let tail = after.split('/').next().unwrap_or_default();
-    error(code, context, &format!("{head}{tail}")).because(reason)
+    name_error(code, context, &format!("{head}{tail}")).because(reason)
 }
 
-fn error(code: Code, context: Context, text: &str) -> Error {
+fn name_error(code: Code, context: Context, text: &str) -> Error {
     let context = match context {
         Context::Mount => "mount",
         Context::Uri | Context::Secret | Context::Api => "path",

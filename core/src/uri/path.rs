@@ -11,12 +11,12 @@
 use std::borrow::Cow;
 use std::str::FromStr;
 
-use super::names::{Context, in_path_notation};
+use super::names::{Context, to_path_notation};
 use super::{grammar, names};
 use crate::error::{Code, Error, Result};
 
 /// Declares a validated path type that stores its wire form.
-macro_rules! wire_text {
+macro_rules! wire_path_type {
     ($(#[doc = $doc:literal])+ $name:ident, $context:ident) => {
         $(#[doc = $doc])+
         #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -40,7 +40,7 @@ macro_rules! wire_text {
             /// The path in this module's notation. Parsing it returns an equal value.
             #[must_use]
             pub fn decoded(&self) -> Cow<'_, str> {
-                in_path_notation(&self.0, Context::$context)
+                to_path_notation(&self.0, Context::$context)
             }
         }
 
@@ -54,7 +54,7 @@ macro_rules! wire_text {
     };
 }
 
-wire_text!(
+wire_path_type!(
     /// The path of a mount: one or more segments, with an optional trailing slash.
     ///
     /// ```
@@ -68,7 +68,7 @@ wire_text!(
     Mount, Mount
 );
 
-wire_text!(
+wire_path_type!(
     /// The path of a secret within its mount.
     ///
     /// ```
@@ -81,7 +81,7 @@ wire_text!(
     SecretPath, Secret
 );
 
-wire_text!(
+wire_path_type!(
     /// The path of a raw request, such as `sys/health`, without `v1`, a leading or trailing slash, or a query.
     ///
     /// ```
@@ -115,24 +115,25 @@ fn parse(text: &str, context: Context) -> Result<Box<str>> {
         _ => (text, false),
     };
     let mut out = String::with_capacity(text.len());
-    names::append(path, context, &mut out)?;
+    names::append_canonical(path, context, &mut out)?;
     // Allow a trailing slash only on a mount, because OpenBao reports mounts with one.
     if slash && context != Context::Mount {
         return Err(Error::new(Code::TrailingSlash));
     }
-    grammar::finish(out)
+    grammar::box_checked(out)
 }
 
 /// The KVv2 endpoints that address a secret.
-const ENDPOINTS: [&str; 7] = ["data", "metadata", "subkeys", "delete", "undelete", "destroy", "detailed-metadata"];
+const KV2_ENDPOINTS: [&str; 7] = ["data", "metadata", "subkeys", "delete", "undelete", "destroy", "detailed-metadata"];
 
-/// Returns `true` if a request in `mount` could reach a secret in another mount. `data/x` in the mount `team` is
-/// requested as `team/data/data/x`, which is also `x` in a mount `team/data`, or in a mount `data` of the namespace
-/// `team`. OpenBao never has both mounts, so this matters only if the intended one is missing.
+/// Returns `true` if a request in `mount` could reach a secret in another mount. For example, the secret `data/x` in
+/// the mount `team` is requested as `team/data/data/x`. That is also the request for the secret `x` in a mount
+/// `team/data`, or in a mount `data` of the namespace `team`. OpenBao never has both mounts, so the wrong one is
+/// reached only if the intended mount doesn't exist.
 ///
 /// Both arguments are in wire form. A folder's path ends in a slash.
 pub(crate) fn is_ambiguous(mount: &str, path: &str) -> bool {
     let below = mount.split_once('/').map_or("", |(_, below)| below);
     let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
-    [below, folder].iter().any(|names| names.split('/').any(|name| ENDPOINTS.contains(&name)))
+    [below, folder].iter().any(|names| names.split('/').any(|name| KV2_ENDPOINTS.contains(&name)))
 }

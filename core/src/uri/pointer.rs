@@ -61,15 +61,15 @@ impl SecretPointer {
     /// # Errors
     /// [`Code::InvalidPointer`].
     pub fn parse(text: &str) -> Result<Self> {
-        if let Some(rest) = strip_word(text, FILE) {
+        if let Some(rest) = strip_prefix_ignore_case(text, FILE) {
             let (store, name) = rest.split_once(':').unwrap_or((DEFAULT_STORE, rest));
-            if is_name(store) && is_name(name) {
+            if is_valid_name(store) && is_valid_name(name) {
                 return Ok(Self(format!("{FILE}{store}:{name}").into()));
             }
             let reason = "store and name must be one segment of letters, digits, dots, _ and -, without a leading dot";
             return Err(invalid_pointer_error(text, reason));
         }
-        if let Some(id) = strip_word(text, DB).and_then(|rest| rest.strip_prefix(CREDENTIALS)) {
+        if let Some(id) = strip_prefix_ignore_case(text, DB).and_then(|rest| rest.strip_prefix(CREDENTIALS)) {
             if is_uuid(id) {
                 return Ok(Self(format!("{DB}{CREDENTIALS}{}", id.to_ascii_lowercase()).into()));
             }
@@ -95,7 +95,7 @@ impl SecretPointer {
     }
 }
 
-/// A reference to a secret in either notation.
+/// A reference to a secret: either a URI or a pointer.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -137,17 +137,17 @@ impl SecretRef {
 
 /// Parses `text` if it starts with `file:` or `db:` but not `file://` or `db://`. Returns `None` otherwise.
 pub(super) fn parse_if_pointer(text: &str) -> Option<Result<SecretPointer>> {
-    let rest = strip_word(text, FILE).or_else(|| strip_word(text, DB))?;
+    let rest = strip_prefix_ignore_case(text, FILE).or_else(|| strip_prefix_ignore_case(text, DB))?;
     if rest.starts_with("//") { None } else { Some(SecretPointer::parse(text)) }
 }
 
 /// Strips the prefix `word`, ignoring case.
-fn strip_word<'a>(text: &'a str, word: &str) -> Option<&'a str> {
+fn strip_prefix_ignore_case<'a>(text: &'a str, word: &str) -> Option<&'a str> {
     let (head, rest) = text.split_at_checked(word.len())?;
     head.eq_ignore_ascii_case(word).then_some(rest)
 }
 
-fn is_name(name: &str) -> bool {
+fn is_valid_name(name: &str) -> bool {
     let legal = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
     (1..=MAX_NAME).contains(&name.len()) && !name.starts_with('.') && name.bytes().all(legal)
 }

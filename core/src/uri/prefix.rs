@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::str::FromStr;
 
-use super::names::{Context, in_path_notation};
+use super::names::{Context, to_path_notation};
 use super::{ParseOptions, Provider, end_of_mount};
 use crate::error::{Error, Result};
 
@@ -28,7 +28,8 @@ use crate::error::{Error, Result};
 pub struct SecretPrefix {
     pub(super) text: Box<str>,
     pub(super) mount_end: u16,
-    /// The end of the last segment, before the slash. Equal to `mount_end` at the mount's root.
+    /// The offset in `text` at which the path ends, before the trailing slash. Equal to `mount_end` if the path is
+    /// empty.
     pub(super) path_end: u16,
     pub(super) provider: Provider,
     pub(super) wildcard: bool,
@@ -67,17 +68,18 @@ impl SecretPrefix {
     /// [`SecretUri::mount`](super::SecretUri::mount).
     #[must_use]
     pub fn mount(&self) -> Cow<'_, str> {
-        in_path_notation(self.mount_wire(), Context::Mount)
+        to_path_notation(self.mount_wire(), Context::Mount)
     }
 
     /// The path in the mount, in the form that `Kv2::list` accepts. It has no
     /// trailing slash, and is empty at the mount's root.
     #[must_use]
     pub fn path(&self) -> Cow<'_, str> {
-        in_path_notation(self.path_wire(), Context::Secret)
+        to_path_notation(self.path_wire(), Context::Secret)
     }
 
-    /// Treats the first `length` bytes after the provider as the mount. A slash must follow them.
+    /// Moves the boundary between mount and path, so that the mount is the first `length` bytes after `://`. The next
+    /// byte must be a slash.
     pub(super) fn with_mount(mut self, length: usize) -> Self {
         self.mount_end = end_of_mount(self.provider, length);
         self

@@ -37,7 +37,7 @@ impl Provider {
         self.prefix().strip_suffix("://").unwrap_or_default()
     }
 
-    /// The prefix of this provider's canonical URIs.
+    /// The start of this provider's canonical URIs, such as `openbao+kv2://`.
     pub(super) const fn prefix(self) -> &'static str {
         match self {
             Self::OpenBao => "openbao+kv2://",
@@ -54,7 +54,7 @@ impl Provider {
         }
         for provider in Self::ALL {
             if let Some((head, rest)) = text.split_at_checked(provider.prefix().len())
-                && same_scheme(head, provider.prefix())
+                && is_same_scheme(head, provider.prefix())
             {
                 return Ok((provider, rest));
             }
@@ -64,7 +64,7 @@ impl Provider {
 }
 
 /// Compares two schemes, ignoring case. A space matches `+`, because form decoders turn `+` into a space.
-pub(super) fn same_scheme(given: &str, canonical: &str) -> bool {
+pub(super) fn is_same_scheme(given: &str, canonical: &str) -> bool {
     let pairs = given.bytes().zip(canonical.bytes());
     given.len() == canonical.len()
         && pairs
@@ -101,7 +101,7 @@ impl FromStr for Provider {
     fn from_str(text: &str) -> Result<Self> {
         Self::ALL
             .into_iter()
-            .find(|provider| same_scheme(text, provider.as_str()))
+            .find(|provider| is_same_scheme(text, provider.as_str()))
             .ok_or_else(|| unknown_provider_error(&format!("{text}://")))
     }
 }

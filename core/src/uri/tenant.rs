@@ -8,17 +8,17 @@ use std::fmt;
 use std::ops::Deref;
 
 use super::path::Mount;
-use super::{SecretPrefix, SecretUri, after_provider, excerpt, grammar, longest_mount};
+use super::{SecretPrefix, SecretUri, after_provider, excerpt, grammar, longest_mount_length};
 use crate::error::{Code, Error, Result};
 
 /// The maximum length of a tenant ID, in bytes.
 pub const MAX_TENANT_ID: usize = 128;
 
 /// OpenBao's built-in mounts, which never hold a tenant's secrets.
-const RESERVED: [&str; 4] = ["sys", "auth", "identity", "cubbyhole"];
+const RESERVED_MOUNTS: [&str; 4] = ["sys", "auth", "identity", "cubbyhole"];
 
-const KEY_ID: &str = "TENANT_ID";
-const KEY_MOUNTS: &str = "TENANT_ALLOWED_MOUNTS";
+const ID_VARIABLE: &str = "TENANT_ID";
+const MOUNTS_VARIABLE: &str = "TENANT_ALLOWED_MOUNTS";
 
 /// Checks that URIs name only the mounts that a tenant may use.
 ///
@@ -74,13 +74,13 @@ impl TenantGuard {
         let illegal = |c: char| c.is_whitespace() || c.is_control();
         if tenant.is_empty() || tenant.len() > MAX_TENANT_ID || tenant.contains(illegal) {
             let reason = "a tenant ID must have 1 to 128 bytes, without whitespace or control characters";
-            return Err(Error::new(Code::InvalidSetting).about(KEY_ID).because(reason));
+            return Err(Error::new(Code::InvalidSetting).about(ID_VARIABLE).because(reason));
         }
-        let mounts = mounts.into_iter().zip(1..).map(|(mount, entry)| allowed_mount(mount.as_ref(), entry));
+        let mounts = mounts.into_iter().zip(1..).map(|(mount, entry)| parse_allowed_mount(mount.as_ref(), entry));
         Ok(Self {
             tenant: tenant.into(),
             mounts: mounts.collect::<Result<_>>()?,
-            mounts_setting: KEY_MOUNTS,
+            mounts_setting: MOUNTS_VARIABLE,
             is_left_to_server: false,
         })
     }
@@ -92,8 +92,8 @@ impl TenantGuard {
         self
     }
 
-    /// Defers mount checks to the Secrets API, unless mounts are configured.
-    pub(crate) fn left_to_server(mut self) -> Self {
+    /// Makes the guard admit any mount, leaving the check to the Secrets API. Has no effect if mounts are configured.
+    pub(crate) fn defer_to_server(mut self) -> Self {
         self.is_left_to_server = self.mounts.is_empty();
         self
     }
@@ -119,13 +119,13 @@ impl TenantGuard {
     /// # Errors
     /// [`Code::TenantMountMismatch`], which names the mount and the tenant.
     pub fn admit(&self, uri: SecretUri) -> Result<TenantUri> {
-        let length = self.mount_length(after_provider(uri.provider, &uri.text))?;
+        let length = self.allowed_mount_length(after_provider(uri.provider, &uri.text))?;
         Ok(TenantUri(uri.with_mount(length)))
     }
 
     /// Like [`admit`](Self::admit), but borrows the URI.
     pub(crate) fn admit_borrowed<'a>(&self, uri: &'a SecretUri) -> Result<TenantUriRef<'a>> {
-        let length = self.mount_length(after_provider(uri.provider, &uri.text))?;
+        let length = self.allowed_mount_length(after_provider(uri.provider, &uri.text))?;
         let is_same = length == uri.mount_wire().len();
         Ok(TenantUriRef(if is_same { Cow::Borrowed(uri) } else { Cow::Owned(uri.clone().with_mount(length)) }))
     }
@@ -135,7 +135,7 @@ impl TenantGuard {
     /// # Errors
     /// [`Code::TenantMountMismatch`], which names the mount and the tenant.
     pub fn admit_prefix(&self, prefix: SecretPrefix) -> Result<TenantPrefix> {
-        let length = self.mount_length(after_provider(prefix.provider, &prefix.text))?;
+        let length = self.allowed_mount_length(after_provider(prefix.provider, &prefix.text))?;
         Ok(TenantPrefix(prefix.with_mount(length)))
     }
 
@@ -164,19 +164,19 @@ impl TenantGuard {
     /// # Errors
     /// [`Code::TenantMountMismatch`], unless the path is in an allowed mount.
     pub fn check_below(&self, names: &str) -> Result<()> {
-        self.mount_length(names).map(drop)
+        self.allowed_mount_length(names).map(drop)
     }
 
-    /// Returns the length of the allowed mount that contains the path.
-    fn mount_length(&self, names: &str) -> Result<usize> {
+    /// Returns the length of the allowed mount that `names` (a mount and path) starts with. Fails if there is none.
+    fn allowed_mount_length(&self, names: &str) -> Result<usize> {
         if self.is_left_to_server && !grammar::has_password(names) {
             return Ok(names.find('/').unwrap_or(names.len()));
         }
-        longest_mount(&self.mounts, names).ok_or_else(|| {
+        longest_mount_length(&self.mounts, names).ok_or_else(|| {
             let mount = names.split('/').next().unwrap_or_default();
             // In `token@secret/app`, the part before the mount may be a credential, so don't quote it.
             let rest = mount.rfind('@').and_then(|at| names.get(at + 1..)).unwrap_or_default();
-            if grammar::has_password(names) || longest_mount(&self.mounts, rest).is_some() {
+            if grammar::has_password(names) || longest_mount_length(&self.mounts, rest).is_some() {
                 return grammar::password_error();
             }
             self.mount_not_allowed_error(mount)
@@ -190,7 +190,7 @@ impl TenantGuard {
         let reason = match below {
             Some(below) => format!("{list} allows tenant \"{tenant}\" only \"{}\" there", excerpt(below.wire())),
             None if self.mounts.is_empty() => {
-                let in_code = if list == KEY_MOUNTS { " (allowed_mounts in code)" } else { "" };
+                let in_code = if list == MOUNTS_VARIABLE { " (allowed_mounts in code)" } else { "" };
                 format!("{list}{in_code} is unset or empty, so tenant \"{tenant}\" may not use any mount")
             }
             None => format!("{list} doesn't allow it for tenant \"{tenant}\""),
@@ -201,10 +201,10 @@ impl TenantGuard {
 }
 
 /// Validates one entry of the mount list. As with all settings, the error reports its position, not its value.
-fn allowed_mount(text: &str, entry: usize) -> Result<Mount> {
+fn parse_allowed_mount(text: &str, entry: usize) -> Result<Mount> {
     let refused = |reason| {
         let reason = format!("entry {entry} {reason}");
-        Error::new(Code::InvalidSetting).about(KEY_MOUNTS).because(reason)
+        Error::new(Code::InvalidSetting).about(MOUNTS_VARIABLE).because(reason)
     };
     if text.contains(char::is_whitespace) {
         return Err(refused(
@@ -215,7 +215,7 @@ fn allowed_mount(text: &str, entry: usize) -> Result<Mount> {
     if mount.wire().contains("%2A") {
         return Err(refused("contains a *; list each mount explicitly"));
     }
-    if RESERVED.contains(&mount.wire().split('/').next().unwrap_or_default()) {
+    if RESERVED_MOUNTS.contains(&mount.wire().split('/').next().unwrap_or_default()) {
         return Err(refused("is one of OpenBao's own mounts"));
     }
     Ok(mount)
@@ -264,7 +264,7 @@ impl TenantPrefix {
     }
 }
 
-macro_rules! transparent {
+macro_rules! impl_wrapper_traits {
     ($name:ident, $inner:ident) => {
         impl Deref for $name {
             type Target = $inner;
@@ -288,5 +288,5 @@ macro_rules! transparent {
     };
 }
 
-transparent!(TenantUri, SecretUri);
-transparent!(TenantPrefix, SecretPrefix);
+impl_wrapper_traits!(TenantUri, SecretUri);
+impl_wrapper_traits!(TenantPrefix, SecretPrefix);

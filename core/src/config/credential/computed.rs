@@ -21,7 +21,8 @@ pub struct LoginRequest {
 }
 
 impl LoginRequest {
-    /// `path` is below `auth/`, such as `auth/gcp/login`, and `body` is an object.
+    /// Creates a login request. `path` must start with `auth/`, as in `auth/gcp/login`, and `body` must be a JSON
+    /// object.
     pub fn new(path: impl Into<String>, body: impl Into<SecretValue>) -> Self {
         Self { path: path.into(), body: body.into() }
     }
@@ -38,12 +39,12 @@ impl LoginRequest {
 pub struct ComputedLogin(pub(crate) Method, pub(crate) Source);
 
 impl Credential {
-    /// Logs in at `mount` with the value that `loader` returns for each login.
-    pub(in crate::config) fn computed(mount: &str, method: Method, loader: Loader) -> Result<Self> {
-        Self::with_source(mount, method, Source::Loaded(loader))
+    /// Creates a credential that logs in at `mount`. Before each login, `loader` supplies the secret, such as a JWT.
+    pub(in crate::config) fn from_loader(mount: &str, method: Method, loader: Loader) -> Result<Self> {
+        Self::from_source(mount, method, Source::Loaded(loader))
     }
 
-    pub(in crate::config) fn with_source(mount: &str, method: Method, source: Source) -> Result<Self> {
+    pub(in crate::config) fn from_source(mount: &str, method: Method, source: Source) -> Result<Self> {
         Ok(Self::Computed { mount: ApiPath::parse(mount)?, login: ComputedLogin(method, source) })
     }
 
@@ -78,17 +79,17 @@ impl Credential {
             let request = function();
             async { request.await.map_err(|error| error.to_string())?.into_json().map_err(|error| error.to_string()) }
         });
-        Self::computed("login", Method::Request, Loader::Function(function, LOGIN_FUNCTION))
+        Self::from_loader("login", Method::Request, Loader::Function(function, LOGIN_FUNCTION))
     }
 
     /// Like [`Credential::login_from`], but the host owns the function, and calls it in
-    /// [`Host::load`](crate::Host::load). It returns the JSON `{"path": …, "body": {…}}`.
+    /// [`Host::load`](crate::Host::load). The function returns the JSON `{"path": …, "body": {…}}`.
     ///
     /// # Errors
     /// Never fails in practice.
     #[cfg_attr(not(semver_checks), doc(hidden))]
     pub fn host_login() -> Result<Self> {
-        Self::computed("login", Method::Request, Loader::Host(LOGIN_FUNCTION))
+        Self::from_loader("login", Method::Request, Loader::Host(LOGIN_FUNCTION))
     }
 
     /// Logs in with the JWT that `function` returns for each login. Its failures are reported as for
@@ -103,6 +104,6 @@ impl Credential {
         E: fmt::Display,
     {
         let loader = Loader::Function(TokenFunction::new(function), JWT_FUNCTION);
-        Self::computed("jwt", Method::Jwt { role: Some(role.into()) }, loader)
+        Self::from_loader("jwt", Method::Jwt { role: Some(role.into()) }, loader)
     }
 }

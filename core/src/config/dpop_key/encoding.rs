@@ -1,11 +1,12 @@
 //! Converts P-256 keys and signatures from the encodings of key stores to those of JOSE (RFC 7518).
 //!
-//! There are only two fixed shapes, and the crate `p256` would add curve arithmetic to every client.
+//! The parsing is done here because keys and signatures each have a simple, fixed layout. Using the `p256` crate would
+//! add curve arithmetic to every client.
 
 /// The size of a coordinate, and of each half of a signature.
 const SIZE: usize = 32;
 
-/// What precedes the point in the `SubjectPublicKeyInfo` of every P-256 key (RFC 5480).
+/// The fixed DER bytes that precede the curve point in the `SubjectPublicKeyInfo` of every P-256 key (RFC 5480).
 const SPKI_PREFIX: &[u8] = b"\x30\x59\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\
                              \x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07\x03\x42\x00";
 
@@ -23,20 +24,22 @@ pub(super) fn raw_signature(signature: Vec<u8>) -> Option<Vec<u8>> {
 
 /// Parses `SEQUENCE { r INTEGER, s INTEGER }`.
 fn from_der(signature: &[u8]) -> Option<Vec<u8>> {
-    let (sequence, []) = element(0x30, signature)? else { return None };
-    let (r, rest) = element(0x02, sequence)?;
-    let (s, []) = element(0x02, rest)? else { return None };
+    let (sequence, []) = split_element(0x30, signature)? else { return None };
+    let (r, rest) = split_element(0x02, sequence)?;
+    let (s, []) = split_element(0x02, rest)? else { return None };
     Some([pad_integer(r)?, pad_integer(s)?].concat())
 }
 
-/// Splits off the content of the first element. In a P-256 signature, each length fits in one byte.
-fn element(tag: u8, der: &[u8]) -> Option<(&[u8], &[u8])> {
+/// Returns the content of the first DER element, and the bytes after it. Returns `None` unless the element has this
+/// `tag`. Only one-byte lengths are supported, which is enough for a P-256 signature.
+fn split_element(tag: u8, der: &[u8]) -> Option<(&[u8], &[u8])> {
     let (length, rest) = der.strip_prefix(&[tag])?.split_first()?;
     rest.split_at_checked(usize::from(*length))
 }
 
 fn pad_integer(integer: &[u8]) -> Option<Vec<u8>> {
-    // DER adds a zero byte if the first bit is set, and omits other leading zeros.
+    // DER prepends a zero byte if the top bit is set, and omits all other leading zeros. Undo both to get exactly
+    // `SIZE` bytes.
     let digits = integer.strip_prefix(&[0]).unwrap_or(integer);
     Some([&vec![0; SIZE.checked_sub(digits.len())?], digits].concat())
 }

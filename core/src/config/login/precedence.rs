@@ -10,63 +10,72 @@ use crate::identity::{self, AwsLogin, IdentityToken};
 use crate::login::{Loader, Method, Source, check_secret, check_token};
 use crate::uri::path::Mount;
 
-/// The names of the two inputs that aren't text.
+/// Stand-in setting names for the two inputs that have no string value: a JWT callback and a `Credential`. They appear
+/// in errors and in the manual.
 pub(super) const JWT_FUNCTION: &str = "the JWT function";
 pub(super) const CREDENTIAL: &str = "another credential in code";
 
 /// Builds a credential, given the name of its auth method.
-type Build = fn(&LoginSettings, &str) -> Result<Credential>;
+type BuildFn = fn(&LoginSettings, &str) -> Result<Credential>;
 
 /// One login that the settings can select.
 pub(super) struct Row {
     /// The setting that selects the login.
     pub setting: &'static str,
-    /// The values of `auth_method` that it suits, starting with the default.
+    /// The values of `auth_method` that this login works with. The first is the default.
     pub methods: &'static [&'static str],
-    /// Whether it applies without `auth_method`.
+    /// Whether `setting` alone selects this login, even if `auth_method` is unset.
     pub is_inferred: bool,
-    /// Set if the login is exclusive: any credential in code other than these is an error, as is a second exclusive
-    /// login.
+    /// `Some` if the login is exclusive, which means that it can't be combined with another exclusive login or with a
+    /// credential set in code. The list names the settings that are exempt, such as `role_id`.
     pub exclusive_except: Option<&'static [&'static str]>,
     description: &'static str,
-    pub build: Build,
+    pub build: BuildFn,
 }
 
 pub(super) const ROWS: &[Row] = &[
-    row("secret_id_file", &["approle"], "AppRole, with `role_id`", secret_id_file).exclusive(&["role_id"]),
-    row("password_file", &["userpass", "ldap"], "A password, with `username`", password_file).exclusive(&["username"]),
-    row("identity", &["jwt"], "A cloud's identity token", identity).exclusive(&[]),
-    row(JWT_FUNCTION, &["jwt", "kubernetes"], "Its JWT", jwt_function).exclusive(&[]),
-    row("auth_method", &["aws"], "AWS IAM", aws).explicit().exclusive(&[]),
-    row("wrapped_secret_id", &["approle"], "AppRole, with `role_id`", wrapped_secret_id).exclusive(&["role_id"]),
-    row("wrapped_secret_id_file", &["approle"], "AppRole, with `role_id`", wrapped_secret_id_file)
+    row("secret_id_file", &["approle"], "AppRole, with `role_id`", build_secret_id_file).exclusive(&["role_id"]),
+    row("password_file", &["userpass", "ldap"], "A password, with `username`", build_password_file)
+        .exclusive(&["username"]),
+    row("identity", &["jwt"], "A cloud's identity token", build_identity).exclusive(&[]),
+    row(JWT_FUNCTION, &["jwt", "kubernetes"], "Its JWT", build_jwt_function).exclusive(&[]),
+    row("auth_method", &["aws"], "AWS IAM", build_aws).needs_method().exclusive(&[]),
+    row("wrapped_secret_id", &["approle"], "AppRole, with `role_id`", build_wrapped_secret_id).exclusive(&["role_id"]),
+    row("wrapped_secret_id_file", &["approle"], "AppRole, with `role_id`", build_wrapped_secret_id_file)
         .exclusive(&["role_id"]),
-    row("username", &["userpass", "ldap"], "In code: with `password`", password).exclusive(&["password", "role_id"]),
-    row("password", &["userpass", "ldap"], "An error without `username`", password).exclusive(&[]),
-    row(CREDENTIAL, &["token", "approle"], "That credential", credential),
-    row("secret_id", &["approle"], "AppRole, with `role_id`", secret_id),
-    row("role_id", &["approle"], "AppRole without a secret ID; an error unless the method is named", role_id),
+    row("username", &["userpass", "ldap"], "In code: with `password`", build_password)
+        .exclusive(&["password", "role_id"]),
+    row("password", &["userpass", "ldap"], "An error without `username`", build_password).exclusive(&[]),
+    row(CREDENTIAL, &["token", "approle"], "That credential", clone_credential),
+    row("secret_id", &["approle"], "AppRole, with `role_id`", build_secret_id),
+    row("role_id", &["approle"], "AppRole without a secret ID; an error unless the method is named", build_role_id),
     row("token", &["token"], "The token", |it, _| it.secret("token", check_token).map(Credential::Token)),
     row("token_file", &["token"], "The token in the file", |it, _| path(it, "token_file").map(Credential::token_file)),
-    row("token_file", &["jwt", "kubernetes"], "The JWT in the file", jwt_file).explicit(),
-    row("id_token", &["jwt"], "The JWT", |it, _| Credential::jwt(role(it)?, it.require("id_token")?.secret())),
-    row("auth_method", &["kubernetes"], "The pod's service account token", jwt_file).explicit(),
+    row("token_file", &["jwt", "kubernetes"], "The JWT in the file", build_jwt_file).needs_method(),
+    row("id_token", &["jwt"], "The JWT", |it, _| Credential::jwt(require_role(it)?, it.require("id_token")?.secret())),
+    row("auth_method", &["kubernetes"], "The pod's service account token", build_jwt_file).needs_method(),
     row("auth_method", &["cert"], "The client certificate", |it, _| Credential::certificate(it.text("auth_role")))
-        .explicit(),
-    row("auth_method", &["none"], "An agent's own token", |_, _| Ok(Credential::AutoAuth)).explicit(),
+        .needs_method(),
+    row("auth_method", &["none"], "An agent's own token", |_, _| Ok(Credential::AutoAuth)).needs_method(),
 ];
 
-const fn row(setting: &'static str, methods: &'static [&'static str], description: &'static str, build: Build) -> Row {
+const fn row(
+    setting: &'static str,
+    methods: &'static [&'static str],
+    description: &'static str,
+    build: BuildFn,
+) -> Row {
     Row { setting, methods, is_inferred: true, exclusive_except: None, description, build }
 }
 
 impl Row {
     /// Makes the row apply only if `auth_method` names one of its methods.
-    const fn explicit(self) -> Self {
+    const fn needs_method(self) -> Self {
         Self { is_inferred: false, ..self }
     }
 
-    /// Makes the row exclusive. Only `companions` may be set with it.
+    /// Makes it an error to combine this login with another, except for the settings in `companions`. See
+    /// [`Row::exclusive_except`].
     const fn exclusive(self, companions: &'static [&'static str]) -> Self {
         Self { exclusive_except: Some(companions), ..self }
     }
@@ -87,7 +96,7 @@ pub fn precedence_table() -> String {
     table
 }
 
-fn role(settings: &LoginSettings) -> Result<&str> {
+fn require_role(settings: &LoginSettings) -> Result<&str> {
     Ok(&settings.require("auth_role")?.value)
 }
 
@@ -95,19 +104,20 @@ fn path(settings: &LoginSettings, name: &str) -> Result<Arc<str>> {
     Ok(settings.require(name)?.value.as_str().into())
 }
 
-fn credential(settings: &LoginSettings, _: &str) -> Result<Credential> {
-    settings.credential.clone().ok_or_else(|| settings.missing("token"))
+fn clone_credential(settings: &LoginSettings, _: &str) -> Result<Credential> {
+    settings.credential.clone().ok_or_else(|| settings.missing_error("token"))
 }
 
-fn secret_id(settings: &LoginSettings, _: &str) -> Result<Credential> {
+fn build_secret_id(settings: &LoginSettings, _: &str) -> Result<Credential> {
     settings.require_for("role_id", "secret_id")?;
     Credential::app_role(settings.secret("role_id", check_secret)?, settings.secret("secret_id", check_secret)?)
 }
 
-fn role_id(settings: &LoginSettings, _: &str) -> Result<Credential> {
+fn build_role_id(settings: &LoginSettings, _: &str) -> Result<Credential> {
     let role_id = settings.require("role_id")?;
     if !settings.has("auth_method") {
-        // The secret ID was probably forgotten, so don't fall back to a token.
+        // A role ID alone probably means that the secret ID was forgotten. Report it as missing, instead of falling
+        // back to a token.
         let reason = if role_id.is_variable() {
             "a role without secret IDs needs AUTH_METHOD=approle"
         } else {
@@ -118,53 +128,54 @@ fn role_id(settings: &LoginSettings, _: &str) -> Result<Credential> {
     Credential::app_role_id(role_id.secret())
 }
 
-fn secret_id_file(settings: &LoginSettings, mount: &str) -> Result<Credential> {
+fn build_secret_id_file(settings: &LoginSettings, mount: &str) -> Result<Credential> {
     let method = Method::AppRole { role_id: settings.require("role_id")?.secret() };
-    Credential::computed(mount, method, Loader::File(path(settings, "secret_id_file")?))
+    Credential::from_loader(mount, method, Loader::File(path(settings, "secret_id_file")?))
 }
 
-fn wrapped_secret_id(settings: &LoginSettings, _: &str) -> Result<Credential> {
+fn build_wrapped_secret_id(settings: &LoginSettings, _: &str) -> Result<Credential> {
     let role_id = settings.require_for("role_id", "wrapped_secret_id")?.secret();
-    Credential::wrapped_app_role(role_id, settings.secret("wrapped_secret_id", check_token)?, role(settings).ok())
+    let wrapping_token = settings.secret("wrapped_secret_id", check_token)?;
+    Credential::wrapped_app_role(role_id, wrapping_token, require_role(settings).ok())
 }
 
-fn wrapped_secret_id_file(settings: &LoginSettings, mount: &str) -> Result<Credential> {
+fn build_wrapped_secret_id_file(settings: &LoginSettings, mount: &str) -> Result<Credential> {
     let method = Method::AppRole { role_id: settings.require_for("role_id", "wrapped_secret_id_file")?.secret() };
     let file = Loader::File(path(settings, "wrapped_secret_id_file")?);
-    let role = role(settings).ok().map(Mount::one_name).transpose()?;
-    Credential::with_source(mount, method, Source::WrappedInFile { file, role })
+    let role = require_role(settings).ok().map(Mount::one_name).transpose()?;
+    Credential::from_source(mount, method, Source::WrappedInFile { file, role })
 }
 
-fn username(settings: &LoginSettings) -> Result<Mount> {
+fn parse_username(settings: &LoginSettings) -> Result<Mount> {
     settings.require("username")?.parse(|name| Mount::one_name(name).map_err(|_| "this isn't a valid username"))
 }
 
-fn password(settings: &LoginSettings, mount: &str) -> Result<Credential> {
+fn build_password(settings: &LoginSettings, mount: &str) -> Result<Credential> {
     let name = settings.require_for("username", "password")?;
     let password = settings.require_for("password", "username")?;
     // Validate the name here, so that the error names its setting.
-    username(settings)?;
+    parse_username(settings)?;
     Credential::user_pass(&name.value, password.secret())?.at(mount)
 }
 
-fn password_file(settings: &LoginSettings, mount: &str) -> Result<Credential> {
-    let method = Method::Password { name: username(settings)? };
-    Credential::computed(mount, method, Loader::File(path(settings, "password_file")?))
+fn build_password_file(settings: &LoginSettings, mount: &str) -> Result<Credential> {
+    let method = Method::Password { name: parse_username(settings)? };
+    Credential::from_loader(mount, method, Loader::File(path(settings, "password_file")?))
 }
 
-fn jwt_file(settings: &LoginSettings, mount: &str) -> Result<Credential> {
+fn build_jwt_file(settings: &LoginSettings, mount: &str) -> Result<Credential> {
     let path = settings.get("token_file").map_or(SERVICE_ACCOUNT_TOKEN, |file| &file.value);
-    Credential::jwt_file(role(settings)?, path)?.at(mount)
+    Credential::jwt_file(require_role(settings)?, path)?.at(mount)
 }
 
-fn jwt_function(settings: &LoginSettings, mount: &str) -> Result<Credential> {
-    let function = settings.jwt_function.clone().ok_or_else(|| settings.missing("id_token"))?;
-    Credential::computed(mount, Method::Jwt { role: Some(role(settings)?.to_owned()) }, function)
+fn build_jwt_function(settings: &LoginSettings, mount: &str) -> Result<Credential> {
+    let function = settings.jwt_function.clone().ok_or_else(|| settings.missing_error("id_token"))?;
+    Credential::from_loader(mount, Method::Jwt { role: Some(require_role(settings)?.to_owned()) }, function)
 }
 
-fn identity(settings: &LoginSettings, mount: &str) -> Result<Credential> {
+fn build_identity(settings: &LoginSettings, mount: &str) -> Result<Credential> {
     let audience = settings.text("identity_audience").filter(|audience| !audience.is_empty());
-    let audience = audience.as_deref().ok_or_else(|| settings.missing("identity_audience"));
+    let audience = audience.as_deref().ok_or_else(|| settings.missing_error("identity_audience"));
     let identity = settings.require("identity")?;
     let url = settings.text("identity_url");
     let token = match identity.value.to_ascii_lowercase().as_str() {
@@ -181,16 +192,16 @@ fn identity(settings: &LoginSettings, mount: &str) -> Result<Credential> {
         }
         _ => return Err(invalid(&identity.key, "it must be github, gcp or azure")),
     };
-    let method = Method::Jwt { role: Some(role(settings)?.to_owned()) };
-    Credential::computed(mount, method, Loader::Identity(Arc::new(token)))
+    let method = Method::Jwt { role: Some(require_role(settings)?.to_owned()) };
+    Credential::from_loader(mount, method, Loader::Identity(Arc::new(token)))
 }
 
-fn aws(settings: &LoginSettings, mount: &str) -> Result<Credential> {
+fn build_aws(settings: &LoginSettings, mount: &str) -> Result<Credential> {
     let login = AwsLogin {
         role: settings.text("auth_role"),
         region: settings.text("aws_region"),
         server_id: settings.text("aws_server_id"),
         metadata_url: settings.text("identity_url"),
     };
-    Credential::computed(mount, Method::Aws, Loader::Aws(Arc::new(login)))
+    Credential::from_loader(mount, Method::Aws, Loader::Aws(Arc::new(login)))
 }
