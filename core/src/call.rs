@@ -2,7 +2,7 @@
 //!
 //! A call that only one operation uses is built in place with [`Call::get`], [`Call::post`], [`Call::list`] or
 //! [`Call::delete`]. This module has the shared and internal ones: login, KVv2 and response wrapping.
-//! [`crate::request_loop`] handles retries, timeouts and, unless the operation pins a node, node selection.
+//! [`crate::request_loop`] handles retries and timeouts. It also selects the node, unless the operation names one.
 
 pub(crate) mod api;
 pub(crate) mod approval;
@@ -70,7 +70,7 @@ pub(crate) enum Bearer {
     Token(Arc<SecretString>),
 }
 
-/// The request of a call, without the node and the client's token.
+/// Describes the HTTP request of a call. The request loop adds the node and the client's token for each attempt.
 #[derive(Debug)]
 pub(crate) struct RequestSpec {
     pub method: Method,
@@ -86,15 +86,15 @@ pub(crate) struct RequestSpec {
     pub namespaced: bool,
     /// Whether the request queries a node's current status. Each node is then tried once, without backoff.
     pub is_node_status: bool,
-    /// Whether the request is slow to serve, so that one attempt may run until the deadline.
+    /// Whether the request is slow to serve. A single attempt may then run until the operation's deadline.
     pub is_expensive: bool,
     /// The response wrapping TTL in seconds, or `None` for no wrapping.
     pub wrap_ttl: Option<u64>,
     /// Whether to close the connection after the response.
     pub closes: bool,
-    /// Whether a caching proxy must not replay an earlier response, because it creates or renews a lease or a token.
+    /// Whether the request must bypass the cache of a proxy, because it creates or renews a lease or a token.
     pub bypasses_cache: bool,
-    /// Whether the operation sends a `POST` instead if this `PATCH` doesn't get through.
+    /// Whether this is a `PATCH` that the operation will replace with a `POST` if it doesn't get through.
     pub has_fallback: bool,
 }
 
@@ -129,10 +129,11 @@ impl RequestSpec {
         Ok(())
     }
 
-    /// Returns `true` if the response depends on stored data, so the node must have reached the client's cluster index.
+    /// Returns `true` if the response depends on stored data. The node must then have caught up with the newest storage
+    /// index (`X-Vault-Index`) that the client has seen.
     ///
-    /// Returns `false` for node status requests, whose response the index header would change, and for transfers, which
-    /// can't be restarted with newer data.
+    /// Node status requests are exempt, because the index header would change their response. So are streamed
+    /// transfers, which can't be restarted with newer data.
     pub fn depends_on_storage(&self) -> bool {
         !self.is_node_status && self.transfer.is_none()
     }
@@ -142,14 +143,16 @@ impl RequestSpec {
         self.method == Method::Get && self.replay == Replay::Harmless && self.depends_on_storage()
     }
 
-    /// Returns `true` if the request may concern the node that receives it, like `sys/seal` and `sys/metrics`, so that
-    /// it must not be diverted to the leader. Unknown endpoints below `sys/` count too.
+    /// Returns `true` if the request may concern the node that receives it, as `sys/seal` and `sys/metrics` do. Such a
+    /// request must not be diverted to the leader. This covers every endpoint below `sys/` that isn't known to be
+    /// cluster-wide.
     pub fn is_about_node(&self) -> bool {
-        const STORED: [&str; 6] = ["auth", "internal/ui/mounts", "leases", "mounts", "namespaces", "polic"];
-        self.target.strip_prefix("/v1/sys/").is_some_and(|path| !STORED.iter().any(|name| path.starts_with(name)))
+        const CLUSTER_WIDE: [&str; 6] = ["auth", "internal/ui/mounts", "leases", "mounts", "namespaces", "polic"];
+        let sys_path = self.target.strip_prefix("/v1/sys/");
+        sys_path.is_some_and(|path| !CLUSTER_WIDE.iter().any(|name| path.starts_with(name)))
     }
 
-    /// Returns `true` if the request only describes the client's token or the mounts that it can use.
+    /// Returns `true` if the request only looks up the client's own token, or the mounts that the token can use.
     pub fn is_about_client(&self) -> bool {
         ["auth/token/lookup-self", "sys/internal/ui/mounts"].contains(&self.path())
     }
@@ -160,12 +163,14 @@ impl RequestSpec {
         self.is_read() || self.replay == Replay::Guarded
     }
 
-    /// Returns `true` if the time that the request takes says something about other requests.
+    /// Returns `true` if the request's latency is typical, so that it can be used to estimate timeouts. That excludes
+    /// expensive requests, and those that are unsafe to retry.
     pub fn is_ordinary(&self) -> bool {
         !self.is_expensive && self.replay != Replay::Unsafe
     }
 
-    /// Returns `true` if the result describes the client's token, or may be a lease that expires with it.
+    /// Returns `true` if it matters which of the client's tokens is used: the request is about the token itself, or may
+    /// create a lease that expires with the token.
     pub fn is_tied_to_token(&self) -> bool {
         self.replay == Replay::Unsafe || self.path().starts_with("auth/token/")
     }
@@ -287,18 +292,20 @@ impl<T> Call<T> {
         self.without_namespace().unauthenticated().with(|spec| spec.is_node_status = true)
     }
 
-    /// Lets one attempt run until the deadline. The server keeps working on an abandoned request, so a retry adds load.
+    /// Marks the call as slow to serve, so that a single attempt may run until the deadline. An early retry would only
+    /// add load, because the server keeps working on the abandoned request.
     pub fn expensive(self) -> Self {
         self.with(|spec| spec.is_expensive = true)
     }
 
-    /// Makes the request unique. The cache of OpenBao's Agent and Proxy is keyed by the whole request, and would give
-    /// two clients the same lease or token.
+    /// Bypasses the cache of OpenBao's Agent and Proxy by making the request unique. That cache is keyed by the whole
+    /// request, so it would otherwise give two clients the same lease or token.
     pub fn bypassing_cache(self) -> Self {
         self.with(|spec| spec.bypasses_cache = true)
     }
 
-    /// Lets a `PATCH` give up early, because the operation can send a `POST` instead.
+    /// Marks a `PATCH` that the operation can replace with a `POST`. If its attempts get no response, the request loop
+    /// stops retrying early, to leave time for the `POST`.
     pub fn with_fallback(self) -> Self {
         self.with(|spec| spec.has_fallback = true)
     }
@@ -310,8 +317,9 @@ impl<T> Call<T> {
 
     /// Parses the response.
     ///
-    /// For a change, an error becomes `Indeterminate` if a successful response is malformed, or if an earlier attempt
-    /// may have been applied. The earlier attempt may be the reason why the last one was rejected.
+    /// If the request changes something, an error becomes `Indeterminate` in two cases. One is a success status with a
+    /// malformed body. The other is an earlier attempt that may have been applied, which could be why the server
+    /// rejected the last attempt.
     pub fn parse(&self, response: ServerResponse) -> Result<T> {
         let in_doubt = response.in_doubt;
         let is_success = response.is_success();
@@ -335,7 +343,7 @@ pub(crate) fn health<T>(parser: Parser<T>) -> Call<T> {
     Call::new(Method::Get, target.to_owned(), Replay::Harmless, parser).for_node_status()
 }
 
-/// A JSON object with these fields, in this order.
+/// Name-value pairs that are serialized as a JSON object, in the given order.
 pub(crate) struct Fields<'a, T>(pub &'a [(&'a str, T)]);
 
 impl<T: Serialize> Serialize for Fields<'_, T> {

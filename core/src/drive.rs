@@ -1,7 +1,8 @@
 //! Runs the [request loop](crate::request_loop) on a host, and holds the lock on the session.
 //!
-//! The loop decides what to send and when to retry. Two things happen here instead, around each send: [`turn`] shares
-//! and queues requests for the same secret, and [`dpop`] signs requests and resends one after correcting the clock.
+//! The request loop decides what to send and when to retry. This module adds two things around each send. [`turn`]
+//! coalesces and queues requests for the same secret. [`dpop`] signs requests, and resends a request that was rejected
+//! because of clock skew.
 
 mod dpop;
 mod turn;
@@ -29,7 +30,7 @@ pub(crate) struct SharedSession {
     hides_names: AtomicBool,
     first_seed: OnceLock<u64>,
     /// How many seeds were derived from `first_seed`.
-    seeds: AtomicUsize,
+    seed_count: AtomicUsize,
     clock_skew: ClockSkew,
 }
 
@@ -41,7 +42,7 @@ impl SharedSession {
             recorder: Recorder::default(),
             hides_names: AtomicBool::new(false),
             first_seed: OnceLock::new(),
-            seeds: AtomicUsize::new(0),
+            seed_count: AtomicUsize::new(0),
             clock_skew: ClockSkew::default(),
         }
     }
@@ -54,7 +55,7 @@ impl SharedSession {
             host.random(&mut seed);
             self.first_seed.get_or_init(|| u64::from_ne_bytes(seed))
         });
-        first.wrapping_add(self.seeds.fetch_add(1, Ordering::Relaxed) as u64)
+        first.wrapping_add(self.seed_count.fetch_add(1, Ordering::Relaxed) as u64)
     }
 
     /// Omits secret names from future notices.
@@ -62,7 +63,7 @@ impl SharedSession {
         self.hides_names.store(true, Ordering::Relaxed);
     }
 
-    /// Returns the name to show for `secret` in a notice.
+    /// Returns the name to show for `secret` in a notice: a placeholder if names are hidden.
     pub fn name<'a>(&self, secret: &'a str) -> &'a str {
         if self.hides_names.load(Ordering::Relaxed) { "a secret" } else { secret }
     }
@@ -102,7 +103,8 @@ pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut C
         let now = host.now();
         let (step, must_wait, disconnect) = shared.with(|session| {
             let step = run.step(session, now, input);
-            // Don't queue or share on Workers, where a task may be cut off and never release its slot.
+            // Don't queue or coalesce requests on Cloudflare Workers. A task can be terminated there without releasing
+            // its slot in the queue.
             let must_wait =
                 if host.wakes_across_tasks() { turn.claim(session, run, &step, now.monotonic) } else { false };
             (step, must_wait, session.nodes.disconnect.take())
@@ -111,7 +113,8 @@ pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut C
             host.close_idle_connections(&node);
         }
         update_login_span(host, shared, run, &mut login_span);
-        // A call that sleeps or waits must not hold up other requests for the same secret.
+        // Leave the queue unless the call is about to send, so that it doesn't hold up other requests for the same
+        // secret while it sleeps or waits.
         if !matches!(step, Step::Send(..)) {
             turn.leave_queue();
         }
@@ -148,14 +151,15 @@ pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut C
                 match result {
                     Some(Ok(response)) => Input::Response(response),
                     Some(Err(failure)) => Input::Failed(failure),
-                    None => timed_out(limit),
+                    None => timeout_input(limit),
                 }
             }
         };
     }
 }
 
-/// Ends the span of a login or token renewal that the last step finished, and starts one for any that it began.
+/// Updates the tracing span for logins and token renewals after a step. Ends the span if the login or renewal has
+/// finished, and starts a span if a new one has begun.
 fn update_login_span<'a, H: Host>(
     host: &'a H,
     shared: &'a SharedSession,
@@ -175,6 +179,6 @@ fn update_login_span<'a, H: Host>(
     }
 }
 
-fn timed_out(limit: Duration) -> Input {
+fn timeout_input(limit: Duration) -> Input {
     Input::Failed(Failure::new(FailureKind::Timeout, format!("no response within {} ms", limit.as_millis())))
 }

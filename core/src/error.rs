@@ -308,27 +308,30 @@ struct Inner {
     source: Option<Failure>,
 }
 
-/// Why an operation failed. Reasons that code matches on have their own variant, so that their wording can change.
+/// Why an operation failed. A reason that other code checks for has its own variant, so that the check doesn't depend
+/// on the message's wording.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Reason {
-    /// The request exceeds the limit of a listener that doesn't set `max_request_json_strings`.
+    /// The request has more JSON strings than OpenBao allows by default (the listener's `max_request_json_strings`).
     TooManyStrings,
     /// The version that a write would have created holds a different value. Either another writer won the race, or the
-    /// write succeeded and the secret was deleted since. Either way, the write is absent and can't be applied late.
+    /// write succeeded and the secret was then deleted and recreated. In both cases the written value isn't stored now,
+    /// and a delayed attempt can't store it.
     OtherValueStored,
     /// The version that a `PATCH` would change is missing, deleted or destroyed.
     NothingToPatch,
-    /// The token may not send the probe that identifies the leader.
+    /// The token isn't allowed to call `sys/wrapping/wrap`, which the client uses to test whether a node is the leader.
     ProbeDenied,
-    /// The response to a wrapped read isn't wrapped.
+    /// A read requested response wrapping, but got an ordinary response.
     NotWrapped,
-    /// The request that unwraps a wrapped read was refused.
+    /// A read got a wrapping token, but the request to unwrap it was refused.
     UnwrapBlocked,
     /// A reference names a key whose value is null.
     NullValue,
     /// A URL has an IPv6 address without brackets.
     BareIpv6,
-    /// No node serves requests, although the code may not say so: a load balancer reports that as a server error.
+    /// The cause is a temporary outage, even if the error code doesn't show it. For example, a load balancer reports a
+    /// plain server error when no node is available.
     Outage(Cow<'static, str>),
     /// The platform or a proxy refused to send the request, which says nothing about the secret or the token.
     NotSent(Cow<'static, str>),
@@ -422,7 +425,7 @@ impl Error {
         self
     }
 
-    /// Sets the retry delay, if any.
+    /// Sets the delay that [`Self::retry_after`] returns.
     pub(crate) fn after(mut self, time: Option<Duration>) -> Self {
         self.0.retry_after = time;
         self
@@ -475,7 +478,8 @@ impl Error {
         self.because(reason)
     }
 
-    /// Like [`Self::into_indeterminate`] if `in_doubt`, unless the error already is.
+    /// Converts the error with [`Self::into_indeterminate`] if `in_doubt` is set, meaning that the change may have been
+    /// applied. An error that is already `Indeterminate` stays as it is.
     pub(crate) fn indeterminate_if(self, in_doubt: bool) -> Self {
         if in_doubt && self.code() != Code::Indeterminate { self.into_indeterminate() } else { self }
     }
@@ -518,16 +522,17 @@ impl Error {
         )
     }
 
-    /// The HTTP status of the server's error response. It is `None` if there was no response, or if the client
-    /// determined the error itself, as for a missing key. A rejected item of a transit batch has 400. For a status to
-    /// respond with, use [`Code::http_status`].
+    /// The HTTP status of the server's error response. It is `None` if there was no response, or if the client detected
+    /// the error itself, such as a missing key. It is 400 for a rejected item of a transit batch. To choose a status
+    /// for your own service's response, use [`Code::http_status`].
     #[doc(alias("http_status", "status_code"))]
     #[must_use]
     pub fn status(&self) -> Option<u16> {
         if let Some(response) = &self.0.response {
             return Some(response.status);
         }
-        // OpenBao reports an absent secret or version with 404. Operations interpret that response and don't keep it.
+        // OpenBao returns 404 for an absent secret or version, but operations don't attach that response to the error.
+        // Derive the status from the code instead.
         let is_absent = self.is_not_found() && self.code() != Code::FragmentNotFound;
         is_absent.then_some(404)
     }
@@ -544,7 +549,7 @@ impl Error {
         self.0.reason.as_ref().map(Reason::as_str)
     }
 
-    /// What to do next. It is [that of the code](Code::advice), unless the cause calls for something else.
+    /// What to do next: the [code's advice](Code::advice), unless there is more specific advice for this error's cause.
     #[must_use]
     pub fn advice(&self) -> &'static str {
         self.0.advice.unwrap_or(self.0.code.advice())
@@ -563,21 +568,23 @@ impl Error {
     }
 
     /// How long to wait before retrying, if the server sent `Retry-After`. One second is added, because OpenBao rounds
-    /// down. The client has already waited as long as its deadline allowed. After a rejected login, it is the time
-    /// until the client sends the same credential again.
+    /// down. The client has already waited as long as its deadline allowed.
+    ///
+    /// After a rejected login, the result is the time until the client will send the same credential again.
     #[must_use]
     pub fn retry_after(&self) -> Option<Duration> {
         self.0.retry_after
     }
 
-    /// Returns `true` if this [`Code::FragmentNotFound`] is about a reference whose key exists, and holds null.
+    /// Returns `true` if a reference names a key that exists but holds null. The code is then
+    /// [`Code::FragmentNotFound`], as for a missing key.
     #[must_use]
     pub fn is_null_value(&self) -> bool {
         self.has_reason(&Reason::NullValue)
     }
 
-    /// Returns `true` if the same call may succeed later; see [`Code::is_retryable`]. That includes a TLS failure at an
-    /// address that has verified before.
+    /// Returns `true` if the same call may succeed later; see [`Code::is_retryable`]. A TLS failure is also retryable
+    /// if an earlier handshake with the same address succeeded.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         self.0.code.is_retryable() || matches!(self.0.reason, Some(Reason::Outage(_)))

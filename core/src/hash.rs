@@ -3,7 +3,8 @@
 
 use std::hash::{BuildHasherDefault, DefaultHasher};
 
-/// A map with a fixed hash key, because core has no randomness of its own. Don't use it for keys that a stranger chooses.
+/// A hash map whose hasher has a fixed seed, because core has no randomness of its own. It is open to hash flooding, so
+/// don't use it for untrusted keys.
 pub(crate) type HashMap<K, V> = hashbrown::HashMap<K, V, BuildHasherDefault<DefaultHasher>>;
 /// The set that corresponds to [`HashMap`].
 pub(crate) type HashSet<T> = hashbrown::HashSet<T, BuildHasherDefault<DefaultHasher>>;

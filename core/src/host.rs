@@ -81,8 +81,9 @@ pub trait Host {
     /// The failure's reason is shown to users: pass the OS error, never the file's contents. A host without a file
     /// system can keep the default.
     ///
-    /// With [`Credential::HostToken`](crate::config::Credential::HostToken), it must return the token and read no file.
-    /// The same goes for the login and JWT functions that a host owns.
+    /// With [`Credential::HostToken`](crate::config::Credential::HostToken), this method must return the token instead
+    /// of reading a file. Likewise, if the host holds the application's login or JWT function, this method must return
+    /// that function's result.
     fn load(&self, path: &str) -> impl Future<Output = Result<SecretString, Failure>> {
         let _ = path;
         async { Err(Failure::new(FailureKind::Caller, "this host can't read files")) }
@@ -90,17 +91,18 @@ pub trait Host {
 
     /// Sends a request for an identity token once, and reads at most [`IdentityRequest::MAX_RESPONSE_BYTES`].
     ///
-    /// It must not use a proxy, follow a redirect, or apply the client's TLS settings: it verifies the server with the
-    /// system's CAs, and presents no certificate. A host that can't promise this keeps the default. A failure of the
-    /// kind [`FailureKind::Caller`] isn't retried.
+    /// The host must not use a proxy, follow a redirect, or apply the client's TLS settings. It must verify the server
+    /// with the system's CAs, and present no client certificate. A host that can't guarantee this should keep the
+    /// default implementation, which fails. A failure of the kind [`FailureKind::Caller`] isn't retried.
     fn send_identity(&self, request: IdentityRequest) -> impl Future<Output = Result<Response, Failure>> {
         let _ = request;
         let failure = Failure::new(FailureKind::Caller, "this platform can't request an identity token safely");
         async { Err(failure.with_advice("get the token with the platform's SDK, and pass it through a JWT function")) }
     }
 
-    /// Finds the AWS credentials for a login. Its requests follow the rules of [`Host::send_identity`], and their URLs
-    /// must pass [`check_url`](crate::identity::check_url). `metadata_url` replaces the address of EC2's metadata service.
+    /// Finds the AWS credentials for a login. Any requests that this takes must follow the rules of
+    /// [`Host::send_identity`], and their URLs must pass [`check_url`](crate::identity::check_url). `metadata_url`
+    /// replaces the address of EC2's metadata service.
     fn aws_credentials(&self, metadata_url: Option<&str>) -> impl Future<Output = Result<AwsCredentials, Failure>> {
         let _ = metadata_url;
         let failure = Failure::new(FailureKind::Caller, "this build can't find AWS credentials");
@@ -143,16 +145,17 @@ pub trait Host {
         false
     }
 
-    /// Closes the idle connections to `node`, after a request to it has timed out or lost its connection. A firewall
-    /// may have dropped them all silently, and each would then cost another attempt.
+    /// Closes the idle connections to `node`. It is called after a request to that node has timed out or lost its
+    /// connection. A firewall may have dropped all of them silently, and each dead connection would waste an attempt.
     fn close_idle_connections(&self, node: &Origin) {
         let _ = node;
     }
 
     /// Returns `true` if one task may wake another, as a finished login wakes the tasks waiting for it.
     ///
-    /// Return `false` if each incoming request has its own I/O context, as in Workers. A task woken there would do its
-    /// I/O in another request's context, which may end first. Waiting tasks then poll with short sleeps instead.
+    /// Return `false` if each incoming request has its own I/O context, as in Cloudflare Workers. A task woken there
+    /// would do its I/O in another request's context, which may end first. With `false`, waiting tasks poll with short
+    /// sleeps instead.
     fn wakes_across_tasks(&self) -> bool {
         true
     }

@@ -25,7 +25,7 @@ use crate::error::{Code, Error};
 /// A host stops reading at this limit and reports [`FailureKind::TooLarge`].
 pub const MAX_ANSWER_BYTES: usize = 32 * 1024 * 1024;
 
-/// The usual timeout for opening a connection. A host should apply [`Request::connect_timeout`] instead.
+/// The default timeout for opening a connection. A host should apply [`Request::connect_timeout`], which may differ.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The HTTP methods of OpenBao's API.
@@ -118,7 +118,7 @@ impl Sink {
     /// # Errors
     /// [`FailureKind::Caller`], with the writer's error message.
     pub fn write(&self, piece: &[u8]) -> Result<(), Failure> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).write_all(piece).map_err(Failure::caller)
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).write_all(piece).map_err(Failure::from_caller_io)
     }
 }
 
@@ -147,8 +147,8 @@ impl Source {
     /// [`FailureKind::Caller`], with the reader's error message.
     pub fn rewind(&self) -> Result<u64, Failure> {
         let mut reader = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let length = reader.seek(SeekFrom::End(0)).map_err(Failure::caller)?;
-        reader.rewind().map_err(Failure::caller)?;
+        let length = reader.seek(SeekFrom::End(0)).map_err(Failure::from_caller_io)?;
+        reader.rewind().map_err(Failure::from_caller_io)?;
         Ok(length)
     }
 
@@ -157,7 +157,7 @@ impl Source {
     /// # Errors
     /// [`FailureKind::Caller`], with the reader's error message.
     pub fn read(&self, buffer: &mut [u8]) -> Result<usize, Failure> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).read(buffer).map_err(Failure::caller)
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).read(buffer).map_err(Failure::from_caller_io)
     }
 }
 
@@ -168,7 +168,7 @@ impl fmt::Debug for Source {
 }
 
 /// Headers that control message framing and routing. Callers can't set them.
-const FRAMING: [&str; 8] =
+const RESERVED_HEADERS: [&str; 8] =
     ["connection", "content-length", "expect", "host", "te", "trailer", "transfer-encoding", "upgrade"];
 
 /// Interns a header name, because hosts receive names as `&'static str`. Returns `None` after 256 distinct names.
@@ -221,7 +221,7 @@ impl Header {
             return refused("its value contains illegal characters");
         }
         let name = name.to_ascii_lowercase();
-        if FRAMING.contains(&name.as_str()) {
+        if RESERVED_HEADERS.contains(&name.as_str()) {
             return refused("the HTTP library sets it automatically");
         }
         match intern(name) {
@@ -278,7 +278,8 @@ pub struct Request {
 }
 
 impl Request {
-    /// Creates a request to another service, such as a PDP. The retry rules for OpenBao don't apply to it.
+    /// Creates a request to a service other than OpenBao, such as a policy decision point (PDP). The retry rules for
+    /// OpenBao don't apply to it.
     ///
     /// `target` is the path and query, already percent-encoded.
     ///
@@ -329,9 +330,9 @@ impl Request {
         self
     }
 
-    /// Adapts the request for a cross-origin web page under OpenBao's default CORS settings: moves the namespace into
-    /// the path and removes the other disallowed headers. Without the index header, a stale response is corrected by a
-    /// strong read.
+    /// Adapts the request so that a web page can send it cross-origin under OpenBao's default CORS settings. The
+    /// namespace moves from its header into the path, and the other disallowed headers are removed. They include
+    /// `X-Vault-Index`, so a standby may return stale data, which the client then corrects with a strong read.
     ///
     /// # Errors
     /// For `PATCH`, returns the 405 response that OpenBao would send: no CORS setting allows that method.
@@ -399,8 +400,9 @@ impl Request {
         self.closes
     }
 
-    /// Returns `true` if the request may change the server's state in a way that the caller must know about. The method
-    /// doesn't tell: a login or a decryption is a `POST`, and a `GET` can create a credential.
+    /// Returns `true` if the request may change the server's state in a way that the caller must know about. The HTTP
+    /// method doesn't determine this: a login or a decryption is a harmless `POST`, and a `GET` can create a
+    /// credential.
     #[must_use]
     pub fn is_change(&self) -> bool {
         self.is_change
@@ -452,7 +454,7 @@ pub enum FailureKind {
     NoRuntime,
     /// The browser blocked the response, because the server doesn't allow the page's origin.
     Cors,
-    /// The HTTP proxy rejected its credentials (407). Nothing was sent to the server.
+    /// The HTTP proxy rejected the client's proxy credentials (407). Nothing was sent to the server.
     ProxyDenied,
 }
 
@@ -471,13 +473,13 @@ impl Failure {
         Self { kind, reason: reason.into(), advice: None }
     }
 
-    /// Overrides the default [advice](crate::Error::advice) with one that is specific to this failure or platform.
+    /// Replaces the default [advice](crate::Error::advice) with advice that is specific to this failure or platform.
     #[must_use]
     pub fn with_advice(self, advice: &'static str) -> Self {
         Self { advice: Some(advice), ..self }
     }
 
-    fn caller(error: std::io::Error) -> Self {
+    fn from_caller_io(error: std::io::Error) -> Self {
         Self::new(FailureKind::Caller, error.to_string())
     }
 

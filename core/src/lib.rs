@@ -17,8 +17,8 @@
 //! | [`http`] | requests, responses and failures as plain data |
 //! | `call` | API calls as data: a request and its response parser |
 //! | `request_loop` | the state machine for one call: token, node selection, retries, deadline |
-//! | `login` | how a credential becomes a token: its method and source, refusals, and the backoff |
-//! | `route` | which node serves a request: the way to the leader, and the fallback to standbys |
+//! | `login` | exchanges a credential for a token: auth methods, credential sources, rejections and backoff |
+//! | `route` | which node serves a request: how to reach the leader, and when to use a standby instead |
 //! | `host` | the trait that a host implements |
 //! | `drive` | runs the request loop on a host |
 //! | `operation` | the public operations: read, write, patch, rotate, delete, metadata, lists, administration |

@@ -13,7 +13,7 @@ use crate::login::check_token;
 use crate::secret::{MAX_DEPTH, SecretValue, from_json, require_depth, to_body};
 use crate::uri::path::ApiPath;
 
-/// Endpoints that report a node's state, regardless of the HTTP status.
+/// Endpoints that report a node's state. Their response is a valid result even if it has an error status.
 const NODE_STATUS_PATHS: [&str; 4] = ["sys/health", "sys/init", "sys/leader", "sys/seal-status"];
 
 /// A request to OpenBao's API for [`Client::send`](crate::Client::send).

@@ -20,7 +20,7 @@ const WRAPPING_ENDPOINTS: [&str; 2] = ["sys/wrapping/", "sys/replication/"];
 
 /// Returns `true` if the response is a wrapping token.
 pub(crate) fn is_wrapped(response: &Response) -> bool {
-    response.body().starts_with(WRAPPED_PREFIX) && wrap_info(response.body()).is_some()
+    response.body().starts_with(WRAPPED_PREFIX) && parse_wrap_info(response.body()).is_some()
 }
 
 /// Returns [`Code::ApprovalRequired`] if a successful response is a control group's wrapping token.
@@ -28,9 +28,9 @@ pub(crate) fn deferral_error(spec: &RequestSpec, response: &Response) -> Option<
     if !response.body().starts_with(WRAPPED_PREFIX) || WRAPPING_ENDPOINTS.iter().any(|it| spec.path().contains(it)) {
         return None;
     }
-    let wrapped = wrap_info(response.body())?;
-    // The caller asked for this wrapping if the TTL matches, because a control group would set its own. A `wrap_ttl` of
-    // 0 means that the caller requested wrapping with a header.
+    let wrapped = parse_wrap_info(response.body())?;
+    // Ignore wrapping that the caller requested. It has the caller's TTL, whereas a control group sets its own. A
+    // `wrap_ttl` of 0 means that the caller set the TTL in a custom header, so there is nothing to compare.
     if spec.wrap_ttl.is_some_and(|ttl| ttl == 0 || ttl == wrapped.ttl) {
         return None;
     }
@@ -40,12 +40,12 @@ pub(crate) fn deferral_error(spec: &RequestSpec, response: &Response) -> Option<
     Some(Error::new(Code::ApprovalRequired).about(spec.path().to_owned()).because(reason))
 }
 
-/// Fails if `document` shows that a control group without a TTL has dropped the request. Such a response is OpenBao's
-/// envelope with no content, whereas an executed change returns 204.
+/// Fails if `document` shows that the request was dropped, which happens if its control group has no TTL. OpenBao then
+/// returns its JSON envelope with null in all content fields, whereas an executed change returns 204.
 pub(super) fn check_dropped(spec: &RequestSpec, document: &Value) -> Result<()> {
     let is_empty =
         ["data", "wrap_info", "warnings", "auth"].iter().all(|name| document.get(name) == Some(&Value::Null));
-    // Vault's responses have `mount_type`, and this check applies only to OpenBao.
+    // This check applies only to OpenBao, so skip Vault's responses, which have a `mount_type` field.
     if is_empty && document.get("mount_type").is_none() { Err(dropped(spec)) } else { Ok(()) }
 }
 
@@ -56,17 +56,19 @@ pub(crate) fn dropped(spec: &RequestSpec) -> Error {
     error.with_advice("give the control group a ttl, so that requests can be approved")
 }
 
-fn wrap_info(body: &[u8]) -> Option<Wrapped> {
+fn parse_wrap_info(body: &[u8]) -> Option<Wrapped> {
     Object::from_document(read_json(body).ok()?)?.get("wrap_info")
 }
 
 impl Error {
-    /// Returns the deferred request of [`Code::ApprovalRequired`]. Approvers need its `accessor`. After their approval,
-    /// passing its `token` to [`Sys::unwrap`](crate::Sys::unwrap) executes the request.
+    /// Returns the wrapping token of the deferred request, if the code is [`Code::ApprovalRequired`]. Approvers need
+    /// its `accessor`. After their approval, passing its `token` to [`Sys::unwrap`](crate::Sys::unwrap) executes the
+    /// request.
     ///
-    /// Returns `None` for other codes, if the control group has no TTL, and through a Secrets API, which doesn't disclose the token.
+    /// Returns `None` for other codes. It also returns `None` if the control group has no TTL, or if the client uses a
+    /// Secrets API, which doesn't disclose the token.
     #[must_use]
     pub fn approval(&self) -> Option<Wrapped> {
-        wrap_info(self.response_body().filter(|_| self.code() == Code::ApprovalRequired)?)
+        parse_wrap_info(self.response_body().filter(|_| self.code() == Code::ApprovalRequired)?)
     }
 }

@@ -21,7 +21,8 @@ pub(crate) enum Proof {
 }
 
 impl Proof {
-    /// Returns the token, or `None` for inline authentication or if an auto-auth agent adds its own token.
+    /// Returns the token. Returns `None` for inline authentication, and for an empty token, which means that an
+    /// auto-auth agent adds its own.
     pub fn token(&self) -> Option<&Arc<SecretString>> {
         match self {
             Self::Token(token) => Some(token).filter(|token| !token.expose_secret().is_empty()),
@@ -210,13 +211,14 @@ pub(crate) fn lookup_self() -> Call<TokenInfo> {
             Some(TokenInfo {
                 accessor: data.get("accessor").unwrap_or_default(),
                 policies: data.get("policies")?,
-                // Report at least 1 s if the token expires: OpenBao rounds the last half second to 0 ("never expires").
+                // In a token's last half second, OpenBao rounds the TTL to 0, which would mean "never expires". So
+                // report at least 1 s if the token has an expiry time.
                 ttl: ttl.max(data.get::<&str>("expire_time").is_some().into()),
                 renewable,
                 num_uses: num_uses.try_into().unwrap_or(1),
                 full_ttl: creation_ttl.max(period),
-                // Batch tokens have an empty accessor. A missing one proves nothing, because a proxy may strip the
-                // field from any token.
+                // Batch tokens have an empty accessor. A missing `accessor` field doesn't count, because a proxy may
+                // strip that field for any token.
                 is_batch: data.get("type") == Some("batch") || data.get("accessor") == Some(""),
                 creation_time: data.get("creation_time").unwrap_or_default(),
             })
@@ -303,7 +305,8 @@ const RENEW_SELF: &str = "/v1/auth/token/renew-self";
 /// `POST auth/token/renew-self` for the token's own period.
 pub(crate) fn renew_proof(token: Arc<SecretString>) -> Call<LoginResponse> {
     let call = Call::new(Method::Post, RENEW_SELF.to_owned(), Replay::Harmless, |spec, response| {
-        // Reuse the request's token: a proxy that forces its own token strips the token from the response.
+        // Take the token from the request, not the response. A proxy that substitutes its own token removes the token
+        // from the response.
         let Bearer::Token(token) = &spec.bearer else { return Err(Error::new(Code::Internal)) };
         Ok(LoginResponse::Proof(parse_renewal(spec, response)?.with_proof(Proof::Token(token.clone()))))
     });

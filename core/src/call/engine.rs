@@ -1,6 +1,6 @@
 //! Calls to the database, transit and PKI engines, directly or through a Secrets API.
 //!
-//! Both return the same flat object, with the fields that [`EngineAction::response_fields`] lists.
+//! Either way, the result is a flat JSON object with the fields that [`EngineAction::response_fields`] lists.
 
 use serde_json::Value;
 
@@ -10,7 +10,8 @@ use crate::http::Method;
 use crate::secret::{SecretValue, json_object};
 use crate::uri::{Engine, EngineUri};
 
-/// What to do with a role or key. It is public for the Secrets API, and isn't part of the stable API.
+/// An action on a database role, a transit key or a PKI role. The type is public only because the Secrets API needs it,
+/// and isn't part of the stable API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(missing_docs, reason = "each is a method of the client")]
 pub enum EngineAction {
@@ -40,7 +41,7 @@ impl EngineAction {
         }
     }
 
-    /// The fields that are taken from OpenBao's response. `value` is its whole `data` object.
+    /// The fields to take from OpenBao's response. The name `value` stands for the response's whole `data` object.
     #[must_use]
     pub const fn response_fields(self) -> &'static [&'static str] {
         match self {
@@ -66,7 +67,8 @@ impl EngineAction {
         }
     }
 
-    /// The route of the Secrets API. For transit and PKI, it is also the segment of OpenBao's path.
+    /// The action's route in the Secrets API. For transit and PKI, it is also the endpoint in OpenBao's path, as in
+    /// `mount/encrypt/key`.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Lease => "lease",
@@ -149,7 +151,8 @@ impl EngineAction {
         Some(secrets_api::change(&format!("/{}", self.name()), self.replay(), fields, ServerResponse::whole))
     }
 
-    /// Takes the response fields from OpenBao's response, and wipes the rest.
+    /// Moves the fields that [`Self::response_fields`] lists from OpenBao's response into a flat object, and wipes the
+    /// rest.
     pub(crate) fn flatten(self, mut document: SecretValue) -> SecretValue {
         let document = document.expose_mut();
         let mut take = |name: &str| {

@@ -73,8 +73,10 @@ impl<'a> Address<'a> {
         Some(format!("the path begins with {part}, which baokit adds to the API path automatically; leave it out"))
     }
 
-    /// Returns `true` if the request could reach a secret in another mount. `data/x` in the mount `team` is requested
-    /// as `team/data/data/x`, which is also `x` in a mount `team/data`, or in a mount `data` of the namespace `team`.
+    /// Returns `true` if the request could reach a secret in another mount.
+    ///
+    /// For example, the secret `data/x` in the mount `team` has the API path `team/data/data/x`. The secret `x` has the
+    /// same API path if its mount is `team/data`, or is `data` in the namespace `team`.
     pub fn is_ambiguous(self) -> bool {
         crate::uri::path::is_ambiguous(self.mount, self.path)
     }
@@ -137,7 +139,7 @@ impl ReadResponse {
     /// Summarises this result for staleness checks.
     pub fn observation(&self) -> Observation {
         match self {
-            Self::Version(held) => held.observation(),
+            Self::Version(state) => state.observation(),
             Self::Metadata(_) => self.versions().map_or_else(Observation::default, Versions::observation),
         }
     }
@@ -166,16 +168,18 @@ impl ReadResponse {
     /// Returns the version that was read, or [`VersionState::Nothing`] for a metadata read.
     pub fn version_state(self) -> VersionState {
         match self {
-            Self::Version(held) => held,
+            Self::Version(state) => state,
             Self::Metadata(_) => VersionState::Nothing,
         }
     }
 }
 
-/// Parses the `data` of a response. `parser` returns `Some(None)` for data that can't have come from KVv2.
+/// Parses the `data` of a response, and fails if it isn't from KVv2. `parser` returns `None` for malformed data, and
+/// `Some(None)` for data from another engine.
 ///
-/// A KVv1 secret can look like a KVv2 response, but KVv1 always reports a lease and KVv2 never does. A KVv1 lease is 0
-/// only if the secret has its own `ttl` or `lease` key, which KVv2 never has at that level.
+/// A KVv1 secret can look like a KVv2 response, so `lease_duration` is used to tell them apart. It is always 0 for
+/// KVv2. For KVv1, it is 0 only if the secret has its own `ttl` or `lease` key, and KVv2 never has those keys directly
+/// in `data`.
 pub(super) fn parse_kv2<T>(
     spec: &RequestSpec,
     response: ServerResponse,
@@ -341,13 +345,13 @@ impl VersionChange {
         }
     }
 
-    /// Returns `true` if a version in state `held` already reflects this change, or can no longer be changed.
-    pub fn is_done(self, held: &VersionState) -> bool {
-        match (self, held) {
+    /// Returns `true` if a version in the given `state` already reflects this change, or can no longer be changed.
+    pub fn is_done(self, state: &VersionState) -> bool {
+        match (self, state) {
             (_, VersionState::Nothing | VersionState::Destroyed { .. }) => true,
-            (Self::Undelete, held) => matches!(held, VersionState::Data(_)),
+            (Self::Undelete, state) => matches!(state, VersionState::Data(_)),
             (Self::Destroy, _) => false,
-            (Self::Delete, held) => !matches!(held, VersionState::Data(_)),
+            (Self::Delete, state) => !matches!(state, VersionState::Data(_)),
         }
     }
 }
@@ -365,7 +369,7 @@ pub(crate) fn change_versions(at: Address<'_>, change: VersionChange, versions: 
 }
 
 /// `POST sys/capabilities-self`: returns `true` if the token has the capability `patch` for the secret's data.
-/// `namespace` is the secret's, relative to that of the request.
+/// `namespace` is the secret's namespace, relative to the namespace that the request is sent to.
 pub(crate) fn may_patch_call(namespace: &str, at: Address<'_>) -> Result<Call<bool>> {
     let path = if namespace.is_empty() { at.data_path() } else { format!("{namespace}/{}", at.data_path()) };
     let path = percent_decode_str(&path).decode_utf8_lossy();

@@ -131,7 +131,8 @@ impl Metadata {
         self.versions
     }
 
-    /// Parses the `data` of a metadata response. Returns `Some(None)` if it can't have come from KVv2.
+    /// Parses the `data` of a metadata response. Returns `None` if it is malformed, and `Some(None)` if it comes from
+    /// an engine other than KVv2.
     pub(super) fn parse(data: Object) -> Option<Option<Self>> {
         let fields: MetadataFields = data.parse()?;
         let delete_after = delete_version_after(&data)?;
@@ -300,8 +301,8 @@ impl MetadataChange {
         self
     }
 
-    /// Allows the change on servers that don't version metadata: HashiCorp Vault, and OpenBao before 2.4. On these, it
-    /// may overwrite another client's concurrent change.
+    /// Allows the change on servers that don't version metadata: HashiCorp Vault, and OpenBao before 2.4. They have no
+    /// check-and-set for metadata, so the change may overwrite another client's concurrent change.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -359,28 +360,28 @@ impl MetadataChange {
         Ok(())
     }
 
-    /// Merges the change with the stored `custom_metadata` (`held`) into a full replacement, for servers and tokens
+    /// Merges the change with the stored `custom_metadata` into a full replacement, for servers and tokens
     /// that can't use `PATCH`.
-    pub(crate) fn merge_with(&self, held: &BTreeMap<String, String>) -> Self {
+    pub(crate) fn merge_with(&self, stored: &BTreeMap<String, String>) -> Self {
         let Some(custom) = &self.custom else { return self.clone() };
-        let kept = held.iter().filter(|(key, _)| !custom.contains_key(*key));
+        let kept = stored.iter().filter(|(key, _)| !custom.contains_key(*key));
         let mut all = json_object(kept.map(|(key, value)| (key, value.as_str())));
         all.extend(custom.clone().into_iter().filter(|(_, value)| !value.is_null()));
         Self { custom: Some(all), ..self.clone() }
     }
 
-    /// Returns `true` if the stored metadata `held` already reflects this change.
-    pub(crate) fn is_applied_to(&self, held: &Metadata, how: CustomMetadata) -> bool {
-        let have = held.custom_metadata();
+    /// Returns `true` if the `stored` metadata already reflects this change.
+    pub(crate) fn is_applied_to(&self, stored: &Metadata, how: CustomMetadata) -> bool {
+        let have = stored.custom_metadata();
         let custom = self.custom.as_ref().is_none_or(|custom| {
             let is_complete = how == CustomMetadata::Merge || custom.len() == have.len();
             is_complete && custom.iter().all(|(key, value)| have.get(key).map(String::as_str) == value.as_str())
         });
         custom
-            && self.max_versions.is_none_or(|versions| u64::from(versions) == held.max_versions)
-            && self.cas_required.is_none_or(|required| required == held.cas_required)
-            && self.metadata_cas_required.is_none_or(|required| required == held.metadata_cas_required)
-            && self.delete_version_after.is_none_or(|time| whole_seconds(time) == held.delete_version_after.as_secs())
+            && self.max_versions.is_none_or(|versions| u64::from(versions) == stored.max_versions)
+            && self.cas_required.is_none_or(|required| required == stored.cas_required)
+            && self.metadata_cas_required.is_none_or(|required| required == stored.metadata_cas_required)
+            && self.delete_version_after.is_none_or(|time| whole_seconds(time) == stored.delete_version_after.as_secs())
     }
 
     /// `POST mount/metadata/path` or `PATCH mount/metadata/path`. With `cas`, it is safe to retry.
@@ -416,7 +417,8 @@ impl MetadataChange {
         let replay = if cas.is_some() { Replay::Guarded } else { Replay::Unsafe };
         let method = if how == CustomMetadata::Merge { Method::Patch } else { Method::Post };
         Call::with_body(method, at.target("metadata"), replay, &body, |spec, response| {
-            // Only a patch requires an existing secret. A 404 means that the secret is missing or the node is behind.
+            // Unlike a `POST`, a `PATCH` needs an existing secret. Its 404 means that the secret is missing, or that
+            // the node hasn't replicated it yet.
             if spec.method == Method::Patch && (response.is_not_found() || response.is_deleted_version()) {
                 return Ok(MetadataResponse::Mismatch);
             }

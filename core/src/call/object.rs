@@ -36,8 +36,8 @@ impl Object {
         self.value(name).is_some()
     }
 
-    /// Returns `true` if the JSON pointer has a target.
-    pub fn points_to(&self, pointer: &str) -> bool {
+    /// Returns `true` if a value exists at `pointer`, a JSON Pointer such as `/data/keys`.
+    pub fn has_path(&self, pointer: &str) -> bool {
         self.0.expose().pointer(pointer).is_some()
     }
 

@@ -11,7 +11,8 @@ pub(crate) struct Observation {
     pub created: Option<u64>,
     /// Whether the version is deleted or destroyed, if known.
     pub gone: Option<bool>,
-    /// Whether a copy builds on this state of its destination, although the leader hasn't shown it.
+    /// Whether this state is assumed instead of confirmed by the leader. Only a copy operation sets it, for the
+    /// destination secret that it is about to write.
     pub is_assumed: bool,
 }
 

@@ -19,7 +19,7 @@ const CREDENTIAL_PATHS: [&str; 10] = [
 /// The endpoint segments that appear between a KVv2 mount and a secret's path.
 const KV2_ENDPOINTS: [&str; 4] = ["data", "metadata", "detailed-metadata", "subkeys"];
 
-/// Built-in mounts whose paths contain user-chosen names.
+/// Built-in mounts. Their paths contain user-chosen names, which could match [`CREDENTIAL_PATHS`] by accident.
 const SYSTEM_MOUNTS: [&str; 3] = ["sys/", "auth/", "cubbyhole/"];
 
 /// Returns `true` if a `GET` of `path` creates a credential.

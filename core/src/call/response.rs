@@ -13,7 +13,7 @@ use super::{Bearer, RequestSpec, approval};
 use crate::error::{Code, Error, Reason, Result};
 use crate::http::{Method, Response};
 use crate::secret::{JsonError, SecretValue, from_json, read_json};
-use phrases::{BATCH_ITEMS, INLINE, INLINE_MFA, INLINE_REFUSED, NO_SUCH_PATH, NO_TRANSACTION, PHRASES, Phrase};
+use phrases::{BATCH_REJECTED, INLINE_FAILED, INLINE_MFA, INLINE_PREFIX, NO_SUCH_PATH, NO_TRANSACTION, PHRASES, Phrase};
 
 /// A body larger than this isn't treated as an OpenBao error.
 const MAX_ERROR_BYTES: usize = 64 * 1024;
@@ -38,11 +38,12 @@ pub(crate) enum ErrorResponse {
     /// The message contains a known phrase.
     Phrase {
         phrase: &'static Phrase,
-        /// Whether the phrase is the entire message. Errors raised during execution embed the phrase in other text.
+        /// Whether the phrase is the entire message. If other text surrounds it, the error may have been raised while
+        /// the request was being executed.
         is_exact: bool,
     },
     /// An OpenBao error response with an empty `errors` list.
-    Nothing,
+    NoMessage,
     /// An OpenBao error response with an unrecognised message.
     Unknown,
     /// A JSON object without `errors`: a deleted version, or a node's status.
@@ -60,7 +61,7 @@ impl ErrorResponse {
         }
         // A PATCH of a missing secret returns an empty body.
         if body.is_empty() && response.status() == 404 {
-            return Self::Nothing;
+            return Self::NoMessage;
         }
         let Some(document) = read_json(body).ok().and_then(Object::from_document) else {
             return Self::Foreign;
@@ -70,20 +71,23 @@ impl ErrorResponse {
             return match (document.is_null("data"), document.is_null("warnings")) {
                 _ if document.has("errors") => Self::Foreign,
                 (true, false) => Self::Phrase { phrase: &NO_SUCH_PATH, is_exact: true },
-                _ if document.points_to("/data/batch_results") => Self::Phrase { phrase: &BATCH_ITEMS, is_exact: true },
+                _ if document.has_path("/data/batch_results") => {
+                    Self::Phrase { phrase: &BATCH_REJECTED, is_exact: true }
+                }
                 _ => Self::Document,
             };
         };
-        let Some(&first) = errors.first() else { return Self::Nothing };
+        let Some(&first) = errors.first() else { return Self::NoMessage };
         // Vault 1.15 and later report an invalid token by appending "invalid token" to "permission denied".
         if first == "permission denied" || first.contains("* invalid token") {
             return Self::InvalidToken;
         }
-        // `sys/internal/ui/mounts` returns the preflight message if the token has no capabilities under the mount. Only
-        // a 403 counts: with any other status, these phrases come from an engine's backend, such as a database.
+        // `sys/internal/ui/mounts` says "preflight capability check" if the token has no capabilities under the mount.
+        // Both phrases mean a policy denial only with status 403. With any other status, they come from an engine's
+        // backend, such as a database.
         let refusals = ["permission denied", "preflight capability check"];
         let is_denial = response.status() == 403 && refusals.iter().any(|text| first.contains(text));
-        if is_denial && !first.starts_with(INLINE_REFUSED) {
+        if is_denial && !first.starts_with(INLINE_PREFIX) {
             return Self::MissingCapability;
         }
         let Some(phrase) = PHRASES.iter().find(|phrase| errors.iter().any(|text| text.contains(phrase.text))) else {
@@ -92,9 +96,10 @@ impl ErrorResponse {
         Self::Phrase { phrase, is_exact: errors.len() == 1 && first == phrase.text }
     }
 
-    /// Reclassifies the response as a rejected inline login, whichever message the auth method returned.
+    /// Reclassifies the response as an authentication failure, whichever message the auth method returned. Used when
+    /// the server has rejected a request's inline authentication.
     pub fn for_inline_login(self) -> Self {
-        if self.rejects_login() { self } else { Self::Phrase { phrase: &INLINE, is_exact: false } }
+        if self.rejects_login() { self } else { Self::Phrase { phrase: &INLINE_FAILED, is_exact: false } }
     }
 
     /// Returns `true` if the response proves that the request wasn't executed, so that it is safe to retry.
@@ -136,7 +141,7 @@ impl ErrorResponse {
         let error = |code| Error::new(code).about(spec.path().to_owned());
         let (code, reason) = match (self, status) {
             (_, 412) => (Code::StaleRead, "the node lags behind what this client has seen".to_owned()),
-            (Self::Nothing, 429) => {
+            (Self::NoMessage, 429) => {
                 let error = error(Code::RateLimited).because("the server returned 429");
                 return error.with_hint("a standby does that if a proxy removes X-Vault-Inconsistent");
             }
@@ -232,7 +237,7 @@ impl ServerResponse {
 
     /// Returns `true` for OpenBao's plain 404: no such secret or version, or an empty list.
     pub fn is_not_found(&self) -> bool {
-        self.response.status() == 404 && self.error_response == Some(ErrorResponse::Nothing)
+        self.response.status() == 404 && self.error_response == Some(ErrorResponse::NoMessage)
     }
 
     /// Returns `true` if the response may describe a deleted or destroyed version: a 404 with a success body.
@@ -241,8 +246,8 @@ impl ServerResponse {
             && matches!(self.error_response, Some(ErrorResponse::Document | ErrorResponse::Foreign))
     }
 
-    /// Returns `true` if the body should be JSON, but is cut short. That says nothing about the server or a proxy's
-    /// configuration, so the client must not draw lasting conclusions from it.
+    /// Returns `true` if the body should be JSON, but is cut short. Truncation is transient, so the client must not use
+    /// such a response to learn how the server or a proxy is configured.
     pub fn is_truncated(&self) -> bool {
         let is_empty = self.response.status() == 200 && self.response.body().is_empty();
         self.response.is_json() && (is_empty || self.response.value().is_err())
@@ -273,8 +278,8 @@ impl ServerResponse {
         )
     }
 
-    /// Returns `true` if this response could be the content of a wrapping token. OpenBao wraps only successes and 404s
-    /// that have data.
+    /// Returns `true` if this is a kind of response that OpenBao would wrap on request, and that unwrapping can
+    /// therefore return: a success, or a 404 that has data.
     pub fn is_unwrapped(&self) -> bool {
         self.is_success()
             || self.is_deleted_version()
@@ -287,8 +292,8 @@ impl ServerResponse {
         error.with_response(self.response)
     }
 
-    /// Returns the raw response, or fails if it is an error or isn't from OpenBao. A deleted version or a node status
-    /// isn't an error.
+    /// Returns the raw response, or fails if it is an error or isn't from OpenBao. A response that describes a deleted
+    /// version or a node's status is accepted despite its error status.
     pub fn checked(spec: &RequestSpec, reply: Self) -> Result<Response> {
         let status = reply.response.status();
         let response = &reply.response;
@@ -298,7 +303,7 @@ impl ServerResponse {
             return Err(reply.into_error(spec));
         }
         let is_empty = status == 200 && response.body().is_empty() && spec.method != Method::Head;
-        if is_empty || response.is_of_type("text/html") {
+        if is_empty || response.has_content_type("text/html") {
             let error = malformed_response_error(spec, format!("the response ({status}) is empty or a web page"));
             return Err(error.with_response(reply.response));
         }
@@ -335,16 +340,16 @@ impl ServerResponse {
 
     /// Applies `parser` to the `data` of a successful response.
     pub fn data_as<T>(self, spec: &RequestSpec, parser: fn(Object) -> Option<T>) -> Result<T> {
-        if self.is_success() { self.part(spec, "data", parser) } else { Err(self.into_error(spec)) }
+        if self.is_success() { self.parse_part(spec, "data", parser) } else { Err(self.into_error(spec)) }
     }
 
     /// Applies `parser` to the `auth` of a successful response.
     pub fn auth_as<T>(self, spec: &RequestSpec, parser: fn(Object) -> Option<T>) -> Result<T> {
-        if self.is_success() { self.part(spec, "auth", parser) } else { Err(self.into_error(spec)) }
+        if self.is_success() { self.parse_part(spec, "auth", parser) } else { Err(self.into_error(spec)) }
     }
 
     /// Applies `parser` to the top-level object `name`, regardless of the status.
-    pub fn part<T>(&self, spec: &RequestSpec, name: &str, parser: fn(Object) -> Option<T>) -> Result<T> {
+    pub fn parse_part<T>(&self, spec: &RequestSpec, name: &str, parser: fn(Object) -> Option<T>) -> Result<T> {
         self.parse(spec, |mut document| document.object(name).and_then(parser))
     }
 
@@ -438,13 +443,13 @@ mod tests {
 
     #[test]
     fn non_openbao_bodies_are_classified_as_foreign() {
-        assert_eq!(classify(r#"{"errors":[]}"#), ErrorResponse::Nothing);
+        assert_eq!(classify(r#"{"errors":[]}"#), ErrorResponse::NoMessage);
         assert_eq!(classify(r#"{"errors":["something new"]}"#), ErrorResponse::Unknown);
         assert_eq!(classify(r#"{"sealed":true}"#), ErrorResponse::Document);
         for foreign in ["", "[]", r#"{"errors":"x"}"#, r#"{"errors":[1]}"#, r#"{"errors":["#, "<html>"] {
             assert_eq!(classify(foreign), ErrorResponse::Foreign, "{foreign}");
         }
-        assert_eq!(ErrorResponse::parse(&json(404, "")), ErrorResponse::Nothing);
+        assert_eq!(ErrorResponse::parse(&json(404, "")), ErrorResponse::NoMessage);
         let html = Response::new(404, zeroize::Zeroizing::new(br#"{"errors":[]}"#.to_vec()))
             .header("Content-Type", b"text/html");
         assert_eq!(ErrorResponse::parse(&html), ErrorResponse::Foreign);

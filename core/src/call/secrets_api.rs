@@ -1,5 +1,5 @@
-//! Calls to a Secrets API (`core/service`), for clients without an OpenBao token. Each operation is a single call: the
-//! service does the read-before-write, comparison and confirmation.
+//! Calls to a Secrets API (`core/service`), for clients without an OpenBao token. Each operation is a single call,
+//! because the service performs the steps of a change itself: it reads the secret, compares it and confirms the write.
 
 mod errors;
 
@@ -20,12 +20,12 @@ use crate::secret::{Secret, SecretValue, json_object};
 pub(crate) use errors::parse_error;
 
 /// The path prefix of all Secrets API endpoints. OpenBao's is `/v1/`.
-const SECRETS: &str = "/api/secrets";
+const PATH_PREFIX: &str = "/api/secrets";
 
 impl RequestSpec {
     /// Returns `true` if the request is for a Secrets API.
     pub fn is_for_secrets_api(&self) -> bool {
-        self.target.starts_with(SECRETS)
+        self.target.starts_with(PATH_PREFIX)
     }
 
     /// Returns the headers for a Secrets API. OpenBao's headers are omitted: in a browser, CORS would have to allow
@@ -45,7 +45,7 @@ impl RequestSpec {
 
 /// Creates a `GET` or `DELETE` call. Empty parameters are omitted.
 fn query<T>(method: Method, endpoint: &str, parameters: &[(&str, &str)], replay: Replay, parser: Parser<T>) -> Call<T> {
-    let mut target = [SECRETS, endpoint].concat();
+    let mut target = [PATH_PREFIX, endpoint].concat();
     for (name, value) in parameters.iter().filter(|(_, value)| !value.is_empty()) {
         target.push(if target.contains('?') { '&' } else { '?' });
         target.push_str(name);
@@ -62,18 +62,18 @@ pub(super) fn change<T>(
     fields: Vec<(&str, Value)>,
     parser: Parser<T>,
 ) -> Result<Call<T>> {
-    let target = [SECRETS, endpoint].concat();
+    let target = [PATH_PREFIX, endpoint].concat();
     let body = SecretValue::from(json_object(fields));
     Ok(Call::with_body(Method::Post, target, replay, &body, parser)?.expensive())
 }
 
 /// Applies `parser` to the body of a successful response.
-fn document<T>(spec: &RequestSpec, response: ServerResponse, parser: fn(Object) -> Option<T>) -> Result<T> {
+fn parse_body<T>(spec: &RequestSpec, response: ServerResponse, parser: fn(Object) -> Option<T>) -> Result<T> {
     if response.is_success() { response.parse(spec, parser) } else { Err(response.into_error(spec)) }
 }
 
-fn done(spec: &RequestSpec, response: ServerResponse) -> Result<()> {
-    document(spec, response, |_| Some(()))
+fn parse_success(spec: &RequestSpec, response: ServerResponse) -> Result<()> {
+    parse_body(spec, response, |_| Some(()))
 }
 
 /// `GET /api/secrets/value`: reads the secret, or the key that the URI names. The latest version must be at least
@@ -82,7 +82,7 @@ pub(crate) fn read(uri: &str, min_version: u64, strong: bool) -> Call<Secret> {
     let least = if min_version > 0 { min_version.to_string() } else { String::new() };
     let parameters = [("uri", uri), ("minVersion", &least), ("strong", if strong { "true" } else { "" })];
     query(Method::Get, "/value", &parameters, Replay::Harmless, |spec, response| {
-        document(spec, response, |mut response| {
+        parse_body(spec, response, |mut response| {
             let version = response.get("version")?;
             // The response has no creation time; only the metadata endpoint reports it.
             Some(Secret { created_time: String::new(), ..Secret::new(version, response.take("value")) })
@@ -93,8 +93,8 @@ pub(crate) fn read(uri: &str, min_version: u64, strong: bool) -> Call<Secret> {
 /// The version numbers before and after a change. The old version is 0 for a new secret.
 pub(crate) type Versions = (u64, u64);
 
-fn versions(spec: &RequestSpec, response: ServerResponse) -> Result<Versions> {
-    document(spec, response, |response| {
+fn parse_versions(spec: &RequestSpec, response: ServerResponse) -> Result<Versions> {
+    parse_body(spec, response, |response| {
         let old = if response.is_null("old_version") { 0 } else { response.get("old_version")? };
         Some((old, response.get("new_version")?))
     })
@@ -102,34 +102,36 @@ fn versions(spec: &RequestSpec, response: ServerResponse) -> Result<Versions> {
 
 /// `POST /api/secrets` or a subpath: writes, merges or rotates a value. A retry could create a second version.
 pub(crate) fn write(endpoint: &str, uri: &str, value: Value) -> Result<Call<Versions>> {
-    change(endpoint, Replay::Unsafe, vec![("uri", uri.into()), ("value", value)], versions)
+    change(endpoint, Replay::Unsafe, vec![("uri", uri.into()), ("value", value)], parse_versions)
 }
 
 /// `POST /api/secrets/copy` or `/api/secrets/move`.
 pub(crate) fn transfer(endpoint: &str, from: &str, to: &str, overwrite: bool) -> Result<Call<Versions>> {
     let fields = vec![("fromUri", from.into()), ("toUri", to.into()), ("overwrite", overwrite.into())];
-    change(endpoint, Replay::Unsafe, fields, versions)
+    change(endpoint, Replay::Unsafe, fields, parse_versions)
 }
 
-/// `DELETE /api/secrets`: deletes the latest version, or the one in the URI. Only the latter is safe to retry.
+/// `DELETE /api/secrets`: deletes the version that the URI names (`is_pinned`), or else the latest version. Only the
+/// deletion of a named version is safe to retry.
 pub(crate) fn delete(uri: &str, is_pinned: bool) -> Call<()> {
     let replay = if is_pinned { Replay::Repeatable } else { Replay::Unsafe };
-    query(Method::Delete, "", &[("uri", uri)], replay, done).expensive()
+    query(Method::Delete, "", &[("uri", uri)], replay, parse_success).expensive()
 }
 
 /// `POST /api/secrets/undelete`. Not retried: a delayed duplicate could restore a version that was deleted since.
 pub(crate) fn undelete(uri: &str, versions: &[u64]) -> Result<Call<()>> {
-    change("/undelete", Replay::Unsafe, vec![("uri", uri.into()), ("versions", versions.into())], done)
+    change("/undelete", Replay::Unsafe, vec![("uri", uri.into()), ("versions", versions.into())], parse_success)
 }
 
 /// `POST /api/secrets/destroy-versions`.
 pub(crate) fn destroy(uri: &str, versions: &[u64]) -> Result<Call<()>> {
-    change("/destroy-versions", Replay::Repeatable, vec![("uri", uri.into()), ("versions", versions.into())], done)
+    let fields = vec![("uri", uri.into()), ("versions", versions.into())];
+    change("/destroy-versions", Replay::Repeatable, fields, parse_success)
 }
 
 /// `POST /api/secrets/metadata/owner`. Not retried: a delayed duplicate could undo a newer change.
 pub(crate) fn set_owner(uri: &str, owner: &str) -> Result<Call<()>> {
-    change("/metadata/owner", Replay::Unsafe, vec![("uri", uri.into()), ("owner", owner.into())], done)
+    change("/metadata/owner", Replay::Unsafe, vec![("uri", uri.into()), ("owner", owner.into())], parse_success)
 }
 
 /// `GET /api/secrets/metadata/detail`.
@@ -181,7 +183,7 @@ pub(crate) fn names(prefix: &str, after: &str, limit: usize) -> Call<(Vec<String
     // Send `after` even if it is empty: an empty name sorts before all others, which selects the first page.
     let endpoint = append_encoded("/metadata?after=", after);
     query(Method::Get, &endpoint, &[("prefix", prefix), ("limit", &limit)], Replay::Harmless, |spec, response| {
-        document(spec, response, |response| response.parse().map(|Page { items, complete }| (items, complete)))
+        parse_body(spec, response, |response| response.parse().map(|Page { items, complete }| (items, complete)))
     })
 }
 
@@ -193,7 +195,7 @@ pub(crate) fn search(prefix: &str, text: &str, offset: usize) -> Call<(Vec<Strin
     let parameters = [("prefix", prefix), ("offset", &offset), ("limit", &limit)];
     // Send `q` even if it is empty: an empty string matches every name.
     query(Method::Get, &append_encoded("/search?q=", text), &parameters, Replay::Harmless, |spec, response| {
-        document(spec, response, |response| {
+        parse_body(spec, response, |response| {
             let Page { items, complete } = response.parse()?;
             Some((items, response.get("total")?, complete))
         })

@@ -15,7 +15,7 @@ const MAX_VALUE_BYTES: usize = MAX_ANSWER_BYTES - ENVELOPE_BYTES;
 /// The length of a JSON escape such as `\u003c`, which is the most that one byte can expand to.
 const ESCAPE_BYTES: usize = 6;
 
-/// The longest `float64` that OpenBao writes.
+/// The maximum length of a `float64` in OpenBao's JSON.
 const NUMBER_BYTES: usize = 25;
 
 /// Returns `true` if a request body of `length` bytes is large enough to need the [`require_readable`] check.

@@ -27,13 +27,15 @@ impl NodeStatus {
         !self.sealed && !self.standby
     }
 
-    /// Returns `false` if the cluster has no standbys that serve reads. OpenBao 2.5 and later report the mode `primary`
-    /// if their storage supports high availability.
+    /// Returns `true` if the cluster may have standbys that serve reads, judging by `replication_performance_mode`.
+    /// OpenBao 2.5 and later report `primary` there if their storage supports high availability.
     pub fn standbys_serve(&self) -> bool {
         self.replication_performance_mode != "disabled"
     }
 
-    /// Returns `true` for a standby, and for Vault and OpenBao before 2.5, whose mode says nothing about their storage.
+    /// Returns `true` if the cluster may have standbys even if `replication_performance_mode` is `disabled`. That is
+    /// the case if this node is a standby itself. It also holds for Vault and for OpenBao before 2.5, where the mode
+    /// doesn't show whether the storage supports high availability.
     pub fn may_have_standbys(&self) -> bool {
         self.standby || self.enterprise.is_some() || self.version().is_some_and(|version| version < [2, 5, 0])
     }
@@ -56,7 +58,8 @@ pub(crate) fn for_any_node() -> Call<NodeStatus> {
     for_node().with(|spec| spec.is_node_status = false)
 }
 
-/// `GET sys/internal/ui/mounts`. Unlike the status endpoints, its response has the cluster index.
+/// `GET sys/internal/ui/mounts`, sent only to get the `X-Vault-Index` header of its response. The status endpoints
+/// don't return that header.
 pub(crate) fn with_index() -> Call<()> {
     let target = "/v1/sys/internal/ui/mounts".to_owned();
     Call::new(Method::Get, target, Replay::Harmless, ServerResponse::nothing).without_namespace().unauthenticated()

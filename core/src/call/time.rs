@@ -13,7 +13,8 @@ pub(super) fn timestamp<'de, D: Deserializer<'de>>(deserializer: D) -> Result<St
     if is_legal { Ok(text) } else { Err(D::Error::custom("not a timestamp")) }
 }
 
-/// Returns the time since the Unix epoch, rounded down to whole seconds so that an expiry is never late.
+/// Parses a timestamp into the time since the Unix epoch. It rounds down to whole seconds, so that nothing is treated
+/// as valid after its expiry.
 ///
 /// Returns `None` for any other format, an invalid date, or a time before the epoch.
 pub(super) fn since_epoch(text: &str) -> Option<Duration> {
@@ -21,8 +22,8 @@ pub(super) fn since_epoch(text: &str) -> Option<Duration> {
     text.strip_suffix('Z').filter(|time| !time.contains(['+', 'Z']) && !time.ends_with('.'))?;
     let (year, rest) = text.split_at_checked(4)?;
     let year = year.parse().ok().filter(|year| *year >= 1970)?;
-    // On 32-bit Unix, humantime rejects times after 2038. To avoid that, parse the same date in an early year with the
-    // same number of days.
+    // On 32-bit Unix, humantime rejects times after 2038. To avoid that, parse the same date in 1970, or in 1972 for a
+    // leap year, and then add the days of the years in between.
     let is_leap = days_before(year + 1) - days_before(year) == 366;
     let early_year = if is_leap { 1972 } else { 1970 };
     let early = humantime::parse_rfc3339(&format!("{early_year}{rest}")).ok()?.duration_since(UNIX_EPOCH).ok()?;

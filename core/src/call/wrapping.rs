@@ -15,15 +15,15 @@ use crate::secret::SecretValue;
 
 /// Extracts the wrapping token from a wrapped response.
 pub(crate) fn extract_token(spec: &RequestSpec, response: &ServerResponse) -> Result<SecretValue> {
-    response.part(spec, "wrap_info", |mut info| Some(info.take("token")))
+    response.parse_part(spec, "wrap_info", |mut info| Some(info.take("token")))
 }
 
 fn post<T>(endpoint: &str, replay: Replay, body: &Fields<'_, &str>, parser: Parser<T>) -> Result<Call<T>> {
     Call::with_body(Method::Post, ["/v1/sys/wrapping/", endpoint].concat(), replay, body, parser)
 }
 
-/// `POST sys/wrapping/wrap` with a dummy value, to probe for the leader. Only the leader can store the value; a standby
-/// or a deposed leader returns 500.
+/// `POST sys/wrapping/wrap` with a dummy value, to test whether a node is the leader. Only the leader can store the
+/// value; a standby or a deposed leader returns 500.
 pub(crate) fn probe(seconds: u64) -> Result<Call<()>> {
     let call = post("wrap", Replay::Harmless, &Fields(&[("baokit", "who leads?")]), ServerResponse::nothing)?;
     Ok(call.with(|spec| {
@@ -32,7 +32,7 @@ pub(crate) fn probe(seconds: u64) -> Result<Call<()>> {
     }))
 }
 
-/// A dummy request whose only purpose is to close its connection.
+/// A dummy request that closes its connection, so that a load balancer can route the next request to another node.
 pub(crate) fn closing() -> Call<()> {
     health(ServerResponse::nothing).with(|spec| spec.closes = true)
 }
@@ -42,7 +42,7 @@ pub(crate) fn unwrap(token: &SecretValue) -> Result<Call<SecretValue>> {
     unwrap_as(Arc::new(SecretString::from(token.expose_str()?)), ServerResponse::whole)
 }
 
-/// Like [`unwrap`], but the client's token authenticates the request.
+/// Like [`unwrap`], but sends the wrapping token in the body, and authenticates with the client's token.
 pub(crate) fn unwrap_in_body(token: &SecretValue) -> Result<Call<SecretValue>> {
     post("unwrap", Replay::Unsafe, &Fields(&[("token", token.expose_str()?)]), ServerResponse::whole)
 }

@@ -11,11 +11,12 @@ use sha2::{Digest, Sha256};
 use crate::host::{Host, within};
 use crate::http::{Failure, FailureKind, Header, Request, Response};
 
-/// The smallest clock skew that is corrected, in seconds. A smaller one may be an error of measurement: `Date` has
-/// whole seconds, and responses take time.
+/// The smallest clock skew that is corrected, in seconds. A smaller difference may be a measurement error, because the
+/// `Date` header has whole seconds and responses take time to arrive.
 const MIN_SKEW: u64 = 5;
 
-/// How many seconds the server's clock is ahead of the host's. A Secrets API rejects proofs that are a minute off.
+/// How many seconds the server's clock is ahead of the host's. A Secrets API rejects a DPoP proof whose timestamp is a
+/// minute off.
 #[derive(Debug, Default)]
 pub(super) struct ClockSkew(AtomicI32);
 
@@ -25,8 +26,10 @@ impl ClockSkew {
         host.now().wall.as_secs().saturating_add_signed(self.0.load(Ordering::Relaxed).into())
     }
 
-    /// Corrects the skew if `response` rejects a proof and its `Date` differs from `expected`, the client's estimate of
-    /// the server's time. Returns `true` if the skew was corrected.
+    /// Updates the skew from the `Date` header of a response that rejects a DPoP proof. Returns `true` if it did.
+    ///
+    /// `expected` is the client's estimate of the server's time. If `Date` is close to it, the clock didn't cause the
+    /// rejection, and nothing changes.
     fn correct(&self, host: &impl Host, response: &Response, expected: u64) -> bool {
         let rejects_proof = response.status() == 401 && response.body_contains("invalid_dpop_proof");
         if !rejects_proof {
@@ -59,17 +62,20 @@ pub(super) async fn send<H: Host>(
 ) -> Option<Result<Response, Failure>> {
     match request.headers.iter().position(|header| header.name() == "authorization") {
         // Boxed so that this doesn't enlarge the future of every request to OpenBao.
-        Some(index) => Box::pin(send_bound(host, skew, request, index, limit, deadline)).await,
+        Some(index) => Box::pin(send_with_proof(host, skew, request, index, limit, deadline)).await,
         // Pinned here, because `within` would otherwise hold two copies of this large future.
         None => within(host, limit, pin!(host.send(request))).await,
     }
 }
 
-/// Sends a request whose access token is in the header at `index`. If the proof is rejected because of the host's
-/// clock, nothing was executed, so it is sent once more with the server's time.
+/// Adds a DPoP proof to a request and sends it. `index` is the position of its `authorization` header.
 ///
-/// Signing is bounded by `deadline`, not `limit`, because the key store may prompt the user for a fingerprint.
-async fn send_bound<H: Host>(
+/// If the proof is rejected because of clock skew, the request is sent once more, with a proof that has the server's
+/// time. That is safe, because the rejected request wasn't executed.
+///
+/// Signing may take until the operation's `deadline`, not just the attempt's `limit`, because the key store may prompt
+/// the user for a fingerprint.
+async fn send_with_proof<H: Host>(
     host: &H,
     skew: &ClockSkew,
     request: Request,
@@ -84,7 +90,7 @@ async fn send_bound<H: Host>(
         let mut bound = request.clone();
         let issued_at = skew.server_time(host);
         let start = host.now().monotonic;
-        let is_bound = match within(host, left(), bind(host, &mut bound, index, issued_at))
+        let is_bound = match within(host, left(), add_proof(host, &mut bound, index, issued_at))
             .await
             .unwrap_or_else(signing_timed_out)
         {
@@ -104,9 +110,9 @@ async fn send_bound<H: Host>(
     }
 }
 
-/// Binds the access token in the header at `index` to the host's key. Returns `false` if the host has none. Each
-/// attempt needs a new proof.
-async fn bind<H: Host>(host: &H, request: &mut Request, index: usize, issued_at: u64) -> Result<bool, Failure> {
+/// Replaces the bearer token in the header at `index` with a DPoP token, and adds a proof signed with the host's key.
+/// Returns `false` if the host has no key. Each attempt needs a new proof.
+async fn add_proof<H: Host>(host: &H, request: &mut Request, index: usize, issued_at: u64) -> Result<bool, Failure> {
     let Some(key) = host.dpop_key().await? else { return Ok(false) };
     let header = request.headers.swap_remove(index);
     let token = header.expose().strip_prefix("Bearer ").unwrap_or_default();

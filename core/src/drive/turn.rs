@@ -1,9 +1,10 @@
-//! Holds a request back until it is its turn: it may share another read's [flight](crate::session::flights), or wait in
-//! the [queue](crate::session::semaphore::Queues) of its secret.
+//! Coordinates concurrent requests for the same secret. Instead of being sent immediately, a request may join a
+//! [flight](crate::session::flights), which is an identical read that is already in flight, or wait in the secret's
+//! [queue](crate::session::semaphore::Queues).
 
 use std::time::Duration;
 
-use super::{SharedSession, timed_out};
+use super::{SharedSession, timeout_input};
 use crate::host::Host;
 use crate::http::Response;
 use crate::request_loop::{CallRun, Input, Step};
@@ -12,7 +13,8 @@ use crate::session::Session;
 use crate::session::flights::{Joined, Sender};
 use crate::session::semaphore::Slot;
 
-/// A call's position in the queue of requests for one secret. It is released on drop.
+/// A call's place among the concurrent requests for one secret: its slot in the queue, and the in-flight read
+/// ("flight") that it has joined or started. Both are released on drop.
 pub(super) struct Turn<'a> {
     shared: &'a SharedSession,
     /// The number of flights that had started before the call.
@@ -30,10 +32,12 @@ impl<'a> Turn<'a> {
         Self { shared, earlier_flights: None, slot: None, joined: None, sender: None }
     }
 
-    /// Joins a flight, queues, or starts a flight for the next step. Returns `true` if the step must
-    /// [wait](Self::wait).
+    /// Decides whether the request in `step` can be sent now. The call joins an identical read that is in flight, or
+    /// enters the secret's queue. Returns `true` if it must [wait](Self::wait) for either. Otherwise, a read is
+    /// registered as a new flight that others can join.
     pub fn claim(&mut self, session: &mut Session, run: &CallRun, step: &Step, now: Duration) -> bool {
-        // A read must not use a request that was sent before the read began: it could miss a completed change.
+        // Record how many flights had started when this read began. It must not use the response of any of them,
+        // because that could miss a change that has completed since.
         let flights_so_far = if session.rules.is_active(Rule::SharedReadIsFresh) { session.flights.count() } else { 0 };
         let earlier_flights = *self.earlier_flights.get_or_insert(flights_so_far);
         let Step::Send(request, limit) = step else { return false };
@@ -42,7 +46,7 @@ impl<'a> Turn<'a> {
         self.joined = key.as_ref().and_then(|key| session.flights.join(key, earlier_flights, now, *limit));
 
         // The queue keeps many concurrent reads of one secret from deadlocking an OpenBao node. A single read can't
-        // cause a deadlock, so it skips the queue if no other is in flight.
+        // cause a deadlock, so it skips the queue if no other read is in flight.
         let is_only_read = key.is_some() && session.flights.is_empty();
         if self.joined.is_none() && self.slot.is_none() && !is_only_read {
             self.slot = session.queues.queue(request);
@@ -57,14 +61,15 @@ impl<'a> Turn<'a> {
         must_wait
     }
 
-    /// Waits for the joined flight or for a slot in the queue, starting at `now`. Returns the call's next input.
+    /// Waits for the in-flight read that the call has joined, or for a slot in the queue. `now` is when the wait
+    /// starts. Returns the next input for the request loop.
     pub async fn wait(&mut self, host: &impl Host, run: &mut CallRun, now: Duration) -> Input {
         if let Some(Joined { waiter, limit, is_usable }) = self.joined.take() {
             self.leave_queue();
             waiter.wait(host, limit).await;
             match waiter.result(Duration::MAX) {
                 Some(Ok(response)) if is_usable => return Input::Response(response),
-                _ if is_usable && host.now().monotonic >= now.saturating_add(limit) => return timed_out(limit),
+                _ if is_usable && host.now().monotonic >= now.saturating_add(limit) => return timeout_input(limit),
                 _ => {}
             }
         } else if let Some(slot) = &self.slot {
@@ -79,7 +84,7 @@ impl<'a> Turn<'a> {
         self.slot = None;
     }
 
-    /// Ends the call's own flight, and passes its response to the reads that share it.
+    /// Marks the call's own read as no longer in flight, and passes its response to the reads that joined it.
     pub fn end_flight(&mut self, response: Option<&Response>) {
         if let Some(sender) = self.sender.take() {
             let requester = self.shared.with(|session| session.flights.end(&sender, response));

@@ -164,7 +164,8 @@ notices! {
 
 impl fmt::Display for Notice<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Applications may match the error code at the start of `NotReached`, so its own code comes last.
+        // The message of `NotReached` starts with the connection error's code, which applications may match on. So that
+        // notice has its own code at the end instead.
         if !matches!(self, Self::NotReached { .. }) {
             write!(f, "{}: ", self.code())?;
         }

@@ -98,10 +98,10 @@ impl Response {
 
     /// Returns `true` if the content type is JSON. OpenBao always sets it; a proxy's page has another type.
     pub(crate) fn is_json(&self) -> bool {
-        self.is_of_type("application/json")
+        self.has_content_type("application/json")
     }
 
-    pub(crate) fn is_of_type(&self, wanted: &str) -> bool {
+    pub(crate) fn has_content_type(&self, wanted: &str) -> bool {
         let essence = |kind: &str| kind.split(';').next().unwrap_or_default().trim().eq_ignore_ascii_case(wanted);
         self.content_type().is_some_and(essence)
     }
@@ -150,7 +150,8 @@ impl Response {
 
 impl Drop for Response {
     fn drop(&mut self) {
-        // `Zeroizing` then wipes the body as spare capacity, in bulk instead of byte by byte.
+        // `Zeroizing` wipes a vector's elements one by one, but its spare capacity in bulk. Clearing the body first
+        // turns all of it into spare capacity, which is faster to wipe.
         self.body.clear();
     }
 }

@@ -44,11 +44,11 @@ fn target(mount: &Mount) -> String {
 
 /// `GET mount/config`.
 pub(crate) fn read(mount: &Mount) -> Call<Kv2Config> {
-    Call::new(Method::Get, target(mount), Replay::Harmless, |spec, response| parse_kv2(spec, response, config))
+    Call::new(Method::Get, target(mount), Replay::Harmless, |spec, response| parse_kv2(spec, response, parse_config))
 }
 
-/// Parses the settings. Returns `Some(None)` if they can't have come from KVv2.
-fn config(data: Object) -> Option<Option<Kv2Config>> {
+/// Parses the settings. Returns `None` if they are malformed, and `Some(None)` if the mount isn't KVv2.
+fn parse_config(data: Object) -> Option<Option<Kv2Config>> {
     if !data.has("max_versions") {
         return Some(None);
     }

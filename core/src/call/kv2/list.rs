@@ -70,7 +70,8 @@ impl Folder {
         [provider.as_str(), "://", &self.mount, "/", &self.path, slash].concat()
     }
 
-    /// Returns the address of list requests, for checking whether another mount could serve them.
+    /// Returns a stand-in secret address in this folder's mount. It is used to check the mount's engine, and whether
+    /// another mount could serve the list request.
     pub fn at(&self) -> Address<'_> {
         Address { mount: &self.mount, path: "metadata/" }
     }
@@ -82,7 +83,7 @@ impl Folder {
 
     fn target(&self, part: Part, query: &str) -> String {
         if self.is_kv1 {
-            // KVv1 has no pagination, and would warn about its parameters.
+            // Omit `query`: KVv1 has no pagination, and would warn about the unknown parameters.
             return ["/v1/", &self.mount, "/", &self.path, "?list=true"].concat();
         }
         let part = if part == Part::Names { "metadata" } else { "detailed-metadata" };
@@ -122,7 +123,7 @@ pub(crate) type Items = Option<Vec<Item>>;
 fn call(folder: &Folder, part: Part, query: &str) -> Call<Items> {
     let parser: Parser<Items> = match part {
         Part::Names => parse_names,
-        Part::Detailed => |spec, response| parse(spec, response, entries),
+        Part::Detailed => |spec, response| parse(spec, response, extract_detailed),
     };
     Call::new(Method::Get, folder.target(part, query), Replay::Harmless, parser)
 }
@@ -131,7 +132,8 @@ fn parse(spec: &RequestSpec, response: ServerResponse, items: fn(Object) -> Opti
     if response.is_not_found() { Ok(None) } else { response.data_as(spec, items).map(Some) }
 }
 
-/// Deserializes the usual response directly, because [`parse`] would build a tree of all names and copy it.
+/// Parses a list of names. A successful response is deserialized directly, because [`parse`] would build a JSON tree of
+/// all names and then copy them.
 fn parse_names(spec: &RequestSpec, response: ServerResponse) -> Result<Items> {
     #[derive(Deserialize)]
     struct Keys {
@@ -139,19 +141,20 @@ fn parse_names(spec: &RequestSpec, response: ServerResponse) -> Result<Items> {
     }
     match response.response.deserialize().filter(|_| response.is_success()) {
         Some(Envelope { data: Keys { keys } }) => Ok(Some(keys.into_iter().map(Item::named).collect())),
-        None => parse(spec, response, names),
+        None => parse(spec, response, extract_names),
     }
 }
 
-/// Parses the names. Returns `None` if `data` has fields but no `keys`; an empty scan returns an empty object.
-fn names(data: Object) -> Option<Vec<Item>> {
+/// Extracts the names from `keys`. An empty `data` object is an empty list, which is how OpenBao reports a scan that
+/// found nothing. Returns `None` for any other object without `keys`.
+fn extract_names(data: Object) -> Option<Vec<Item>> {
     let names: Vec<String> = if data.entries()?.is_empty() { Vec::new() } else { data.get("keys")? };
     Some(names.into_iter().map(Item::named).collect())
 }
 
-fn entries(mut data: Object) -> Option<Vec<Item>> {
+fn extract_detailed(mut data: Object) -> Option<Vec<Item>> {
     let about = data.object("key_info");
-    let mut items = names(data)?;
+    let mut items = extract_names(data)?;
     if items.is_empty() {
         return Some(items);
     }
@@ -182,8 +185,9 @@ pub(crate) fn list(folder: &Folder, part: Part, after: Option<&str>, size: PageS
     let mut query = match size {
         PageSize::Limit(names) => format!("?list=true&limit={names}"),
         PageSize::All => "?list=true&limit=2147483647".to_owned(),
-        // `end` is a dummy parameter that makes OpenBao add a warning, so the end of a list returns 200 instead of 404.
-        // A 404 then means that all names on the page are hidden from this token.
+        // OpenBao doesn't know the parameter `end`, so it adds a warning. With a warning, the empty page at the end of
+        // a list has status 200 instead of 404. A 404 then means that the page has names, but that all of them are
+        // hidden from this token.
         PageSize::Allowed => "?list=true&limit=0&end=200".to_owned(),
     };
     if let Some(after) = after {

@@ -1,6 +1,7 @@
 //! Reads one version of a secret.
 //!
-//! This is the most frequent call, so its response is deserialized directly, without a tree of the envelope.
+//! This is the most frequent call, so its response is deserialized directly into structs, without first building a JSON
+//! tree of the whole body.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -56,11 +57,13 @@ fn parse(spec: &RequestSpec, server_response: ServerResponse, part: Part) -> Res
         };
         return Ok(ReadResponse::Version(metadata.into_state(value, is_found)));
     }
-    // Not a KVv2 version. Find the error: a rejection, another engine, or a malformed body.
+    // The response isn't a KVv2 version. Let `parse_kv2` choose the error: the request was rejected, the mount has
+    // another engine, or the body is malformed.
     parse_kv2(spec, server_response, |data| (is_found && !data.has("metadata")).then_some(None))
 }
 
-/// The body of a response. `lease_duration`, `ttl` and `lease` reveal KVv1; see [`parse_kv2`].
+/// The body of a read response. `lease_duration`, `ttl` and `lease` are parsed only to detect a KVv1 mount; see
+/// [`parse_kv2`].
 #[derive(Deserialize)]
 struct Body {
     #[serde(default)]

@@ -131,7 +131,8 @@ impl Versions {
         }
     }
 
-    /// Parses the `data` of a metadata response. Returns `Some(None)` if it can't have come from KVv2.
+    /// Parses the `data` of a metadata response. Returns `None` if it is malformed, and `Some(None)` if it comes from
+    /// an engine other than KVv2.
     pub(in crate::call) fn parse(mut data: Object) -> Option<Option<Self>> {
         if !data.has("versions") {
             return Some(None);

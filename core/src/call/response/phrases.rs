@@ -33,10 +33,11 @@ const fn phrase_before_execution(text: &'static str, code: Code) -> Phrase {
 pub(super) const INLINE_MFA: Phrase =
     phrase("unable to perform inline authentication with login MFA", Code::AuthenticationFailed);
 
-/// The prefix of other inline login errors, unless the auth method returns its own message.
-pub(super) const INLINE_REFUSED: &str = "failed to perform inline authentication";
+/// The prefix of OpenBao's message when inline authentication fails. It is absent for [`INLINE_MFA`], and if the auth
+/// method returns its own message.
+pub(super) const INLINE_PREFIX: &str = "failed to perform inline authentication";
 
-pub(super) static INLINE: Phrase = phrase(INLINE_REFUSED, Code::AuthenticationFailed);
+pub(super) static INLINE_FAILED: Phrase = phrase(INLINE_PREFIX, Code::AuthenticationFailed);
 
 /// The database engine couldn't reach its database, so it created no user.
 pub(super) const NO_TRANSACTION: Phrase =
@@ -53,7 +54,7 @@ const USER_HAS_DEPENDENTS: &str = "PostgreSQL can't drop the user, which owns ob
 /// The known phrases. The first match wins.
 pub(super) static PHRASES: &[Phrase] = &[
     INLINE_MFA,
-    phrase(INLINE_REFUSED, Code::AuthenticationFailed),
+    phrase(INLINE_PREFIX, Code::AuthenticationFailed),
     phrase("check-and-set parameter did not match the current version", Code::CasConflict),
     phrase("metadata check-and-set parameter does not match the current version", Code::CasConflict),
     phrase("metadata_cas must be 0 when creating new metadata", Code::CasConflict),
@@ -74,9 +75,9 @@ pub(super) static PHRASES: &[Phrase] = &[
         Code::ServerError,
     ),
     phrase_with_reason("(SQLSTATE 2BP01)", Code::RequestRejected, USER_HAS_DEPENDENTS),
-    // The database's own message follows, and could contain any of the phrases below.
+    // Keep this entry early: OpenBao appends the database's own message, which could match any phrase below.
     phrase_with_reason("failed to execute query: ERROR", Code::RequestRejected, SQL_REJECTED),
-    // MySQL's class of syntax and access errors.
+    // 42000 is the SQLSTATE of MySQL's syntax and access errors.
     phrase_with_reason(" (42000): ", Code::RequestRejected, SQL_REJECTED),
     phrase_with_reason(
         "(SQLSTATE 28P01)",
@@ -85,7 +86,8 @@ pub(super) static PHRASES: &[Phrase] = &[
     ),
     NO_TRANSACTION,
     phrase_with_reason("failed to connect to `", Code::ServerError, NO_DATABASE),
-    // An election interrupted a renewal or revocation, which OpenBao reports as 400. Both are safe to repeat.
+    // OpenBao returns these two with status 400 if an election interrupts a lease renewal or revocation. Both
+    // operations are safe to repeat, so they are treated as not executed.
     phrase_before_execution("failed to persist lease entry", Code::ServerError),
     phrase_before_execution("failed to delete lease entry", Code::ServerError),
     phrase_with_reason(
@@ -196,13 +198,13 @@ pub(super) static PHRASES: &[Phrase] = &[
     phrase("Field validation failed", Code::RequestRejected),
 ];
 
-/// Represents the warning that an engine returns for a path that it doesn't serve.
+/// A stand-in phrase for a response that has only a warning, which an engine returns for a path that it doesn't serve.
 pub(super) static NO_SUCH_PATH: Phrase = phrase_with_reason(
     "the engine has no such path",
     Code::NotSupported,
     "the engine has no such path; in a raw KVv2 request, data/ or metadata/ must follow the mount",
 );
 
-/// Represents a transit batch with failed items. OpenBao returns 500 for such a batch if the items failed with one of
-/// the transit input errors in `PHRASES`.
-pub(super) static BATCH_ITEMS: Phrase = phrase("items of the batch were rejected", Code::RequestRejected);
+/// A stand-in phrase for a transit batch with failed items. It counts as a rejected request, although OpenBao returns
+/// 500 if the items failed with one of the transit input errors in `PHRASES`.
+pub(super) static BATCH_REJECTED: Phrase = phrase("items of the batch were rejected", Code::RequestRejected);

@@ -6,8 +6,8 @@ use crate::error::{Code, Error};
 use crate::http::Response;
 use crate::secret::from_json;
 
-/// The reason and the advice for each of the service's access checks, keyed by the response's `code` or `error`. They
-/// replace the error code's default advice, which applies only to OpenBao.
+/// The ways in which the service denies access, as `(key, reason, advice)`. The key matches the response's `code` or
+/// `error` field. The advice replaces the error code's default advice, which applies only to OpenBao.
 const REJECTIONS: [(&str, &str, &str); 10] = [
     (
         "APPROVAL_REQUIRED",
@@ -45,8 +45,8 @@ const REJECTIONS: [(&str, &str, &str); 10] = [
     ("access_denied", "the service's policy doesn't allow it", "ask the policy administrator for access"),
 ];
 
-/// Returns a Secrets API's error, and whether the token was rejected. Returns `None` if the response came from something
-/// else, such as a proxy.
+/// Returns a Secrets API's error, and whether the token was rejected. Returns `None` if the response came from
+/// something else, such as a proxy.
 pub(crate) fn parse_error(spec: &RequestSpec, response: &Response) -> Option<(Error, bool)> {
     let document = from_json(response.body()).ok().and_then(Object::from_document)?;
     let name = document.get::<&str>("code")?;
