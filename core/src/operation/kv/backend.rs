@@ -1,12 +1,13 @@
 //! Decides whether an operation goes to OpenBao ([`Direct`]) or to a Secrets API ([`ViaSecretsApi`]).
 //!
-//! An operation that both offer is a method of the same name on both types, called through [`on_backend`]. Any other
-//! operation builds requests for OpenBao, which [`Client::check_backend`] rejects on a client of a Secrets API.
+//! An operation that both backends offer is a method of the same name on both types, called through [`on_backend`]. All
+//! other operations always build requests for OpenBao. If the client talks to a Secrets API, [`Client::check_backend`]
+//! rejects those requests.
 
 use std::time::Duration;
 
 use super::change::{nest_under_fragment, new_data};
-use super::manage::OWNER;
+use super::manage::OWNER_KEY;
 use super::read::extract_fragment;
 use super::secrets_api::ViaSecretsApi;
 use super::write::Purpose;
@@ -21,7 +22,7 @@ use crate::uri::tenant::TenantUriRef;
 
 /// Calls and awaits a method of the client's backend.
 ///
-/// A trait object can't do this: a boxed future would have to be `Send` for all hosts or for none.
+/// This is a macro because a trait object would need boxed futures, which must be `Send` for all hosts or for none.
 macro_rules! on_backend {
     ($client:expr, $method:ident($($argument:expr),*)) => {
         match $client.backend() {
@@ -56,7 +57,8 @@ impl<H: Host> Client<H> {
     }
 }
 
-/// Runs operations on OpenBao itself. Each method begins its own operation, so a cache hit takes no concurrency slot.
+/// The backend that talks to OpenBao directly. It holds the client instead of a running operation, so that a read
+/// served from the cache doesn't count against the limit on concurrent operations.
 pub(super) struct Direct<'a, H>(pub &'a Client<H>);
 
 impl<H: Host> Direct<'_, H> {
@@ -86,12 +88,13 @@ impl<H: Host> Direct<'_, H> {
     }
 
     pub async fn change(&self, purpose: Purpose, uri: &SecretUri, value: SecretValue) -> Result<Change> {
-        // Rotations aren't queued: if two run concurrently, one of them must fail with a conflict.
-        let turn = match purpose {
+        // Writes wait for this client's earlier changes of the secret. Rotations don't: if two run concurrently, one of
+        // them must fail with a conflict.
+        let queued = match purpose {
             Purpose::Write | Purpose::Copy => self.0.begin_queued(Address::from_uri(uri)).await?,
             Purpose::Rotate | Purpose::RotateExisting => self.0.begin_unqueued(),
         };
-        let change = turn.operation.replace_newest(uri, purpose, |held| new_data(uri, held, &value)).await?;
+        let change = queued.operation.replace_newest(uri, purpose, |held| new_data(uri, held, &value)).await?;
         if purpose != Purpose::Write {
             self.0.warn_of_creation(uri, change.created);
         }
@@ -121,7 +124,7 @@ impl<H: Host> Direct<'_, H> {
     }
 
     pub async fn set_owner(&self, uri: &SecretUri, owner: &str) -> Result<()> {
-        let change = MetadataChange::new().custom(OWNER, owner);
+        let change = MetadataChange::new().custom(OWNER_KEY, owner);
         let at = Address::from_uri(uri);
         self.0.begin_queued(at).await?.operation.change_metadata(at, &change, CustomMetadata::Merge, None).await
     }

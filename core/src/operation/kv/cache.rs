@@ -87,10 +87,11 @@ impl<H: Host> Client<H> {
                 }
                 Some(Lookup::Read(read)) => {
                     let limit = read.fallback_after.filter(|_| !uses_full_deadline);
-                    let by = limit.map_or(deadline, |limit| deadline.min(now.saturating_add(limit)));
-                    match self.read_shared(uri, options, &query, read, by).await {
-                        // Retry with the full deadline: the fallback entry was purged, or is too old to serve.
-                        Err(error) if error.is_retryable() && by < deadline => {
+                    let read_deadline = limit.map_or(deadline, |limit| deadline.min(now.saturating_add(limit)));
+                    match self.run_shared_read(uri, options, &query, read, read_deadline).await {
+                        // The read had a shortened deadline because a cached value could be served instead. That value
+                        // was purged or is now too old, so retry with the full deadline.
+                        Err(error) if error.is_retryable() && read_deadline < deadline => {
                             uses_full_deadline = true;
                             None
                         }
@@ -134,7 +135,7 @@ impl<H: Host> Client<H> {
 
     /// Performs the read that concurrent callers share, and caches its result. On an error, returns a stale entry
     /// instead if the cache allows that.
-    async fn read_shared(
+    async fn run_shared_read(
         &self,
         uri: &SecretUri,
         options: ReadOptions,
@@ -145,10 +146,11 @@ impl<H: Host> Client<H> {
         let guard = SharedReadGuard { shared: &self.shared, read };
         let mut operation = self.begin_with_deadline(deadline);
         operation.shared_read = Some(guard.read.requester.waiter());
-        // Earlier refreshes with short attempts have timed out, so an extended refresh uses one long attempt.
+        // `is_extended` means that earlier refreshes, which used short attempts, timed out. Allow a single attempt to
+        // use all the time available for this refresh.
         operation.attempt_limit = guard.read.fallback_after.filter(|_| guard.read.is_extended);
         let entered = operation.acquire_slot().await;
-        // Measure the entry's age from the earliest request that could have returned it.
+        // The cache entry's age counts from here, before the first request is sent, so it is never underestimated.
         let fetched = self.host.now().monotonic;
         let result = match entered {
             Ok(()) => operation.read_secret(uri, options).await,
@@ -168,17 +170,17 @@ impl<H: Host> Client<H> {
                 Ok(secret)
             }
             Err(error) => {
-                // A permanent error applies to all waiters. After a transient error, waiters with a later deadline
-                // retry.
+                // Callers waiting for this read get the error if their deadline is before `until`. So a permanent error
+                // fails them all, while after a transient error, those with more time left retry.
                 let until = if error.is_retryable() {
                     deadline.saturating_add(grace_period(self.timeout))
                 } else {
                     Duration::MAX
                 };
-                let served = self
+                let cached_hit = self
                     .shared
                     .with(|session| session.cache.fail(&guard.read, query, &error, until, &session.timeouts, now));
-                let hit = served.ok_or(error)?;
+                let hit = cached_hit.ok_or(error)?;
                 self.record_hit(&hit);
                 Ok(hit.secret)
             }

@@ -1,8 +1,9 @@
 //! Sends a write with check-and-set, and determines whether it was applied if its response was lost or may be wrong.
 //!
-//! A write with `cas` is applied at most once, so it is safe to retry. But the retry may fail with a version mismatch
-//! because the first attempt succeeded, and a lagging standby or a deposed leader also rejects a correct `cas`. So a
-//! mismatch is trusted only after a strong read. If that is inconclusive, the result is [`Code::Indeterminate`].
+//! A write with `cas` is applied at most once, so it is safe to retry. But a version mismatch doesn't prove that
+//! another writer won: the first attempt may have succeeded, or a lagging standby or deposed leader may have rejected a
+//! correct `cas`. So a mismatch is checked with a strong read, which no stale node can serve. If that read is
+//! inconclusive, the result is [`Code::Indeterminate`].
 
 use std::borrow::Cow;
 
@@ -21,7 +22,8 @@ use crate::secret::SecretValue;
 
 const RECREATED: &str = "the secret was recreated in the meantime";
 
-/// The version that a write replaces. Several requests may carry its number as `cas`, and at most one can succeed.
+/// The check-and-set state of one write. `base` is the version that the write replaces. Several requests may carry its
+/// number as `cas`, and at most one of them can succeed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Cas {
     pub base: Observation,
@@ -67,14 +69,14 @@ impl<H: Host> Operation<'_, H> {
         cas: Option<Cas>,
     ) -> Result<Written> {
         let Some(mut cas) = cas else { return self.write_without_cas(at, call, data).await };
-        match self.write_guarded(at, call, data, &mut cas).await? {
+        match self.write_with_cas(at, call, data, &mut cas).await? {
             CasWriteResult::Written(written) => Ok(written),
             CasWriteResult::PatchRejected(error) => Err(error.indeterminate_if(cas.in_doubt)),
         }
     }
 
     /// Sends a request with `cas` until its outcome is known. Sets `cas.in_doubt` if an attempt gets no response.
-    pub(super) async fn write_guarded(
+    pub(super) async fn write_with_cas(
         &self,
         at: Address<'_>,
         call: &Call<WriteResponse>,
@@ -85,31 +87,33 @@ impl<H: Host> Operation<'_, H> {
         let key = &at.key();
         let _invalidation = self.invalidate_on_drop(at);
         let previous = cas.base.version;
-        // If the response is lost, the creation time of the base version reveals whether the secret was recreated.
+        // Look up when the base version (the one being replaced) was created. If the response is lost, comparing that
+        // time with the server's shows whether the secret was deleted and recreated in the meantime.
         cas.base.created = cas.base.created.or_else(|| self.session(|session| session.seen.created(key, previous)));
         loop {
             let seen_revision = self.session(|session| session.seen.revision());
             let (response, run) = match self.send(call, Route::Leader).await {
                 Ok(result) => result,
-                // A proxy may drop the connection of every PATCH, and browsers aren't allowed to send one.
+                // A proxy may drop the connection of every PATCH, and browsers aren't allowed to send one. So report a
+                // PATCH without a response as rejected, and let the caller fall back to a POST.
                 Err(error) if call.spec.has_fallback && error.code() == Code::Indeterminate => {
                     cas.in_doubt = true;
                     return Ok(CasWriteResult::PatchRejected(error));
                 }
-                Err(error) => return Err(self.remove_from_kv1(at, error.indeterminate_if(cas.in_doubt)).await),
+                Err(error) => return Err(self.clean_up_kv1_write(at, error.indeterminate_if(cas.in_doubt)).await),
             };
             cas.in_doubt |= run.in_doubt;
             let written = match response {
                 WriteResponse::Version(written) => Some(written),
                 WriteResponse::Mismatch(error) => {
-                    self.find_written(at, data, *cas, self.with_node(&run, error)).await?
+                    self.resolve_mismatch(at, data, *cas, self.with_node(&run, error)).await?
                 }
                 WriteResponse::PatchRejected(error) => {
                     return Ok(CasWriteResult::PatchRejected(self.with_node(&run, error)));
                 }
             };
             let Some(written) = written else {
-                // The leader still has the base version, so the mismatch came from a stale node.
+                // The leader's newest version still equals `cas`, so the mismatch came from a stale node.
                 self.avoid_lagging_node(&run, key, cas.in_doubt).await?;
                 continue;
             };
@@ -153,14 +157,14 @@ impl<H: Host> Operation<'_, H> {
                 }
                 _ => return Err(error),
             },
-            Err(error) => return Err(self.remove_from_kv1(at, error).await),
+            Err(error) => return Err(self.clean_up_kv1_write(at, error).await),
         };
         self.record_written(at, key, &written, seen_revision);
         Ok(written)
     }
 
-    /// Marks a node that rejected a correct version as suspect, and waits briefly for it to catch up. Fails if there is
-    /// no time left to retry.
+    /// Handles a node that rejected a correct `cas`: marks it as possibly stale, so that later requests avoid it, and
+    /// waits briefly for it to catch up. Fails if there is no time left to retry.
     pub(super) async fn avoid_lagging_node(&self, run: &CallSummary, path: &str, in_doubt: bool) -> Result<()> {
         self.mark_suspect(run);
         let may_retry = self.pause().await;
@@ -180,7 +184,7 @@ impl<H: Host> Operation<'_, H> {
     /// After a version mismatch, checks at the leader whether an earlier attempt of the write succeeded, and returns
     /// its version if so. Returns `None` if nothing was written since `base`, which means that the mismatch was
     /// spurious. Fails if another writer won or the outcome is unknown.
-    pub(super) async fn find_written(
+    pub(super) async fn resolve_mismatch(
         &self,
         at: Address<'_>,
         data: &SecretValue,
@@ -194,7 +198,7 @@ impl<H: Host> Operation<'_, H> {
         let cas = base.version;
         let newest = match self.version_at_leader(at, None).await {
             // Without read permission, the mismatch can't be verified.
-            Err(error) if is_unreadable(&error) && !in_doubt => return Err(mismatch),
+            Err(error) if is_read_denied(&error) && !in_doubt => return Err(mismatch),
             Err(error) if in_doubt => return Err(error.into_indeterminate()),
             newest => newest?,
         };
@@ -208,7 +212,7 @@ impl<H: Host> Operation<'_, H> {
         }
 
         // An attempt got no response. If it was applied, it created the version after `cas`.
-        let Some(successor) = self.successor(at, cas, newest).await? else {
+        let Some(successor) = self.read_successor(at, cas, newest).await? else {
             return Err(indeterminate(mismatch, RECREATED));
         };
         let VersionState::Data(secret) = successor else {
@@ -216,16 +220,18 @@ impl<H: Host> Operation<'_, H> {
             return Err(indeterminate(mismatch, reason));
         };
         if is_stored_as(data.expose(), secret.value.expose()) {
-            // If the base was assumed instead of read, an old version with this value may come from an earlier copy.
-            // Reporting success would make a move delete its source, although the destination now has another value.
+            // A copy may have assumed the destination's state instead of reading it from the leader. A matching version
+            // that is no longer the newest may then come from an earlier copy. Don't report success: a move would
+            // delete its source, although the destination now has another value.
             if base.is_assumed && secret.version < version {
                 return Err(indeterminate(mismatch, "an older version has this value, but may be an earlier copy"));
             }
             return Ok(Some(Written::new(secret.version, secret.created_time.clone())));
         }
 
-        // The version after `cas` has a different value. Either another writer won, or the secret was recreated after
-        // this write. The creation time of version `cas` tells which, unless `cas` is 0 or that version was pruned.
+        // The version after `cas` has a different value. Either another writer won, or this write succeeded and the
+        // secret was then deleted and recreated. A recreation changes the creation time of version `cas`, so compare
+        // that time. This is impossible if `cas` is 0 or the version was pruned.
         let mut created = None;
         if base.created.is_some() {
             let stored_base = self.version_at_leader(at, Some(cas)).await.map_err(Error::into_indeterminate)?;
@@ -238,14 +244,14 @@ impl<H: Host> Operation<'_, H> {
             return Err(indeterminate(mismatch, RECREATED));
         }
 
-        // Read again before reporting a conflict. A snapshot restored since the first strong read can make `cas` the
-        // newest version, and the lost attempt can then succeed.
+        // Read again before reporting a conflict. If a snapshot was restored since the read above, `cas` may be the
+        // newest version again, and the attempt that got no response could still be applied.
         let newest = self.version_at_leader(at, None).await.map_err(Error::into_indeterminate)?;
         let version = newest.version();
         if version == cas {
             return Ok(None);
         }
-        match self.successor(at, cas, newest).await? {
+        match self.read_successor(at, cas, newest).await? {
             None => Err(indeterminate(mismatch, RECREATED)),
             Some(VersionState::Data(secret)) if is_stored_as(data.expose(), secret.value.expose()) => {
                 Ok(Some(Written::new(secret.version, secret.created_time.clone())))
@@ -255,7 +261,7 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Returns the version after `cas`, or `None` if the `newest` version is older than that.
-    async fn successor(&self, at: Address<'_>, cas: u64, newest: VersionState) -> Result<Option<VersionState>> {
+    async fn read_successor(&self, at: Address<'_>, cas: u64, newest: VersionState) -> Result<Option<VersionState>> {
         match newest.version().checked_sub(cas) {
             None | Some(0) => Ok(None),
             Some(1) => Ok(Some(newest)),
@@ -285,7 +291,7 @@ fn indeterminate(mismatch: Error, reason: &'static str) -> Error {
 }
 
 /// Returns `true` if the token may not read the secret, or only with an approval.
-pub(super) fn is_unreadable(error: &Error) -> bool {
+pub(super) fn is_read_denied(error: &Error) -> bool {
     matches!(error.code(), Code::PermissionDenied | Code::ApprovalRequired)
 }
 

@@ -62,7 +62,8 @@ pub enum Created {
 }
 
 impl Created {
-    /// Returns what a write to `uri` would create, given the newest version `held`, or `None` if it replaces a value.
+    /// Returns what a write to `uri` would create, or `None` if it would replace a value. `held` is the secret's newest
+    /// version.
     pub(super) fn for_write(uri: &SecretUri, held: &VersionState) -> Option<Self> {
         let VersionState::Data(secret) = held else { return Some(Self::Secret) };
         let fragment = uri.fragment()?;
@@ -97,7 +98,8 @@ impl<H: Host> Client<H> {
     }
 }
 
-/// Returns `held` if the secret and key that `uri` names exist. For a missing key, the error suggests a similar one.
+/// Checks that the secret and key that `uri` names exist in `held`, the newest version, and returns `held`. If the key
+/// is missing, the error suggests a similar key.
 pub(super) fn require_existing(uri: &SecretUri, held: VersionState) -> Result<VersionState> {
     let secret = require_data(held, Address::from_uri(uri), uri, None)?;
     let Some(fragment) = uri.fragment() else { return Ok(VersionState::Data(secret)) };
@@ -121,10 +123,10 @@ pub(super) fn nest_under_fragment(uri: &SecretUri, mut value: SecretValue) -> Se
     }
 }
 
-/// Builds the data of the version that follows `held`.
+/// Builds the data to write, from the secret's newest version (`held`) and the new `value`.
 ///
-/// With a fragment, only that key changes, and a missing, deleted or destroyed secret is treated as empty. Without one,
-/// `value` is the whole secret, and the caller has checked that it is an object.
+/// If the URI has a fragment, only that key changes, and a missing, deleted or destroyed secret is treated as empty.
+/// Otherwise `value` is the whole secret, and the caller has checked that it is an object.
 pub(super) fn new_data(uri: &SecretUri, held: VersionState, value: &SecretValue) -> Result<SecretValue> {
     let value = value.expose();
     let Some(fragment) = uri.fragment() else {

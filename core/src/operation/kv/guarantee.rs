@@ -1,8 +1,9 @@
-//! What a read must prove about its result, and the strategy that proves it.
+//! How current the result of a read must be, and which kind of read ensures that.
 //!
 //! Deleting, undeleting or destroying a version doesn't change the version number, so `cas` can't detect it. A change
-//! must therefore read its base version from the leader. Keys that it writes back need a strong read: a deposed leader
-//! may still serve a value that the new leader has destroyed, and the write would restore that value.
+//! must therefore read the version that it builds on (its base) from the leader. If the change writes the secret's
+//! other keys back, it needs a strong read, which a deposed leader can't serve. A deposed leader may still return a
+//! value that the new leader has destroyed, and the write would restore that value.
 
 use std::time::Duration;
 
@@ -16,24 +17,29 @@ use crate::route::leader::Standbys;
 use crate::route::{Route, ServedBy};
 use crate::rules::Rule;
 
-/// How long changes skip wrapped reads after a proxy or an old standby has prevented one.
+/// Strong reads rely on response wrapping. After a proxy or an old standby has prevented wrapping, changes skip their
+/// strong reads for this long.
 const WRAPPING_RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
-/// What a read must prove. No read returns older state than the client has seen.
+/// How current the result of a read must be. With any guarantee, a read never returns older state than the client has
+/// already seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Guarantee {
-    /// Only what the setting `consistency` requires.
+    /// No requirement beyond the client's `consistency` setting.
     Configured,
     /// The version comes from the leader. This is enough if `cas` detects every concurrent change that matters.
     Version,
-    /// Like `Version`, but any node may report that the secret is missing, because the change then has `cas=0`.
+    /// Like `Version`, but "not found" is accepted from any node. The change is then sent with `cas=0`, which fails if
+    /// the secret does exist.
     VersionOrMissing,
-    /// Like `Version`, and the keys that the change writes back don't come from a deposed leader.
+    /// Like `Version`. In addition, if the change writes the secret's other keys back, they must not come from a
+    /// deposed leader.
     Keys,
-    /// Like `Keys`, but any node may report that the secret is missing.
+    /// Like `Keys`, but "not found" is accepted from any node.
     KeysOrMissing,
-    /// Like `KeysOrMissing`, right after a strong read has confirmed a conflict. Any node that has caught up with that
-    /// read may respond, because a second strong read is slow enough to cause another conflict.
+    /// Like `KeysOrMissing`, for the retry right after a strong read has confirmed a conflict. Any node that has caught
+    /// up with that strong read may respond. A second strong read would take long enough for another writer to cause a
+    /// new conflict.
     KeysAfterConflict,
     /// The state is current, even if a deposed leader still responds.
     Strong,
@@ -44,9 +50,9 @@ pub(super) enum Guarantee {
 /// How a read meets its [`Guarantee`].
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ReadStrategy {
-    /// The route of a plain read, or `None` to start with a strong read.
+    /// Where to send the plain (unwrapped) read, or `None` to skip it and start with a strong read.
     pub route: Option<Route>,
-    /// Whether a strong read follows if the secret has keys to write back.
+    /// Whether to confirm the result with a strong read if the secret has keys that the change would write back.
     confirms_keys: bool,
     /// Whether a standby may serve the read if it has caught up with the state that the client has seen.
     pub accepts_caught_up: bool,
@@ -78,14 +84,15 @@ impl ReadStrategy {
         Self { route: Some(route), confirms_keys: false, accepts_caught_up: false }
     }
 
-    /// Returns `true` if the plain read provides the base version of a change.
+    /// Returns `true` if the plain read fetches the version that a change will build on.
     pub const fn is_for_change(self) -> bool {
         matches!(self.route, Some(Route::Leader | Route::LeaderIfFound))
     }
 }
 
 impl<H: Host> Operation<'_, H> {
-    /// Returns the strategy for `read` under the active rules.
+    /// Returns the strategy for `read`. It is that of the read's guarantee, unless the simulator has disabled the rule
+    /// that changes read from the leader.
     pub(super) fn strategy_for(&self, read: &Read<'_>) -> ReadStrategy {
         let strategy = read.guarantee.strategy();
         if strategy.is_for_change() && !self.session(|session| session.rules.is_active(Rule::ChangesStartAtLeader)) {
@@ -105,7 +112,7 @@ impl<H: Host> Operation<'_, H> {
         })
     }
 
-    /// Returns `true` if a change can build on `result` without a strong read.
+    /// Returns `true` if a change can build on this response without confirming it with a strong read.
     pub(super) fn meets_guarantee(&self, read: &Read<'_>, (response, run): &ReadResult) -> bool {
         let strategy = self.strategy_for(read);
         if !strategy.is_for_change() {
@@ -115,11 +122,12 @@ impl<H: Host> Operation<'_, H> {
             // A standby's "not found" is safe to build on: if the secret does exist, the write's `cas=0` fails.
             return strategy.route == Some(Route::LeaderIfFound) && response.is_missing();
         }
-        let writes_keys_back = strategy.confirms_keys && has_other_keys(response, read.replaced);
+        let writes_keys_back = strategy.confirms_keys && has_other_keys(response, read.replaced_key);
         !(writes_keys_back && self.may_be_from_deposed_leader(run))
     }
 
-    /// Replaces `plain` with a strong read, unless a change can safely build on it or strong reads are blocked.
+    /// Returns the state that a change should build on. That is `plain`, the result of an ordinary read, if it is safe
+    /// to build on or if strong reads are blocked. Otherwise it is the result of a strong read.
     pub(super) async fn confirm_base(&self, read: &Read<'_>, plain: ReadResult) -> Result<ReadResult> {
         let strategy = self.strategy_for(read);
         let now = self.now();
@@ -128,23 +136,26 @@ impl<H: Host> Operation<'_, H> {
         if self.meets_guarantee(read, &plain) || (has_data && strategy.accepts_caught_up) || is_blocked {
             return Ok(plain);
         }
-        // Since 2.6.2, standbys forward wrapped reads. A node that fails to wrap one is then deposed or has no leader,
-        // so wait for the next leader. Before 2.6.2 it may be a healthy standby, and waiting wouldn't help.
+        // A strong read is a wrapped read, which standbys forward to the leader since OpenBao 2.6.2. On those versions,
+        // a node that fails to wrap a read is deposed or has no leader, so wait for the next leader. On older versions,
+        // the node may be a healthy standby, and waiting wouldn't help.
         let standbys_wrap = self.session(|session| session.leader.version()) >= Some([2, 6, 2]);
         let needs_leader =
             plain.1.served_by == ServedBy::Leader || (standbys_wrap && has_data && strategy.confirms_keys);
         let accepts_standby = !needs_leader || strategy.accepts_caught_up;
         let confirmed = self.read_confirmed(read, accepts_standby, None).await;
         let (result, blocked_for) = match confirmed {
-            // A denial may concern only this secret, and costs little time, so later changes still try a strong read.
+            // Use the plain read, but don't block strong reads for later changes: the denial may apply only to this
+            // secret, and a denied request costs little time.
             Err(error) if error.code() == Code::PermissionDenied || error.has_reason(&Reason::ProbeDenied) => {
                 (plain, Duration::ZERO)
             }
             Err(error) if blocks_wrapping(&error) => (plain, WRAPPING_RETRY_INTERVAL),
             confirmed => {
                 self.update_cache(read, confirmed.as_ref().map(|(response, _)| response));
-                // These standbys forward wrapped reads except during an election. Don't block later strong reads in
-                // that case: a deposed leader is most likely to respond right after an election.
+                // Standbys of 2.6.2 and later fail to forward a wrapped read only during an election. Don't block later
+                // strong reads because of such a failure: they matter most right after an election, when a deposed
+                // leader is most likely to respond.
                 if standbys_wrap {
                     return confirmed;
                 }
@@ -166,12 +177,12 @@ fn blocks_wrapping(error: &Error) -> bool {
     error.has_reason(&Reason::NotWrapped) || error.has_reason(&Reason::UnwrapBlocked)
 }
 
-/// Returns `true` if the version may have keys other than `replaced`. That includes a deleted version, which a newer
-/// leader may have undeleted.
-fn has_other_keys(response: &ReadResponse, replaced: Option<&str>) -> bool {
+/// Returns `true` if the version may have keys other than `replaced_key`. That includes a deleted version, which a
+/// newer leader may have undeleted.
+fn has_other_keys(response: &ReadResponse, replaced_key: Option<&str>) -> bool {
     match response {
         ReadResponse::Version(VersionState::Data(secret)) => {
-            secret.expose().as_object().is_some_and(|data| data.keys().any(|key| Some(key.as_str()) != replaced))
+            secret.expose().as_object().is_some_and(|data| data.keys().any(|key| Some(key.as_str()) != replaced_key))
         }
         response => matches!(response, ReadResponse::Version(VersionState::Deleted { .. })),
     }

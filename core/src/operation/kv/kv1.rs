@@ -19,19 +19,19 @@ impl<H: Host> Client<H> {
             .filter(|(provider, _)| *provider == self.settings.provider() && !self.settings.is_via_secrets_api())
     }
 
-    /// Reads the URI that [`Self::as_kv1`] has split.
+    /// Reads a KVv1 secret or key. Takes the URI in the two parts that [`Self::as_kv1`] returns.
     pub(super) async fn read_kv1(&self, (provider, rest): (Provider, &str), options: ReadOptions) -> Result<Secret> {
         let (uri, key) = self.settings.tenant().admit_kv1(provider, rest)?;
         if options.strong || options.min_version > 0 {
             let reason = "KVv1 has no versions, which strong and min_version need";
             return Err(Error::new(Code::NotSupported).about(uri.to_string()).because(reason));
         }
-        select(&self.begin().read_kv1(&uri).await?, &uri, key.as_deref())
+        select_key(&self.begin().read_kv1(&uri).await?, &uri, key.as_deref())
     }
 }
 
 /// Returns one key of the secret, or all of it.
-pub(super) fn select(secret: &Secret, uri: &Kv1Uri, key: Option<&str>) -> Result<Secret> {
+pub(super) fn select_key(secret: &Secret, uri: &Kv1Uri, key: Option<&str>) -> Result<Secret> {
     secret.select(key).ok_or_else(|| {
         let subject = format!("{uri}#{}", key.unwrap_or_default());
         Error::new(Code::FragmentNotFound).about(subject).because("the secret has no such key")
@@ -39,7 +39,7 @@ pub(super) fn select(secret: &Secret, uri: &Kv1Uri, key: Option<&str>) -> Result
 }
 
 impl<H: Host> Operation<'_, H> {
-    /// Reads a secret. Its version is 0.
+    /// Reads a KVv1 secret. KVv1 has no versions, so the result's version is 0.
     pub(super) async fn read_kv1(&self, uri: &Kv1Uri) -> Result<Secret> {
         self.require_kv1(&uri.mount).await?;
         let call = Call::<Option<SecretValue>>::get(&format!("{}/{}", uri.mount, uri.path), |spec, response| {

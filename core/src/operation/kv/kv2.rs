@@ -1,5 +1,6 @@
-//! KVv2 operations that take a mount and a path instead of a URI. They skip the tenant guard: URIs may come from
-//! untrusted input, but a mount that the application names in its own code is trusted.
+//! KVv2 operations that take a mount and a path instead of a URI. They skip the tenant guard, which restricts the
+//! mounts that a URI may name. URIs may come from untrusted input, but a mount that the application names in its own
+//! code is trusted.
 
 use super::cas::Cas;
 use super::list::{Pages, Scan};

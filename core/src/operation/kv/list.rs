@@ -22,7 +22,7 @@ const DEFAULT_PAGE_SIZE: usize = 1000;
 const MAX_PAGE_SIZE: usize = 10_000;
 
 /// Limits of a scan that walks the folders: the number of keys and folders visited, and the depth.
-pub(super) const MAX_SCAN: usize = 100_000;
+pub(super) const MAX_SCAN_ENTRIES: usize = 100_000;
 const MAX_LEVELS: usize = 64;
 
 /// A list of the names in a folder, fetched page by page.
@@ -32,7 +32,7 @@ const MAX_LEVELS: usize = 64;
 /// or may not appear, but no name appears twice.
 ///
 /// Without a [`limit`](Self::limit), one request fetches all names. With a limit, or for a detailed list, each page is
-/// one request, and a final request checks that a policy hasn't hidden the rest.
+/// one request. A policy that hides names can make a page look like the last one, so a final request checks for more.
 ///
 /// Since OpenBao 2.7, the list includes this client's own writes. An older standby may briefly omit them.
 ///
@@ -168,7 +168,8 @@ impl<T> Pages<T> {
     /// Fetches the next names from a Secrets API.
     async fn fetch_from_api<H: Host>(&mut self, api: &ViaSecretsApi<'_, H>) -> Result<()> {
         if self.part != Part::Names {
-            // The API lists only names, so this fails like any other request for OpenBao.
+            // A Secrets API has no detailed lists. Build the request for OpenBao instead, which this client rejects as
+            // not supported.
             return self.fetch(&api.0).await;
         }
         let prefix = self.folder.uri(api.0.client.settings.provider());
@@ -206,7 +207,7 @@ impl<T> Pages<T> {
                 found => found?,
             };
             if found.is_none() && self.after.is_none() && !matches!(size, PageSize::Limit(_)) {
-                Box::pin(operation.check_dropped(&self.folder, self.part)).await?;
+                Box::pin(operation.verify_empty_list(&self.folder, self.part)).await?;
             }
             let is_end = found.is_some();
             let mut items = found.unwrap_or_default();
@@ -216,7 +217,8 @@ impl<T> Pages<T> {
                 items.retain(|item| item.name > *after);
             }
             (self.next, self.is_complete) = match size {
-                // Policies filter names out of a full page, so a short page may not be the last.
+                // OpenBao removes the names that a policy hides after it has filled the page, so a short page may not
+                // be the last. Request all the remaining names.
                 PageSize::Limit(limit) if count < limit => (Some(PageSize::All), false),
                 PageSize::Limit(limit) if count == limit && !items.is_empty() => (self.next, false),
                 PageSize::Allowed if !items.is_empty() => (self.next, false),
@@ -286,8 +288,9 @@ impl<H: Host> Operation<'_, H> {
         let checked = if is_ambiguous { self.require_kv2(at).await } else { self.is_kv2(at).await.map(drop) };
         match checked {
             Ok(()) => self.run(call).await,
-            // A mount is hidden from a token with no capability below it. The list is then denied too, and that error
-            // names the missing capability.
+            // OpenBao hides a mount from a token that has no capability below it, so the mount may exist after all.
+            // Send the list anyway: if it is denied, that error is more useful, because it names the missing
+            // capability.
             Err(error) if error.code() == Code::MountNotFound && !is_ambiguous => match self.run(call).await {
                 Err(denied) if denied.code() == Code::PermissionDenied => Err(denied),
                 _ => Err(error),
@@ -296,10 +299,10 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Checks that an empty list of `folder` is real: a control group without a TTL drops the request, which also looks
-    /// empty. The check requests the page after the last possible name, which returns 200 unless the request is
-    /// dropped; see [`PageSize::Allowed`].
-    async fn check_dropped(&self, folder: &Folder, part: Part) -> Result<()> {
+    /// Checks that `folder` is really empty. A control group without a TTL drops a list request, and the response looks
+    /// like that of an empty folder. To tell them apart, this requests the page after the last possible name with
+    /// [`PageSize::Allowed`], which returns 200 unless the request is dropped.
+    async fn verify_empty_list(&self, folder: &Folder, part: Part) -> Result<()> {
         if folder.is_kv1
             || (self.discover_leader_access().await.ok() != Some(LeaderAccess::Forwarded)
                 && self.session(|it| it.leader.version()) < Some([2, 7, 0]))
@@ -360,7 +363,7 @@ impl<H: Host> Operation<'_, H> {
                 }
                 for Item { name, metadata } in pages.buffered.by_ref() {
                     visited += 1;
-                    if visited > MAX_SCAN {
+                    if visited > MAX_SCAN_ENTRIES {
                         return Ok(Walk { is_complete: false, ..walk });
                     }
                     let path = [prefix.as_str(), name.as_str()].concat();

@@ -11,7 +11,7 @@ use crate::host::Host;
 use crate::secret::SecretValue;
 
 /// The `custom_metadata` key that holds a secret's owner.
-pub(super) const OWNER: &str = "owner";
+pub(super) const OWNER_KEY: &str = "owner";
 
 impl<H: Host> Client<H> {
     /// Merges a value into the newest version of a secret (RFC 7396): an object into the whole secret, or any value

@@ -3,7 +3,7 @@
 //! As with data writes, a version mismatch is trusted only after a strong read: see [`super::cas`].
 
 use super::Operation;
-use super::cas::is_unreadable;
+use super::cas::is_read_denied;
 use super::guarantee::Guarantee;
 use super::rounds::Rounds;
 use super::versions::assume_applied_if_denied;
@@ -35,7 +35,7 @@ impl<H: Host> Operation<'_, H> {
         loop {
             let (held, run) = match self.metadata(at, guarantee).await {
                 // The token may be allowed to change metadata but not to read it.
-                Err(error) if is_unreadable(&error) => {
+                Err(error) if is_read_denied(&error) => {
                     self.check_mount(at).await?;
                     return self.change_metadata_with_cas(at, change, mode, cas).await;
                 }
@@ -53,13 +53,13 @@ impl<H: Host> Operation<'_, H> {
                 && cas != version
             {
                 if guarantee == Guarantee::Strong {
-                    return Err(self.with_node(&run, conflict(at, version, cas)));
+                    return Err(self.with_node(&run, conflict_error(at, version, cas)));
                 }
                 guarantee = Guarantee::Strong;
                 continue;
             }
             if held.is_none() && mode == CustomMetadata::Merge {
-                return Err(self.with_node(&run, not_found(at)));
+                return Err(self.with_node(&run, not_found_error(at)));
             }
             let done = match held.filter(|_| mode == CustomMetadata::Merge) {
                 Some(base) => self.merge_metadata(at, change, version, &base).await,
@@ -68,7 +68,8 @@ impl<H: Host> Operation<'_, H> {
             match done {
                 Err(error) if cas.is_none() => {
                     rounds.retry_on_conflict(error)?;
-                    // Retry at the leader: the staleness check of a plain read covers only data versions.
+                    // Retry with a strong read. A plain read could return the same stale metadata again, because the
+                    // client detects stale responses only by their data version.
                     guarantee = Guarantee::Strong;
                 }
                 done => return done,
@@ -85,10 +86,11 @@ impl<H: Host> Operation<'_, H> {
         mode: CustomMetadata,
         cas: Option<u64>,
     ) -> Result<()> {
-        self.send_metadata(at, change, mode, cas, None).await.map(drop)
+        self.send_metadata_change(at, change, mode, cas, None).await.map(drop)
     }
 
-    /// Merges `change` into `base`, without a `PATCH` if the mount has recently rejected one for metadata.
+    /// Merges `change` into the current metadata, `base`. Normally sends a `PATCH`. If the mount has recently rejected
+    /// a metadata `PATCH`, merges locally and sends a `POST` instead.
     async fn merge_metadata(
         &self,
         at: Address<'_>,
@@ -102,13 +104,13 @@ impl<H: Host> Operation<'_, H> {
         if self.session(|session| session.mounts.patches.is_allowed(&endpoint, now)) == Some(false) {
             let merged = change.merge_with(base.custom_metadata());
             match self.change_metadata_with_cas(at, &merged, CustomMetadata::Replace, cas).await {
-                // The earlier PATCH was rejected for a different secret. The policy for this secret may allow only
-                // PATCH, so try that.
+                // The POST was denied. PATCH was skipped because the mount had rejected one, but possibly for another
+                // secret. This secret's policy may allow only PATCH, so try it.
                 Err(error) if error.code() == Code::PermissionDenied => {}
                 done => return done,
             }
         }
-        if self.send_metadata(at, change, CustomMetadata::Merge, cas, Some(base)).await? == Method::Post {
+        if self.send_metadata_change(at, change, CustomMetadata::Merge, cas, Some(base)).await? == Method::Post {
             self.session(|session| session.mounts.patches.reject(&endpoint, now));
         }
         Ok(())
@@ -116,7 +118,7 @@ impl<H: Host> Operation<'_, H> {
 
     /// Like [`Self::change_metadata_with_cas`], but returns the method that succeeded. If a `PATCH` is rejected, merges
     /// the change into `base` and sends a `POST`.
-    async fn send_metadata(
+    async fn send_metadata_change(
         &self,
         at: Address<'_>,
         change: &MetadataChange,
@@ -145,7 +147,7 @@ impl<H: Host> Operation<'_, H> {
                 }
             }
             // Without `cas`, a rejection can only mean that a patch found no secret.
-            let Some(cas) = cas else { return Err(self.with_node(&run, not_found(at))) };
+            let Some(cas) = cas else { return Err(self.with_node(&run, not_found_error(at))) };
             let mark_indeterminate = |error: Error| error.indeterminate_if(in_doubt);
             let (held, strong_run) = match self.metadata(at, Guarantee::Strong).await {
                 // Without read permission, the mismatch can't be verified.
@@ -156,14 +158,14 @@ impl<H: Host> Operation<'_, H> {
             };
             let version = self.metadata_version(at, held.as_deref(), &strong_run).map_err(mark_indeterminate)?;
             if held.is_none() && mode == CustomMetadata::Merge {
-                return Err(self.with_node(&run, mark_indeterminate(not_found(at))));
+                return Err(self.with_node(&run, mark_indeterminate(not_found_error(at))));
             }
             if version != cas {
                 let is_next = in_doubt && Some(version) == cas.checked_add(1);
                 if is_next && held.is_some_and(|held| change.is_applied_to(&held, mode)) {
                     return Ok(call.spec.method);
                 }
-                return Err(self.with_node(&run, mark_indeterminate(conflict(at, version, cas))));
+                return Err(self.with_node(&run, mark_indeterminate(conflict_error(at, version, cas))));
             }
             self.avoid_lagging_node(&run, &at.metadata_path(), in_doubt).await?;
         }
@@ -177,9 +179,9 @@ impl<H: Host> Operation<'_, H> {
 
     /// Deletes the key with all its versions.
     ///
-    /// A lost response isn't retried, since a delayed request could delete a recreated key. A lagging node acknowledges
-    /// the request without applying it. If the server doesn't report its index, a strong read detects that, and the
-    /// request is repeated.
+    /// The request isn't retried if its response is lost, since a delayed request could delete a recreated key. A
+    /// lagging node acknowledges the request without applying it. So unless the response shows that the node was up to
+    /// date, a strong read checks that the key is gone, and the request is repeated if it isn't.
     pub(super) async fn delete_key(&self, at: Address<'_>) -> Result<()> {
         self.check_mount(at).await?;
         let key = &at.key();
@@ -187,7 +189,8 @@ impl<H: Host> Operation<'_, H> {
         let before = self.session(|session| session.last_seen(key).0);
         let call = metadata::delete(at);
         loop {
-            // Set before sending: a concurrent read can see the deletion before its response arrives.
+            // Expect the deletion before sending it: a concurrent read can find the key missing before the response to
+            // the deletion arrives.
             self.session(|session| session.seen.expect_deletion(key, true));
             let ((), run) = self.send(&call, Route::Leader).await.inspect_err(|error| {
                 self.session(|session| session.seen.expect_deletion(key, error.code() == Code::Indeterminate));
@@ -203,7 +206,8 @@ impl<H: Host> Operation<'_, H> {
                 held.map(|held| if matches!(held, VersionState::Nothing) { None } else { Some(held.observation()) });
             let Some(newest) = assume_applied_if_denied(held)? else { return Ok(()) };
             self.mark_suspect(&run);
-            // Repeat only for the version seen earlier: any other may belong to a recreated key.
+            // Repeat the deletion only if the newest version is the one seen before it. Any other version may belong to
+            // a recreated key.
             let is_same = newest.version == before.version && newest.created == before.created;
             if !is_same || !self.pause().await {
                 let reason = format!("version {} exists; the secret may have been recreated", newest.version);
@@ -229,11 +233,11 @@ impl<H: Host> Operation<'_, H> {
     }
 }
 
-fn not_found(at: Address<'_>) -> Error {
+fn not_found_error(at: Address<'_>) -> Error {
     Error::new(Code::SecretNotFound).about(at.metadata_path())
 }
 
-fn conflict(at: Address<'_>, version: u64, cas: u64) -> Error {
+fn conflict_error(at: Address<'_>, version: u64, cas: u64) -> Error {
     let reason = format!("the metadata has version {version}, not {cas}");
     Error::new(Code::CasConflict).about(at.metadata_path()).because(reason)
 }

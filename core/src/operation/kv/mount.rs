@@ -2,8 +2,9 @@
 //!
 //! KVv1 treats `data/`, `delete/` and so on as ordinary path segments: it stores a write at the wrong path, and
 //! acknowledges a deletion that deletes nothing. Also, `team/data/x` may be a secret of a mount named `team/data`. So
-//! the client looks up each mount before its first change there, unless a response has already contained versions. A
-//! token with any capability below the mount may look it up, so the engine stays unknown only if a proxy blocks `sys/`.
+//! the client looks up each mount before its first change there, unless a response from the mount has contained
+//! versions, which only KVv2 has. A token with any capability below the mount may look it up, so the engine stays
+//! unknown only if a proxy blocks `sys/`.
 
 use std::sync::Arc;
 
@@ -26,7 +27,8 @@ impl<H: Host> Operation<'_, H> {
         if is_seen || self.is_kv2(at).await? {
             return Ok(());
         }
-        // The engine is unknown, and the change could destroy a KVv1 secret. Read first, which fails on such a secret.
+        // The engine is unknown. If it is KVv1, the change could destroy a secret stored at the request's path. So send
+        // a KVv2 read first, which fails if it finds a KVv1 secret there.
         match self.send(&kv2::read_call(at, None), Route::Any).await {
             Err(error) if error.code() != Code::PermissionDenied => Err(error),
             _ => Ok(()),
@@ -54,7 +56,7 @@ impl<H: Host> Operation<'_, H> {
         let found = self.read_response(&find.spec).await;
         let is_truncated = found.as_ref().is_ok_and(|(response, _)| response.is_truncated());
         let is_kv2 = match found.and_then(|(response, run)| self.name_node_on_error(find.parse(response), run)) {
-            Ok((found, run)) if !self.is_at(&found, mount) => {
+            Ok((found, run)) if !self.is_mounted_at(&found, mount) => {
                 let error = Error::new(Code::MountNotFound).about(at.key()).because(found.instead_of(mount));
                 return Err(self.with_node(&run, error));
             }
@@ -63,7 +65,7 @@ impl<H: Host> Operation<'_, H> {
                 Some(found) => Some(found.is_kv2),
                 None => return Err(self.explain_denied_lookup(at).await),
             },
-            Err(error) if is_endpoint_unavailable(&error) || self.is_inline_refused(&error) => {
+            Err(error) if is_endpoint_unavailable(&error) || self.is_inline_auth_refused(&error) => {
                 match self.send(&mount::probe(at), Route::Any).await {
                     Ok((is_kv2, _)) => Some(is_kv2),
                     Err(error) if is_endpoint_unavailable(&error) || error.code() == Code::PermissionDenied => None,
@@ -91,10 +93,10 @@ impl<H: Host> Operation<'_, H> {
         let find = mount::find(mount);
         let found = self.read_response(&find.spec).await;
         let found = match found.and_then(|(response, run)| self.name_node_on_error(find.parse(response), run)) {
-            Ok((found, _)) if self.is_at(&found, mount) => Some(found),
+            Ok((found, _)) if self.is_mounted_at(&found, mount) => Some(found),
             Ok((found, _)) => return Err(error(Code::MountNotFound, found.instead_of(mount))),
             Err(denial) if denial.code() == Code::PermissionDenied => self.find_in_child_namespaces(mount).await,
-            Err(failure) if is_endpoint_unavailable(&failure) || self.is_inline_refused(&failure) => None,
+            Err(failure) if is_endpoint_unavailable(&failure) || self.is_inline_auth_refused(&failure) => None,
             Err(failure) => return Err(failure),
         };
         let unknown =
@@ -110,13 +112,14 @@ impl<H: Host> Operation<'_, H> {
         Ok(())
     }
 
-    /// Returns `true` if OpenBao rejected a mount lookup because it doesn't accept inline authentication there. An
-    /// invalid credential causes the same error, but isn't masked, because the next request fails too.
-    fn is_inline_refused(&self, error: &Error) -> bool {
+    /// Returns `true` if OpenBao rejected a mount lookup because that endpoint doesn't accept inline authentication. An
+    /// invalid credential causes the same error. Confusing the two is harmless, because an invalid credential also
+    /// fails the next request.
+    fn is_inline_auth_refused(&self, error: &Error) -> bool {
         error.code() == Code::AuthenticationFailed && self.session(|session| session.tokens.is_inline())
     }
 
-    fn is_at(&self, found: &MountInfo, mount: &str) -> bool {
+    fn is_mounted_at(&self, found: &MountInfo, mount: &str) -> bool {
         self.session(|session| found.is_at(session.namespace.as_deref(), mount))
     }
 
@@ -156,9 +159,9 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Looks up which mount contains the path after an error that suggests a wrong mount. If it is a different mount,
-    /// returns a [`Code::MountNotFound`] that names it; otherwise returns `error`. The other mount may even have served
-    /// the request: `team/data/x` is also a path in a mount named `team/data`.
+    /// Improves an error that suggests a wrong mount, by looking up which mount contains the path. If that isn't the
+    /// mount in `at`, returns a [`Code::MountNotFound`] that names the actual mount. Otherwise returns `error`. The
+    /// actual mount may even have served the request: `team/data/x` is also a path in a mount named `team/data`.
     pub(super) async fn explain_mount_error(&self, at: Address<'_>, error: Error) -> Error {
         let path = match error.code() {
             Code::MountNotFound => at.key(),
@@ -167,7 +170,7 @@ impl<H: Host> Operation<'_, H> {
         };
         let (mount, _) = at.parts();
         match self.send(&mount::find(&path), Route::Any).await {
-            Ok((found, run)) if !self.is_at(&found, mount) => {
+            Ok((found, run)) if !self.is_mounted_at(&found, mount) => {
                 let error = Error::new(Code::MountNotFound).about(at.key()).because(found.instead_of(mount));
                 self.with_node(&run, error)
             }
@@ -177,7 +180,7 @@ impl<H: Host> Operation<'_, H> {
 
     /// If `error` shows that a KVv1 mount stored the write at the wrong path, deletes the stray value and adds the
     /// outcome to the error. Returns other errors unchanged.
-    pub(super) async fn remove_from_kv1(&self, at: Address<'_>, error: Error) -> Error {
+    pub(super) async fn clean_up_kv1_write(&self, at: Address<'_>, error: Error) -> Error {
         if error.code() != Code::UnsupportedEngine {
             return error;
         }

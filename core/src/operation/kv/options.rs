@@ -48,9 +48,10 @@ impl ReadOptions {
         self
     }
 
-    /// Requires the current state, for data that you are going to write back with `cas`. An outdated copy could bring
-    /// back a deleted or destroyed value, because neither changes the version. The read bypasses the cache, never falls
-    /// back to a standby, and confirms any data with a [strong](Self::strong) read, unless wrapping is blocked.
+    /// Requires the current state, for data that you are going to write back with `cas`. Deleting or destroying a
+    /// version doesn't change the version number, so `cas` wouldn't stop an outdated copy from bringing the value back.
+    /// The read bypasses the cache, never falls back to a standby, and confirms any data with a [strong](Self::strong)
+    /// read, unless response wrapping is blocked.
     #[must_use]
     pub const fn for_change(mut self) -> Self {
         self.is_for_change = true;
@@ -60,9 +61,9 @@ impl ReadOptions {
     /// Requires the current state, even if a deposed leader still responds. This takes two requests, which both write
     /// to the cluster's log; a plain read takes one, and writes nothing.
     ///
-    /// With a list of nodes, the result is never stale. Behind a load balancer it can be, if the response can't be
-    /// wrapped: the secret is missing, its path has a control group or contains `..`, or repeated attempts reach no
-    /// node that can wrap it.
+    /// If the client has a list of nodes, the result is never stale. Behind a load balancer, it can be stale if the
+    /// response can't be wrapped. That happens if the secret is missing, if its path has a control group or contains
+    /// `..`, or if repeated attempts reach no node that can wrap it.
     ///
     /// Endpoints: that of the read, wrapped (`X-Vault-Wrap-TTL`), and `POST sys/wrapping/unwrap`. If there is nothing
     /// to wrap, `POST sys/wrapping/wrap` identifies the leader. The default policy allows both.

@@ -1,4 +1,4 @@
-//! Decides how many of a call's reads are in flight.
+//! Decides how many reads run concurrently when one call reads several secrets.
 //!
 //! Each concurrent read needs its own connection, whose TLS handshake costs the server as much as several reads. So
 //! concurrency stays low unless the reads would miss the deadline.
@@ -18,8 +18,8 @@ use crate::secret::Secret;
 const MIN_CONCURRENCY: usize = 5;
 const READS_PER_CONNECTION: usize = 6;
 
-/// A new client estimates how long its remaining reads would take on one connection, and opens one extra connection per
-/// this much time.
+/// How quickly a new client adds connections. It estimates how long the remaining reads would take on one connection,
+/// and opens one extra connection for each multiple of this duration.
 const TIME_PER_CONNECTION: Duration = Duration::from_millis(200);
 
 /// How often to check whether the reads will finish before the deadline.
@@ -31,8 +31,8 @@ struct Window {
     default_size: usize,
     max: usize,
     unfinished: usize,
-    /// The value of `unfinished` at the last review.
-    reviewed: usize,
+    /// The value of `unfinished` when [`Self::review`] last ran.
+    unfinished_at_review: usize,
     /// The shortest time between two results.
     fastest: Option<Duration>,
 }
@@ -43,7 +43,7 @@ impl Window {
         // A new client learns from its first response how to reach the leader. Send that read alone, because concurrent
         // reads would have to be repeated.
         let size = if is_connected { default_size } else { 1 };
-        Self { size, default_size, max, unfinished: reads, reviewed: reads, fastest: None }
+        Self { size, default_size, max, unfinished: reads, unfinished_at_review: reads, fastest: None }
     }
 
     /// Records a result that came `step` after the previous one.
@@ -52,7 +52,8 @@ impl Window {
         let is_first = self.fastest.is_none();
         let fastest = self.fastest.map_or(step, |fastest| fastest.min(step));
         self.fastest = Some(fastest);
-        // The first read includes the handshake, the login and the runtime's warm-up, so it says little about the link.
+        // Grow the window according to the estimated time for the remaining reads. Skip this for the first result: its
+        // time includes the handshake, the login and the runtime's warm-up, so it says little about the network.
         if !is_first {
             let serial = fastest.saturating_mul(u32::try_from(self.unfinished).unwrap_or(u32::MAX));
             let more = usize::try_from(serial.as_millis() / TIME_PER_CONNECTION.as_millis()).unwrap_or(usize::MAX);
@@ -63,8 +64,8 @@ impl Window {
     /// Doubles the window if, at the rate of the last `interval`, the remaining reads would take more than half of the
     /// time `left`.
     fn review(&mut self, interval: Duration, left: Duration) {
-        let finished = self.reviewed - self.unfinished;
-        self.reviewed = self.unfinished;
+        let finished = self.unfinished_at_review - self.unfinished;
+        self.unfinished_at_review = self.unfinished;
         let intervals = self.unfinished.checked_div(finished).and_then(|count| u32::try_from(count).ok());
         if intervals.is_none_or(|count| interval.saturating_mul(count) > left / 2) {
             self.size = self.size.saturating_mul(2).max(self.default_size).min(self.max);
@@ -95,8 +96,8 @@ impl<H: Host> Operation<'_, H> {
                 window.review(interval, left);
                 next_review = now.saturating_add(interval);
             }
-            // If no request can be sent, start all remaining reads: they open no connection, and the cache may still
-            // serve them a stale value.
+            // No request can be sent once the deadline has passed, or while the circuit breaker is open. Start all
+            // remaining reads then: they open no connection, and the cache may still serve them a stale value.
             let is_blocked = left.is_zero() || self.session(|session| session.breaker.is_open());
             while (is_blocked || running.len() < window.size)
                 && let Some((index, read)) = waiting.next()

@@ -5,12 +5,12 @@
 
 use std::fmt::Display;
 
-use super::cas::{Cas, CasWriteResult, is_unreadable};
+use super::cas::{Cas, CasWriteResult, is_read_denied};
 use super::guarantee::Guarantee;
 use super::merge::{merge, patch_between};
 use super::read::{Read, require_data};
 use super::rounds::Rounds;
-use super::write::{PatchOrPostResult, has_no_data};
+use super::write::{PatchOrPostResult, is_nothing_to_patch};
 use super::{Change, Operation};
 use crate::call::Observation;
 use crate::call::kv2::{self, Address, ReadResponse, VersionState, Written};
@@ -45,7 +45,7 @@ impl<H: Host> Patch<'_, H> {
             };
             let (response, run) = match result {
                 // The token may be allowed to patch but not to read, which rules out a local merge.
-                Err(error) if is_unreadable(&error) => {
+                Err(error) if is_read_denied(&error) => {
                     let call = kv2::patch_call(at, changes, cas)?;
                     let cas = cas.map(|version| Cas::new(Observation { version, ..Observation::default() }));
                     return operation.write_version(at, &call, changes, cas).await;
@@ -81,16 +81,17 @@ impl<H: Host> Patch<'_, H> {
                         "the version was deleted, and may be undeleted",
                     ));
                 }
-                // Either the node is lagging or the secret was just deleted. A strong read will show which.
-                Err(error) if has_no_data(&error) && self.rounds.advance() => {
+                // The PATCH found no data, although the read did. Either the node is lagging or the secret was just
+                // deleted. A strong read will show which.
+                Err(error) if is_nothing_to_patch(&error) && self.rounds.try_start_next() => {
                     guarantee = Guarantee::Strong;
                     operation.suspect_node_of(&error);
                     if !operation.pause().await {
                         return Err(error);
                     }
                 }
-                // The earlier PATCH was rejected for a different secret. The policy for this secret may allow only
-                // PATCH, so try that.
+                // The POST was denied. PATCH was skipped because the mount had rejected one, but possibly for another
+                // secret. This secret's policy may allow only PATCH, so try it.
                 Err(error) if skips_patch && error.code() == Code::PermissionDenied => self.forces_patch = true,
                 Err(error) if cas.is_none() => self.rounds.retry_on_conflict(error)?,
                 Err(error) => return Err(error),
@@ -114,7 +115,7 @@ impl<H: Host> Operation<'_, H> {
         Ok(Change { old_version: new_version.saturating_sub(1), new_version, created: None })
     }
 
-    /// Marks the node that `error` came from as suspect.
+    /// Marks the node that `error` came from as possibly stale, so that later requests avoid it.
     fn suspect_node_of(&self, error: &Error) {
         let Some(Ok(origin)) = error.node().map(Origin::parse) else { return };
         self.session(|session| {
@@ -124,8 +125,9 @@ impl<H: Host> Operation<'_, H> {
         });
     }
 
-    /// Writes the next version as a patch. OpenBao accepts at most 1000 strings per request, and a patch of a large
-    /// secret contains only the changes. Fails with `refusal`, the plain write's error, if a patch is impossible.
+    /// Writes `data` as a patch, after a plain write was refused for exceeding OpenBao's limit of 1000 strings per
+    /// request. A patch contains only the changes, so it may fit. Fails with `refusal`, the plain write's error, if a
+    /// patch is impossible.
     pub(super) async fn write_as_patch(
         &self,
         at: Address<'_>,
@@ -138,9 +140,9 @@ impl<H: Host> Operation<'_, H> {
             return Err(refusal);
         };
         let Some(changes) = patch_between(secret.expose(), data.expose()) else { return Err(refusal) };
-        match self.write_guarded(at, &kv2::patch_call(at, &changes, version)?, data, &mut cas).await? {
+        match self.write_with_cas(at, &kv2::patch_call(at, &changes, version)?, data, &mut cas).await? {
             CasWriteResult::Written(written) => Ok(written),
-            CasWriteResult::PatchRejected(error) if cas.in_doubt || has_no_data(&error) => {
+            CasWriteResult::PatchRejected(error) if cas.in_doubt || is_nothing_to_patch(&error) => {
                 Err(error.indeterminate_if(cas.in_doubt))
             }
             CasWriteResult::PatchRejected(_) => {

@@ -32,8 +32,8 @@ pub(super) struct Read<'a> {
     pub guarantee: Guarantee,
     min_version: u64,
     partition: Partition,
-    /// The key that the change replaces. Its old value isn't written back.
-    pub replaced: Option<&'a str>,
+    /// If this read prepares a write of one key, the name of that key. The write keeps the secret's other keys.
+    pub replaced_key: Option<&'a str>,
 }
 
 /// A parsed response to a [`Read`], and the details of the call that got it.
@@ -41,7 +41,7 @@ pub(super) type ReadResult = (ReadResponse, CallSummary);
 
 impl<'a> Read<'a> {
     pub fn new(at: Address<'a>, pin: Option<u64>, call: Call<ReadResponse>, guarantee: Guarantee) -> Self {
-        Self { at, pin, call, guarantee, min_version: 0, partition: Partition::default(), replaced: None }
+        Self { at, pin, call, guarantee, min_version: 0, partition: Partition::default(), replaced_key: None }
     }
 
     /// Creates a read with the application's options.
@@ -53,9 +53,10 @@ impl<'a> Read<'a> {
         }
     }
 
-    /// Creates a read of the newest version, for a change that replaces the key `replaced`, if any.
-    pub fn for_base(at: Address<'a>, replaced: Option<&'a str>, guarantee: Guarantee) -> Self {
-        Self { replaced, ..Self::new(at, None, kv2::read_call(at, None), guarantee) }
+    /// Creates a read of the newest version, which a change will build on. `replaced_key` is the key that the change
+    /// replaces, if any.
+    pub fn for_base(at: Address<'a>, replaced_key: Option<&'a str>, guarantee: Guarantee) -> Self {
+        Self { replaced_key, ..Self::new(at, None, kv2::read_call(at, None), guarantee) }
     }
 }
 
@@ -113,13 +114,13 @@ impl<H: Host> Operation<'_, H> {
         first
     }
 
-    /// Sends a read, and replaces a response that is older than what the client has seen with a strong read. A change
-    /// must [confirm](Self::confirm_base) the result before it writes any of it back.
+    /// Sends a read. If the response is older than what the client has already seen, repeats it as a strong read. A
+    /// change must [confirm](Self::confirm_base) the result before it writes any of it back.
     pub(super) async fn read_monotonic(&self, read: &Read<'_>) -> Result<ReadResult> {
         self.acquire_slot().await?;
         let key = &read.at.key();
-        // If the mount is missing, a path such as `data/x` can reach a secret in another mount. So check the mount
-        // first.
+        // If the mount `team` doesn't exist, a read of its secret `data/x` could reach `x` in a mount named
+        // `team/data`. For such ambiguous paths, check the mount first.
         let is_ambiguous = read.at.is_ambiguous();
         if is_ambiguous {
             self.require_kv2(read.at).await.inspect_err(|error| self.update_cache(read, Err(error)))?;
@@ -148,8 +149,8 @@ impl<H: Host> Operation<'_, H> {
             outdated => {
                 let outdated = outdated.and_then(Result::ok);
                 if outdated.is_some() {
-                    // The stale response suggests that standbys serve reads. Have the next read run discovery, which
-                    // warns if reads bypass the leader.
+                    // The stale response suggests that standbys serve reads. Have the next read find out how to reach
+                    // the leader, which also logs a warning if reads bypass the leader.
                     self.session(|session| session.leader.request_discovery());
                 }
                 let suspect = outdated.and_then(|(value, run)| {
@@ -165,9 +166,10 @@ impl<H: Host> Operation<'_, H> {
         result
     }
 
-    /// Sends a read without wrapping it.
+    /// Sends an ordinary read: unlike a strong read, it doesn't use response wrapping.
     async fn read_plain(&self, read: &Read<'_>, route: Route) -> Result<ReadResult> {
-        // A read that refreshes the cache is already shared between callers, by the cache itself.
+        // Concurrent identical reads can share one request. A cache refresh doesn't need that, because the cache
+        // already shares it between callers.
         let is_shared = route == Route::Read && self.shared_read.is_none();
         let (response, run) = self.send_read(&read.call.spec, route, is_shared.then_some(read.partition)).await?;
         self.name_node_on_error(read.call.parse(response), run)
@@ -194,8 +196,9 @@ impl<H: Host> Operation<'_, H> {
         });
     }
 
-    /// Sends a strong read and records the result. If `accepts_standby`, a standby that has caught up may serve it when
-    /// none can reach the leader. `suspect` is the node that seemed stale, and its response.
+    /// Sends a strong read and records the result. With `accepts_standby`, a standby that has caught up with the client
+    /// may respond if no node can reach the leader. `suspect` is a node whose response seemed stale, and the state that
+    /// it returned.
     pub(super) async fn read_confirmed(
         &self,
         read: &Read<'_>,
@@ -204,7 +207,8 @@ impl<H: Host> Operation<'_, H> {
     ) -> Result<ReadResult> {
         let Read { at, pin, call, min_version, .. } = read;
         let key = &at.key();
-        // If a change follows this read, limit the search among standbys so that the change has time left.
+        // If a change follows this read, limit the time spent looking for the leader among standbys, so that the change
+        // has time left.
         let standby_limit = self.strategy_for(read).is_for_change().then(|| self.leader_wait());
         let mut strong_read = StrongRead::new(self, &call.spec, standby_limit);
         let (seen_revision, response, run) = loop {
@@ -264,7 +268,8 @@ impl<H: Host> Operation<'_, H> {
         has_min_version && (!is_checked || is_monotonic)
     }
 
-    /// Warns if `found` is lower than `lowered_from`, the version of the secret that was seen earlier.
+    /// Warns if the secret's version went backwards: `lowered_from` is the version seen earlier, and `found` is the
+    /// current one.
     pub(super) fn report_regression(&self, key: &str, lowered_from: Option<u64>, found: u64) {
         if let Some(seen) = lowered_from.filter(|seen| *seen > found) {
             let secret = self.client.shared.name(key);

@@ -16,10 +16,10 @@ pub const MAX_READS: usize = 10_000;
 impl<H: Host> Client<H> {
     /// Reads several secrets or keys concurrently, and returns one result per URI, in order.
     ///
-    /// Keys of the same secret share one request, and so come from the same version. Through a Secrets API, only equal
-    /// URIs do, because its policies may allow one key but not the whole secret.
+    /// Keys of the same secret share one request, and so come from the same version. Through a Secrets API, only
+    /// identical URIs share a request, because the API's policies may allow one key but not the whole secret.
     ///
-    /// A few reads overlap, and more if the link is slow. They share one deadline.
+    /// A few reads run at a time, and more if the network is slow. All share one deadline.
     ///
     /// Endpoint: `GET mount/data/path`, once per secret.
     ///
@@ -71,7 +71,8 @@ impl<H: Host> Client<H> {
         self.span("read_many", "").run(work).await
     }
 
-    /// Replaces the results of the KVv1 URIs, which aren't valid as [`SecretUri`]s.
+    /// Reads the KVv1 URIs among `uris`, and stores their results in `results`. Those entries hold parse errors so far,
+    /// because a KVv1 URI isn't a valid [`SecretUri`].
     async fn read_many_kv1(&self, call: &Operation<'_, H>, uris: &[impl AsRef<str>], results: &mut [Result<Secret>]) {
         let mut secrets = BTreeMap::<_, Vec<_>>::new();
         for (uri, result) in uris.iter().zip(results) {
@@ -86,12 +87,13 @@ impl<H: Host> Client<H> {
             secrets.keys().map(|uri| async move { self.begin_with_deadline(deadline).read_kv1(uri).await }).collect();
         for (read, (uri, keys)) in call.run_concurrently(reads).await.into_iter().zip(secrets) {
             for (key, result) in keys {
-                *result = read.as_ref().map_err(Error::clone).and_then(|it| kv1::select(it, &uri, key.as_deref()));
+                *result = read.as_ref().map_err(Error::clone).and_then(|it| kv1::select_key(it, &uri, key.as_deref()));
             }
         }
     }
 
-    /// Returns the parsed URI and the URI to request. The latter has no fragment, except through a Secrets API.
+    /// Returns the parsed URI and the URI to request. OpenBao is sent the URI without its fragment, so that keys of one
+    /// secret share a request. A Secrets API is sent the whole URI.
     fn plan_read(&self, uri: &str) -> Result<(SecretUri, SecretUri)> {
         let uri = self.parse_uri(uri)?.uri().clone();
         let request =

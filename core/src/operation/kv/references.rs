@@ -9,7 +9,7 @@ use crate::secret::Secret;
 
 /// The codes of a missing, deleted or destroyed secret, version or key. A missing mount isn't included, because it
 /// indicates a configuration error.
-const ABSENT: [Code; 7] = [
+const ABSENCE_CODES: [Code; 7] = [
     Code::SecretNotFound,
     Code::SecretDeleted,
     Code::SecretDestroyed,
@@ -25,7 +25,8 @@ type CheckedMounts = Vec<(String, Result<()>)>;
 impl<H: Host> Client<H> {
     /// Reads references with one [`read_many`](Self::read_many), and returns one result for each, in order.
     ///
-    /// After `optional:`, the result is `None` if the secret, version or key is missing, deleted or null.
+    /// For a reference that starts with `optional:`, the result is `None` if the secret, version or key is missing,
+    /// deleted or null.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -48,7 +49,7 @@ impl<H: Host> Client<H> {
         let mut mounts = CheckedMounts::new();
         for (reference, read) in references.iter().zip(self.read_many(&uris).await?) {
             results.push(match require_value(reference, read) {
-                Err(error) if reference.is_optional && ABSENT.contains(&error.code()) => {
+                Err(error) if reference.is_optional && ABSENCE_CODES.contains(&error.code()) => {
                     self.confirm_absence(reference.uri, error.code(), &mut mounts).await.map(|()| None)
                 }
                 read => read.map(Some),
@@ -57,8 +58,8 @@ impl<H: Host> Client<H> {
         Ok(results)
     }
 
-    /// Checks the URI of a missing optional secret. Warns if it looks malformed, and fails if its mount isn't KVv2,
-    /// which a read reports like a missing secret.
+    /// Checks that an optional secret is really missing, and not just misaddressed. Warns if the URI looks malformed.
+    /// Fails if the mount isn't KVv2, because a read from such a mount also reports the secret as missing.
     async fn confirm_absence(&self, uri: &str, code: Code, mounts: &mut CheckedMounts) -> Result<()> {
         let warn = |hint: &str| self.host.notice(&Notice::OptionalSecretMissing { uri: self.shared.name(uri), hint });
         if uri.contains(['$', '{']) {
@@ -87,7 +88,7 @@ impl<H: Host> Client<H> {
                 let error = error.about(at.parts().0.to_owned()).because("the mount isn't KVv2");
                 Err(error.with_advice("for KVv1, write openbao+kv1://"))
             }
-            // A proxy may deny the lookup.
+            // Report a failed mount lookup, unless it was denied or found nothing: a proxy may be blocking it.
             Err(error) if !matches!(error.code(), Code::PermissionDenied | Code::MountNotFound) => Err(error),
             _ => Ok(()),
         }

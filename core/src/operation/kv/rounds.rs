@@ -2,7 +2,7 @@
 
 use crate::error::{Code, Error, Reason, Result};
 
-/// The maximum number of rounds of a change.
+/// The maximum number of rounds (a read followed by a write) of one change.
 const MAX_ROUNDS: u32 = 8;
 
 /// Returns `true` if the version that a write would have created already exists with a different value.
@@ -10,7 +10,7 @@ pub(super) fn is_conflict(error: &Error) -> bool {
     error.code() == Code::CasConflict || error.has_reason(&Reason::OtherValueStored)
 }
 
-/// The rounds of one change. Each reads the newest version and writes the next.
+/// Counts the rounds of one change. A round reads the secret's newest version and tries to write the next version.
 #[derive(Debug, Default)]
 pub(super) struct Rounds {
     failed: u32,
@@ -20,7 +20,7 @@ pub(super) struct Rounds {
 
 impl Rounds {
     /// Starts another round. Returns `false` if there is none left.
-    pub fn advance(&mut self) -> bool {
+    pub fn try_start_next(&mut self) -> bool {
         self.failed += 1;
         self.failed < MAX_ROUNDS
     }
@@ -31,7 +31,7 @@ impl Rounds {
             return Err(error);
         }
         self.in_doubt |= error.code() == Code::Indeterminate;
-        if self.advance() {
+        if self.try_start_next() {
             return Ok(());
         }
         let node = error.node().map(str::to_owned);

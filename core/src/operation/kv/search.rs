@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::backend::{Direct, on_backend};
 use super::list::{WalkProgress, none_if_unavailable};
-use super::manage::OWNER;
+use super::manage::OWNER_KEY;
 use super::{Client, Operation};
 use crate::call::kv2::list::{Folder, Items, Part};
 use crate::call::kv2::{Address, ReadResponse};
@@ -13,13 +13,14 @@ use crate::error::{Code, Result};
 use crate::host::Host;
 use crate::uri::{Provider, SecretPrefix, SecretUri};
 
-/// The maximum number of individual metadata reads in a search, if the scan doesn't return metadata.
-const MAX_READS: usize = 1000;
+/// The maximum number of secrets whose metadata a search reads one by one, if it can't list the metadata in bulk.
+const MAX_METADATA_READS: usize = 1000;
 
-/// How many folders a search lists before it estimates the rest.
+/// How many folders a search lists before it may decide that a single scan would be cheaper.
 const SAMPLE_FOLDERS: usize = 20;
 
-/// A search switches to one scan if there are over `MANY_FOLDERS` folders that average under `SMALL_FOLDER` secrets.
+/// A search stops listing folders and sends a single scan if it has found more than `MANY_FOLDERS` folders, and the
+/// listed ones average fewer than `SMALL_FOLDER` secrets.
 const MANY_FOLDERS: usize = 100;
 const SMALL_FOLDER: usize = 20;
 
@@ -85,8 +86,8 @@ impl<H: Host> Direct<'_, H> {
         let folder = Folder::from_prefix(prefix);
         let text = text.to_lowercase();
         let deadline = client.host.now().monotonic.saturating_add(client.timeout);
-        let turn = client.queue(&client.searches);
-        client.wait_for_slot(turn.as_ref(), deadline).await?;
+        let slot = client.queue(&client.searches);
+        client.wait_for_slot(slot.as_ref(), deadline).await?;
         client.begin_with_deadline(deadline).search(prefix.provider(), &folder, &text).await
     }
 }
@@ -108,9 +109,9 @@ impl<H: Host> Operation<'_, H> {
         let mut found = Search { uris: Vec::new(), is_complete: true };
         if let Some(entries) = self.secrets_with_metadata(folder).await? {
             for entry in entries {
-                let owner = entry.metadata.as_ref().and_then(|metadata| metadata.custom_metadata().get(OWNER));
+                let owner = entry.metadata.as_ref().and_then(|metadata| metadata.custom_metadata().get(OWNER_KEY));
                 if has_text(&entry.name) || owner.is_some_and(|owner| has_text(owner)) {
-                    found.add(provider, folder, &entry.name);
+                    found.add_match(provider, folder, &entry.name);
                 }
             }
             found.uris.sort_unstable();
@@ -121,19 +122,20 @@ impl<H: Host> Operation<'_, H> {
         let mut reads = 0;
         for name in scan.keys {
             if has_text(&name) {
-                found.add(provider, folder, &name);
+                found.add_match(provider, folder, &name);
                 continue;
             }
-            let Some((mount, path)) = folder.below(&name).filter(|_| reads < MAX_READS) else {
+            let Some((mount, path)) = folder.below(&name).filter(|_| reads < MAX_METADATA_READS) else {
                 found.is_complete = false;
                 continue;
             };
             reads += 1;
-            // Bypass version tracking: a large search would evict the entries of the secrets that are in use.
+            // Use `run` instead of the usual read, which records the last version seen of each secret. That table is
+            // bounded, and a large search would evict the secrets that the application really uses.
             match self.run(metadata::read(Address::new(&mount, &path))).await {
                 Ok(ReadResponse::Metadata(Some(metadata))) => {
-                    if metadata.custom_metadata().get(OWNER).is_some_and(|owner| has_text(owner)) {
-                        found.add(provider, folder, &name);
+                    if metadata.custom_metadata().get(OWNER_KEY).is_some_and(|owner| has_text(owner)) {
+                        found.add_match(provider, folder, &name);
                     }
                 }
                 Ok(_) => {}
@@ -152,7 +154,7 @@ fn has_many_small_folders(WalkProgress { listed, pending, secrets }: WalkProgres
 }
 
 impl Search {
-    fn add(&mut self, provider: Provider, folder: &Folder, name: &str) {
+    fn add_match(&mut self, provider: Provider, folder: &Folder, name: &str) {
         let uri = folder.below(name).and_then(|(mount, path)| SecretUri::new(provider, &mount, &path).ok());
         match uri {
             Some(uri) => self.uris.push(uri),

@@ -69,7 +69,7 @@ impl<H: Host> Client<H> {
     pub async fn read_with(&self, uri: impl AsRef<str>, options: ReadOptions) -> Result<Secret> {
         let uri = uri.as_ref();
         let mut span = self.span("read", uri);
-        // Pinned in place, because moving this large future would cost a fifth of a cached read.
+        // Pinned in place, because moving this large future would take a fifth as long as a whole cached read.
         let read = pin!(async {
             let admitted = match self.parse_uri(uri) {
                 Ok(admitted) => admitted,
@@ -102,7 +102,7 @@ impl<H: Host> Client<H> {
         self.span("read", uri.as_ref()).run(pin!(self.read_parsed(uri, options))).await
     }
 
-    /// [`Self::read_uri`] as a part of another operation.
+    /// Like [`Self::read_uri`], but without its own tracing span, for use inside another operation.
     pub(crate) async fn read_parsed(&self, uri: &SecretUri, options: ReadOptions) -> Result<Secret> {
         self.check_provider(uri.provider())?;
         let admitted = self.settings.tenant().admit_borrowed(uri)?;

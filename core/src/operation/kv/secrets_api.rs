@@ -1,7 +1,7 @@
 //! The operations of a client that talks to a Secrets API instead of OpenBao.
 //!
-//! Each is one request. Operations that the API doesn't offer build requests for OpenBao, which
-//! [`check_backend`](crate::Client::check_backend) rejects.
+//! Each operation is one request. Operations that the API doesn't offer aren't listed here: they build requests for
+//! OpenBao as usual, and [`check_backend`](crate::Client::check_backend) rejects those requests.
 
 use super::change::nest_under_fragment;
 use super::write::Purpose;
@@ -36,27 +36,29 @@ impl<H: Host> ViaSecretsApi<'_, H> {
         }
     }
 
-    /// Reads a secret, or the key that the URI names. Several service instances may share the address, and each tracks
-    /// only the versions that it has seen, so the request carries the newest version that this client has seen.
+    /// Reads a secret, or the key that the URI names. The request carries the newest version that this client has seen,
+    /// as a minimum. The service can't enforce that by itself: several instances may share the address, and each knows
+    /// only the versions that it has seen.
     pub async fn read(&self, uri: TenantUriRef<'_>, options: ReadOptions) -> Result<Secret> {
         let uri = uri.uri();
         let text = uri.as_str();
-        let read = |least, strong| self.send(text, api::read(text, least, strong));
+        let read = |at_least, strong| self.send(text, api::read(text, at_least, strong));
         if uri.version().is_some() {
             return read(0, options.strong).await;
         }
         let (known, revision) = self.0.session(|session| session.last_seen(&Address::from_uri(uri).key()));
-        let least = options.min_version.max(known.version);
-        let plain = if options.strong { None } else { Some(read(least, false).await) };
+        let at_least = options.min_version.max(known.version);
+        let plain = if options.strong { None } else { Some(read(at_least, false).await) };
         let secret = match plain {
             Some(Ok(secret)) if !options.is_for_change => secret,
-            // The service's own token may not be allowed a strong read.
+            // Confirm the result with a strong read, but keep it if the service's own token isn't allowed one.
             Some(Ok(secret)) => match read(options.min_version, true).await {
                 Err(error) if error.code() == Code::PermissionDenied => secret,
                 confirmed => confirmed?,
             },
-            Some(Err(error)) if error.code() != Code::StaleRead || least == options.min_version => return Err(error),
-            // Read at the leader, whose version may be below the last one seen after a recreation or a restore.
+            Some(Err(error)) if error.code() != Code::StaleRead || at_least == options.min_version => return Err(error),
+            // Send a strong read, without the last seen version as a minimum: the current version may be lower if the
+            // secret was recreated or a snapshot was restored.
             _ => read(options.min_version, true).await?,
         };
         self.record_version(uri, secret.version, revision);
@@ -162,7 +164,8 @@ impl<H: Host> ViaSecretsApi<'_, H> {
         }
     }
 
-    /// Records the newest version. `revision` is the session's revision from before the request was sent.
+    /// Records `version` as the newest version seen of the secret. `revision` is the change counter of `session.seen`,
+    /// as it was before the request was sent.
     fn record_version(&self, uri: &SecretUri, version: u64, revision: u64) {
         let seen = Observation { version, ..Observation::default() };
         self.0.session(|session| session.seen.confirm(&Address::from_uri(uri).key(), &seen, None, revision));

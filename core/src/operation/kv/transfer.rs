@@ -8,7 +8,7 @@ use super::backend::on_backend;
 use super::cas::Cas;
 use super::guarantee::Guarantee;
 use super::read::require_data;
-use super::turn::Turn;
+use super::turn::QueuedOperation;
 use super::write::Purpose;
 use super::{Client, Operation};
 use crate::call::Observation;
@@ -41,7 +41,7 @@ pub struct Copied {
     pub old_version: u64,
     /// The new version of the destination.
     pub new_version: u64,
-    /// The hash of the source version's creation time.
+    /// The hash of the source version's creation time, used to detect that the source was deleted and recreated.
     #[serde(skip)]
     pub(super) created: Option<u64>,
     /// The older versions of the source that were copied too, oldest first.
@@ -146,8 +146,8 @@ impl<H: Host> Client<H> {
                 if from.1.is_some() {
                     return Err(Error::new(Code::FragmentNotAllowed).about(from.0.to_string()));
                 }
-                let turn = self.begin_copy(to.uri(), options).await?;
-                let operation = &turn.operation;
+                let queued = self.begin_copy(to.uri(), options).await?;
+                let operation = &queued.operation;
                 let source = operation.read_kv1(&from.0).await?;
                 let options = options.all_versions(false);
                 let progress = Progress::new(operation);
@@ -244,7 +244,7 @@ impl<H: Host> Client<H> {
     }
 
     /// Starts a copy or move. With `overwrite`, first waits for this client's earlier changes of the destination.
-    pub(super) async fn begin_copy(&self, to: &SecretUri, options: CopyOptions) -> Result<Turn<'_, H>> {
+    pub(super) async fn begin_copy(&self, to: &SecretUri, options: CopyOptions) -> Result<QueuedOperation<'_, H>> {
         if options.overwrite { self.begin_queued(Address::from_uri(to)).await } else { Ok(self.begin_unqueued()) }
     }
 }
@@ -281,8 +281,9 @@ impl<H: Host> Operation<'_, H> {
         match &held {
             // Another client has already deleted the only copied version.
             VersionState::Deleted { .. } | VersionState::Destroyed { .. } if copied.older.is_empty() => Ok(()),
-            // Behind a load balancer, a lagging standby may report the version as missing. Delete it anyway, unless
-            // older versions were copied too: their numbers may belong to a recreated secret.
+            // Delete if the version has the same creation time as when it was copied. Also delete if it seems missing,
+            // which a lagging standby behind a load balancer may report. But if older versions were copied too, don't
+            // take that risk: their numbers may now belong to a recreated secret.
             held if (held.version() == 0 && copied.older.is_empty()) || held.observation().created == created => {
                 let mut versions = copied.older.clone();
                 if self.session(|session| session.rules.is_active(Rule::MoveDeletesCopiedVersion)) {
@@ -306,7 +307,7 @@ impl<H: Host> Operation<'_, H> {
         let mut sources = vec![source];
         let mut progress = Progress::new(self);
         if options.all_versions {
-            self.read_older(at, &mut sources, &mut progress).await?;
+            self.read_older_versions(at, &mut sources, &mut progress).await?;
         }
         self.write_copies(sources, created, to, options, progress).await
     }
@@ -362,8 +363,9 @@ impl<H: Host> Operation<'_, H> {
         if let Some((from, to)) = originals.zip(copies.clone()).find(|(from, to)| from != to) {
             host.notice(&Notice::VersionsRenumbered { uri, from, to });
         }
-        // Detect dropped versions by reading them, because checking `max_versions` would need access to the metadata
-        // and the mount's settings. The copy has succeeded, so a failed read only ends the probe.
+        // The destination drops its oldest versions beyond `max_versions`. Detect that by reading the copies, because
+        // looking up the limit would need access to the metadata and the mount's settings. The copy has succeeded, so a
+        // failed read only ends this check.
         let mut dropped = 0;
         for version in copies.take(copied.older.len()) {
             match self.read_version(Address::from_uri(destination), Some(version), Guarantee::Configured).await {
@@ -378,7 +380,7 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Appends the readable older versions to `sources`, newest first.
-    async fn read_older(
+    async fn read_older_versions(
         &self,
         at: Address<'_>,
         sources: &mut Vec<Secret>,

@@ -9,8 +9,9 @@ use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::session::semaphore::Slot;
 
-/// An operation that holds the head of a secret's change queue. Dropping it lets the next change begin.
-pub(super) struct Turn<'a, H> {
+/// An operation, with its place at the head of a secret's change queue if it was queued. Dropping it lets the next
+/// change begin.
+pub(super) struct QueuedOperation<'a, H> {
     pub operation: Operation<'a, H>,
     _slot: Option<Slot>,
 }
@@ -18,9 +19,9 @@ pub(super) struct Turn<'a, H> {
 impl<H: Host> Client<H> {
     /// Waits for the client's earlier changes of the secret, and then starts an operation. The wait counts towards its
     /// deadline, but takes no concurrency slot, so that a busy secret doesn't hold up the others.
-    pub(super) async fn begin_queued(&self, at: Address<'_>) -> Result<Turn<'_, H>> {
-        // Don't queue on Workers: a request whose caller disconnects is never dropped, and would block the queue
-        // forever.
+    pub(super) async fn begin_queued(&self, at: Address<'_>) -> Result<QueuedOperation<'_, H>> {
+        // Don't queue on Cloudflare Workers. There, the future of a request whose caller disconnects is never dropped,
+        // so it would block the queue forever.
         if !self.host.wakes_across_tasks() {
             return Ok(self.begin_unqueued());
         }
@@ -32,10 +33,10 @@ impl<H: Host> Client<H> {
             let reason = "timed out waiting for this client's earlier changes of the secret";
             return Err(Error::new(Code::DeadlineExceeded).about(at.key()).because(reason));
         }
-        Ok(Turn { operation: self.begin_with_deadline(deadline), _slot: slot })
+        Ok(QueuedOperation { operation: self.begin_with_deadline(deadline), _slot: slot })
     }
 
-    pub(super) fn begin_unqueued(&self) -> Turn<'_, H> {
-        Turn { operation: self.begin(), _slot: None }
+    pub(super) fn begin_unqueued(&self) -> QueuedOperation<'_, H> {
+        QueuedOperation { operation: self.begin(), _slot: None }
     }
 }

@@ -1,7 +1,7 @@
 //! Deletes, undeletes and destroys versions, and verifies the result if a lagging node may have ignored the request.
 
 use super::Operation;
-use super::cas::is_unreadable;
+use super::cas::is_read_denied;
 use super::guarantee::Guarantee;
 use crate::call::kv2::{self, Address, VersionChange, VersionState};
 use crate::error::{Code, Error, Result};
@@ -10,8 +10,9 @@ use crate::operation::progress::Progress;
 use crate::route::Route;
 
 impl<H: Host> Operation<'_, H> {
-    /// Undeletes `versions`. If the response is lost, succeeds if all of them are live and at least one was seen
-    /// deleted earlier, since this client or another must then have undeleted it.
+    /// Undeletes `versions`. If the response is lost, the call still succeeds if all the versions are now live and this
+    /// client had seen at least one of them deleted. That shows that an undeletion was applied, whether this client's
+    /// or another's.
     pub(super) async fn undelete(&self, at: Address<'_>, versions: &[u64]) -> Result<()> {
         let before = self.session(|session| session.last_seen(&at.key()).0);
         match self.change_versions(at, VersionChange::Undelete, versions, None).await {
@@ -32,8 +33,8 @@ impl<H: Host> Operation<'_, H> {
     /// Deletes, undeletes or destroys `versions`, or deletes the newest version if the list is empty. `created` is the
     /// hash of the creation time of the last of `versions`, if known. It detects a secret that was recreated.
     ///
-    /// A lagging node acknowledges a change to a version that it doesn't have, without applying it. If the server
-    /// doesn't report its index, a strong read verifies the change.
+    /// A lagging node acknowledges a change to a version that it doesn't have, without applying it. So unless the
+    /// response shows that the node was up to date, a strong read verifies the change.
     pub(super) async fn change_versions(
         &self,
         at: Address<'_>,
@@ -121,8 +122,8 @@ impl<H: Host> Operation<'_, H> {
         Ok(None)
     }
 
-    /// Returns `true` if the version before `version` has no data, so a request to delete the newest version may have
-    /// deleted that one.
+    /// Returns `true` if the version before `version` has no data. A request to delete the newest version may then have
+    /// been applied to that earlier version, before `version` was written.
     async fn may_have_deleted_previous(&self, at: Address<'_>, version: u64) -> Result<bool> {
         let before = version.checked_sub(1).filter(|before| *before > 0);
         let Some(before) = before else { return Ok(false) };
@@ -134,7 +135,7 @@ impl<H: Host> Operation<'_, H> {
 /// acknowledgement and returns `None`, which means that the change was applied. Other errors become indeterminate.
 pub(super) fn assume_applied_if_denied<T>(unapplied: Result<Option<T>>) -> Result<Option<T>> {
     match unapplied {
-        Err(error) if is_unreadable(&error) => Ok(None),
+        Err(error) if is_read_denied(&error) => Ok(None),
         unapplied => unapplied.map_err(Error::into_indeterminate),
     }
 }

@@ -30,7 +30,7 @@ const MIN_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_INTERVAL: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 /// How long a poll may overrun the operation deadline before another watcher takes it over.
-const GRACE: Duration = Duration::from_secs(1);
+const POLL_GRACE_PERIOD: Duration = Duration::from_secs(1);
 
 /// A secret that is being watched. [`Client::watch`] creates one.
 #[derive(Debug)]
@@ -67,7 +67,7 @@ impl Watch {
     }
 
     /// Returns the polled version if it hasn't been reported yet, and records it as reported.
-    fn new_version(&mut self, newest: Newest) -> Option<Version> {
+    fn take_new_version(&mut self, newest: Newest) -> Option<Version> {
         let is_reported = match (&newest, &self.reported) {
             (Some(new), Some(old)) => (new.version(), new.created_time()) == (old.version(), old.created_time()),
             (None, _) => true,
@@ -77,12 +77,12 @@ impl Watch {
         newest.filter(|_| !is_reported)
     }
 
-    /// Like `new_version`, but also reports deletions and undeletions.
-    fn change(&mut self, newest: Newest, now: Duration) -> Option<Watched> {
+    /// Like `take_new_version`, but also reports deletions and undeletions.
+    fn take_change(&mut self, newest: Newest, now: Duration) -> Option<Watched> {
         let is_deleted = newest.as_ref().is_none_or(|newest| newest.is_gone(now));
         let has_toggled = std::mem::replace(&mut self.is_deleted, is_deleted) != is_deleted;
         let reported = self.reported.clone().filter(|_| has_toggled);
-        Some(Watched { version: self.new_version(newest).or(reported)?.version(), is_deleted })
+        Some(Watched { version: self.take_new_version(newest).or(reported)?.version(), is_deleted })
     }
 }
 
@@ -137,7 +137,7 @@ impl<H: Host> Client<H> {
     pub async fn next_version(&self, watch: &mut Watch) -> Result<Version> {
         loop {
             let newest = self.next_poll(watch).await?;
-            if let Some(version) = watch.new_version(newest) {
+            if let Some(version) = watch.take_new_version(newest) {
                 return Ok(version);
             }
         }
@@ -154,7 +154,7 @@ impl<H: Host> Client<H> {
     pub async fn next_change(&self, watch: &mut Watch) -> Result<Watched> {
         loop {
             let newest = self.next_poll(watch).await?;
-            if let Some(change) = watch.change(newest, self.host.now().wall) {
+            if let Some(change) = watch.take_change(newest, self.host.now().wall) {
                 return Ok(change);
             }
         }
@@ -166,7 +166,7 @@ impl<H: Host> Client<H> {
             let error = Error::new(Code::RequestRejected).about(watch.uri.uri().to_string());
             return Err(error.because("the watch belongs to another client"));
         }
-        let limit = self.settings.deadline().saturating_add(GRACE);
+        let limit = self.settings.deadline().saturating_add(POLL_GRACE_PERIOD);
         loop {
             let now = self.host.now().monotonic;
             let (is_closed, next_action) = self.shared.with(|session| {

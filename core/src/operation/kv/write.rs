@@ -16,14 +16,14 @@
 //! └── no (a rotation fails) ── is `cas` still the newest version? ── yes ─► done
 //! ```
 //!
-//! That takes 2 requests and 1 Raft entry with the `PATCH`, and 4 requests and 14 entries with the strong read. A
-//! `PATCH` counts as rejected if the policy, the server or a proxy refuses it, or keeps losing it. The strong read is
-//! skipped if there are no standbys, if a proxy blocks it, or if a strong read has just confirmed a conflict. A write
-//! has [at most 8 rounds](super::rounds).
+//! A write takes 2 requests and 1 Raft entry with the `PATCH`, and 4 requests and 14 entries with the strong read. A
+//! `PATCH` counts as rejected if the policy, the server or a proxy refuses it, or if it keeps getting no response. The
+//! strong read is skipped if there are no standbys, if a proxy blocks it, or if a strong read has just confirmed a
+//! conflict. A write goes through the loop [at most 8 times](super::rounds).
 //!
-//! Both requests carry the version that was read as `cas`, so only one can succeed, however often they are retried. If
-//! a response is lost, [`super::cas`] determines whether the request was applied. Callers [queue](super::turn) a
-//! client's writes to the same secret.
+//! The `PATCH` and the `POST` both carry the version that was read as `cas`, so only one can succeed, however often
+//! they are retried. If a response is lost, [`super::cas`] determines whether the request was applied. Callers
+//! [queue](super::turn) a client's writes to the same secret.
 
 use super::cas::{Cas, CasWriteResult};
 use super::change::{Created, require_existing};
@@ -47,7 +47,8 @@ use crate::uri::SecretUri;
 pub(crate) enum Purpose {
     /// The last writer wins: a conflict restarts the write.
     Write,
-    /// Like `Write`, but an older version may already have the same value, from an earlier copy.
+    /// Like `Write`, for the destination of a copy. An earlier copy may have stored the same value there, so finding
+    /// the value in an older version doesn't prove that this write was applied.
     Copy,
     /// A conflict is an error.
     Rotate,
@@ -60,10 +61,12 @@ impl Purpose {
         matches!(self, Self::Rotate | Self::RotateExisting)
     }
 
-    /// Returns what the first read must prove, for a change of one key or of the whole secret.
+    /// Returns the guarantee that the read before the write needs. `is_key` is `true` for a change of one key, and
+    /// `false` for a change of the whole secret.
     pub(super) const fn guarantee(self, is_key: bool) -> Guarantee {
         match (self, is_key) {
-            // Nothing is written back, and a stale version only costs another round.
+            // The whole secret is replaced, so none of the data that was read is written back. A stale version number
+            // only causes a retry.
             (Self::Write | Self::Copy, false) => Guarantee::Configured,
             (Self::Rotate, false) => Guarantee::VersionOrMissing,
             (Self::RotateExisting, false) => Guarantee::Version,
@@ -82,7 +85,8 @@ struct Write<'a, H, F> {
     make: F,
     /// The request that reads the newest version.
     read: Read<'a>,
-    /// `false` once the leader has found no data to patch.
+    /// Whether a `PATCH` is worth trying. It becomes `false` once a `PATCH` has found the version missing, deleted or
+    /// destroyed.
     may_patch: bool,
     rounds: Rounds,
 }
@@ -112,15 +116,15 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
         }
     }
 
-    /// Writes the next version, based on `plain`. If a strong read shows a different state, builds on that state
-    /// instead.
+    /// Writes the next version, building on `plain`, the result of an ordinary read. If a strong read then shows a
+    /// different state, builds on that state instead.
     async fn run_round(&self, plain: ReadResult) -> Result<Change> {
         let Self { operation, read, .. } = self;
         let Some(secret) = self.secret_to_patch(&plain).await else {
             return self.post(operation.confirm_base(read, plain).await.map_err(explain_denied_read)?).await;
         };
         let draft = self.build_draft(VersionState::Data(secret.clone()), &plain.1)?;
-        let changes = read.replaced.and_then(|key| patch_for_key(secret.expose(), draft.data.expose(), key));
+        let changes = read.replaced_key.and_then(|key| patch_for_key(secret.expose(), draft.data.expose(), key));
         match operation.patch_or_post(read, plain, changes.as_ref(), &draft.data).await? {
             PatchOrPostResult::Written(written) => Ok(draft.to_change(&written)),
             PatchOrPostResult::Outdated(current) => self.post(current).await,
@@ -137,20 +141,22 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
         Ok(draft.to_change(&written))
     }
 
-    /// Returns the secret that was read, if patching it would avoid a strong read.
+    /// Returns the secret from `plain` if the write should be sent as a `PATCH`, which saves the strong read that a
+    /// `POST` would need.
     async fn secret_to_patch<'r>(&self, plain: &'r ReadResult) -> Option<&'r Secret> {
         let (ReadResponse::Version(VersionState::Data(secret)), run) = plain else { return None };
-        // A standby's version may be old, and a rotation would report that as a conflict.
+        // Patch only a version that was read from the leader. A standby's version may be old, and a rotation would
+        // report the resulting `cas` mismatch as a conflict.
         let is_from_leader = run.served_by == ServedBy::Leader;
         // Only a strong read can prove that a required key is missing.
         let lacks_required_key = self.purpose == Purpose::RotateExisting
-            && self.read.replaced.is_some_and(|key| secret.expose().get(key).is_none());
+            && self.read.replaced_key.is_some_and(|key| secret.expose().get(key).is_none());
         let saves_strong_read = !self.operation.meets_guarantee(&self.read, plain);
         let is_worthwhile = self.may_patch && is_from_leader && !lacks_required_key && saves_strong_read;
         (is_worthwhile && self.operation.has_patch_capability(self.read.at, run).await).then_some(secret)
     }
 
-    /// Builds the version that follows `held`.
+    /// Builds the version to write from `held`, the secret's newest version.
     fn build_draft(&self, mut held: VersionState, run: &CallSummary) -> Result<Draft> {
         if self.purpose == Purpose::RotateExisting {
             held = require_existing(self.uri, held).map_err(|error| self.operation.with_node(run, error))?;
@@ -163,8 +169,8 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
 
     /// Prepares another round after `error`, or returns the error if it is final.
     fn prepare_retry(&mut self, error: Error, may_have_missed_secret: bool) -> Result<()> {
-        let is_key = self.read.replaced.is_some();
-        if self.may_patch && has_no_data(&error) {
+        let is_key = self.read.replaced_key.is_some();
+        if self.may_patch && is_nothing_to_patch(&error) {
             // A deleted or destroyed version can't be patched. Write a new version that contains only this key.
             self.may_patch = false;
             self.read.guarantee = self.purpose.guarantee(is_key);
@@ -191,9 +197,11 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
 /// The result of [`Operation::patch_or_post`].
 pub(super) enum PatchOrPostResult {
     Written(Written),
-    /// Nothing was written, because the base was outdated. Holds the result of the strong read.
+    /// Nothing was written, because a strong read showed that the version to replace has changed. Holds the result of
+    /// that read.
     Outdated(ReadResult),
-    /// The version is deleted. A `PATCH` that got no response could still be applied if it is undeleted.
+    /// The version to replace was deleted, and a `PATCH` got no response. That `PATCH` could still be applied if the
+    /// version is undeleted.
     DeletedInDoubt(ReadResult),
 }
 
@@ -211,8 +219,8 @@ impl<H: Host> Operation<'_, H> {
         write.run().await.map_err(|error| write.rounds.final_error(error))
     }
 
-    /// Stores `data` as the version after `plain`: as a `PATCH` of `changes`, if given. Falls back to a `POST` if there
-    /// are no `changes` or the `PATCH` is rejected.
+    /// Stores `data` as the version after the one that `plain` read. Sends `changes` as a `PATCH`, and falls back to a
+    /// `POST` of `data` if `changes` is `None` or the `PATCH` is rejected.
     pub(super) async fn patch_or_post(
         &self,
         read: &Read<'_>,
@@ -226,12 +234,12 @@ impl<H: Host> Operation<'_, H> {
         let version = cas.base.version;
         let Some(changes) = changes else { return self.confirm_and_post(read, plain, data, cas).await };
         let call = || kv2::patch_call(at, changes, Some(version));
-        let rejection = match self.write_guarded(at, &call()?.with_fallback(), data, &mut cas).await {
+        let rejection = match self.write_with_cas(at, &call()?.with_fallback(), data, &mut cas).await {
             Ok(CasWriteResult::Written(written)) => {
                 self.session(|session| session.mounts.patches.allow(mount));
                 return Ok(PatchOrPostResult::Written(written));
             }
-            Ok(CasWriteResult::PatchRejected(error)) if has_no_data(&error) => {
+            Ok(CasWriteResult::PatchRejected(error)) if is_nothing_to_patch(&error) => {
                 if !cas.in_doubt {
                     return Err(error);
                 }
@@ -239,13 +247,15 @@ impl<H: Host> Operation<'_, H> {
                 return self.post_if_current(at, current.map_err(Error::into_indeterminate)?, data, cas).await;
             }
             Ok(CasWriteResult::PatchRejected(error)) => error,
-            // For a key write, fall back to the POST, which may not need an approval.
-            Err(error) if error.code() == Code::ApprovalRequired && read.replaced.is_some() => error,
+            // A control group requires an approval for the PATCH. A write of one key falls back to the POST, which may
+            // not need one.
+            Err(error) if error.code() == Code::ApprovalRequired && read.replaced_key.is_some() => error,
             Err(error) => return Err(error),
         };
         let is_lost = rejection.code() == Code::Indeterminate;
         match self.confirm_and_post(read, plain, data, cas).await {
-            // Retry the PATCH: it may have been lost in an outage, and the policy may not allow a POST.
+            // The PATCH got no response, and the POST didn't settle the outcome. Retry the PATCH: it may have been lost
+            // in an outage, and the policy may not allow a POST.
             Err(error) if is_lost && error.code() == Code::Indeterminate && !is_conflict(&error) => {
                 if !self.pause().await {
                     return Err(rejection);
@@ -262,7 +272,8 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Confirms the keys of `plain`, and writes `data` with the same `cas` as any `PATCH` before it.
+    /// Checks that the data in `plain` is current, with a strong read if necessary, and then writes `data` with a
+    /// `POST`. It uses the same `cas` as any `PATCH` before it, so at most one of them is applied.
     async fn confirm_and_post(
         &self,
         read: &Read<'_>,
@@ -274,7 +285,7 @@ impl<H: Host> Operation<'_, H> {
         self.post_if_current(read.at, confirmed, data, cas).await
     }
 
-    /// Writes `data` if the version that it was built from is still the `current` one.
+    /// Writes `data` with a `POST` if `current` shows that the version it was built from, `cas.base`, is unchanged.
     async fn post_if_current(
         &self,
         at: Address<'_>,
@@ -290,8 +301,8 @@ impl<H: Host> Operation<'_, H> {
             return Ok(PatchOrPostResult::Outdated(current));
         }
         if (seen.version, seen.created) == (cas.base.version, cas.base.created) {
-            // The base is still the newest version but has lost its data. The PATCH wasn't applied, and can only be
-            // applied later if the version is undeleted.
+            // The version to replace is still the newest, but was deleted or destroyed. So the PATCH that got no
+            // response wasn't applied, and can only be applied later if the version is undeleted.
             let is_destroyed = matches!(current.0, ReadResponse::Version(VersionState::Destroyed { .. }));
             return Ok(if is_destroyed {
                 PatchOrPostResult::Outdated(current)
@@ -299,9 +310,10 @@ impl<H: Host> Operation<'_, H> {
                 PatchOrPostResult::DeletedInDoubt(current)
             });
         }
-        // The PATCH itself may have changed the secret. Building on the new state would then write a second version.
+        // The secret has changed, possibly through the PATCH that got no response. Check that first, because building
+        // on the new state would then write a second version.
         let conflict = self.with_node(&current.1, Error::new(Code::CasConflict).about(at.data_path()));
-        let written = self.find_written(at, data, cas, conflict).await?;
+        let written = self.resolve_mismatch(at, data, cas, conflict).await?;
         let reason = "the secret was recreated in the meantime";
         written.map(PatchOrPostResult::Written).ok_or_else(|| self.unknown_outcome(&current.1, &at.key(), reason))
     }
@@ -316,14 +328,14 @@ impl<H: Host> Operation<'_, H> {
         if let Some(is_allowed) = self.session(|session| session.mounts.patches.is_allowed(mount, now)) {
             return is_allowed;
         }
-        // Skip the query if it could spend one of a limited-use token's last uses. OpenBao counts each use with a
-        // write, so an unchanged index shows that the token is unlimited.
+        // Skip the query if it could spend one of a limited-use token's last uses. OpenBao records each use of such a
+        // token with a write. So if the read left the cluster's log index unchanged, the token has unlimited uses.
         let has_spare_use = run.is_index_unchanged || self.session(|session| session.tokens.has_spare_use());
-        // OpenBao's CORS settings never allow PATCH.
+        // A web page can't send a PATCH, because OpenBao's CORS settings never allow it.
         if !has_spare_use || self.client.settings.is_for_page() {
             return false;
         }
-        // An inline login has no token whose capabilities could be queried.
+        // Inline authentication leaves no token whose capabilities could be queried, so just attempt the PATCH.
         if self.session(|session| session.tokens.is_inline()) {
             return true;
         }
@@ -351,12 +363,12 @@ impl<H: Host> Operation<'_, H> {
     }
 }
 
-/// Returns `true` if `error` is that of a `PATCH` whose version is missing, deleted or destroyed.
-pub(super) fn has_no_data(error: &Error) -> bool {
+/// Returns `true` if a `PATCH` failed because the version to patch is missing, deleted or destroyed.
+pub(super) fn is_nothing_to_patch(error: &Error) -> bool {
     error.has_reason(&Reason::NothingToPatch)
 }
 
-/// Explains the error if the read before a write was denied or deferred.
+/// Adds an explanation to `error` if the read before a write was denied, or needs a control group's approval.
 fn explain_denied_read(error: Error) -> Error {
     match error.code() {
         Code::PermissionDenied => error

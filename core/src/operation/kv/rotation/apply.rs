@@ -17,8 +17,8 @@ use crate::operation::kv::cas::Cas;
 use crate::secret::{Secret, SecretValue};
 use crate::uri::path::{Mount, SecretPath};
 
-/// The suffix of a stage's path.
-const SUFFIX: &str = ".baokit-stage";
+/// Appended to a secret's path to form the path where a rotation stages its new value.
+const STAGE_SUFFIX: &str = ".baokit-stage";
 
 /// A change outside OpenBao that is part of a rotation, such as a new database password. Each step may run more than
 /// once with the same values: after a crash, the process that resumes the rotation starts again with `apply`.
@@ -115,26 +115,26 @@ pub(super) struct Stage {
 impl Stage {
     pub fn for_secret(at: Address<'_>) -> Result<Self> {
         let (mount, path) = at.parts();
-        Ok(Self { mount: Mount::parse(mount)?, path: SecretPath::parse(&format!("{path}{SUFFIX}"))? })
+        Ok(Self { mount: Mount::parse(mount)?, path: SecretPath::parse(&format!("{path}{STAGE_SUFFIX}"))? })
     }
 
-    fn at(&self) -> Address<'_> {
+    fn address(&self) -> Address<'_> {
         Address::new(&self.mount, &self.path)
     }
 
-    /// Returns the value that rotation `op` has staged, if any.
+    /// Returns the value staged by the rotation whose ID is `op`, if any.
     pub async fn read<H: Host>(&self, operation: &Operation<'_, H>, op: &str) -> Result<Option<SecretValue>> {
-        Ok(staged_value(&operation.version_at_leader(self.at(), None).await?, op))
+        Ok(staged_value(&operation.version_at_leader(self.address(), None).await?, op))
     }
 
-    /// Returns the value that rotation `op` has already staged, or else stages and returns `value`.
+    /// Returns the value already staged by the rotation whose ID is `op`. If there is none, stages and returns `value`.
     pub async fn get_or_insert<H: Host>(
         &self,
         operation: &Operation<'_, H>,
         op: &str,
         value: SecretValue,
     ) -> Result<SecretValue> {
-        let held = operation.version_at_leader(self.at(), None).await?;
+        let held = operation.version_at_leader(self.address(), None).await?;
         if let Some(value) = staged_value(&held, op) {
             return Ok(value);
         }
@@ -142,12 +142,12 @@ impl Stage {
         data.insert("operation_id".to_owned(), op.into());
         data.insert("value".to_owned(), value.expose().clone());
         let data = SecretValue::from(data);
-        match operation.write(self.at(), &data, Some(Cas::new(held.observation()))).await {
+        match operation.write(self.address(), &data, Some(Cas::new(held.observation()))).await {
             Ok(_) => Ok(value),
             // Another process staged a value first. Use that value if it belongs to the same rotation.
             Err(error) if error.code() == Code::CasConflict => self.read(operation, op).await?.ok_or_else(|| {
                 let reason = "another rotation of the secret has staged its value";
-                Error::new(Code::RotationInProgress).about(self.at().key()).because(reason)
+                Error::new(Code::RotationInProgress).about(self.address().key()).because(reason)
             }),
             Err(error) => Err(error),
         }
@@ -155,10 +155,10 @@ impl Stage {
 
     /// Deletes the stage with all its versions. A failure is only a warning: the rotation has already ended.
     pub async fn remove<H: Host>(&self, operation: &Operation<'_, H>) {
-        let _invalidation = operation.invalidate_on_drop(self.at());
-        let key = self.at().key();
+        let _invalidation = operation.invalidate_on_drop(self.address());
+        let key = self.address().key();
         operation.session(|session| session.seen.expect_deletion(&key, true));
-        if let Err(error) = operation.run(metadata::delete(self.at())).await {
+        if let Err(error) = operation.run(metadata::delete(self.address())).await {
             let client = operation.client;
             client.host.notice(&Notice::StageNotDeleted { stage: client.shared.name(&key), code: error.code() });
         }

@@ -13,9 +13,9 @@ const LETTERS_AND_DIGITS: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrst
 /// The maximum length of a generated value.
 const MAX_LENGTH: usize = 4096;
 
-/// The minimum number of possible values. The rotation record reveals a 16-bit hash of the value, so the value needs
-/// 80 bits of entropy to stay unguessable.
-const MIN_VALUES: f64 = (1_u128 << 80) as f64;
+/// The minimum number of values that a generator must be able to produce. The rotation record in the secret's metadata
+/// reveals a 16-bit hash of the value, so the value needs 80 bits of entropy to stay unguessable.
+const MIN_POSSIBLE_VALUES: f64 = (1_u128 << 80) as f64;
 
 /// Generates random strings for rotations.
 ///
@@ -81,7 +81,7 @@ impl Generator {
         if self.length > MAX_LENGTH {
             return Err(Self::invalid("its length must be at most 4096 characters"));
         }
-        if (self.alphabet.len() as f64).powi(self.length as i32) < MIN_VALUES {
+        if (self.alphabet.len() as f64).powi(self.length as i32) < MIN_POSSIBLE_VALUES {
             return Err(Self::invalid("its values have fewer than 80 bits and could be guessed"));
         }
         Ok(())

@@ -6,8 +6,9 @@
 //! ```
 //!
 //! Each step uses check-and-set, and the next step depends only on the server's state ([`super::record`]). So a
-//! rotation creates exactly one version even if it is interrupted or races with another: the process that resumes it
-//! finds either that the base (the newest version at the start) is still the newest, or that the next version exists.
+//! rotation creates exactly one version even if it is interrupted or races with another. Its base is the secret's
+//! newest version when it starts. A process that resumes the rotation finds either that the base is still the newest
+//! version, or that the next version exists.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -32,8 +33,9 @@ use crate::uri::SecretUri;
 /// The maximum number of attempts when other processes keep changing the metadata.
 const MAX_ROUNDS: usize = 8;
 
-/// How long the lease outlasts the operation's deadline.
-const GRACE: Duration = Duration::from_secs(30);
+/// How long a call's lease on a rotation outlasts the operation's deadline. The lease keeps other processes from taking
+/// the rotation over.
+const LEASE_MARGIN: Duration = Duration::from_secs(30);
 
 /// The state of one call that runs a rotation.
 pub(super) struct Protocol<'a, H, A> {
@@ -41,10 +43,10 @@ pub(super) struct Protocol<'a, H, A> {
     pub uri: &'a SecretUri,
     pub at: Address<'a>,
     pub rotation: &'a Rotation,
-    /// The external change, if any, and the stage that holds the new value while it is applied.
+    /// If the rotation also changes an external system: where the new value is staged, and the caller's [`Apply`].
     pub external: Option<(Stage, &'a A)>,
-    /// The random ID that identifies this call as a lease holder.
-    by: String,
+    /// A random ID for this call. The rotation record stores it to show who holds the lease.
+    holder_id: String,
 }
 
 /// A snapshot of the secret's metadata.
@@ -58,20 +60,22 @@ pub(super) struct SeenMetadata {
 }
 
 impl SeenMetadata {
-    /// Returns `true` if the record in `now` may have replaced another that was written after `self` was read.
+    /// Returns `true` if a rotation record may have been written and then overwritten between this snapshot and the
+    /// later snapshot `now`.
     fn may_have_missed_record(&self, now: &Self) -> bool {
         now.version > self.version.saturating_add(1) && now.custom.get(KEY) != self.custom.get(KEY)
     }
 }
 
-/// A record that carries this call's lease, before or after it is written.
+/// A rotation that this call is about to run: the record that claims the lease, and the data that the steps need. The
+/// record may not have been written yet.
 pub(super) struct Intent {
     pub record: Record,
     /// Whether this call starts the rotation, as opposed to resuming it.
     pub is_new: bool,
     /// The state of the secret's newest version, as it was read when this intent was prepared.
     pub held: VersionState,
-    /// The new value, if the base is still the newest version.
+    /// The new value, or `None` if the version that the rotation replaces (`record.base`) is no longer the newest.
     pub value: Option<SecretValue>,
 }
 
@@ -84,12 +88,13 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
     ) -> Result<Self> {
         let at = Address::from_uri(uri);
         let external = apply.map(|apply| Ok((Stage::for_secret(at)?, apply))).transpose()?;
-        let by = random_id(&operation.client.host)?;
-        Ok(Self { operation, uri, at, rotation, external, by })
+        let holder_id = random_id(&operation.client.host)?;
+        Ok(Self { operation, uri, at, rotation, external, holder_id })
     }
 
     pub async fn run(&self) -> Result<Rotated> {
-        // The last intent whose write had an unknown outcome, the metadata version it was based on, and the error.
+        // Set if the last write of the record had an unknown outcome: the intent that was sent, the metadata version
+        // that it was based on, and the error.
         let mut last_attempt: Option<(Intent, u64, Error)> = None;
         // The metadata from before the first write that may have recorded this rotation.
         let mut before: Option<SeenMetadata> = None;
@@ -98,8 +103,9 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         let mark_indeterminate = |error: Error, in_doubt| if in_doubt { error.into_indeterminate() } else { error };
         for _ in 0..MAX_ROUNDS {
             let found = match self.metadata().await {
-                // Fall back only in the first round. Once the intent may be recorded, another process can resume it and
-                // write its version, and an unrecorded rotation would add a second one.
+                // Rotate without a record only on the first attempt. After that, the record may have been written, so
+                // another process could resume the rotation and write its version. An unrecorded rotation would then
+                // add a second version.
                 Err(error) if is_first && error.code() == Code::PermissionDenied => {
                     return self.rotate_without_record(error).await;
                 }
@@ -117,12 +123,13 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
                         None => continue,
                     }
                 }
-                // The metadata is unchanged. Don't retry: a proxy may have caused the error, and would do so again.
+                // The metadata is unchanged, so the record wasn't written. Don't retry: a proxy may have caused the
+                // error, and would do so again.
                 Some((_, version, error)) if version == found.version => return Err(error),
                 _ => match self.decide(record, is_first)? {
                     Next::Finished(record) => return Ok(to_rotated(&record)),
-                    // Another process may have finished this rotation before a later one replaced its record. Starting
-                    // again could then write a second version.
+                    // This rotation's record may have been written, finished by another process, and then overwritten
+                    // by a later rotation. Starting again could write a second version.
                     Next::Begin if before.as_ref().is_some_and(|before| before.may_have_missed_record(&found)) => {
                         let reason = "other rotations ran in between, and may have finished this one";
                         return Err(self.error(Code::Indeterminate, reason));
@@ -170,7 +177,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
             op: &self.rotation.op,
             resumes: self.rotation.resumes,
             is_first,
-            by: &self.by,
+            by: &self.holder_id,
             of: hash_fragment(self.uri.fragment().as_deref()),
             applies: self.external.is_some(),
             has_value: self.rotation.given.is_some(),
@@ -183,11 +190,13 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         Error::new(code).about(self.at.key()).because(reason)
     }
 
-    /// Reads the metadata from the leader, or with a plain read if the token may not do that. The leader is needed
-    /// because data writes don't change the metadata version, so check-and-set wouldn't catch a stale data version.
+    /// Reads the metadata with a strong read, or with a plain read if the strong read is denied. A strong read is
+    /// preferred because data writes don't change the metadata version, so `metadata_cas` wouldn't reveal that the data
+    /// version in the response was stale.
     pub async fn metadata(&self) -> Result<SeenMetadata> {
         let metadata = match self.operation.metadata(self.at, Guarantee::Strong).await {
-            // A strong read of a missing secret needs a capability that only the default policy grants.
+            // A strong read of a missing secret calls `sys/wrapping/wrap`, which a token without the default policy may
+            // not be allowed to do.
             Err(error) if error.code() == Code::PermissionDenied => {
                 self.operation.metadata(self.at, Guarantee::Version).await?.0
             }
@@ -213,16 +222,17 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         found.custom.get(KEY).map(|text| Record::parse(text, &self.at.key())).transpose()
     }
 
-    /// Prepares the new value and the record with this call's lease. `unfinished` is the record of a rotation to
-    /// take over. A generated value gets a mark in the record, so that a later call can recognise it. A caller-supplied
-    /// value doesn't, because a mark could help to guess it.
+    /// Prepares the new value, and a record that gives this call the lease. `unfinished` is the record of a rotation to
+    /// take over. For a generated value, a short hash (its mark) is added to the record, so that a later call can
+    /// recognise the value. A caller-supplied value gets no mark, because the hash could help to guess it.
     async fn prepare_intent(&self, found: &SeenMetadata, unfinished: Option<Record>) -> Result<Intent> {
         let client = self.operation.client;
         let key = self.uri.fragment();
         let read = Read::for_base(self.at, key.as_deref(), Purpose::Rotate.guarantee(key.is_some()));
         let (response, mut run) = self.operation.read(&read).await?;
         let mut held = response.version_state();
-        // Re-read at the leader: a standby may still return a newer version from before a snapshot was restored.
+        // The data and the metadata disagree on the newest version, so read the data again from the leader. A standby
+        // may still return a higher version from before a snapshot was restored.
         if held.version() != found.current {
             (held, run) = self.operation.read_version(self.at, None, Guarantee::Strong).await?;
         }
@@ -238,9 +248,9 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
             marks: Vec::new(),
             created: None,
         });
-        let lease = client.timeout.saturating_add(GRACE);
+        let lease = client.timeout.saturating_add(LEASE_MARGIN);
         record.until = client.host.now().wall.saturating_add(lease).as_secs();
-        record.by.clone_from(&self.by);
+        record.by.clone_from(&self.holder_id);
         record.applied |= self.external.is_some();
         let mut value = None;
         if held.version() == record.base {
@@ -250,7 +260,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
             record.created = Created::for_write(self.uri, &held);
             let new = self.rotation.new_value(&client.host, self.uri, secret_data(&held))?;
             if self.rotation.given.is_none() && !self.needs_staged_value(&record) {
-                record.mark(new.expose());
+                record.add_mark(new.expose());
             }
             value = Some(new);
         }
@@ -269,7 +279,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
     async fn complete(&self, found: SeenMetadata, intent: Intent) -> Result<Option<Rotated>> {
         let record = intent.record.clone();
         let is_inherited = record.op != self.rotation.op;
-        // The call that was interrupted may have sent a write that is yet to be applied.
+        // If this call resumes a rotation, the interrupted call may have sent a write that is yet to be applied.
         let may_be_written = !intent.is_new && intent.value.is_some();
         let (phase, result) = match self.run_steps(intent).await {
             StepsResult::Written => (Phase::Finished, Ok(())),
@@ -295,8 +305,9 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         }
     }
 
-    /// Returns `true` if this is another process's rotation whose value can only come from the stage, because either
-    /// that process or this call was given an explicit value.
+    /// Returns `true` if `record` belongs to another process's rotation that can only be finished with the value that
+    /// it staged. That is the case if either rotation has a caller-supplied value, since only generated values are
+    /// interchangeable.
     pub fn needs_staged_value(&self, record: &Record) -> bool {
         record.op != self.rotation.op && (record.marks.is_empty() || self.rotation.given.is_some())
     }
@@ -306,7 +317,8 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         self.operation.client.host.now().wall.as_secs() >= record.until
     }
 
-    /// Returns `true` if another process has taken over the rotation or recorded its outcome.
+    /// Returns `true` if another process has taken over the rotation or recorded its outcome. `record` is this call's
+    /// record, and `theirs` is the record now in the metadata.
     pub fn is_taken_over(&self, record: &Record, theirs: &Record) -> bool {
         theirs.op != record.op || theirs.by != record.by || theirs.phase != Phase::Begun
     }

@@ -15,7 +15,7 @@ use crate::secret::{from_json, to_json};
 /// The key of `custom_metadata` that holds the record.
 pub(super) const KEY: &str = "baokit_rotation";
 
-/// The maximum number of marks kept. One is added each time a rotation is resumed before its write.
+/// The maximum length of [`Record::marks`]. A mark is added each time a rotation is resumed before its write.
 const MAX_MARKS: usize = 16;
 
 /// The state of a rotation.
@@ -24,11 +24,11 @@ const MAX_MARKS: usize = 16;
 pub(super) enum Phase {
     /// Running or interrupted.
     Begun,
-    /// The version after the base was written.
+    /// The rotation has written its new version.
     Finished,
     /// Abandoned after a conflicting write or a failed external change.
     Abandoned,
-    /// Abandoned, and it is unknown who wrote the version after the base.
+    /// Abandoned, and it is unknown whether this rotation or another writer created the next version.
     Unclear,
 }
 
@@ -48,8 +48,8 @@ pub(super) struct Record {
     pub of: u64,
     /// Whether the rotation also changes an external system.
     pub applied: bool,
-    /// The marks (16-bit hashes) of the generated values, which distinguish this rotation's version from another
-    /// writer's. A caller-supplied value has no mark.
+    /// The marks (16-bit hashes) of the values generated for this rotation. They show whether a version was written by
+    /// this rotation or by another writer. A caller-supplied value has no mark.
     pub marks: Vec<u16>,
     /// What the rotation creates if there is nothing to replace.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -59,7 +59,7 @@ pub(super) struct Record {
 /// The next step, given the stored record.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Next {
-    /// No earlier rotation needs to be finished: write the intent.
+    /// No earlier rotation needs to be finished: record and start a new one.
     Begin,
     /// Acquire the lease and continue this rotation.
     TakeOver(Record),
@@ -73,12 +73,14 @@ pub(super) struct Rotator<'a> {
     pub op: &'a str,
     /// Whether the call resumes a rotation, possibly one that another process started.
     pub resumes: bool,
-    /// `true` until this call first tries to acquire the lease. Until then, any lease on its rotation belongs to an
+    /// Whether this call has yet to try to acquire the lease. If so, an existing lease on its rotation was left by an
     /// earlier call.
     pub is_first: bool,
     /// The random ID that identifies this call as a lease holder.
     pub by: &'a str,
+    /// The key to rotate, hashed by [`hash_fragment`].
     pub of: u64,
+    /// Whether the call also changes an external system.
     pub applies: bool,
     /// Whether the caller supplied the new value. Such a call can't finish a rotation to a different value.
     pub has_value: bool,
@@ -127,10 +129,12 @@ pub(super) fn decide(record: Option<Record>, rotator: Rotator<'_>, now: Duration
     }
     match record {
         _ if is_over => Ok(Next::Begin),
-        // This call ran the rotation but couldn't record its outcome.
+        // This call holds the lease: it has already taken over and run the other rotation, but couldn't record the
+        // outcome.
         record if now.as_secs() < record.until && record.by == rotator.by => Ok(Next::TakeOver(record)),
         record if now.as_secs() < record.until => busy(&record),
-        // The external system may already use the expired rotation's value, which exists only in its stage.
+        // The other rotation's lease has expired, but the external system may already use its value, which exists only
+        // at the staging path. Only a `rotate_applied` of the same key can finish that rotation.
         record if record.applied && !(is_same_key && rotator.applies) => {
             let reason = format!(
                 "rotation {} stopped midway, and may have changed something outside OpenBao; resume it the way it was \
@@ -168,8 +172,9 @@ impl Record {
             .map_err(|_| Error::new(Code::Internal).because("the rotation record isn't valid JSON"))
     }
 
-    /// Adds the mark of a value that is about to be written.
-    pub fn mark(&mut self, value: &Value) {
+    /// Records the mark (a 16-bit hash) of a value that is about to be written. Drops the oldest mark if the list is
+    /// full.
+    pub fn add_mark(&mut self, value: &Value) {
         if self.marks.len() >= MAX_MARKS {
             self.marks.remove(0);
         }
@@ -336,12 +341,12 @@ mod tests {
     #[test]
     fn record_recognizes_only_recently_marked_values() {
         let mut record = record("mine", Phase::Begun);
-        record.mark(&json!({"password": "canary", "port": 1, "list": [true, null]}));
+        record.add_mark(&json!({"password": "canary", "port": 1, "list": [true, null]}));
         assert!(record.matches_mark(&json!({"list": [true, null], "port": 1.0, "password": "canary"})));
         for other in [json!({"password": "canary", "port": 2, "list": [true, null]}), json!("canary"), json!(null)] {
             assert!(!record.matches_mark(&other));
         }
-        (0..20).for_each(|i| record.mark(&json!(i)));
+        (0..20).for_each(|i| record.add_mark(&json!(i)));
         assert_eq!(record.marks.len(), MAX_MARKS);
         assert!(record.matches_mark(&json!(19)) && !record.matches_mark(&json!({"password": "canary"})));
     }

@@ -75,8 +75,9 @@ impl Rotation {
         &self.op
     }
 
-    /// Rotates to this value instead of a generated one. It is stored as given, even the placeholder of a
-    /// [`Redacted`](crate::Redacted) field, so convert a struct with [`SecretValue::from_serialize`].
+    /// Rotates to this value instead of a generated one. The value is stored as given, even if it contains the
+    /// placeholder that a [`Redacted`](crate::Redacted) field serializes to. So convert a struct with
+    /// [`SecretValue::from_serialize`].
     pub fn value(self, value: impl Into<SecretValue>) -> Self {
         Self { given: Some(value.into()), generator: Generator::new(), make: None, ..self }
     }
@@ -214,7 +215,8 @@ impl<H: Host> Client<H> {
     /// nothing if the rotation is finished. Otherwise it takes over the lease immediately, so run it only after the
     /// other process has stopped.
     ///
-    /// Set the value, generator or `make` function again. It is used if no new value has been written yet.
+    /// The record doesn't store the value, generator or `make` function, so set it again on the returned rotation. It
+    /// is used if no new value has been written yet.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};

@@ -1,7 +1,7 @@
 //! The steps of a rotation once this call holds the lease: the external change and the single write.
 //!
-//! If the version after the base already exists, it belongs to this rotation if its value matches the caller's value,
-//! the staged value, or a mark in the record.
+//! The base is the version that the rotation replaces. The version after it may already exist. That version counts as
+//! this rotation's if its value matches the caller's value, the staged value, or a mark (short hash) in the record.
 
 use serde_json::Value;
 
@@ -25,7 +25,7 @@ pub(super) enum StepsResult {
     Unfinished(Error),
 }
 
-/// The writer of the version after the base.
+/// Who wrote the version after the rotation's base (the version that the rotation replaces).
 enum Writer {
     /// This rotation wrote it, and another process has recorded the rotation as finished.
     Finished,
@@ -35,11 +35,11 @@ enum Writer {
     /// The writer can't be identified, and retrying is unlikely to help.
     Unknown(Error),
     /// The writer can't be identified right now, or another process has taken over the rotation.
-    Unclear(Error),
+    Undecided(Error),
 }
 
 impl<H: Host, A: Apply> Protocol<'_, H, A> {
-    /// Writes the version after the base, unless it already exists.
+    /// Applies the external change, if any, and writes the rotation's new version, unless that version already exists.
     pub async fn run_steps(&self, intent: Intent) -> StepsResult {
         let Intent { record, is_new, held, value } = intent;
         let Some(mut value) = value else { return self.resolve_existing_version(&record).await };
@@ -62,8 +62,9 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
                 }
                 Err(error) => return StepsResult::Unfinished(error),
             };
-            // Another process may have finished this rotation in the meantime and removed the staged value. In that
-            // case a new one was just staged, which must not be applied.
+            // Check that the secret hasn't changed. Another process may have finished this rotation in the meantime and
+            // removed its staged value. The code above would then have staged a different value, which must not be
+            // applied.
             match self.operation.version_at_leader(self.at, None).await {
                 Ok(newest) if newest.version() == record.base => {}
                 Ok(_) => return self.resolve_existing_version(&record).await,
@@ -99,7 +100,7 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
                     Writer::Finished | Writer::ThisRotation(_) => StepsResult::Written,
                     // This call's write was definitely rejected, regardless of who wrote the other version.
                     Writer::Another(error) | Writer::Unknown(error) => self.undo(&record, old, &data, error).await,
-                    Writer::Unclear(error) => StepsResult::Unfinished(error),
+                    Writer::Undecided(error) => StepsResult::Unfinished(error),
                 }
             }
             // Don't undo a resumed rotation during an outage: the interrupted call's write may still be applied, and
@@ -112,8 +113,8 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
         }
     }
 
-    /// Handles a base that is no longer the newest version: either the rotation was interrupted after its write, or
-    /// another writer intervened.
+    /// Handles a rotation whose base (the version that it replaces) is no longer the newest version. Either the
+    /// rotation was interrupted after its write, or another writer intervened.
     async fn resolve_existing_version(&self, record: &Record) -> StepsResult {
         let mut staged = None;
         if let Some((stage, _)) = &self.external {
@@ -127,7 +128,7 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
             Writer::ThisRotation(written) => {
                 return self.verify_applied(record, &written).await.unwrap_or_else(StepsResult::Unfinished);
             }
-            Writer::Unclear(error) => return StepsResult::Unfinished(error),
+            Writer::Undecided(error) => return StepsResult::Unfinished(error),
             Writer::Another(error) => (error, false),
             Writer::Unknown(error) => (error, true),
         };
@@ -139,7 +140,8 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
         };
         let old = secret_data(&base).cloned();
         if is_writer_unknown && record.base > 0 && old.is_none() {
-            // Keep the stage: it has the only copy of a value that may be in use, and the old value is gone.
+            // The old value is gone, so the external change can't be undone. Leave the rotation unfinished to keep the
+            // staged value: it may be in use, and there is no other copy.
             return StepsResult::Unfinished(error);
         }
         match new_data(self.uri, base, &staged) {
@@ -193,11 +195,11 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
         }
     }
 
-    /// Determines who wrote the version after the base. `value` is this rotation's value, if known.
+    /// Determines who wrote the version after `record.base`. `value` is this rotation's new value, if known.
     async fn identify_next_writer(&self, record: &Record, value: Option<&SecretValue>) -> Writer {
         let found = match self.metadata().await {
             Ok(found) => found,
-            Err(error) => return Writer::Unclear(error),
+            Err(error) => return Writer::Undecided(error),
         };
         // Check the record first: another process may have taken over the lease and written its own value.
         match self.parse_record(&found) {
@@ -205,7 +207,9 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
                 return Writer::Finished;
             }
             // The lease was lost, either to a process that resumed this rotation or to a later rotation.
-            Ok(Some(theirs)) if self.is_taken_over(record, &theirs) => return Writer::Unclear(self.lease_lost_error()),
+            Ok(Some(theirs)) if self.is_taken_over(record, &theirs) => {
+                return Writer::Undecided(self.lease_lost_error());
+            }
             _ => {}
         }
         let next_version = record.base.saturating_add(1);
@@ -215,13 +219,13 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
             );
         }
         match self.operation.version_at_leader(self.at, Some(next_version)).await {
-            Ok(VersionState::Data(secret)) => match self.is_ours(record, value, &secret).await {
+            Ok(VersionState::Data(secret)) => match self.is_own_write(record, value, &secret).await {
                 Ok(true) => Writer::ThisRotation(secret),
                 Ok(false) => Writer::Another(
                     self.error(Code::CasConflict, format!("another writer wrote version {next_version}")),
                 ),
                 Err(error) if error.code() == Code::Indeterminate => Writer::Unknown(error),
-                Err(error) => Writer::Unclear(error),
+                Err(error) => Writer::Undecided(error),
             },
             Ok(held) => {
                 let reason =
@@ -229,15 +233,16 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
                 let error = self.error(Code::Indeterminate, reason);
                 match held {
                     // Don't undo: the version may be undeleted later, and must then still match the external system.
-                    VersionState::Deleted { .. } if self.external.is_some() => Writer::Unclear(error),
+                    VersionState::Deleted { .. } if self.external.is_some() => Writer::Undecided(error),
                     _ => Writer::Unknown(error),
                 }
             }
-            Err(error) => Writer::Unclear(error),
+            Err(error) => Writer::Undecided(error),
         }
     }
 
-    async fn is_ours(&self, record: &Record, value: Option<&SecretValue>, secret: &Secret) -> Result<bool, Error> {
+    /// Returns `true` if this rotation wrote `secret`. `value` is the rotation's new value, if known.
+    async fn is_own_write(&self, record: &Record, value: Option<&SecretValue>, secret: &Secret) -> Result<bool, Error> {
         let Some(stored) = self.rotated_value(secret) else { return Ok(false) };
         // The staged value takes precedence over one that was passed to this call.
         let value = value.or_else(|| self.rotation.given.as_ref().filter(|_| record.op == self.rotation.op));
@@ -254,8 +259,8 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
                  here",
             ));
         }
-        // Only the interrupted process knew the supplied value. Assume that the version is ours if no other key
-        // changed.
+        // The value was supplied to the interrupted call, and this call doesn't know it. Assume that this rotation
+        // wrote the version if the secret's other keys are unchanged.
         let Some(fragment) = self.uri.fragment() else { return Ok(true) };
         let base = self.operation.version_at_leader(self.at, Some(record.base)).await?;
         let Some(base) = secret_data(&base) else { return Ok(true) };
