@@ -9,14 +9,14 @@
 //! | [`engines`] | database credentials, transit and PKI |
 //! | [`sys`] | administration |
 //! | [`token`] | the client's own token |
-//! | [`send`] | sending the calls of all these |
+//! | [`send`] | sends the calls of the other modules |
 //!
 //! | type | role |
 //! |---|---|
 //! | `Call` | a call to an endpoint: the request and its response parser |
-//! | `RequestSpec` | that request, without node and token |
+//! | `RequestSpec` | a call's request, before a node and a token are chosen |
 //! | `CallRun` | a call in progress: login, attempts and response |
-//! | `RetriedRequest` | the attempts to send its request, with failover between nodes |
+//! | `RetriedRequest` | the attempts to send a call's request, with failover between nodes |
 //! | [`Request`](crate::http::Request) | one attempt, as the host sends it |
 
 mod engines;
@@ -51,8 +51,8 @@ pub use kv::{
 /// How long an operation waits before it repeats a request.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// The longest timer of a background task. Timers stop while the system sleeps, so the task checks the clock this
-/// often.
+/// The longest that a background task sleeps at a time. Timers stop while the system is suspended, so the task wakes
+/// this often to check the clock.
 const MAX_SLEEP: Duration = Duration::from_secs(30);
 
 /// A client for one OpenBao cluster, which delegates I/O to a [`Host`].
@@ -73,8 +73,9 @@ pub struct Client<H> {
     host: H,
     shared: Arc<SharedSession>,
     settings: Arc<Settings>,
+    /// The concurrency limit. A running operation holds one permit, called a slot.
     slots: Arc<Semaphore>,
-    /// A separate limit for searches, which are slow and must not take all slots.
+    /// A separate concurrency limit for searches of secrets, which are slow and must not take all slots.
     searches: Arc<Semaphore>,
     /// The timeout of each operation.
     timeout: Duration,
@@ -154,7 +155,7 @@ impl<H: Host> Client<H> {
     /// ```
     pub fn close(&self) {
         self.shared.close();
-        for uri in self.close_kept() {
+        for uri in self.close_kept_credentials() {
             let error = "the client was closed first; close the handle before its client";
             self.host.notice(&Notice::LeaseNotRevoked { uri: self.shared.name(&uri), error });
         }
@@ -184,8 +185,10 @@ impl<H: Host> Client<H> {
         Operation { client: self, node: None, shared_read: ReadId::default(), deadline, attempt_limit: None, slot }
     }
 
-    /// Takes a slot or queues for one. Returns `None` on Workers, where a request whose caller disconnects is neither
-    /// polled nor dropped, and would leak its slot.
+    /// Takes a slot from `slots`, or queues for one.
+    ///
+    /// Returns `None` on Cloudflare Workers, so no limit applies there. If an HTTP client disconnects from a Worker,
+    /// the future that serves it is neither polled nor dropped, and would hold its slot forever.
     fn queue(&self, slots: &Arc<Semaphore>) -> Option<Slot> {
         self.host.wakes_across_tasks().then(|| slots.queue())
     }
@@ -201,7 +204,8 @@ impl<H: Host> Client<H> {
         Err(Error::new(Code::DeadlineExceeded).about("VAULT_MAX_CONCURRENT_OPERATIONS").because(reason))
     }
 
-    /// Starts an operation that bypasses the concurrency limit. Health checks matter most when all slots are taken.
+    /// Starts an operation that bypasses the concurrency limit. For example, a health check must still run when all
+    /// slots are taken.
     fn begin_without_slot(&self) -> Operation<'_, H> {
         let deadline = self.host.now().monotonic.saturating_add(self.timeout);
         Operation {
@@ -214,8 +218,8 @@ impl<H: Host> Client<H> {
         }
     }
 
-    /// Stops the upkeep of all kept credentials. Returns the URIs whose leases weren't revoked.
-    fn close_kept(&self) -> Vec<String> {
+    /// Stops renewing all credentials from [`Client::keep`]. Returns the URIs whose leases weren't revoked.
+    fn close_kept_credentials(&self) -> Vec<String> {
         let kept = self.shared.with(|session| std::mem::take(&mut session.kept));
         kept.close()
     }
@@ -269,7 +273,8 @@ impl<H: Host + Clone> Client<H> {
     }
 }
 
-/// Held during a change. Invalidates the cache on drop, whether the change succeeded, failed or was cancelled.
+/// A guard that is held while a secret is changed. It invalidates the cache on drop, whether the change succeeded,
+/// failed or was cancelled.
 struct CacheInvalidation<'a> {
     shared: &'a SharedSession,
     /// The secret being changed, or `None` if any secret may be affected.
@@ -285,12 +290,12 @@ impl Drop for CacheInvalidation<'_> {
     }
 }
 
-/// An operation in progress. Its calls share a deadline and a slot.
+/// An operation in progress. Its calls share a deadline and a slot under the concurrency limit.
 struct Operation<'a, H> {
     client: &'a Client<H>,
     /// The node that the operation's calls are pinned to, if any.
     node: Option<NodeId>,
-    /// The shared read that this operation performs, if any.
+    /// Identifies the read that this operation performs on behalf of concurrent readers of the same secret, if any.
     shared_read: ReadId,
     deadline: Duration,
     /// Overrides the initial time limit of each attempt.
@@ -299,8 +304,10 @@ struct Operation<'a, H> {
 }
 
 impl<H: Host> Operation<'_, H> {
-    /// Waits for the operation's slot. Sending a request does this implicitly. Call it explicitly before reading
-    /// session state that a response will be validated against, because the state may change during the wait.
+    /// Waits for the operation's slot under the concurrency limit. Sending a request does this implicitly.
+    ///
+    /// Session state may change during the wait. So if a response will be validated against that state, call this
+    /// before reading the state.
     async fn acquire_slot(&self) -> Result<()> {
         self.client.wait_for_slot(self.slot.as_ref(), self.deadline).await
     }
@@ -312,14 +319,15 @@ impl<H: Host> Operation<'_, H> {
         Self { client: self.client, node, shared_read: ReadId::default(), deadline, attempt_limit: None, slot: None }
     }
 
-    /// Returns a sub-operation whose attempts time out after `limit`, even if they can't be repeated. It runs in this
-    /// operation's slot, which must already be [acquired](Self::acquire_slot).
+    /// Returns a sub-operation whose attempts time out after `limit`. This also applies to a request that can't be
+    /// repeated, which would otherwise run until the deadline. The sub-operation runs in this operation's slot, which
+    /// must already be [acquired](Self::acquire_slot).
     fn with_attempt_limit(&self, limit: Duration) -> Self {
         Self { attempt_limit: Some(limit), ..self.sub_operation(self.node, Duration::MAX) }
     }
 
-    /// Returns a sub-operation for a change that can't be repeated. Its attempt times out early enough for a read to
-    /// check whether the change was applied.
+    /// Returns a sub-operation for a change that can't be repeated. Its attempt times out before the deadline, which
+    /// leaves time for a read that checks whether the change was applied.
     async fn reserve_time_for_check(&self) -> Result<Self> {
         self.acquire_slot().await?;
         let left = self.deadline.saturating_sub(self.now());

@@ -35,11 +35,12 @@ impl<H: Host> Client<H> {
         self.settings.tenant().admit_engine(engine, uri)
     }
 
-    /// Parses and checks the URI of a role that issues leases. Through a Secrets API, only the database engine is
-    /// accepted.
+    /// Parses and checks the URI of a role that issues leases. A client that connects to a Secrets API accepts only
+    /// roles of the database engine.
     pub(super) fn parse_lease_uri(&self, uri: &str) -> Result<EngineUri> {
-        let is_other = matches!(Engine::split(uri), Some((Engine::Lease, _))) && !self.settings.is_via_secrets_api();
-        self.parse_engine_uri(if is_other { Engine::Lease } else { Engine::Database }, uri)
+        let is_other_engine =
+            matches!(Engine::split(uri), Some((Engine::Lease, _))) && !self.settings.is_via_secrets_api();
+        self.parse_engine_uri(if is_other_engine { Engine::Lease } else { Engine::Database }, uri)
     }
 }
 
@@ -58,22 +59,25 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Like `run`, but a `POST` doesn't clear the cache: these engines change no KV secret.
+    /// Sends the call of an engine action. Unlike with `run`, a `POST` doesn't clear the cache, because these engines
+    /// change no KV secret.
     async fn run_on_engine<T>(&self, action: EngineAction, call: Call<T>) -> Result<T> {
         if call.spec.is_read() {
             return self.run(call).await;
         }
         let mut response = if action == EngineAction::Rewrap {
-            // A standby would rewrap with its own newest key version, which the caller may be about to retire.
+            // Send a rewrap to the leader. A lagging standby would use an older key version, which the caller may be
+            // about to retire.
             Box::pin(self.send_read(&call.spec, Route::LeaderIfFound, None)).await?
         } else if action.uses_newest_key() {
-            // A standby keeps its cached keys after a snapshot restore, so it could use a key version that no longer
-            // exists.
+            // Route this like a read, which by default prefers the leader. A standby keeps its cached keys after a
+            // snapshot restore, so it could use a key version that no longer exists.
             Box::pin(self.send_read(&call.spec, Route::Read, None)).await?
         } else {
             self.send_request(call.spec.clone(), Routing::default()).await?
         };
-        // Standbys serve transit, and may not know a new key or version yet.
+        // A standby may not know a new transit key or key version yet. If it rejects the request for that reason,
+        // repeat the request at the leader.
         if call.spec.replay == Replay::Harmless
             && response.1.served_by < ServedBy::Leader
             && response.0.lacks_transit_key()
@@ -90,7 +94,7 @@ impl<H: Host> Operation<'_, H> {
 }
 
 /// Converts the response fields of an action into its result.
-fn parse<T>(uri: &EngineUri, fields: SecretValue, parser: impl FnOnce(Object) -> Option<T>) -> Result<T> {
+fn parse_fields<T>(uri: &EngineUri, fields: SecretValue, parser: impl FnOnce(Object) -> Option<T>) -> Result<T> {
     Object::from_document(fields).and_then(parser).ok_or_else(|| {
         let reason = "the response lacks a field: check that the mount has this engine";
         Error::new(Code::MalformedAnswer).about(uri.to_string()).because(reason)

@@ -41,12 +41,13 @@ impl<H: Host> Client<H> {
 
     /// Starts the span of the operation `name`. `uri` may be empty.
     ///
-    /// Each public method that sends requests calls this once, and calls no other method that does.
+    /// Each public method that sends requests starts exactly one span. So it must not call another method that starts a
+    /// span.
     pub(super) fn span<'a>(&'a self, name: &'static str, uri: &'a str) -> ActiveOperation<'a, H> {
         self.span_for(Caller::Application, name, uri)
     }
 
-    /// Like [`Self::span`], for any caller.
+    /// Like [`Self::span`], but `caller` says who started the operation, such as a background task.
     pub(super) fn span_for<'a>(&'a self, caller: Caller, name: &'static str, uri: &'a str) -> ActiveOperation<'a, H> {
         ActiveOperation::start(&self.host, &self.shared.recorder, name, uri, caller)
     }

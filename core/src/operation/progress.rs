@@ -1,7 +1,7 @@
 //! Explains the timeout of an operation that needs many requests.
 //!
-//! Without this, the error would name the node as the cause, although the last request merely happened to be in flight
-//! at the deadline.
+//! Such an operation can run out of time although the server is healthy. The plain timeout error would blame the node
+//! that happened to be serving a request at the deadline, so this module replaces that error.
 
 use std::time::Duration;
 
@@ -9,40 +9,40 @@ use super::{Operation, PAUSE};
 use crate::error::{Code, Error, RAISE_TIMEOUT};
 use crate::host::Host;
 
-/// The longest wait for a response that still counts as normal progress. The slowest step alone is a poor limit,
-/// because it may have included a login.
+/// The longest wait for a response that still counts as normal progress. It caps the limit that is derived from the
+/// slowest step, because that step may have been slowed down by a login.
 const MAX_SILENCE: Duration = Duration::from_secs(5);
 
 /// Tracks how long an operation's steps take.
 pub(super) struct Progress<'a, H> {
     operation: &'a Operation<'a, H>,
     /// When the last step finished.
-    last: Duration,
+    last_finished: Duration,
     /// The duration of the slowest step, or `None` if no step has finished.
     slowest: Option<Duration>,
 }
 
 impl<'a, H: Host> Progress<'a, H> {
     pub fn new(operation: &'a Operation<'a, H>) -> Self {
-        Self { operation, last: operation.now(), slowest: None }
+        Self { operation, last_finished: operation.now(), slowest: None }
     }
 
     /// Records that a step has finished, and returns the time since the previous one did.
     pub fn advance(&mut self) -> Duration {
         let now = self.operation.now();
-        let step = now.saturating_sub(self.last);
+        let step = now.saturating_sub(self.last_finished);
         self.slowest = self.slowest.max(Some(step));
-        self.last = now;
+        self.last_finished = now;
         step
     }
 
-    /// Replaces `error` if the deadline interrupted a step that was no slower than usual. `done` says how far the
-    /// operation got, as in "12 versions were read".
+    /// Replaces `error` with "the timeout is too short" if the deadline interrupted a step that was no slower than
+    /// usual. `done` says how far the operation got, as in "12 versions were read".
     pub fn explain(&self, error: Error, done: &str) -> Error {
         let now = self.operation.now();
-        // A host's timer may fire slightly early.
+        // A host's timer may fire slightly early, so allow a margin of `PAUSE`.
         let has_expired = now.saturating_add(PAUSE) >= self.operation.deadline;
-        let silence = now.saturating_sub(self.last);
+        let silence = now.saturating_sub(self.last_finished);
         let is_on_pace = self.slowest.is_some_and(|slowest| silence <= MAX_SILENCE.min(slowest * 2 + PAUSE));
         // A strong read reports a timeout as `StaleRead`, and a change as `Indeterminate`.
         let is_timeout = matches!(error.code(), Code::DeadlineExceeded | Code::StaleRead | Code::Indeterminate);

@@ -1,7 +1,7 @@
 //! Sends an operation's calls through the [request loop](crate::request_loop).
 //!
-//! [`read`] routes a read to the leader, [`strong`] rules out a deposed leader, and [`raw`] sends the application's own
-//! requests.
+//! [`read`] routes reads to the leader. [`strong`] sends reads that not even a deposed leader can serve. [`raw`] sends
+//! requests that the application has built itself.
 
 mod raw;
 mod read;
@@ -22,7 +22,7 @@ use crate::route::{Route, Routing};
 pub(super) type CallResponse = (ServerResponse, CallSummary);
 
 impl<H: Host> Client<H> {
-    /// Rejects a request for OpenBao if the client's address and token are those of a Secrets API.
+    /// Fails if the client is configured for a Secrets API, but `spec` is a request to OpenBao's own API.
     pub(super) fn check_backend(&self, spec: &RequestSpec) -> Result<()> {
         if self.settings.is_via_secrets_api() && !spec.is_for_secrets_api() {
             return Err(not_offered(spec.path()));
@@ -32,14 +32,17 @@ impl<H: Host> Client<H> {
 }
 
 impl<H: Host> Operation<'_, H> {
+    /// Sends a call with [`Self::route_and_send`], and parses its response.
     pub(super) async fn run<T>(&self, call: Call<T>) -> Result<T> {
-        let (response, run) = self.fetch(&call.spec).await?;
+        let (response, run) = self.route_and_send(&call.spec).await?;
         call.parse(response).map_err(|error| self.with_node(&run, error))
     }
 
-    /// Sends a request without checking last seen versions. A write clears the cache, unless it is a token operation. A
-    /// stale read is repeated at the leader.
-    pub(super) async fn fetch(&self, spec: &Arc<RequestSpec>) -> Result<CallResponse> {
+    /// Chooses a route for a request, sends it, and returns the unparsed response.
+    ///
+    /// A write clears the cache, unless it is a token operation. A read that fails with `StaleRead` is repeated at the
+    /// leader. Unlike a KV read, this doesn't compare the response with the secret versions that the client has seen.
+    pub(super) async fn route_and_send(&self, spec: &Arc<RequestSpec>) -> Result<CallResponse> {
         // Arbitrary writes, such as disabling a mount, can affect any secret. Token operations can't.
         let may_change_secrets = !spec.method.is_read() && !spec.path().starts_with("auth/token/");
         let _invalidation = may_change_secrets.then(|| CacheInvalidation { shared: &self.client.shared, key: None });
@@ -47,24 +50,29 @@ impl<H: Host> Operation<'_, H> {
         let result = if may_route_to_leader && spec.is_read() {
             self.send_read(spec, Route::Read, None).await
         } else {
-            // A standby would check a change of a secret against its own stale data, so that goes to the leader. Other
-            // requests may be for an engine that standbys serve, such as transit.
+            // Send a change of a secret to the leader, because a standby would validate it against stale data. Other
+            // requests may go to any node, because standbys serve some engines, such as transit.
             let is_secret_change =
                 may_route_to_leader && !spec.method.is_read() && call::secret_path(&spec.target).is_some();
             let route = if is_secret_change { Route::Leader } else { Route::Any };
             self.send_request(spec.clone(), Routing::new(route)).await
         };
-        let result = self.or_read_strong(spec, result).await;
+        let result = self.read_strong_if_stale(spec, result).await;
         if !spec.method.is_read() && spec.path().starts_with("sys/") {
-            // Mounts may have changed, so look them up again.
+            // A write below `sys/` may have changed the mounts, so forget the cached ones.
             self.session(|session| session.mounts.clear());
         }
         result
     }
 
-    /// Falls back to a strong read if `result` shows that every node was behind the client's index. Either the nodes
-    /// lag, or a disaster recovery has lowered the index. Only the leader can tell which.
-    async fn or_read_strong(&self, spec: &Arc<RequestSpec>, result: Result<CallResponse>) -> Result<CallResponse> {
+    /// Repeats a read as a [strong read](strong) if `result` is `StaleRead`, which means that every node was behind the
+    /// newest cluster index that the client has seen. Either the nodes lag, or a disaster recovery has lowered the
+    /// cluster's index. Only the leader can tell which.
+    async fn read_strong_if_stale(
+        &self,
+        spec: &Arc<RequestSpec>,
+        result: Result<CallResponse>,
+    ) -> Result<CallResponse> {
         let may_reach_leader = self.node.is_none() && spec.is_read() && !spec.is_for_secrets_api();
         match result {
             Err(error) if error.code() == Code::StaleRead && may_reach_leader => {
@@ -75,16 +83,16 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Sends a read as the setting `consistency` requires, and doesn't parse its response.
+    /// Sends a read to a node that the setting `consistency` allows, and returns the unparsed response.
     pub(super) async fn read_response(&self, spec: &Arc<RequestSpec>) -> Result<CallResponse> {
-        self.or_read_strong(spec, self.send_read(spec, Route::Read, None).await).await
+        self.read_strong_if_stale(spec, self.send_read(spec, Route::Read, None).await).await
     }
 
-    /// Sends a call along `route`, and parses its response. A change of a secret needs [`Route::Leader`]: a standby
-    /// would check it against its own data first, and could reject or ignore it.
+    /// Sends a call along `route`, and parses its response. Use [`Route::Leader`] to change a secret: a standby would
+    /// first validate the change against its own stale data, and could reject or ignore it.
     pub(super) async fn send<T>(&self, call: &Call<T>, route: Route) -> Result<(T, CallSummary)> {
         let result = self.send_request(call.spec.clone(), Routing::new(route)).await;
-        let (response, run) = self.or_read_strong(&call.spec, result).await?;
+        let (response, run) = self.read_strong_if_stale(&call.spec, result).await?;
         self.name_node_on_error(call.parse(response), run)
     }
 
@@ -100,8 +108,8 @@ impl<H: Host> Operation<'_, H> {
         Ok((response, run.summary()))
     }
 
-    /// Like [`Self::send`] to the leader, for a change that can't be repeated. If `is_checkable`, reserves time for a
-    /// read that checks whether the change was applied.
+    /// Sends a change that can't be repeated to the leader, and parses the response. If `is_checkable`, the attempt
+    /// times out early, which leaves the caller time for a read that checks whether the change was applied.
     pub(super) async fn send_once<T>(&self, call: &Call<T>, is_checkable: bool) -> Result<(T, CallSummary)> {
         let checked = if is_checkable { Some(self.reserve_time_for_check().await?) } else { None };
         checked.as_ref().unwrap_or(self).send(call, Route::Leader).await

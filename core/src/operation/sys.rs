@@ -1,6 +1,6 @@
 //! Administrative operations: node status, unsealing, mounts, policies and AppRole.
 //!
-//! Each operation is one method that defines its endpoint, replay safety and request body.
+//! Each operation is one method, which defines the endpoint, the request body, and whether a retry is safe.
 //!
 //! Requests go to any of the client's nodes, like reads and writes, unless [`Sys::at`] selects one. If the client has
 //! several nodes, a node-specific operation such as unsealing requires a selected node. Requests to a selected node
@@ -123,8 +123,8 @@ impl<'a, H: Host> Sys<'a, H> {
         Error::new(Code::InvalidNode).about("sys().at").because(reason)
     }
 
-    /// Runs a call. Node-specific calls skip the concurrency limit, because the operations that hold the slots may be
-    /// waiting for that node to be unsealed.
+    /// Runs a call. Status calls and calls to a selected node skip the concurrency limit. Otherwise, operations that
+    /// wait for a sealed node could hold all slots and block the call that unseals it.
     pub(super) async fn run<T>(self, call: Call<T>) -> Result<T> {
         let skips_limit = call.spec.is_node_status || self.node.is_some();
         let operation = if skips_limit { self.client.begin_without_slot() } else { self.client.begin() };
@@ -136,7 +136,8 @@ impl<'a, H: Host> Sys<'a, H> {
         self.client.span(name, "").run(self.run(call)).await
     }
 
-    /// Selects the client's only node if none is selected. Fails if none is selected and the client has several.
+    /// Makes sure that one node is selected. Without a selection, it picks the client's only node, or fails if the
+    /// client has several.
     fn at_one_node(self) -> Result<Self> {
         match (self.node, self.client.settings.nodes()) {
             (Some(_), _) => Ok(self),

@@ -11,14 +11,15 @@ use crate::call::{self, Call};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 
-/// How long `check_login` reports an old failure if it can't retry the login itself. After that it succeeds, so that a
-/// real request can attempt the login.
+/// How long `check_login` keeps reporting a failed login that it can't retry itself. After this time the check
+/// succeeds, so that a real request can attempt the login.
 const MAX_FAILURE_AGE: Duration = Duration::from_secs(30);
 
 /// Why a token is revoked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Revocation {
-    /// The application called `revoke_self`. The token is revoked even if a proxy has substituted its own.
+    /// The application called `revoke_self`. The request is sent without checking whether a proxy replaces the client's
+    /// token with its own.
     Requested,
     /// The application called `log_out`. Only the token from the client's own login may be revoked.
     OwnLogin,
@@ -72,7 +73,7 @@ impl<H: Host> Client<H> {
             let sent = self.host.now().monotonic;
             let call = self.in_login_namespace(call::auth::renew_self(increment)?);
             let operation = self.begin();
-            let (response, run) = operation.fetch(&call.spec).await?;
+            let (response, run) = operation.route_and_send(&call.spec).await?;
             let (renewal, run) = operation.name_node_on_error(call.parse(response), run)?;
             if let Some(generation) = run.generation {
                 self.shared.with(|session| session.tokens.renewed_by_caller(generation, renewal.clone(), sent));
@@ -115,8 +116,9 @@ impl<H: Host> Client<H> {
         };
         let result = self.span(name, "").run(revocation).await;
         if result.is_ok() {
-            // Revoking the token has revoked its leases, so there is nothing to warn about.
-            self.close_kept();
+            // Revoking the token has revoked its leases too. Close the kept credentials now, so that `close` doesn't
+            // warn about unrevoked leases.
+            self.close_kept_credentials();
         }
         self.close();
         result
@@ -125,7 +127,8 @@ impl<H: Host> Client<H> {
     /// Closes the client like [`Client::close`], and first revokes the token if it came from a login. A token supplied
     /// by the application stays valid, because it may be shared. So does a batch token, which can't be revoked.
     ///
-    /// It looks the token up first, because an Agent or Proxy may replace it with its own, which other applications use.
+    /// It looks the token up first, because an Agent or Proxy may replace the client's token with its own. Other
+    /// applications use that token, so it must not be revoked.
     ///
     /// Endpoints: `GET auth/token/lookup-self`, `POST auth/token/revoke-self`.
     ///
@@ -155,9 +158,12 @@ impl<H: Host> Client<H> {
         self.shared.with(|session| session.tokens.in_login_namespace(call))
     }
 
-    /// Fails if the last login failed. In that case it first retries the login for at most `limit`, provided that the
-    /// login is safe to cancel. With `keep_token_alive`, it also fails until the first login has succeeded. It is
-    /// public for the Secrets API, and isn't part of the stable API.
+    /// Checks that the client can log in, for a readiness check. It is public for the Secrets API, and isn't part of
+    /// the stable API.
+    ///
+    /// If the last login failed, this retries the login for at most `limit`, provided that the login is safe to cancel.
+    /// It fails unless the retry succeeds. If the retry is skipped or times out, it reports the last failure until that
+    /// is 30 s old. With `keep_token_alive`, it also fails until the first login has succeeded.
     #[doc(hidden)]
     pub async fn check_login(&self, limit: Duration) -> Result<()> {
         let operation = self.begin_without_slot().sub_operation(None, limit);
@@ -174,10 +180,11 @@ impl<H: Host> Client<H> {
         let last_failure = failure();
         let now = operation.now();
         let Some((error, time)) = last_failure else { return Ok(()) };
-        let (is_blocked, may_cancel) = operation
+        let (is_backing_off, may_cancel) = operation
             .session(|session| (session.tokens.backoff.blocks(now).is_some(), session.tokens.may_cancel_login()));
-        // During the backoff, an attempt only checks whether the credential's file has changed.
-        if is_blocked || may_cancel {
+        // Trigger a login by sending a request. During the login backoff this is always safe, because the client then
+        // only checks whether the credential's file has changed.
+        if is_backing_off || may_cancel {
             drop(operation.run(self.in_login_namespace(call::auth::lookup_self())).await);
             let Some((newer, _)) = failure() else { return Ok(()) };
             // Restore the original failure time, so that this check's own attempts don't extend `MAX_FAILURE_AGE`.
@@ -196,21 +203,22 @@ impl<H: Host> Operation<'_, H> {
         if kind == Revocation::OwnLogin {
             let lookup = self.client.in_login_namespace(call::auth::lookup_self()).with_token(token.clone());
             let seen = self.run(lookup).await?;
-            let is_other = self.session(|session| session.tokens.accessor().is_some_and(|own| own != seen.accessor()));
-            if seen.is_batch && !is_other {
+            let is_other_token =
+                self.session(|session| session.tokens.accessor().is_some_and(|own| own != seen.accessor()));
+            if seen.is_batch && !is_other_token {
                 return Ok(());
             }
-            // An Agent that forces its token removes the accessor from the response. Other proxies return the accessor
-            // of their own token.
-            if is_other || seen.accessor().is_empty() {
-                return Err(replaced_token());
+            // Detect a replaced token by its accessor. An Agent that forces its own token removes the accessor from the
+            // response. Other proxies return the accessor of their own token.
+            if is_other_token || seen.accessor().is_empty() {
+                return Err(replaced_token_error());
             }
         }
         self.run(self.client.in_login_namespace(call::auth::revoke_self()).with_token(token)).await
     }
 }
 
-fn replaced_token() -> Error {
+fn replaced_token_error() -> Error {
     Error::new(Code::NotSupported)
         .about("auth/token/revoke-self")
         .because("an Agent or proxy replaces the client's token with its own, which would be revoked instead")

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::parse;
+use super::parse_fields;
 use crate::call::engine::EngineAction;
 use crate::call::{Call, Replay, ServerResponse, whole_seconds};
 use crate::error::{Code, Error, Result};
@@ -49,8 +49,9 @@ impl<H: Host> Client<H> {
 
     /// Renews a lease of the role `uri` for `increment` from now, by default the role's TTL.
     ///
-    /// Only the client that created a lease knows when its token expires. For another client's lease, the reported
-    /// duration is 0, unless this client's token is a batch token or never expires.
+    /// A lease expires with the token that created it, and only the client that holds that token knows when that is. So
+    /// for another client's lease, the reported duration is 0. The exception is a client whose own token is a batch
+    /// token or never expires.
     ///
     /// Endpoint: `POST sys/leases/renew`.
     ///
@@ -87,7 +88,7 @@ impl<H: Host> Client<H> {
 
 impl<H: Host> Operation<'_, H> {
     pub(in crate::operation) async fn lease(self, uri: &EngineUri) -> Result<Leased> {
-        parse(uri, self.call_engine(uri, EngineAction::Lease, &SecretValue::default()).await?, |mut fields| {
+        parse_fields(uri, self.call_engine(uri, EngineAction::Lease, &SecretValue::default()).await?, |mut fields| {
             let value = Some(fields.take("value")).filter(|value| value.expose().is_object())?;
             let Lease { lease_id, lease_duration, renewable } = fields.parse()?;
             let lease_duration =
@@ -115,14 +116,15 @@ impl<H: Host> Operation<'_, H> {
             Some(time) => json!({"lease_id": lease_id, "increment": format!("{}s", whole_seconds(time))}),
             None => json!({"lease_id": lease_id}),
         };
-        parse(uri, self.call_engine(uri, EngineAction::RenewLease, &body.into()).await?, |fields| fields.parse())
+        parse_fields(uri, self.call_engine(uri, EngineAction::RenewLease, &body.into()).await?, |fields| fields.parse())
     }
 
     pub(in crate::operation) async fn revoke_lease(self, uri: &EngineUri, lease_id: &str) -> Result<()> {
         self.call_engine(uri, EngineAction::RevokeLease, &json!({"lease_id": lease_id}).into()).await.map(drop)
     }
 
-    /// Sends `call` to OpenBao, and caps the duration of its lease at the lifetime of the lease's token.
+    /// Sends `call` to OpenBao. Caps the returned lease duration at the lifetime of the token that created the lease,
+    /// because the lease expires with that token.
     pub(super) async fn call_database(
         &self,
         uri: &EngineUri,
@@ -139,7 +141,7 @@ impl<H: Host> Operation<'_, H> {
         if uri.is_static_role() {
             return Ok(action.flatten(self.run_on_engine(action, call).await?));
         }
-        let token = self.fresh_token().await?;
+        let token = self.ensure_fresh_token().await?;
         let mut fields = action.flatten(self.run_on_engine(action, call).await?);
         let now = self.client.host.now().monotonic;
         self.session(|session| match action {
@@ -165,11 +167,12 @@ impl<H: Host> Operation<'_, H> {
 }
 
 impl EngineUri {
-    /// Rejects other roles' leases, which the tenant guard and the Secrets API's permit don't cover. It is public for the
-    /// Secrets API, and isn't part of the stable API.
+    /// Checks that `lease_id` belongs to this URI's role. The tenant guard and the Secrets API's permit only cover the
+    /// URI, so they would let another role's lease through. It is public for the Secrets API, and isn't part of the
+    /// stable API.
     ///
-    /// Returns the prefix of the mount path that is missing from the ID, such as `team/`. The prefix must be the
-    /// lease's namespace, which the caller can only verify by looking up the lease.
+    /// Returns the start of the mount path that the ID lacks, such as `team/`, or an empty string. That prefix must be
+    /// the lease's namespace. The caller can only verify this by looking up the lease.
     #[doc(hidden)]
     pub fn check_lease(&self, lease_id: &str) -> Result<String> {
         // A lease ID has the form `database/creds/app/ID`. In a namespace, the path is relative to the namespace, and

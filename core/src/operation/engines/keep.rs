@@ -1,4 +1,5 @@
-//! Credentials that stay valid. [`crate::session::kept::upkeep`] decides what to do, and this module runs it.
+//! Credentials that the client keeps valid by renewing or replacing them. The state machine in
+//! [`crate::session::kept::upkeep`] decides which job is due, and this module runs the jobs.
 
 mod background;
 mod jobs;
@@ -18,7 +19,8 @@ use crate::session::kept::upkeep::{Step, Upkeep};
 use crate::session::kept::{Entry, KeptValue, Source};
 use crate::uri::Engine;
 
-/// The maximum time that a caller spends on a renewal or a read while the value is still valid.
+/// How long [`Kept::catch_up`] may spend on renewing a credential or reading it again, if the current value is still
+/// valid.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(2);
 
 /// How long [`Kept::close`] waits for the revocation, so that an outage doesn't hold up a shutdown.
@@ -89,8 +91,9 @@ pub struct Kept<H> {
 impl<H: Host + Clone> Kept<H> {
     /// Returns the valid value, without a request.
     ///
-    /// # Errors [`CredentialExpired`](Code::CredentialExpired) if it couldn't be renewed or replaced in time, as in a
-    /// long outage or after a suspension; the upkeep's last error if retrying can't fix it, such as
+    /// # Errors
+    /// [`CredentialExpired`](Code::CredentialExpired) if the credential couldn't be renewed or replaced in time, as in
+    /// a long outage or after the system was suspended; the upkeep's last error if retrying can't fix it, such as
     /// [`SecretDeleted`](Code::SecretDeleted); [`ClientClosed`](Code::ClientClosed). The upkeep continues after an
     /// error, and [`Kept::refresh`] waits for its next result.
     ///
@@ -105,13 +108,15 @@ impl<H: Host + Clone> Kept<H> {
         self.current_with(now, |value, upkeep| (value, now.saturating_add(upkeep.ttl(now).unwrap_or(Duration::MAX))))
     }
 
+    /// Like [`Kept::current`], but passes the value and the upkeep state through `map`, under the same lock.
     fn current_with<T>(&self, now: Duration, map: impl Fn(Arc<KeptValue>, &Upkeep) -> T) -> Result<T> {
         let value = |upkeep: &Upkeep, stall| {
             self.error_if_closed(upkeep).unwrap_or_else(|| upkeep.current(now, stall)).map(|value| map(value, upkeep))
         };
         let on_time = self.task.entry.with(|state| (!state.upkeep.is_overdue(now)).then(|| value(&state.upkeep, None)));
         on_time.unwrap_or_else(|| {
-            // Timers stop while the system sleeps, so the background task may only need a wakeup.
+            // A job is overdue. Timers stop while the system is suspended, so the background task may only need a
+            // wakeup.
             let stall = self.task.wake_background(now);
             self.task.entry.with(|state| value(&state.upkeep, stall))
         })
@@ -121,7 +126,7 @@ impl<H: Host + Clone> Kept<H> {
         self.task.entry.source.uri()
     }
 
-    /// Returns `true` if each value is a new database user.
+    /// Returns `true` if the credential is from a dynamic role, where each replacement is a new database user.
     pub(crate) fn is_leased(&self) -> bool {
         matches!(&self.task.entry.source, Source::Database(uri) if !uri.is_static_role())
     }
@@ -134,8 +139,8 @@ impl<H: Host + Clone> Kept<H> {
         self.task.client.shared.with(|session| session.rules)
     }
 
-    /// Makes this handle's calls use the configured timeout instead of that of the call that created it. It is public
-    /// for the npm package, and isn't part of the stable API.
+    /// Makes this handle use the timeout from the client's settings. By default, a handle inherits the timeout of the
+    /// `keep` call that created it. It is public for the npm package, and isn't part of the stable API.
     #[doc(hidden)]
     pub fn reset_timeout(&mut self) {
         self.task.client.timeout = self.task.client.settings.deadline();
@@ -180,8 +185,8 @@ impl<H: Host + Clone> Kept<H> {
         self.wait(Role::CatchUp, deadline, value).await
     }
 
-    /// Closes the handle. Closing the last one for its URI stops the upkeep and revokes the leases, which it waits for
-    /// at most 3 s. A lease that isn't revoked by then causes a [warning](crate::Notice::LeaseNotRevoked).
+    /// Closes the handle. Closing the last handle for a URI stops the upkeep and revokes the leases. This waits at most
+    /// 3 s for the revocation. A lease that isn't revoked by then causes a [warning](crate::Notice::LeaseNotRevoked).
     pub async fn close(&self) {
         self.close_within(CLOSE_TIMEOUT.min(self.task.client.timeout)).await;
     }
@@ -203,6 +208,7 @@ impl<H: Host + Clone> Kept<H> {
         }
     }
 
+    /// Like [`Task::run_until`], but also fails once this handle is closed.
     async fn wait<T>(
         &self,
         role: Role,
@@ -230,7 +236,7 @@ impl<H: Host + Clone> Kept<H> {
 }
 
 impl<H> Kept<H> {
-    /// Returns `true` if this was the last handle.
+    /// Marks this handle as closed. If it was the credential's last handle, also closes the upkeep and returns `true`.
     fn release(&self) -> bool {
         let Task { client, entry } = &self.task;
         let is_last =
@@ -254,20 +260,22 @@ impl<H> fmt::Debug for Kept<H> {
     }
 }
 
-/// Runs the jobs of one credential, or waits for them.
+/// Runs the jobs that keep one credential valid (fetch, renew and revoke), or waits while another task runs them.
 struct Task<H> {
     client: Client<H>,
     entry: Arc<Entry>,
 }
 
+/// Who drives a [`Task`]. This decides whether the task may run jobs, and for how long.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Role {
-    /// The background task.
+    /// The background task, which normally runs all jobs.
     Runner,
     /// An application call. It runs jobs only if there is no background task, because cancelling the call in the middle
     /// of a job can leave an orphaned lease.
     Caller,
-    /// Like `Caller`, but the current value is acceptable, so a renewal is limited to [`CATCH_UP_LIMIT`].
+    /// A call of [`Kept::catch_up`]. It is like `Caller`, but it can return the current value if a renewal is slow. So
+    /// a renewal gets at most [`CATCH_UP_LIMIT`].
     CatchUp,
 }
 
@@ -280,7 +288,7 @@ impl<H: Host + Clone> Task<H> {
         self.now().saturating_add(self.client.timeout)
     }
 
-    /// Runs the state machine until `result` returns something, or until `deadline`.
+    /// Runs or waits for the jobs of the [`Upkeep`] state machine, until `result` returns `Some` or `deadline` passes.
     async fn run_until<T>(
         &self,
         role: Role,
@@ -303,8 +311,8 @@ impl<H: Host + Clone> Task<H> {
             match (step, changed) {
                 (Err(result), _) => return result,
                 (Ok(Step::Run { job, number, deadline }), _) => {
-                    let _cancelled = OnDrop(|| self.entry.with(|state| state.upkeep.abandon(number)));
-                    // Boxed, so that the many tasks that only wait stay small.
+                    let _abandon_if_cancelled = OnDrop(|| self.entry.with(|state| state.upkeep.abandon(number)));
+                    // Boxed, so that a job's large future doesn't enlarge the many tasks that only wait.
                     Box::pin(self.run(job, number, deadline, caller)).await;
                 }
                 (Ok(Step::WaitUntil(time)), Some(changed)) => {
@@ -316,6 +324,7 @@ impl<H: Host + Clone> Task<H> {
     }
 }
 
+/// A guard that calls its closure when it is dropped.
 struct OnDrop<F: FnMut()>(F);
 
 impl<F: FnMut()> Drop for OnDrop<F> {

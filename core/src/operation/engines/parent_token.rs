@@ -10,18 +10,19 @@ use crate::operation::{Client, Operation};
 use crate::session::leases::ParentToken;
 use crate::session::token::{Generation, Refresh};
 
-/// The maximum number of consecutive token refreshes. If `max_ttl` caps the renewal, the second refresh logs in again.
+/// How many times in a row the token is refreshed. Two may be needed: if `max_ttl` cuts the renewal short, the second
+/// refresh logs in again.
 const MAX_REFRESHES: usize = 2;
 
 /// The minimum and maximum time between two checks of an idle client's token.
 const MIN_PAUSE: Duration = Duration::from_millis(500);
 const MAX_PAUSE: Duration = Duration::from_secs(3600);
 
-/// The time until the next check after a retryable failure, as in an outage.
+/// The time until the token is checked again after a retryable failure, as in an outage.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
-/// The longest time until the next check after any other failure. Frequent checks can't cause a lockout, because the
-/// session's backoff decides whether a rejected login is sent again.
+/// The longest time until the token is checked again after a failure that isn't retryable. Frequent checks can't lock
+/// the account out, because the session's login backoff limits how often a rejected login is sent again.
 const ERROR_PAUSE: Duration = Duration::from_secs(30);
 
 impl<H: Host> Client<H> {
@@ -36,7 +37,8 @@ impl<H: Host> Client<H> {
         let mut is_failing = false;
         while self.sleep_until(due).await {
             let operation = self.begin_without_slot();
-            let result = self.span_for(Caller::Background, "keep_token_alive", "").run(operation.fresh_token()).await;
+            let result =
+                self.span_for(Caller::Background, "keep_token_alive", "").run(operation.ensure_fresh_token()).await;
             let now = self.host.now().monotonic;
             let pause = match result {
                 Ok(token) => {
@@ -72,7 +74,7 @@ impl<H: Host> Client<H> {
 impl<H: Host> Operation<'_, H> {
     /// Looks up the client's token, after renewing or replacing it if less than two thirds of its TTL remain. Fails if
     /// its lifetime can't be predicted.
-    pub(super) async fn fresh_token(&self) -> Result<ParentToken> {
+    pub(super) async fn ensure_fresh_token(&self) -> Result<ParentToken> {
         if self.session(|session| session.tokens.is_inline()) {
             return Err(unsupported(
                 "inline",
@@ -90,8 +92,9 @@ impl<H: Host> Operation<'_, H> {
                 is_needed.then(|| session.tokens.refresh(now))
             });
             match refresh {
-                // A proxy with auto-auth renews its token only shortly before expiry, which would force a new lease in
-                // every token period. So renew the token through the proxy now.
+                // A proxy with auto-auth renews its token only shortly before expiry. Leases are capped at the token's
+                // remaining lifetime, so they would have to be replaced once per token TTL. To avoid that, renew the
+                // token through the proxy now.
                 Some(Refresh::Impossible) if self.session(|session| session.tokens.is_auto_auth()) => {
                     let renewal = self.run(renew_self(None)?).await;
                     if renewal.is_err() {
@@ -102,11 +105,12 @@ impl<H: Host> Operation<'_, H> {
                 Some(Refresh::InFlight(waiter, limit)) => {
                     waiter.wait(host, limit.min(self.deadline.saturating_sub(now))).await;
                 }
-                // The next request renews or replaces the token, and the lookup below is that request.
+                // The session will renew or replace the token before the next request, which is the lookup below.
                 Some(Refresh::Requested) => {}
             }
             token = self.look_up_token().await?;
-            // The lookup may come from a standby that hasn't applied the renewal yet. Trust the renewal's own response.
+            // The lookup may come from a standby that hasn't applied the renewal yet. So if the same token was renewed,
+            // use the expiry time from the renewal's response.
             if let Some(((old_generation, old_until), (new_generation, new_until))) = before.zip(usable_until())
                 && old_generation == new_generation
                 && new_until > old_until
@@ -119,7 +123,7 @@ impl<H: Host> Operation<'_, H> {
         Ok(token)
     }
 
-    /// Returns the remaining lifetime of the token `generation`, or `None` if it never expires.
+    /// Returns the remaining lifetime of the token that `generation` identifies, or `None` if it never expires.
     ///
     /// The result is zero if the token was replaced, or if its lookup failed with a retryable error. After any other
     /// error, it warns and returns `None`.

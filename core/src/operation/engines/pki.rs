@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::parse;
+use super::parse_fields;
 use crate::call::engine::EngineAction;
 use crate::call::{Call, whole_seconds};
 use crate::error::{Code, Error, Result};
@@ -122,7 +122,7 @@ impl<H: Host> Operation<'_, H> {
         uri: &EngineUri,
         body: &SecretValue,
     ) -> Result<(Certificate, Option<Duration>)> {
-        parse(uri, self.call_engine(uri, EngineAction::Issue, body).await?, |mut fields| {
+        parse_fields(uri, self.call_engine(uri, EngineAction::Issue, body).await?, |mut fields| {
             let certificate = Certificate {
                 certificate: fields.get("certificate")?,
                 ca_chain: if fields.is_null("ca_chain") { Vec::new() } else { fields.get("ca_chain")? },
@@ -138,11 +138,11 @@ impl<H: Host> Operation<'_, H> {
     /// Sends `call` to OpenBao. If the role has `generate_lease`, the certificate is revoked when the token expires, so
     /// `lease_duration` is capped at the token's lifetime.
     ///
-    /// The client learns from the first response whether a role has `generate_lease`. For other roles it skips the
-    /// token lookup, which the policy may deny.
+    /// Finding the token's lifetime takes a token lookup, which the policy may deny. So the client does that only for a
+    /// role with `generate_lease`, which it recognizes by the role's first response.
     pub(super) async fn call_pki(&self, call: Call<SecretValue>) -> Result<SecretValue> {
-        let is_leasing = self.session(|session| session.leases.is_leasing(call.spec.path()));
-        let parent = if is_leasing { self.fresh_token().await.ok() } else { None };
+        let generates_leases = self.session(|session| session.leases.is_leasing(call.spec.path()));
+        let parent = if generates_leases { self.ensure_fresh_token().await.ok() } else { None };
         let (document, run) = self.send(&call, Route::Any).await?;
         let mut fields = EngineAction::Issue.flatten(document);
         let granted = fields.expose().get("lease_duration").and_then(Value::as_u64).unwrap_or_default();

@@ -10,7 +10,7 @@ use base64ct::{Base64, Encoding};
 use serde_json::Value;
 use zeroize::Zeroizing;
 
-use super::parse;
+use super::parse_fields;
 use crate::call::engine::EngineAction::{
     self, Decrypt, Encrypt, Hmac, Rewrap, Sign, Verify, VerifyHmac, WrappedDataKey,
 };
@@ -24,7 +24,7 @@ use crate::uri::{Engine, EngineUri};
 pub use batch::MAX_BATCH;
 pub use data_key::DataKey;
 
-/// The operations that derive a key from a context.
+/// The actions that accept a key derivation context.
 const ACTIONS_WITH_CONTEXT: &[EngineAction] =
     &[Encrypt, Decrypt, Rewrap, Sign, Verify, EngineAction::DataKey, WrappedDataKey];
 
@@ -134,7 +134,7 @@ impl<H: Host> Transit<'_, H> {
     ///
     /// Endpoint: `POST mount/encrypt/key`.
     pub async fn encrypt(&self, plaintext: &[u8]) -> Result<String> {
-        self.run(Encrypt, plaintext_item(plaintext), ciphertext).await
+        self.run(Encrypt, plaintext_item(plaintext), parse_ciphertext).await
     }
 
     /// Decrypts a ciphertext.
@@ -142,24 +142,24 @@ impl<H: Host> Transit<'_, H> {
     /// Endpoint: `POST mount/decrypt/key`.
     ///
     /// # Errors
-    /// [`RequestRejected`](Code::RequestRejected) if the ciphertext or associated data doesn't match, or the context of
-    /// a derived key.
+    /// [`RequestRejected`](Code::RequestRejected) if the ciphertext, the associated data or a derived key's context is
+    /// wrong.
     pub async fn decrypt(&self, ciphertext: &str) -> Result<Plaintext> {
-        self.run(Decrypt, ciphertext_item(ciphertext), plaintext).await
+        self.run(Decrypt, ciphertext_item(ciphertext), parse_plaintext).await
     }
 
     /// Re-encrypts a ciphertext with the latest version of the key, without revealing the plaintext.
     ///
     /// Endpoint: `POST mount/rewrap/key`.
     pub async fn rewrap(&self, old: &str) -> Result<String> {
-        self.run(Rewrap, ciphertext_item(old), ciphertext).await
+        self.run(Rewrap, ciphertext_item(old), parse_ciphertext).await
     }
 
     /// Signs `input`.
     ///
     /// Endpoint: `POST mount/sign/key`.
     pub async fn sign(&self, input: &[u8]) -> Result<String> {
-        self.run(Sign, input_item(input, None), signature).await
+        self.run(Sign, input_item(input, None), parse_signature).await
     }
 
     /// Returns `true` if `signature` is valid for `input`.
@@ -169,14 +169,14 @@ impl<H: Host> Transit<'_, H> {
     /// # Errors
     /// [`RequestRejected`](Code::RequestRejected) if the signature is malformed.
     pub async fn verify(&self, input: &[u8], signature: &str) -> Result<bool> {
-        self.run(Verify, input_item(input, Some(("signature", signature))), validity).await
+        self.run(Verify, input_item(input, Some(("signature", signature))), parse_validity).await
     }
 
     /// Computes the HMAC of `input` with the latest version of the key.
     ///
     /// Endpoint: `POST mount/hmac/key`.
     pub async fn hmac(&self, input: &[u8]) -> Result<String> {
-        self.run(Hmac, input_item(input, None), hmac).await
+        self.run(Hmac, input_item(input, None), parse_hmac).await
     }
 
     /// Returns `true` if `hmac` is valid for `input`, also with an earlier version of the key.
@@ -186,7 +186,7 @@ impl<H: Host> Transit<'_, H> {
     /// # Errors
     /// [`RequestRejected`](Code::RequestRejected) if the HMAC is malformed.
     pub async fn verify_hmac(&self, input: &[u8], hmac: &str) -> Result<bool> {
-        self.run(VerifyHmac, input_item(input, Some(("hmac", hmac))), validity).await
+        self.run(VerifyHmac, input_item(input, Some(("hmac", hmac))), parse_validity).await
     }
 
     async fn run<T>(&self, action: EngineAction, mut item: SecretValue, parser: ResultParser<T>) -> Result<T> {
@@ -195,7 +195,7 @@ impl<H: Host> Transit<'_, H> {
             return Err(invalid("contexts", "it only applies to a batch: use context"));
         }
         self.add_options(action, &mut item, |_| true);
-        parse(&self.uri, self.client.call_engine(&self.uri, action, &item).await?, parser)
+        parse_fields(&self.uri, self.client.call_engine(&self.uri, action, &item).await?, parser)
     }
 
     fn check_options(&self, action: EngineAction) -> Result<()> {
@@ -208,7 +208,7 @@ impl<H: Host> Transit<'_, H> {
     fn add_options(&self, action: EngineAction, object: &mut SecretValue, select: impl Fn(&TransitOption) -> bool) {
         let options = self.options.iter().filter(|option| select(option));
         if let Value::Object(fields) = object.expose_mut() {
-            // The HMAC endpoint has its own name for this option, and would ignore the usual one.
+            // The HMAC endpoint calls this option `algorithm`, and would ignore `hash_algorithm`.
             let name = |name| if (action, name) == (Hmac, "hash_algorithm") { "algorithm" } else { name };
             fields.extend(options.map(|option| (name(option.name).to_owned(), option.value.as_str().into())));
         }
@@ -225,43 +225,44 @@ fn invalid(subject: &'static str, reason: impl Into<Cow<'static, str>>) -> Error
     Error::new(Code::InvalidValue).about(subject).because(reason)
 }
 
-fn item(fields: impl IntoIterator<Item = (&'static str, String)>) -> SecretValue {
+fn json_item(fields: impl IntoIterator<Item = (&'static str, String)>) -> SecretValue {
     json_object(fields).into()
 }
 
 fn plaintext_item(plaintext: &[u8]) -> SecretValue {
-    item([("plaintext", Base64::encode_string(plaintext))])
+    json_item([("plaintext", Base64::encode_string(plaintext))])
 }
 
 fn ciphertext_item(ciphertext: &str) -> SecretValue {
-    item([("ciphertext", ciphertext.to_owned())])
+    json_item([("ciphertext", ciphertext.to_owned())])
 }
 
-/// `proof` is the field with the signature or HMAC to verify.
+/// Builds the request fields for signing or verifying `input`. For a verification, `proof` is the name and value of the
+/// field with the signature or HMAC.
 fn input_item(input: &[u8], proof: Option<(&'static str, &str)>) -> SecretValue {
     let proof = proof.map(|(name, value)| (name, value.to_owned()));
-    item([("input", Base64::encode_string(input))].into_iter().chain(proof))
+    json_item([("input", Base64::encode_string(input))].into_iter().chain(proof))
 }
 
 /// Takes the result from a response, or from one item of a batch response.
 type ResultParser<T> = fn(Object) -> Option<T>;
 
-fn ciphertext(fields: Object) -> Option<String> {
+fn parse_ciphertext(fields: Object) -> Option<String> {
     fields.get("ciphertext")
 }
 
-fn plaintext(fields: Object) -> Option<Plaintext> {
+fn parse_plaintext(fields: Object) -> Option<Plaintext> {
     Base64::decode_vec(fields.get("plaintext")?).ok().map(|bytes| Plaintext(bytes.into()))
 }
 
-fn signature(fields: Object) -> Option<String> {
+fn parse_signature(fields: Object) -> Option<String> {
     fields.get("signature")
 }
 
-fn hmac(fields: Object) -> Option<String> {
+fn parse_hmac(fields: Object) -> Option<String> {
     fields.get("hmac")
 }
 
-fn validity(fields: Object) -> Option<bool> {
+fn parse_validity(fields: Object) -> Option<bool> {
     fields.get("valid")
 }

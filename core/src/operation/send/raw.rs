@@ -108,7 +108,8 @@ impl<H: Host> Client<H> {
                 Ok(response) if is_snapshot && response.status() == 200 => {
                     verify_download(response.body()).map(|()| response)
                 }
-                // Return the last response of a request whose retries ran out, unless the error came from the login.
+                // With `as_received`, the caller wants error responses too, so return the last one after the retries
+                // have run out. An error about another path comes from the login, and stays an error.
                 Err(error) if !is_checked && error.subject() == Some(path.as_str()) => {
                     count_as_failed(error.code());
                     error.into_response().map(RawResponse::into_http)
@@ -119,10 +120,11 @@ impl<H: Host> Client<H> {
         self.span("send", "").run(work).await
     }
 
+    /// Sends `call` to the node that its path requires.
     async fn dispatch<T>(&self, mut call: Call<T>) -> Result<T> {
         let destination = Destination::for_path(call.spec.path());
         let is_read = call.spec.method.is_read();
-        // These endpoints need no token and must work on a sealed node, which would reject a login.
+        // Skip the login: these endpoints need no token, and must work on a sealed node, which would reject a login.
         if destination == Destination::FirstWithoutLogin
             && matches!(call.spec.bearer, Bearer::Client)
             && self.shared.with(|session| session.tokens.logs_in())
@@ -134,11 +136,11 @@ impl<H: Host> Client<H> {
         if destination == Destination::Leader || (call.spec.path() == "sys/init" && !is_read) {
             call = call.expensive();
         }
-        self.route(destination, is_read).await?.run(call).await
+        self.select_node(destination, is_read).await?.run(call).await
     }
 
     /// Returns a handle that sends requests to `destination`.
-    async fn route(&self, destination: Destination, is_read: bool) -> Result<Sys<'_, H>> {
+    async fn select_node(&self, destination: Destination, is_read: bool) -> Result<Sys<'_, H>> {
         let any = self.sys();
         match (destination, self.settings.nodes()) {
             (Destination::First | Destination::FirstWithoutLogin, [first, ..]) => any.at(first.as_str()),

@@ -20,9 +20,10 @@ use crate::session::nodes::NodeId;
 use crate::shared_request::Requester;
 use crate::timeouts::{ATTEMPT_TIMEOUT, RequestKind};
 
-/// A node's response to the search for the leader.
+/// The result of querying one node's health during the search for the leader.
 struct HealthReport {
     node: NodeId,
+    /// When the query was sent.
     sent: Duration,
     /// `None` if there was no response, and an error if it was unusable.
     status: Option<Result<NodeStatus>>,
@@ -37,7 +38,8 @@ impl<H: Host> Operation<'_, H> {
         LEADER_WAIT.max(needed.saturating_mul(2)).min(self.client.timeout / 2)
     }
 
-    /// Sends a request that is safe to repeat along `route`. Concurrent reads in `partition` may share it.
+    /// Sends a request along `route`. The request must be safe to repeat. If `partition` is given, concurrent reads in
+    /// that cache partition may share one request.
     pub(crate) async fn send_read(
         &self,
         spec: &Arc<RequestSpec>,
@@ -48,7 +50,7 @@ impl<H: Host> Operation<'_, H> {
         let began = self.now();
         let mut routing = self.session(|session| Routing::for_read(route, session, began, self.client.timeout));
         routing.partition = partition;
-        // The boxes keep the rare paths from enlarging the future of every read.
+        // The rare paths below are boxed, so that they don't enlarge the future of every read.
         if routing.wants_leader() && self.client.settings.nodes().len() > 1 {
             routing.leader = Box::pin(self.find_listed_leader(SearchReason::BeforeRead, began)).await;
             routing.deduct_search_time(self.now().saturating_sub(began));
@@ -63,8 +65,9 @@ impl<H: Host> Operation<'_, H> {
             match self.session(|session| routing.review(session, now, spec, &response)) {
                 Review::Accept => break,
                 Review::Discover => match Box::pin(self.discover_leader_access()).await {
-                    // Discovery fails only on a rate limit. A plain read then fails instead of accepting a standby's
-                    // response. A change can continue, because it confirms that response with a strong read.
+                    // Discovery fails only on a rate limit. A plain read returns that error, because its response may
+                    // be from a standby. A read that prepares a change can continue, because the change confirms the
+                    // response with a strong read.
                     Err(error) if route == Route::Read => return Err(error),
                     _ => {}
                 },
@@ -81,9 +84,9 @@ impl<H: Host> Operation<'_, H> {
                         run = new_run;
                     }
                     // The first request may have spent the token's last use. Only the leader can count a use, so the
-                    // first response is current.
+                    // leader served that request. Keep its response.
                     Err(error) if error.code() == Code::AuthenticationFailed => break,
-                    // The leader is unavailable, so the first response serves as the fallback.
+                    // The leader is unavailable, so accept the first response, although it may be from a standby.
                     Err(error) if error.is_outage() && error.retry_after().is_none() && route == Route::Read => {
                         routing.served_by = ServedBy::Fallback
                     }
@@ -96,21 +99,23 @@ impl<H: Host> Operation<'_, H> {
         Ok((response, run))
     }
 
-    /// Counts a fallback, and tells the host when reads stop or resume reaching the leader.
+    /// Counts a read that fell back to any node because the leader was unavailable. Also notifies the host when reads
+    /// stop or resume reaching the leader.
     fn report_read(&self, served_by: ServedBy, began: Duration) {
         if served_by == ServedBy::Fallback {
             count_fallback_read();
         }
-        // Only a fallback needs the time, and reading the clock is slow in some hosts.
+        // Reading the clock is slow in some hosts, so do it only for a read that fell back. Others need no end time.
         let now = if served_by == ServedBy::Fallback { self.now() } else { began };
         if let Some(notice) = self.session(|session| session.leader.take_notice(served_by, began, now)) {
             self.client.host.notice(&notice);
         }
     }
 
-    /// Repeats a request that a standby may have rejected only because it lags behind. Returns `rejected` if that
-    /// response already came from the leader, or if the leader can't be reached. The request is never wrapped, because
-    /// wrapping would store the response on the server.
+    /// Repeats a request at the leader, because a standby may have rejected it only for lack of recent data.
+    ///
+    /// Returns `rejected` if that response already came from the leader, or if the client isn't allowed to probe for
+    /// the leader. The repeated request doesn't use response wrapping, which would store the response on the server.
     pub(crate) async fn confirm_rejection(
         &self,
         spec: &Arc<RequestSpec>,
@@ -128,15 +133,16 @@ impl<H: Host> Operation<'_, H> {
         }
         match StrongRead::new(self, spec, Some(self.leader_wait() / 2)).attempt().await {
             Err(error) if error.has_reason(&Reason::ProbeDenied) => Ok(rejected),
-            // Only standbys respond, and they have had time to catch up.
+            // Only standbys respond. They have had time to catch up during the search, so try any node again.
             Ok(None) => self.send_request(spec.clone(), Routing::default()).await,
             Ok(Some(confirmed)) => Ok(confirmed),
             Err(error) => Err(error),
         }
     }
 
-    /// Discovers how to reach the leader, unless that is known. The requests carry no token, so they spend none of its
-    /// uses. Fails only if a rate limit outlasts the deadline.
+    /// Queries status endpoints to learn how requests can reach the leader, unless that is already known. The queries
+    /// carry no token, so they don't count against a token's limited uses. Fails only if a rate limit outlasts the
+    /// deadline.
     pub(crate) async fn discover_leader_access(&self) -> Result<LeaderAccess> {
         let known = || self.session(|session| (LeaderAccess::for_session(session), session.leader.standbys()));
         if known() == (LeaderAccess::Unknown, Standbys::Unknown) {
@@ -153,7 +159,7 @@ impl<H: Host> Operation<'_, H> {
         Ok(known().0)
     }
 
-    /// Sends a request of the discovery. Returns `None` if no node responds in time.
+    /// Sends one status request for [`Self::discover_leader_access`]. Returns `None` if no node responds in time.
     async fn send_discovery(&self, spec: &Arc<RequestSpec>) -> Result<Option<ServerResponse>> {
         let is_throttled = |error: &Error| error.code() == Code::RateLimited || error.retry_after().is_some();
         let mut result =
@@ -175,21 +181,22 @@ impl<H: Host> Operation<'_, H> {
         (!response.is_truncated()).then(|| call.parse(response))
     }
 
-    /// Returns `true` if the deadline leaves too little time for a search that starts at `began`. If such a search
-    /// fails, the leader may still be available, so other reads must not fall back to standbys.
+    /// Returns `true` if the deadline leaves too little time for a leader search that starts at `began`. Such a search
+    /// can fail although the leader is available, so its failure must not make other reads fall back to standbys.
     fn is_search_cut_short(&self, began: Duration) -> bool {
         self.deadline < began.saturating_add(self.leader_wait())
     }
 
-    /// Returns the default deadline for a search that started at `began`.
+    /// Returns the deadline for a leader search that started at `began`, without any extension for a slow link.
     fn default_search_deadline(&self, began: Duration) -> Duration {
-        // If standbys forward reads, the read can succeed without the search, so keep half of the time for that.
+        // If standbys forward reads, the read can reach the leader even if the search fails. In that case the search
+        // gets only half of the time, and the read keeps the rest.
         let divisor =
             if self.session(|session| LeaderAccess::for_session(session)) == LeaderAccess::Forwarded { 2 } else { 1 };
         self.deadline.min(began.saturating_add(LEADER_WAIT.min(self.client.timeout / 2) / divisor))
     }
 
-    /// Returns the deadline for a search that started at `began`, extended if earlier responses were slow.
+    /// Returns the deadline for a leader search that started at `began`, extended if earlier responses were slow.
     fn search_deadline(&self, reason: SearchReason, began: Duration) -> Duration {
         let needed = self.session(|session| HealthSearch::allowance(session, reason, None)).saturating_mul(2);
         let on_slow_link = began.saturating_add(needed.min(self.client.timeout / 2));
@@ -251,8 +258,8 @@ impl<H: Host> Operation<'_, H> {
             return None;
         }
         self.session(|session| {
-            // If every query timed out, the link may be slow rather than the leader down. Send the read anyway. Its
-            // response time gives the next search a long enough timeout.
+            // If every query timed out, the leader may be healthy and the link just slow. So record no result, and let
+            // the read be sent anyway. The read's response time then sets a long enough timeout for the next search.
             if all_timed_out && reason == SearchReason::BeforeRead {
                 session.timeouts.all_nodes_expired();
                 HealthSearch::abandon(session, &requester);
@@ -262,7 +269,7 @@ impl<H: Host> Operation<'_, H> {
         })
     }
 
-    /// Queries a node's role, for at most `limit`.
+    /// Queries whether `node` is the leader or a standby. Waits at most `limit`.
     async fn query_role(&self, node: NodeId, limit: Duration) -> HealthReport {
         let sent = self.now();
         let operation = self.sub_operation(Some(node), limit).with_attempt_limit(limit.max(ATTEMPT_TIMEOUT));

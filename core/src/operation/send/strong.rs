@@ -1,8 +1,10 @@
 //! Strong reads: reads that no stale node can serve.
 //!
 //! A strong read requests a wrapped response and unwraps it. Wrapping writes to the cluster's log, so a standby
-//! forwards the request and a deposed leader fails. If there is nothing to wrap, as for a missing secret, it reads from
-//! the node that a [`ProbeSearch`] finds.
+//! forwards the request and a deposed leader fails.
+//!
+//! Sometimes there is nothing to wrap, as for a missing secret. The read then finds the leader with a [`ProbeSearch`],
+//! and is sent there without wrapping. A *probe* is a dummy write, which only the leader can complete.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -19,17 +21,19 @@ use crate::secret::SecretValue;
 use crate::session::nodes::NodeId;
 use crate::timeouts::{ATTEMPT_TIMEOUT, RequestKind, next_attempt_limit};
 
-/// How long OpenBao keeps a wrapped response, in seconds. It is unwrapped immediately. The value is deliberately
-/// unusual, to distinguish this wrapping token from one that a control group returns with its own TTL.
+/// The TTL of a strong read's wrapping token. The token is unwrapped immediately, so the TTL hardly matters. An unusual
+/// value distinguishes this token from one that a control group returns with its own TTL.
 const WRAP_TTL_SECONDS: u64 = 61;
 
-/// How many times a wrapped read is repeated to confirm a search result, if the address may be a load balancer.
+/// How many times a wrapped read is repeated to confirm the response that a probed node gave. This is only needed if
+/// the address may be a load balancer, which can send the probe and the read to different nodes.
 const MAX_CONFIRMATIONS: u32 = 5;
 
-/// How many times a wrapped read is repeated after a damaged response. Each may leave a copy of the secret behind.
+/// How many times a wrapped read is repeated after a truncated or non-JSON response. Each attempt may leave a wrapped
+/// copy of the secret on the server.
 const MAX_DAMAGED_RESPONSES: u32 = 3;
 
-/// The result of a search for the leader.
+/// The result of probing the nodes for the leader. A probe is a dummy write, which only the leader can complete.
 enum SearchOutcome {
     /// The response of the node that passed a probe.
     Read(CallResponse),
@@ -60,8 +64,8 @@ pub(crate) struct StrongRead<'a, H> {
     probes: ProbeSearch,
     /// The number of responses to wrapped reads that were truncated or not JSON.
     damaged_responses: u32,
-    /// The time limit of the next unwrap. An unwrap can't be retried, but it may time out before the deadline because
-    /// the whole read can start again.
+    /// The time limit of the next unwrap. Other requests that can't be retried run until the deadline. An unwrap may
+    /// time out earlier, because the read can start again with a new wrapping token.
     unwrap_limit: Duration,
 }
 
@@ -81,15 +85,15 @@ struct AttemptState {
 
 impl AttemptState {
     fn new(spec: &RequestSpec) -> Self {
-        // OpenBao can't wrap a response for a path that contains `..`: its lease manager rejects the path. Transit's
-        // responses aren't wrapped, because that would store them.
+        // OpenBao can't wrap a response for a path that contains `..`: its lease manager rejects the path. A `POST`,
+        // such as a transit request, isn't wrapped either, because the server would store its response.
         let can_wrap = spec.method.is_read() && !spec.path().contains("..");
         Self { can_wrap, last_error: leader_read_error(spec), confirmations: 0, rejected_unwraps: 0, was_found: false }
     }
 }
 
 impl<'a, H: Host> StrongRead<'a, H> {
-    /// Creates a strong read. `standby_limit` bounds how long it searches while only standbys respond.
+    /// Creates a strong read. If only standbys respond, it stops searching for the leader after `standby_limit`.
     pub fn new(operation: &'a Operation<'a, H>, spec: &'a Arc<RequestSpec>, standby_limit: Option<Duration>) -> Self {
         let probes = ProbeSearch::new(standby_limit.map(|limit| operation.now().saturating_add(limit)));
         let may_be_load_balancer = operation.client.settings.nodes().len() == 1;
@@ -115,12 +119,14 @@ impl<'a, H: Host> StrongRead<'a, H> {
             let (response, run) = match read {
                 Some(Ok((response, run))) if !response.is_not_found() => (response, run),
                 Some(Err(error)) if error.code() != Code::ServerError => return Err(to_stale_read(spec, error)),
-                // Either there was nothing to wrap, so a stale node may have responded, or no node could wrap the read.
-                read => match self.search(&mut state.last_error).await? {
+                // No node has wrapped the read, so probe for the leader. Either the secret is missing, and that 404 may
+                // be from a stale node, or wrapping failed with a server error or is impossible for this request.
+                read => match self.probe_and_read(&mut state.last_error).await? {
                     SearchOutcome::Read(found) => {
                         let (response, _) = &found;
                         let is_missing = response.is_not_found();
-                        // An error, such as the 403 of a node that doesn't know the token yet, is no sign of a secret.
+                        // Only data or a deleted version shows that the secret exists. An error doesn't, such as the
+                        // 403 of a node that doesn't know the token yet.
                         state.was_found |= response.is_success() || response.is_deleted_version();
                         let failed_to_wrap = matches!(read, Some(Err(_)));
                         if !self.needs_confirmation(&state, is_missing, failed_to_wrap) {
@@ -130,17 +136,18 @@ impl<'a, H: Host> StrongRead<'a, H> {
                         continue;
                     }
                     SearchOutcome::StandbysOnly => return Ok(None),
-                    // The next wrapped read waits for a leader, together with all other requests that need one.
+                    // Try again. The next wrapped read waits for an election, like all other requests that need a
+                    // leader.
                     SearchOutcome::NoLeader => continue,
                 },
             };
-            // Return error responses to the caller. A deleted version's 404 doesn't count: OpenBao wraps that response,
-            // so receiving it unwrapped means that wrapping failed.
+            // Return error responses to the caller, except the 404 for a deleted version. OpenBao normally wraps that
+            // 404, so receiving it unwrapped means that wrapping failed.
             if !response.is_success() && !response.is_deleted_version() {
                 return Ok(Some((response, run)));
             }
             let Some(Ok(token)) = response.is_success().then(|| wrapping::extract_token(&wrapped, &response)) else {
-                self.on_missing_token(&response).await.map_err(|error| operation.with_node(&run, error))?;
+                self.on_missing_wrapping_token(&response).await.map_err(|error| operation.with_node(&run, error))?;
                 continue;
             };
             if let Some(read) = self.try_unwrap(&mut state, &token).await? {
@@ -149,22 +156,23 @@ impl<'a, H: Host> StrongRead<'a, H> {
         }
     }
 
-    /// Returns `true` if the wrapped read must be repeated before the result of a search is accepted.
+    /// Returns `true` if the response of the probed node may be stale, so that the wrapped read must be repeated first.
     fn needs_confirmation(&self, state: &AttemptState, is_missing: bool, failed_to_wrap: bool) -> bool {
         // Only a load balancer can send the read to another node than the one that passed the probe.
         if !state.can_wrap || !self.may_be_load_balancer {
             return false;
         }
-        // "Not found" has no index that would reveal a deposed leader, so it gets more confirmations.
+        // A 404 has no cluster index, which could reveal that a deposed leader sent it. So allow more confirmations.
         let limit = if is_missing { 2 * MAX_CONFIRMATIONS } else { MAX_CONFIRMATIONS };
         if state.confirmations >= limit {
             return false;
         }
-        // A failure to wrap or a failed probe shows that the load balancer also reaches nodes other than the leader.
-        // A failed probe causes only one confirmation.
+        // A failure to wrap or a failed probe shows that the load balancer also reaches nodes other than the leader. A
+        // failed probe justifies only the first confirmation.
         let has_failed_probe = self.probes.rounds > 1;
         let reached_other_node = failed_to_wrap || (has_failed_probe && state.confirmations == 0);
-        // "Not found" is the only result that agrees with the wrapped read, and only if no node has found the secret.
+        // The wrapped read returned no secret. The nodes therefore disagree unless the probed node returned 404, and no
+        // earlier search found the secret.
         let nodes_disagree = !is_missing || state.was_found;
         nodes_disagree || reached_other_node
     }
@@ -174,8 +182,9 @@ impl<'a, H: Host> StrongRead<'a, H> {
     async fn try_unwrap(&mut self, state: &mut AttemptState, token: &SecretValue) -> Result<Option<CallResponse>> {
         let operation = self.operation;
         let spec = self.spec;
-        // A proxy that forces its own token overwrites the header, so the wrapping token must then go in the body.
-        // Start with the location that worked last time, and try the body after two rejections.
+        // The wrapping token normally goes in the token header. Some proxies overwrite that header with their own
+        // token, and then it must go in the body. Start with the location that worked last time. After a rejection use
+        // the header, except for the third attempt, which tries the body.
         let in_body = match state.rejected_unwraps {
             0 => operation.session(|session| session.leader.unwraps_in_body()),
             2 => true,
@@ -183,7 +192,8 @@ impl<'a, H: Host> StrongRead<'a, H> {
         };
         let unwrap = if in_body { wrapping::unwrap_in_body(token) } else { wrapping::unwrap(token) };
         match self.send_unwrap(unwrap?.spec).await {
-            // On a path with a control group, unwrapping only repeats the wrapped request, so use a probe instead.
+            // The path has a control group: unwrapping only repeats the request, and returns another wrapping token.
+            // Stop wrapping, and find the leader with a probe instead.
             Ok((response, _)) if approval::is_wrapped(&response.response) => {
                 state.can_wrap = false;
                 return Ok(None);
@@ -221,9 +231,9 @@ impl<'a, H: Host> StrongRead<'a, H> {
     /// Handles a `response` to a wrapped read that has no wrapping token. Pauses before a retry if the response looks
     /// damaged, and fails otherwise.
     ///
-    /// [`Reason::NotWrapped`] makes changes skip strong reads for a while. So one damaged response, or the error page
-    /// of a proxy that restarts, must not cause that error.
-    async fn on_missing_token(&mut self, response: &ServerResponse) -> Result<()> {
+    /// After an error with [`Reason::NotWrapped`], changes skip their strong reads for a while. A temporary problem
+    /// must not have that effect, such as one damaged response or the error page of a restarting proxy.
+    async fn on_missing_wrapping_token(&mut self, response: &ServerResponse) -> Result<()> {
         let not_wrapped = leader_read_error(self.spec).with_reason(Reason::NotWrapped);
         let is_truncated = response.is_truncated();
         if response.response.is_json() && !is_truncated {
@@ -241,19 +251,21 @@ impl<'a, H: Host> StrongRead<'a, H> {
         Ok(())
     }
 
-    /// Closes the connection after a failed probe. `probed` is when the probe was sent.
-    async fn reconnect(&self, probed: Duration) {
+    /// Closes the connection after a failed probe, so that a load balancer can route the next one to another node. Does
+    /// nothing if another search has reconnected since `probe_sent_at`.
+    async fn reconnect(&self, probe_sent_at: Duration) {
         let operation = self.operation;
         let now = operation.now();
-        if operation.session(|session| session.leader.begin_reconnect(probed, now)) {
+        if operation.session(|session| session.leader.begin_reconnect(probe_sent_at, now)) {
             drop(operation.send(&wrapping::closing(), Route::Any).await);
             let now = operation.now();
             operation.session(|session| session.leader.end_reconnect(now));
         }
     }
 
-    /// Reads from the node that passes a probe. Stores each failure in `last_error`.
-    async fn search(&mut self, last_error: &mut Error) -> Result<SearchOutcome> {
+    /// Probes the nodes with a dummy write, and reads from the first node that accepts it. Stores each failure in
+    /// `last_error`.
+    async fn probe_and_read(&mut self, last_error: &mut Error) -> Result<SearchOutcome> {
         let operation = self.operation;
         let spec = self.spec;
         let to_leader = Routing::new(Route::Leader);
@@ -261,7 +273,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             let nodes = operation.session(|session| session.nodes.in_order());
             let allowance = operation.session(|session| session.timeouts.allowance(RequestKind::Other));
             let limit = self.probes.begin_round(nodes.len(), allowance);
-            let probed = operation.now();
+            let probe_sent_at = operation.now();
             for &node in &nodes {
                 let probe = wrapping::probe(WRAP_TTL_SECONDS)?.spec;
                 let read = match operation.sub_operation(Some(node), limit).send_request(probe, to_leader).await {
@@ -282,8 +294,9 @@ impl<'a, H: Host> StrongRead<'a, H> {
                         self.probes.record_failure(&error);
                         *last_error = to_stale_read(spec, error);
                     }
-                    // A retry or a token request since the probe may have replaced the connection. The load balancer
-                    // may then have sent the read to a standby, whose "not found" would be taken for the leader's.
+                    // Discard this response. A retry or a token request since the probe may have opened a new
+                    // connection, which the load balancer may have routed to a standby. That standby's 404 would be
+                    // mistaken for the leader's.
                     Ok((_, run)) if !run.is_single_request && self.may_be_load_balancer => {
                         *last_error = leader_read_error(spec)
                     }
@@ -307,11 +320,11 @@ impl<'a, H: Host> StrongRead<'a, H> {
             let now = operation.now();
             match self.probes.next_round(now, can_reconnect) {
                 NextRound::Probe => {}
-                NextRound::Reconnect => self.reconnect(probed).await,
+                NextRound::Reconnect => self.reconnect(probe_sent_at).await,
                 NextRound::PlainRead => {
                     let read = operation.send_request(spec.clone(), to_leader).await?;
-                    // A standby may have served this read. Accept only a 404: for other responses, the caller can send
-                    // its own read and check that for staleness.
+                    // A standby may have served this read, so accept only a 404. For any other response, report
+                    // `StandbysOnly`: the caller can then send a plain read and check that read for staleness.
                     let is_missing = read.0.is_not_found();
                     return Ok(if is_missing { SearchOutcome::Read(read) } else { SearchOutcome::StandbysOnly });
                 }
@@ -347,7 +360,7 @@ fn to_stale_read(spec: &RequestSpec, error: Error) -> Error {
         code if code.is_retryable() || code == Code::Indeterminate => {
             let mut stale = stale(spec.path(), format!("the read from the leader failed ({code})"));
             if error.is_outage() && code != Code::Indeterminate {
-                // Keep the outage's advice: the default advice of `StaleRead` would blame outdated data.
+                // Keep the original advice. The cause is an outage, but the advice of `StaleRead` blames outdated data.
                 stale = stale.with_advice(error.advice());
             }
             match error.node() {

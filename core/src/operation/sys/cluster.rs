@@ -28,8 +28,8 @@ impl<H: Host> Sys<'_, H> {
     /// ```
     ///
     /// # Errors
-    /// Network errors such as [`ServerUnreachable`](crate::Code::ServerUnreachable), after one attempt. A silent node gets
-    /// 5 s if another node has responded quickly, and otherwise until the deadline.
+    /// Network errors such as [`ServerUnreachable`](crate::Code::ServerUnreachable), after one attempt. The call waits
+    /// 5 s for an unresponsive node if another node has responded quickly. Otherwise it waits until the deadline.
     pub async fn health(self) -> Result<Health> {
         self.call("sys.health", health(ServerResponse::document)).await
     }
@@ -166,11 +166,12 @@ impl<H: Host> Sys<'_, H> {
     pub async fn init(self, shares: u8, threshold: u8) -> Result<Initialization> {
         let work = async {
             let node = self.at_one_node()?;
-            // If the status is unavailable, assume Shamir. The server's error names the kind of shares that it expects.
+            // If the status is unavailable, assume a Shamir seal. If that is wrong, the server's error says which kind
+            // of shares it expects.
             let is_recovery = node.run(seal_status()?).await.is_ok_and(|status| status.recovery_seal);
             let key = if is_recovery { "recovery" } else { "secret" };
             let body = json!({ (format!("{key}_shares")): shares, (format!("{key}_threshold")): threshold });
-            // Never retried: the second response would contain no keys.
+            // Never retried: only the response to the first request contains the keys.
             let call = Call::post("sys/init", Replay::Unsafe, body, ServerResponse::document)?
                 .without_namespace()
                 .unauthenticated();

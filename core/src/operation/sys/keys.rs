@@ -121,7 +121,7 @@ impl<'a, H: Host> Sys<'a, H> {
     pub async fn rekey(self, share: impl Into<SecretValue>, nonce: &str) -> Result<Rekey> {
         let work = async {
             let target = self.rekey_target().await?;
-            let (state, verifies) = target.state().await?;
+            let (state, is_verifying) = target.state().await?;
             if !state.started || state.nonce != nonce {
                 let reason =
                     if state.started { "the nonce belongs to another rekey" } else { "no rekey is in progress" };
@@ -131,7 +131,7 @@ impl<'a, H: Host> Sys<'a, H> {
             if let Some(body) = body.as_object_mut() {
                 body.insert("key".to_owned(), share.into().take());
             }
-            Ok(state.with_response(target.post(if verifies { "verify" } else { "update" }, body).await?))
+            Ok(state.with_response(target.post(if is_verifying { "verify" } else { "update" }, body).await?))
         };
         self.client.span("sys.rekey", "").run(work).await
     }
@@ -180,7 +180,8 @@ impl<'a, H: Host> Sys<'a, H> {
         self.client.span("sys.cancel_rekey", "").run(work).await
     }
 
-    /// Returns the node and path for rekey requests. The node is the leader, because a standby tracks its own progress.
+    /// Returns the node and path for rekey requests. They must go to the leader, because a standby tracks rekey
+    /// progress separately.
     async fn rekey_target(self) -> Result<RekeyTarget<'a, H>> {
         let leader = self.at_leader().await?;
         let is_recovery = leader.run(super::cluster::seal_status()?).await?.recovery_seal;
@@ -188,6 +189,7 @@ impl<'a, H: Host> Sys<'a, H> {
     }
 }
 
+/// Where rekey requests go: the leader, and the API path for either the unseal key or the recovery key.
 struct RekeyTarget<'a, H> {
     leader: Sys<'a, H>,
     path: &'static str,
@@ -209,11 +211,11 @@ impl<H: Host> RekeyTarget<'_, H> {
     /// Returns the progress, and whether the rekey is verifying the new shares.
     async fn state(&self) -> Result<(Rekey, bool)> {
         let mut response = self.get("init").await?;
-        let verifies = !response.verification_nonce.is_empty();
-        if verifies {
+        let is_verifying = !response.verification_nonce.is_empty();
+        if is_verifying {
             response = self.get("verify").await?;
         }
-        Ok((Rekey::new(0, 0).with_response(response), verifies))
+        Ok((Rekey::new(0, 0).with_response(response), is_verifying))
     }
 }
 

@@ -20,8 +20,9 @@ use crate::host::Host;
 use crate::http::{Sink, Source, Transfer};
 use crate::session::nodes::NodeId;
 
-/// How many new connections must all reach the leader before an address is assumed not to be a load balancer.
-const CONNECTIONS: usize = 4;
+/// How many times an address is checked, each time on a new connection. If all checks reach the leader, the address is
+/// assumed not to be a load balancer.
+const LEADER_CHECKS: usize = 4;
 
 /// The Raft operations, returned by [`Sys::raft`].
 ///
@@ -265,9 +266,9 @@ impl<H: Host> Raft<'_, H> {
     /// Restores the cluster's whole storage from one of its snapshots. Later writes are lost, and their version numbers
     /// will be reused.
     ///
-    /// The request must reach the leader, which must be one of the client's nodes, or the node selected with
-    /// [`Sys::at`]. A standby would report success and then seal itself. So the client checks which node is the leader,
-    /// and rejects an address that balances across several nodes.
+    /// The request must reach the leader: a standby would report success and then seal itself. So the client checks
+    /// which node is the leader, and rejects an address that balances across several nodes. The leader must be one of
+    /// the client's nodes. If [`Sys::at`] has selected a node, it must be that node.
     ///
     /// Endpoints: `GET sys/leader`, `GET sys/health`, `POST sys/storage/raft/snapshot`.
     ///
@@ -328,7 +329,7 @@ impl<H: Host> Sys<'_, H> {
         let leader = Self { node: Some(self.find_leader().await?), ..self };
         // Close the connection after each check, so that a load balancer can pick another node. Keep the last one open
         // for the next request.
-        for left in (0..CONNECTIONS).rev() {
+        for left in (0..LEADER_CHECKS).rev() {
             if !leader.leader_and_close(left > 0).await?.is_self {
                 // The address also reaches standbys, so requests can't be directed to the leader.
                 let reason = "several nodes respond at this address; this operation needs the leader's own address";

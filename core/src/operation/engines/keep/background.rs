@@ -13,12 +13,13 @@ use crate::session::kept::watchdog::Stall;
 impl<H: Host + Clone> Task<H> {
     /// Returns the background task. See [`super::Kept::upkeep`].
     pub(super) fn into_background(self) -> impl Future<Output = ()> {
-        // Register the task with the watchdog now, because an idle runtime may never poll the future.
+        // Register the task now with the watchdog, which detects a task that doesn't run. Inside the future would be
+        // too late, because an idle runtime may never poll it.
         self.entry.with(|state| state.watchdog.task_created());
         let entry = self.entry.clone();
-        let counted = OnDrop(move || entry.with(|state| state.watchdog.task_dropped()));
+        let registration = OnDrop(move || entry.with(|state| state.watchdog.task_dropped()));
         async move {
-            let _counted = counted;
+            let _registration = registration;
             let entry = &self.entry;
             if entry.with(|state| std::mem::replace(&mut state.has_runner, true)) {
                 return;
@@ -34,13 +35,15 @@ impl<H: Host + Clone> Task<H> {
         }
     }
 
-    /// Wakes the background task because work is overdue. If the task has stalled, warns once and returns the stall.
+    /// Wakes the background task because a job is overdue. If the task was dropped or has ignored earlier wakeups,
+    /// warns once and returns the kind of stall.
     pub(super) fn wake_background(&self, now: Duration) -> Option<Stall> {
         let (stall, waker) = self.entry.with(|state| {
             state.upkeep.has_changed = true;
             state.watchdog.overdue(now)
         });
-        // Wake the task directly: while it has a request in flight, it doesn't listen for changes.
+        // Setting `has_changed` isn't enough, because the task doesn't listen for changes while it has a request in
+        // flight. So use its waker too.
         waker.filter(|_| self.client.host.wakes_across_tasks()).into_iter().for_each(Waker::wake);
         let stall = stall?;
         if self.entry.with(|state| state.watchdog.should_warn()) {

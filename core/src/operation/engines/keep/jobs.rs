@@ -1,4 +1,4 @@
-//! The requests behind each job of a kept credential.
+//! Sends the requests that fetch, renew and revoke a kept credential.
 
 use std::time::Duration;
 
@@ -23,7 +23,8 @@ const STATIC_ROLE_INTERVAL: Duration = Duration::from_secs(300);
 const ROTATION_DELAY: Duration = Duration::from_secs(5);
 
 impl<H: Host + Clone> Task<H> {
-    /// Runs a job and records its result.
+    /// Runs a job, and reports its result to the upkeep state machine. `number` is the ID that the state machine gave
+    /// to the job.
     pub(super) async fn run(&self, job: Job, number: u64, deadline: Duration, caller: Caller) {
         let uri = self.entry.source.uri();
         let name = match job {
@@ -38,7 +39,8 @@ impl<H: Host + Clone> Task<H> {
         let warning = self.entry.with(|state| state.upkeep.finish(number, result, now, u8::from_ne_bytes(jitter)));
         if let Some(mut error) = warning {
             if error.code() == Code::RequestRejected {
-                // The usual advice refers to the server's message, which a warning must not contain.
+                // Replace the default advice, which points to the server's message: a warning must not contain that
+                // message.
                 error =
                     error.with_advice("check the role; if you call lease or issue, the error has OpenBao's message");
             }
@@ -81,8 +83,8 @@ impl<H: Host + Clone> Task<H> {
                 let ttl = Duration::from_secs(certificate.expiration).saturating_sub(started);
                 // With `generate_lease`, OpenBao revokes the certificate when its lease expires, which may come first.
                 let ttl = lease.map_or(ttl, |lease| lease.min(ttl));
-                // Don't track the lease: it can't be renewed, and closing must not revoke a certificate that a PEM file
-                // still holds.
+                // Don't track the lease. It can't be renewed, and closing the handle must not revoke it, because the
+                // certificate may still be in use from a PEM file.
                 Ok(JobResult::Created { value: certificate_value(certificate), ttl, lease: None })
             }
         }
@@ -90,7 +92,7 @@ impl<H: Host + Clone> Task<H> {
 
     async fn revoke(&self, uri: &EngineUri, ids: Vec<String>, deadline: Duration) -> JobResult {
         for id in ids {
-            // Stop at a failure: a denial or an outage would affect the older leases too.
+            // Stop at the first failure: a denial or an outage would affect the remaining leases too.
             if let Err(error) = self.client.begin_with_deadline(deadline).revoke_lease(uri, &id).await {
                 self.warn_not_revoked(&error.to_string());
                 break;
@@ -99,7 +101,7 @@ impl<H: Host + Clone> Task<H> {
         JobResult::Revoked
     }
 
-    /// Warns that a lease outlives its handle, unless that was already reported.
+    /// Warns that a lease wasn't revoked when its handle was closed. Warns only once per credential.
     pub(super) fn warn_not_revoked(&self, error: &str) {
         let has_warned = self.entry.with(|state| std::mem::replace(&mut state.has_warned, true));
         if !has_warned {
@@ -110,7 +112,8 @@ impl<H: Host + Clone> Task<H> {
 }
 
 fn dynamic_role_result(Leased { value, lease_id, lease_duration, renewable }: Leased) -> JobResult {
-    // A client certificate expires with the lease's first TTL, whatever a renewal grants.
+    // Don't renew a credential that is a client certificate. The certificate expires after the lease's initial TTL,
+    // even if the lease is extended.
     let is_renewable = renewable && value.expose().get("client_certificate").is_none();
     let lease = Some(Lease { id: lease_id, is_renewable });
     JobResult::Created { value, ttl: Duration::from_secs(lease_duration), lease }

@@ -16,14 +16,14 @@ use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::http::Response;
 use crate::operation::Operation;
-use crate::operation::engines::parse;
+use crate::operation::engines::parse_fields;
 use crate::operation::progress::Progress;
 use crate::secret::{SecretValue, from_json, json_object};
 
 /// The maximum number of items in a batch.
 pub const MAX_BATCH: usize = 100_000;
 
-/// The limits of one request. By default, OpenBao accepts 1000 JSON strings and 32 MiB.
+/// The most items and bytes that one request carries. By default, OpenBao accepts up to 1000 JSON strings and 32 MiB.
 const ITEMS_PER_REQUEST: usize = 100;
 const BYTES_PER_REQUEST: usize = 4 * 1024 * 1024;
 
@@ -31,46 +31,46 @@ const BYTES_PER_REQUEST: usize = 4 * 1024 * 1024;
 /// connections.
 const CONCURRENT_REQUESTS: usize = 4;
 
-/// Requests are sent concurrently only if they finish faster than this. Slower ones may be limited by bandwidth, and
-/// sending them concurrently could make all of them time out.
-const QUICK_REQUEST: Duration = Duration::from_secs(1);
+/// Requests are sent concurrently only while they finish within this time. Slower requests may be limited by bandwidth,
+/// and sending them concurrently could make all of them time out.
+const QUICK_REQUEST_TIME: Duration = Duration::from_secs(1);
 
 /// Each batch method returns one result per item, in order, so a bad item doesn't affect the others. A long batch is
-/// split into several requests, which overlap and share one deadline. A Secrets API offers no batches.
+/// split into several concurrent requests, which share one deadline. A Secrets API offers no batches.
 impl<H: Host> Transit<'_, H> {
     /// Encrypts several plaintexts.
     pub async fn encrypt_batch(&self, plaintexts: &[impl AsRef<[u8]>]) -> Result<Vec<Result<String>>> {
         let items = plaintexts.iter().map(|plaintext| plaintext_item(plaintext.as_ref())).collect();
-        self.run_batch(Encrypt, items, super::ciphertext).await
+        self.run_batch(Encrypt, items, super::parse_ciphertext).await
     }
 
     /// Decrypts several ciphertexts.
     pub async fn decrypt_batch(&self, ciphertexts: &[impl AsRef<str>]) -> Result<Vec<Result<Plaintext>>> {
         let items = ciphertexts.iter().map(|ciphertext| ciphertext_item(ciphertext.as_ref())).collect();
-        self.run_batch(Decrypt, items, super::plaintext).await
+        self.run_batch(Decrypt, items, super::parse_plaintext).await
     }
 
     /// Re-encrypts several ciphertexts with the latest version of the key.
     pub async fn rewrap_batch(&self, ciphertexts: &[impl AsRef<str>]) -> Result<Vec<Result<String>>> {
         let items = ciphertexts.iter().map(|ciphertext| ciphertext_item(ciphertext.as_ref())).collect();
-        self.run_batch(Rewrap, items, super::ciphertext).await
+        self.run_batch(Rewrap, items, super::parse_ciphertext).await
     }
 
     /// Signs several inputs.
     pub async fn sign_batch(&self, inputs: &[impl AsRef<[u8]>]) -> Result<Vec<Result<String>>> {
         let items = inputs.iter().map(|input| input_item(input.as_ref(), None)).collect();
-        self.run_batch(Sign, items, super::signature).await
+        self.run_batch(Sign, items, super::parse_signature).await
     }
 
     /// Verifies several pairs of input and signature.
     pub async fn verify_batch(&self, pairs: &[(impl AsRef<[u8]>, impl AsRef<str>)]) -> Result<Vec<Result<bool>>> {
-        self.run_batch(Verify, pair_items("signature", pairs), super::validity).await
+        self.run_batch(Verify, pair_items("signature", pairs), super::parse_validity).await
     }
 
     /// Computes the HMACs of several inputs.
     pub async fn hmac_batch(&self, inputs: &[impl AsRef<[u8]>]) -> Result<Vec<Result<String>>> {
         let items = inputs.iter().map(|input| input_item(input.as_ref(), None)).collect();
-        self.run_batch(Hmac, items, super::hmac).await
+        self.run_batch(Hmac, items, super::parse_hmac).await
     }
 
     /// Verifies several pairs of input and HMAC.
@@ -123,7 +123,7 @@ impl<H: Host> Transit<'_, H> {
             for response in responses.map_err(explain)? {
                 results.push(response.and_then(|response| self.item_result(results.len(), response, parser)));
             }
-            let is_quick = progress.advance() < QUICK_REQUEST;
+            let is_quick = progress.advance() < QUICK_REQUEST_TIME;
             concurrency = if is_quick { CONCURRENT_REQUESTS.min(self.client.settings.max_concurrent()) } else { 1 };
         }
     }
@@ -139,7 +139,7 @@ impl<H: Host> Transit<'_, H> {
         let mut limit = ITEMS_PER_REQUEST;
         while let Some(rest) = items.get(responses.len()..).filter(|rest| !rest.is_empty()) {
             let part = next_chunk(rest, limit);
-            let call = action.call(&self.uri, &self.batch_body(action, part), batch_response)?;
+            let call = action.call(&self.uri, &self.batch_body(action, part), parse_batch_response)?;
             match operation.run_on_engine(action, call).await {
                 // One damaged RSA ciphertext fails a whole `rewrap` request, so bisect the request to isolate that
                 // item.
@@ -148,7 +148,7 @@ impl<H: Host> Transit<'_, H> {
                     length => limit = length / 2,
                 },
                 document => {
-                    let parsed = parse(&self.uri, document?, |document| item_responses(document, part.len()))?;
+                    let parsed = parse_fields(&self.uri, document?, |document| item_responses(document, part.len()))?;
                     responses.extend(parsed.into_iter().map(Ok));
                     limit = (limit * 2).min(ITEMS_PER_REQUEST);
                 }
@@ -177,7 +177,8 @@ impl<H: Host> Transit<'_, H> {
     fn batch_body(&self, action: EngineAction, items: &[SecretValue]) -> SecretValue {
         let mut fields = vec![("batch_input", items.iter().map(|item| item.expose().clone()).collect())];
         if matches!(action, Encrypt | Decrypt) {
-            // By default, one bad item turns the whole response into an error.
+            // Request status 200 even if some items fail. By default, one bad item turns the whole response into an
+            // error.
             fields.push(("partial_failure_response_code", Value::from(200)));
         }
         let mut body = json_object(fields).into();
@@ -187,15 +188,16 @@ impl<H: Host> Transit<'_, H> {
 
     fn item_result<T>(&self, index: usize, response: SecretValue, parser: ResultParser<T>) -> Result<T> {
         match response.expose().get("error").and_then(Value::as_str).filter(|message| !message.is_empty()) {
-            // The message may quote the item, so it is only available from `server_messages`.
+            // The server's message may quote the item, which can be secret. So it stays out of the error's text, and is
+            // only available from `server_messages`.
             Some(message) => {
-                // A key in an external system can fail for reasons other than the input.
+                // If the key is held in an external system, the failure may be that system's and not the item's.
                 let code = if message.contains("external key") { Code::ServerError } else { Code::RequestRejected };
                 let error = Error::new(code).about(self.uri.to_string());
                 let body = Zeroizing::new(json!({"errors": [message]}).to_string().into_bytes());
                 Err(error.because(format!("item {index} was rejected")).with_response(Response::new(400, body)))
             }
-            None => parse(&self.uri, response, parser),
+            None => parse_fields(&self.uri, response, parser),
         }
     }
 }
@@ -204,8 +206,8 @@ fn pair_items(field: &'static str, pairs: &[(impl AsRef<[u8]>, impl AsRef<str>)]
     pairs.iter().map(|(input, proof)| input_item(input.as_ref(), Some((field, proof.as_ref())))).collect()
 }
 
-/// Returns the first items that fit into one request: at least one, and at most `limit`. OpenBao rejects a request in
-/// which only some items have a context.
+/// Returns the first items that fit into one request: at least one, and at most `limit`. Either all of them have a
+/// context or none has, because OpenBao rejects a mix.
 fn next_chunk(items: &[SecretValue], limit: usize) -> &[SecretValue] {
     let has_context = |item: &SecretValue| item.expose().get("context").is_some();
     let mut bytes = 0;
@@ -219,7 +221,7 @@ fn next_chunk(items: &[SecretValue], limit: usize) -> &[SecretValue] {
 }
 
 /// Parses a batch response. If all items fail, the status is 400 or 500, but the body still has their results.
-fn batch_response(spec: &RequestSpec, response: ServerResponse) -> Result<SecretValue> {
+fn parse_batch_response(spec: &RequestSpec, response: ServerResponse) -> Result<SecretValue> {
     let rejection = (!response.is_success()).then(|| from_json(response.response.body()).ok()).flatten();
     match rejection.filter(|document| document.expose().pointer("/data/batch_results").is_some()) {
         Some(document) => Ok(document),
@@ -227,6 +229,7 @@ fn batch_response(spec: &RequestSpec, response: ServerResponse) -> Result<Secret
     }
 }
 
+/// Splits a batch response into one response per item. Returns `None` unless there are exactly `count`.
 fn item_responses(mut document: Object, count: usize) -> Option<Vec<SecretValue>> {
     let mut responses = document.object("data")?.take("batch_results");
     let responses = responses.expose_mut().as_array_mut().filter(|all| all.len() == count)?;

@@ -74,6 +74,7 @@ impl SnapshotVerifier {
         self.verify().map_err(|reason| Error::new(Code::InvalidValue).about("snapshot").because(reason))
     }
 
+    /// Like [`Self::finish`], but the error blames the server that sent the snapshot, and not the caller.
     fn finish_download(self) -> Result<()> {
         self.verify().map(drop).map_err(|reason| {
             let advice = "discard the output and check the node's log: OpenBao aborts a snapshot if its seal fails";
@@ -99,13 +100,13 @@ impl SnapshotVerifier {
 
     fn feed(&mut self, input: &[u8]) {
         if !self.is_gzip_invalid {
-            let written = self.update(input);
+            let written = self.decompress(input);
             // Flush even after an error: the decoder buffers output that `starts_like_snapshot` needs.
             self.is_gzip_invalid = written.and(self.gzip.flush()).is_err();
         }
     }
 
-    fn update(&mut self, mut input: &[u8]) -> io::Result<()> {
+    fn decompress(&mut self, mut input: &[u8]) -> io::Result<()> {
         while !input.is_empty() {
             match self.gzip.write(input)? {
                 // Ignore data after the gzip stream, as OpenBao does.
@@ -175,7 +176,7 @@ impl<W: Write> Write for VerifyingWriter<W> {
     }
 }
 
-/// Receives the decompressed tar stream, up to its first defect.
+/// Parses the decompressed tar stream. After the first defect, it records the reason and ignores further input.
 #[derive(Default)]
 struct Archive {
     parser: Parser,
@@ -186,7 +187,7 @@ struct Archive {
 impl Write for Archive {
     fn write(&mut self, input: &[u8]) -> io::Result<usize> {
         if self.defect.is_none() {
-            self.defect = self.parser.feed(input, |event| self.files.accept(event)).err();
+            self.defect = self.parser.feed(input, |event| self.files.handle_event(event)).err();
         }
         Ok(input.len())
     }
@@ -203,7 +204,9 @@ struct Files {
     state: Option<Sha256>,
     checksums: Option<Vec<u8>>,
     sealed_checksums: Option<Vec<u8>>,
+    /// The file whose data is arriving.
     current: File,
+    /// The modification time of the latest file, in seconds since the Unix epoch.
     modified: u64,
 }
 
@@ -217,7 +220,7 @@ enum File {
 }
 
 impl Files {
-    fn accept(&mut self, event: Event<'_>) -> Result<(), &'static str> {
+    fn handle_event(&mut self, event: Event<'_>) -> Result<(), &'static str> {
         match event {
             Event::File { name, size, modified } => {
                 let (file, is_duplicate) = match name {

@@ -4,11 +4,11 @@
 
 use std::ops::Range;
 
-const BLOCK: usize = 512;
+const BLOCK_SIZE: usize = 512;
 /// The size limit of a PAX header.
-const MAX_PAX: usize = 8192;
+const MAX_PAX_SIZE: usize = 8192;
 
-// The fields of a header block.
+// The byte offsets of the fields in a header block.
 const NAME: Range<usize> = 0..100;
 const SIZE: Range<usize> = 124..136;
 const MODIFIED: Range<usize> = 136..148;
@@ -66,11 +66,11 @@ impl Parser {
     ) -> Result<(), &'static str> {
         while !input.is_empty() && !self.is_complete() {
             self.state = match self.state {
-                State::Header => match self.collect(&mut input, BLOCK) {
+                State::Header => match self.buffer_until(&mut input, BLOCK_SIZE) {
                     Some(block) => self.parse_header(&block, &mut emit)?,
                     None => break,
                 },
-                State::Pax { size } => match self.collect(&mut input, size) {
+                State::Pax { size } => match self.buffer_until(&mut input, size) {
                     Some(records) => {
                         self.pax_size = pax_size(&records)?;
                         State::Padding { left: padding(size as u64) }
@@ -92,7 +92,7 @@ impl Parser {
     }
 
     /// Buffers input, and returns it once there are `length` bytes.
-    fn collect(&mut self, input: &mut &[u8], length: usize) -> Option<Vec<u8>> {
+    fn buffer_until(&mut self, input: &mut &[u8], length: usize) -> Option<Vec<u8>> {
         self.buffer.extend_from_slice(take(input, (length - self.buffer.len()) as u64));
         (self.buffer.len() == length).then(|| std::mem::take(&mut self.buffer))
     }
@@ -104,11 +104,11 @@ impl Parser {
         emit: &mut impl FnMut(Event<'_>) -> Result<(), &'static str>,
     ) -> Result<State, &'static str> {
         if block.iter().all(|byte| *byte == 0) {
-            return Ok(State::Trailer { left: BLOCK as u64 });
+            return Ok(State::Trailer { left: BLOCK_SIZE as u64 });
         }
         let number = |field| block.get(field).and_then(parse_octal).ok_or(INVALID_HEADER);
         if block.get(TYPE) == Some(&b'x') {
-            let size = usize::try_from(number(SIZE)?).ok().filter(|size| *size <= MAX_PAX);
+            let size = usize::try_from(number(SIZE)?).ok().filter(|size| *size <= MAX_PAX_SIZE);
             return Ok(State::Pax { size: size.ok_or(INVALID_HEADER)? });
         }
         let size = self.pax_size.take().map_or_else(|| number(SIZE), Ok)?;
@@ -127,7 +127,7 @@ fn take<'a>(input: &mut &'a [u8], limit: u64) -> &'a [u8] {
 
 /// Returns the number of padding bytes that follow a file of `size` bytes.
 fn padding(size: u64) -> u64 {
-    size.wrapping_neg() % BLOCK as u64
+    size.wrapping_neg() % BLOCK_SIZE as u64
 }
 
 fn until_nul(field: &[u8]) -> &[u8] {
