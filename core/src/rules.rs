@@ -25,7 +25,7 @@ macro_rules! rules {
 }
 
 rules! {
-    /// A non-idempotent write without check-and-set is never retried once any of it may have been sent.
+    /// A non-idempotent write without check-and-set is never retried if any part of the request may have been sent.
     NoBlindRetry = "no-blind-retry",
     /// A non-idempotent write without check-and-set doesn't follow redirects.
     NoRedirectForPlainWrites = "no-redirect-for-plain-writes",
@@ -37,21 +37,23 @@ rules! {
     RecreationLowersVersion = "recreation-lowers-version",
     /// Only the leader can serve a strong read.
     StrongReadsNeedLeader = "strong-reads-need-leader",
-    /// With the consistency `leader`, the leader serves reads while it responds.
+    /// If the consistency setting is `leader`, reads go to the leader as long as it responds.
     ReadsGoToLeader = "reads-go-to-leader",
-    /// A change that carries over stored data reads it from the leader.
+    /// A change that writes stored data back, such as a read-modify-write, reads that data from the leader.
     ChangesStartAtLeader = "changes-start-at-leader",
-    /// A change that carries over other keys reads them with a strong read.
+    /// A change that writes the secret's other keys back unchanged reads them with a strong read.
     CarriedKeysAreConfirmed = "carried-keys-are-confirmed",
-    /// Behind one address, a read makes several attempts before it gives up on the leader.
+    /// If the client has only one address, such as a load balancer's, a read makes several attempts before it gives up
+    /// on the leader.
     SilentNodeIsRetried = "silent-node-is-retried",
     /// A read shares only a request that was sent after it began.
     SharedReadIsFresh = "shared-read-is-fresh",
     /// A check-and-set mismatch is reported as a conflict only after a strong read confirms it.
     MismatchIsConfirmed = "mismatch-is-confirmed",
-    /// After a check-and-set mismatch, a write that may have been applied is compared with the stored value.
+    /// After a check-and-set mismatch, the client reads the stored value to find out whether an earlier attempt of the
+    /// same write was applied.
     MismatchIsResolved = "mismatch-is-resolved",
-    /// A rejection evicts only the rejected token, never a newer one.
+    /// If the server rejects a token, only that token is evicted, never a newer one.
     OnlyRejectedTokenIsEvicted = "only-rejected-token-is-evicted",
     /// A call that needs a token waits for the login in progress instead of starting another.
     LoginIsShared = "login-is-shared",
@@ -71,19 +73,21 @@ rules! {
     LeaseExpiresWithToken = "lease-expires-with-token",
     /// A kept credential is never returned after it has expired.
     ExpiryIsChecked = "expiry-is-checked",
-    /// Attempts to create a credential are rate-limited while their responses are lost.
+    /// Attempts to create a credential are rate-limited if their responses get lost, because each may leave an unused
+    /// credential behind.
     OrphansAreLimited = "orphans-are-limited",
-    /// A pool's previous user serves until the new one can log in.
+    /// A connection pool keeps using its previous database user until the new user can log in.
     PreviousUserServes = "previous-user-serves",
-    /// A pool waits for a new user to reach a replica instead of replacing it.
+    /// A connection pool waits for a new database user to be replicated, instead of replacing a user that can't log in
+    /// yet.
     NewUsersAreAwaited = "new-users-are-awaited",
-    /// A pool closes the connections of a replaced user instead of using them.
+    /// A connection pool closes the connections of a replaced database user instead of using them.
     RetiredUsersAreClosed = "retired-users-are-closed",
-    /// A pool checks the connection of an expired user before each use.
+    /// A connection pool checks a connection before each use if its database user has expired.
     ExpiredUsersAreChecked = "expired-users-are-checked",
-    /// A pool checks a connection as soon as it returns from a denied query.
+    /// A connection pool checks a connection as soon as it is returned after the database denied a query.
     DenialsAreChecked = "denials-are-checked",
-    /// After one connection fails its check, a pool checks all the others.
+    /// After one connection fails its check, a connection pool checks all the others.
     FailedChecksSpread = "failed-checks-spread",
 }
 

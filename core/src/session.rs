@@ -43,7 +43,8 @@ use token_bucket::TokenBucket;
 use watches::Watches;
 
 /// Limits immediate retries, so that widespread failures don't double the load on an overloaded cluster. Each
-/// successful request returns one retry to the budget, so that waiting requests drain quickly after an outage.
+/// successful request puts one retry back into the budget, so that waiting requests can proceed quickly after an
+/// outage.
 const RETRY_BUDGET: TokenBucket = TokenBucket::new(100, Duration::from_millis(50));
 
 /// The shared state of one client.
@@ -67,13 +68,13 @@ pub(crate) struct Session {
     /// The active safety rules. Only the simulator disables any.
     pub rules: Rules,
     pub namespace: Option<Arc<str>>,
-    /// The setting `headers`.
+    /// The extra request headers from the `headers` setting.
     pub headers: Vec<Header>,
-    /// Whether the client was closed, after which every step fails.
+    /// Whether the client was closed. If so, every step of the request loop fails.
     pub closed: bool,
     /// Completed shared requests. Their waiters are woken after the lock is released.
     pub finished: Vec<Requester>,
-    /// Why no node has responded to this client yet. It is cleared once reported to the host.
+    /// The error to log if no node has ever responded to this client. It is cleared once it is reported to the host.
     pub first_outage: Option<Error>,
 }
 
@@ -104,9 +105,10 @@ impl Session {
         }
     }
 
-    /// Returns the secret's last seen state and the table's revision, at the start of a read.
+    /// Returns the secret's last seen state and the current [revision](SeenVersions::revision) of `self.seen`. A read
+    /// calls this when it starts.
     ///
-    /// If the table has evicted the secret, its state is restored from the cache, so that a stale response can't
+    /// If `self.seen` has evicted the secret, its state is restored from the cache, so that a stale response can't
     /// replace a newer cache entry.
     pub fn last_seen(&mut self, key: &str) -> (LastSeen, u64) {
         if self.seen.get(key).is_none() {
@@ -118,8 +120,11 @@ impl Session {
         (self.seen.get(key).cloned().unwrap_or_default(), self.seen.revision())
     }
 
-    /// Records the result of a regular read that started at `revision` and wasn't stale. If the result is newer than
-    /// the last seen state, older cache entries are dropped. `by` identifies the shared read that produced the result.
+    /// Records the result of a regular (not strong) read that wasn't stale. If the result is newer than the last seen
+    /// state, older cache entries are dropped.
+    ///
+    /// `revision` is the value that [`Self::last_seen`] returned when the read started. `by` identifies the shared read
+    /// that produced the result.
     pub fn note(&mut self, key: &str, observation: &Observation, revision: u64, by: &ReadId) {
         let revision_before = self.seen.revision();
         self.seen.note(key, observation, revision);
@@ -145,7 +150,8 @@ impl Session {
         replaced
     }
 
-    /// Like [`Self::confirm`], but for a write. It doesn't purge the cache, because every change already does.
+    /// Like [`Self::confirm`], but for a write. It doesn't purge the cache, because that is done separately after every
+    /// attempt to change a secret.
     pub fn record_write(
         &mut self,
         key: &str,
@@ -166,7 +172,7 @@ impl Session {
         if may_be_recreated {
             self.finished.extend(self.watches.restart(key));
         }
-        // Don't make the caller warn about a lower version if this client deleted the secret itself.
+        // The caller logs a warning if it gets a version back. Return `None` if this client deleted the secret.
         replaced.filter(|_| !is_own_deletion)
     }
 

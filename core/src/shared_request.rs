@@ -1,7 +1,8 @@
 //! Request coalescing (single flight): the first caller sends the request, and the others wait for its result.
 //!
-//! If the requester is cancelled, one of the waiters takes over. If it stalls, they wait until its lease expires, and
-//! then one of them starts a new request.
+//! The caller that sends the request is the requester. If it is cancelled, one of the waiters takes over. If it stalls,
+//! they wait until its lease expires, and then one of them starts a new request. This lease is a local time limit, and
+//! has nothing to do with OpenBao's leases.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -9,14 +10,15 @@ use std::time::Duration;
 use crate::error::{Error, Result};
 use crate::host::{Host, Signal};
 
-/// How long waiters wait for a requester that makes no progress. It exceeds the first time limit of a request.
+/// How long waiters wait for a requester that makes no progress, before one of them takes over. It is longer than the
+/// time limit of a request's first attempt.
 pub const LEASE: Duration = Duration::from_secs(6);
 
 /// Coordinates callers that need the same result. Keep it under a lock. Times are on the host's monotonic clock.
 #[derive(Debug)]
 pub struct SharedRequest<T = ()> {
     pending: Option<Arc<Pending<T>>>,
-    /// When the requester's lease expires, or zero if there is no requester.
+    /// When waiters stop waiting for the requester and may take over. Zero if there is no requester.
     lease_end: Duration,
 }
 
@@ -47,7 +49,7 @@ impl<T> Default for SharedRequest<T> {
 }
 
 impl<T> SharedRequest<T> {
-    /// Returns `true` if a request is in flight and its lease hasn't expired.
+    /// Returns `true` if a request is in flight, and hasn't stalled beyond the time that its waiters wait for it.
     pub fn is_in_flight(&self, now: Duration) -> bool {
         now < self.lease_end && !self.is_abandoned()
     }
@@ -62,7 +64,7 @@ impl<T> SharedRequest<T> {
         self.pending.is_none()
     }
 
-    /// Joins the request in flight, if any. Returns a waiter and the remaining lease time.
+    /// Joins the request in flight, if any. Returns a waiter, and how long it should wait before taking over.
     pub fn in_flight(&self, now: Duration) -> Option<(Waiter<T>, Duration)> {
         let pending = self.pending.as_ref().filter(|_| self.is_in_flight(now))?;
         Some((Waiter(pending.clone()), self.lease_end.saturating_sub(now)))
@@ -73,15 +75,16 @@ impl<T> SharedRequest<T> {
         Waiter(self.pending.get_or_insert_with(Pending::new).clone())
     }
 
-    /// Makes the caller the requester. Waiters wait for up to `lease`.
+    /// Starts a request that the caller will send. Other callers wait for it for up to `lease`, and may then take over.
     pub fn begin(&mut self, now: Duration, lease: Duration) -> Requester<T> {
         let previous = self.pending.take();
         let was_abandoned = previous.as_ref().is_some_and(|pending| pending.ended.reset());
         let never_started = self.lease_end.is_zero();
         let (pending, replaced) = match previous {
-            // These waiters have no active requester, so hand them to the new one.
+            // The previous request was abandoned or never started, so its waiters now wait for the new request.
             Some(pending) if was_abandoned || never_started => (pending, None),
-            // A stalled requester may still finish. A new `Pending` keeps it from completing the new request.
+            // A stalled requester may still finish. Use a new `Pending`, so that its late result can't complete the new
+            // request.
             stalled => (Pending::new(), stalled),
         };
         self.pending = Some(pending.clone());
@@ -89,7 +92,7 @@ impl<T> SharedRequest<T> {
         Requester { pending, replaced }
     }
 
-    /// Extends the lease to `lease_end`. Returns `false` if another caller has taken over.
+    /// Makes waiters wait for `requester` until `lease_end`. Returns `false` if another caller has taken over.
     pub fn extend(&mut self, requester: &Requester<T>, lease_end: Duration) -> bool {
         let is_current = self.is_current(&requester.pending);
         if is_current {
@@ -99,13 +102,14 @@ impl<T> SharedRequest<T> {
     }
 
     /// Completes the request. If `result` is `None`, the waiters re-check the state themselves. An error is paired with
-    /// a cutoff time, and is shared only with waiters whose deadline is no later than the cutoff.
+    /// a cutoff time. Waiters whose deadline is later than the cutoff don't get the error, because they have time to
+    /// try again.
     ///
     /// Does nothing and returns `false` if another caller has taken over.
     pub fn finish(&mut self, requester: &Requester<T>, result: Option<Result<T, (Error, Duration)>>) -> bool {
         let is_current = self.is_current(&requester.pending);
         if is_current {
-            *requester.pending.result() = result;
+            *requester.pending.lock_result() = result;
             self.end();
         }
         is_current
@@ -143,7 +147,7 @@ impl<T> Pending<T> {
         Arc::new(Self { result: Mutex::default(), ended: Signal::default() })
     }
 
-    fn result(&self) -> MutexGuard<'_, Option<Result<T, (Error, Duration)>>> {
+    fn lock_result(&self) -> MutexGuard<'_, Option<Result<T, (Error, Duration)>>> {
         self.result.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -177,7 +181,7 @@ impl<T: Clone> Waiter<T> {
 
     /// Returns the result, if there is one and it applies to a waiter with this `deadline`.
     pub fn result(&self, deadline: Duration) -> Option<Result<T>> {
-        match self.0.result().as_ref()? {
+        match self.0.lock_result().as_ref()? {
             Ok(result) => Some(Ok(result.clone())),
             Err((error, until)) => (deadline <= *until).then(|| Err(error.clone())),
         }

@@ -1,8 +1,8 @@
 //! The time limits of attempts and connections.
 //!
-//! Only a timeout reveals a node that hangs, so a first attempt gets little time. But a slow link looks the same, and a
-//! retry starts from nothing. So the limits follow TCP's rule: a limit that expires grows, and later requests get more
-//! time if recent ones needed it.
+//! A node that hangs can only be detected by a timeout, so a first attempt gets little time. But a slow link also
+//! causes timeouts, and each retry starts from scratch. So the limits adapt, as TCP's retransmission timeout does: a
+//! limit grows when it expires, and later requests get more time if recent ones needed it.
 //!
 //! | limit | first | after it expires |
 //! |---|---|---|
@@ -18,16 +18,18 @@ use std::time::Duration;
 use crate::call::{Needs, Replay, RequestSpec};
 use crate::http::CONNECT_TIMEOUT;
 
-/// The first limit of an attempt.
+/// The default time limit of an attempt, before any timeout has raised it.
 pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The first limit of an attempt that another node can take over. OpenBao usually responds within milliseconds.
+/// The initial time limit of an attempt that can be repeated at another node. OpenBao usually responds within
+/// milliseconds.
 pub(crate) const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The limit after [`ATTEMPT_TIMEOUT`] has expired. It also caps the limit that a call inherits from other calls.
+/// The time limit after an attempt has exceeded [`ATTEMPT_TIMEOUT`]. Also the highest limit that a call starts with
+/// because other calls have timed out.
 pub(crate) const LONG_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The time that a raised limit leaves before the deadline, for one more attempt.
+/// The time to keep free before the deadline, for one more attempt, when a time limit is raised.
 const LAST_ATTEMPT_RESERVE: Duration = Duration::from_secs(1);
 
 /// How many attempts may time out with a short limit before the limit is raised. If this many nodes hang, a cluster of
@@ -37,10 +39,10 @@ const SHORT_ATTEMPTS: usize = 3;
 /// The connect limit after a connect timeout. It is longer than glibc's 5 s timeout for an unresponsive DNS server.
 const SLOW_CONNECT_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// The first limit of optional work: renewing a valid token, or refreshing a cached secret.
+/// The initial time limit of optional work: renewing a valid token, or refreshing a cached secret.
 const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The minimum time from an [`Extension`] that didn't help to the next one.
+/// If work times out even with an [`Extension`], no other extension is granted for this long.
 const EXTENSION_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The time in which a remembered latency halves, once responses are faster again.
@@ -52,9 +54,10 @@ const SMALL_BODY_BYTES: usize = 2048;
 /// The time limits of one attempt.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Limits {
-    /// For the whole attempt, unless the deadline comes first.
+    /// The limit for the whole attempt, unless the call's deadline comes first.
     pub attempt: Duration,
-    /// For DNS, the proxy and the TLS handshake. It is shorter, so that a slow connection can be told from a slow node.
+    /// The limit for connecting: DNS, the proxy and the TLS handshake. It is shorter than `attempt`, so that a slow
+    /// connection can be told from a slow node.
     pub connect: Duration,
 }
 
@@ -65,15 +68,15 @@ pub(crate) enum Expired {
     Connect,
 }
 
-/// The limit of an attempt before any growth.
+/// Selects the time limit that an attempt gets before any timeout has raised it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum InitialLimit {
-    /// Another node can take over.
+    /// [`SHORT_TIMEOUT`], for a request that can be repeated at another node.
     Short,
     /// The default: [`ATTEMPT_TIMEOUT`].
     Ordinary,
-    /// A wrapped read. It gets more time than `Short`, because OpenBao may keep a copy of the secret forever if the
-    /// client abandons the read.
+    /// For a read with response wrapping. It gets more time than `Short`, because OpenBao may keep the wrapped copy of
+    /// the secret forever if the client abandons the read.
     Wrapped,
     /// A read waits this long for the leader, and then falls back to a standby.
     UntilFallback(Duration),
@@ -90,7 +93,7 @@ pub(crate) struct Growth {
     connect: Duration,
     /// The number of attempts that timed out with a limit below [`ATTEMPT_TIMEOUT`].
     short_attempts: u8,
-    /// The number of consecutive attempts that didn't connect within a first limit.
+    /// The number of consecutive attempts that failed to connect within a limit of at most [`CONNECT_TIMEOUT`].
     short_connects: u8,
 }
 
@@ -100,8 +103,8 @@ impl Growth {
         !self.connect.is_zero()
     }
 
-    /// Records that one of `limits` has expired, for a client with `nodes` addresses. Returns `true` if that
-    /// limit grows.
+    /// Records that one of `limits` has expired. `nodes` is the number of configured addresses. Returns `true` if the
+    /// expired limit is raised for the next attempt.
     pub fn record(&mut self, expired: Expired, limits: Limits, nodes: usize) -> bool {
         match expired {
             Expired::Attempt => self.grow_attempt(limits.attempt, nodes),
@@ -148,7 +151,7 @@ pub(crate) fn next_attempt_limit(time: Duration) -> Duration {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RequestKind {
     Read,
-    /// A write with check-and-set, or a read that the leader has to wrap.
+    /// A write with check-and-set, or a read with response wrapping, which only the leader can serve.
     Write,
     Other,
 }
@@ -187,7 +190,7 @@ impl Latency {
     }
 }
 
-/// Returns the limit for a request like one that took `time`.
+/// Returns a time limit, with a safety margin, for a request that is expected to take `time`.
 fn with_headroom(time: Duration) -> Duration {
     // On a new connection, a request takes up to four round trips: DNS, TCP, TLS and the request itself.
     time.saturating_mul(4).min(ATTEMPT_TIMEOUT).max(time.saturating_mul(2))
@@ -199,12 +202,12 @@ pub(crate) struct Timeouts {
     reads: Latency,
     writes: Latency,
     others: Latency,
-    /// How long the last request that is known to have opened a connection took.
+    /// The latency of the last request that is known to have opened a new connection.
     new_connection_latency: Duration,
-    /// Whether a request on a new connection has ever outlasted the first connect limit. It is never reset: some hosts
-    /// can't close idle connections, so a later fast request may have reused one.
+    /// Whether a request on a new connection has ever taken [`CONNECT_TIMEOUT`] or longer. A later fast request doesn't
+    /// reset this: some hosts can't close idle connections, so that request may have reused one.
     pub has_connected_slowly: bool,
-    /// The grown connect limit with which a request last succeeded.
+    /// The raised connect limit that was in effect when a request last got a response after connect timeouts.
     slow_connect_limit: Duration,
     /// How far the limits have grown since the last response. It is shared because, in an outage, each probe may come
     /// from a different call, so per-call limits would never grow.
@@ -216,11 +219,12 @@ pub(crate) struct Timeouts {
 }
 
 impl Timeouts {
-    /// Returns the limits of the next attempt of `spec`. `growth` comes from its earlier attempts, and `left` is the
-    /// time until its deadline.
+    /// Returns the limits of the next attempt of `spec`. `growth` is how far the request's earlier timeouts have raised
+    /// them, and `left` is the time until its deadline.
     pub fn limits(&self, spec: &RequestSpec, first: InitialLimit, growth: &Growth, left: Duration) -> Limits {
         let kind = RequestKind::for_request(spec);
-        // One slow request in the past must not use up the time for a failover, unless requests are still that slow.
+        // Cap the time that past latencies grant, so that one slow request in the past doesn't use up the time needed
+        // for a failover. The cap is higher if the latest requests were slow too.
         let expected = self.expected(kind);
         let max_allowance = ATTEMPT_TIMEOUT.max(left / 2).max(expected.saturating_add(expected / 4));
         let allowance = self.allowance(kind).min(max_allowance);
@@ -239,33 +243,35 @@ impl Timeouts {
             InitialLimit::UntilDeadline => return Limits { attempt: left, connect: left.saturating_sub(left / 10) },
         };
 
-        // Cancelling a request gains nothing if it can't be repeated, or if the server would keep working on it.
+        // Set no limit if cancelling the request would gain nothing: it can't be repeated, or the server would keep
+        // working on it.
         let is_given = matches!(first, InitialLimit::Given(_));
         let is_unlimited = spec.is_expensive || (spec.replay == Replay::Unsafe && !is_given);
         let attempt = if is_unlimited { Duration::MAX } else { attempt };
 
         let remembered = self.slow_connect_limit.min(if is_given { attempt } else { allowance });
-        let connect = self.grown_connect(growth).min(before_last_attempt).max(remembered).max(CONNECT_TIMEOUT);
-        // The connect timeout must fire before the attempt's limit and the deadline. Only then does the client know
-        // that a change was never sent, and needn't report it as indeterminate.
+        let connect = self.raised_connect_limit(growth).min(before_last_attempt).max(remembered).max(CONNECT_TIMEOUT);
+        // The connect timeout must fire before the attempt's limit and the deadline. Only a connect timeout proves that
+        // a change was never sent; after any other timeout, its outcome must be reported as indeterminate.
         let end = if spec.replay == Replay::Harmless { attempt } else { attempt.min(left) };
         Limits { attempt, connect: connect.min(end.saturating_sub(end / 10)) }
     }
 
-    /// Returns the connect limit that timeouts of this request or of others have led to, or zero.
-    fn grown_connect(&self, growth: &Growth) -> Duration {
+    /// Returns the connect limit as raised by the timeouts of this request or of others. Zero if it wasn't raised.
+    fn raised_connect_limit(&self, growth: &Growth) -> Duration {
         growth.connect.max(self.shared_growth.connect.min(2 * SLOW_CONNECT_TIMEOUT))
     }
 
     /// Returns the time for a slow connection and the request that follows it, or zero if connecting isn't slow.
     pub fn time_to_connect(&self, growth: &Growth) -> Duration {
-        let connect = self.grown_connect(growth);
+        let connect = self.raised_connect_limit(growth);
         connect.saturating_add(connect / 2)
     }
 
     /// Returns the highest `metric` among the latencies that predict a request of this `kind`.
     fn max_latency(&self, kind: RequestKind, metric: impl Fn(&Latency) -> Duration) -> Duration {
-        // Before the first read, only a login may have shown how slow the link is.
+        // Until the first read completes, a login may be the only measurement of the link, so all kinds of request
+        // count.
         let has_read = self.reads.updated.is_some();
         match kind {
             RequestKind::Read if has_read => metric(&self.reads),
@@ -277,14 +283,16 @@ impl Timeouts {
     /// Returns the time that a request may take on a healthy cluster, judging by recent ones.
     pub fn allowance(&self, kind: RequestKind) -> Duration {
         let peak = self.max_latency(kind, |latency| latency.peak);
-        // The request may need a new connection, although recent ones didn't.
+        // Leave time to open a new connection, even if recent requests reused one.
         let connecting = self.new_connection_latency.saturating_add(self.new_connection_latency / 2);
         with_headroom(peak).max(connecting.min(peak.saturating_mul(4)))
     }
 
-    /// Returns the time that a healthy leader may need for `spec`, which falls back to a standby after that.
+    /// Returns how long to wait for the leader before `spec` is sent to a standby instead. This is the time that a
+    /// healthy leader may need.
     pub fn limit_before_fallback(&self, spec: &RequestSpec) -> Duration {
-        // Reads say nothing about the time that transit needs for a large value, or for many signatures.
+        // A request with a body can take much longer than a read, for example if transit has to process a large value
+        // or many signatures. So the latency of reads alone doesn't predict it.
         match spec.body.as_ref().map(|body| body.as_ref().len()) {
             None => self.allowance(RequestKind::Read),
             Some(..=SMALL_BODY_BYTES) => self.allowance(RequestKind::Other),
@@ -302,13 +310,13 @@ impl Timeouts {
         self.max_latency(kind, |latency| latency.last)
     }
 
-    /// Returns the limit of optional work, such as a renewal, that takes this many `requests`.
+    /// Returns the time limit for optional work, such as a renewal, that consists of the given number of `requests`.
     pub fn optional(&self, kind: RequestKind, requests: u32) -> Duration {
         OPTIONAL_TIMEOUT.max(self.allowance(kind).saturating_mul(requests))
     }
 
-    /// Returns the limit of a change that can't be repeated. The rest of `left` is kept for a read that checks whether
-    /// the change was applied.
+    /// Returns the time limit of a change that can't be repeated. The rest of `left`, the time until the deadline, is
+    /// kept for a read that checks whether the change was applied.
     pub fn limit_before_check(left: Duration) -> Duration {
         ATTEMPT_TIMEOUT.max(left / 2)
     }
@@ -320,7 +328,7 @@ impl Timeouts {
             // attempts short, because a new leader may be ready at any moment.
             growth.attempt = growth.attempt.min(ATTEMPT_TIMEOUT);
         }
-        let connect = self.grown_connect(growth);
+        let connect = self.raised_connect_limit(growth);
         if !connect.is_zero() {
             self.slow_connect_limit = connect;
         }
@@ -353,7 +361,7 @@ impl Timeouts {
         }
     }
 
-    /// Lets other calls inherit the growth of an expired limit.
+    /// Records an expired limit for the whole client, so that other calls start with the raised limit too.
     pub fn share_expiry(&mut self, expired: Expired, limits: Limits, nodes: usize) {
         self.shared_growth.record(expired, limits, nodes);
     }
@@ -364,16 +372,18 @@ impl Timeouts {
     }
 
     /// Returns `true` if a read should spend its whole `timeout` on one attempt, because the previous read got no
-    /// response to any of its shorter attempts. Only one read does so; if it fails, the next uses short attempts again.
+    /// response to any of its shorter attempts. Only one read gets `true`; if it fails, the next read uses short
+    /// attempts again.
     pub fn claim_single_attempt(&mut self, timeout: Duration) -> bool {
-        // With a long timeout, the limits have time to grow within one call.
+        // A single long attempt isn't needed if the timeout is long enough for the limits to grow within one call.
         if timeout >= 2 * LONG_TIMEOUT {
             return false;
         }
         std::mem::take(&mut self.has_unanswered_read)
     }
 
-    /// Records that every node has just missed a short limit, so that the next request doesn't repeat that round.
+    /// Records that every node has just timed out with a short limit. The next request then starts with
+    /// [`ATTEMPT_TIMEOUT`], instead of trying each node with the short limit again.
     pub fn all_nodes_expired(&mut self) {
         self.shared_growth.attempt = self.shared_growth.attempt.max(ATTEMPT_TIMEOUT);
     }
@@ -392,7 +402,7 @@ impl Extension {
         (timeout / 3).max(LONG_TIMEOUT)
     }
 
-    /// Returns `true` if work that starts now gets the extension.
+    /// Claims the extension for work that starts now. Returns `false` if it was claimed too recently.
     pub fn take(&mut self, now: Duration) -> bool {
         let is_available = now >= self.not_before;
         if is_available {

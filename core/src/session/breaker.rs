@@ -1,8 +1,8 @@
 //! The circuit breaker: during an outage, one request at a time probes the cluster for all operations of the client.
 //!
-//! Without it, every operation would keep retrying every node and make the outage worse. The first failure opens the
-//! circuit. Each other node is then tried once immediately; a single address is tried once more, because it may be a
-//! load balancer. After that, operations wait, and every 500 ms one of them sends its request as a probe, rotating
+//! Without a breaker, every operation would keep retrying every node and make the outage worse. The first failure opens
+//! the circuit. Each other node is then tried once immediately; a single address is tried once more, because it may be
+//! a load balancer. After that, operations wait, and every 500 ms one of them sends its request as a probe, rotating
 //! through the nodes. The first success closes the circuit for all, so the end of an election is noticed immediately.
 
 use std::time::Duration;
@@ -12,14 +12,15 @@ use crate::call::Needs;
 use crate::error::Code;
 use crate::shared_request::{Requester, SharedRequest, Waiter};
 
-/// The interval between probes. Requests that need the leader and those that don't share this rate limit.
+/// The interval between probes, the requests that test whether an outage has ended. Both circuits share this rate
+/// limit.
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Whether a request may be sent.
 #[derive(Debug)]
 pub(crate) enum Admission {
     Send,
-    /// Send the request as a probe on behalf of all waiters.
+    /// Send the request as a probe: it tests whether the outage has ended, on behalf of all waiting operations.
     SendAsProbe,
     /// Wait for the outage to end, at most until the given time.
     Wait(Waiter, Duration),
@@ -30,8 +31,8 @@ struct Outage {
     /// Wakes the waiters when the outage ends.
     end: SharedRequest,
     /// The number of probes that may still be sent immediately, one per untried node.
-    untried: usize,
-    /// The last failure and its node, reported to operations that never get to send.
+    immediate_probes_left: usize,
+    /// The last failure and its node. It is reported to operations that time out before they may send a request.
     last_failure: (Code, Option<NodeId>),
 }
 
@@ -61,8 +62,8 @@ impl CircuitBreaker {
         let pause = if are_both_open && self.last_probe == Some(needs) { PROBE_INTERVAL } else { Duration::ZERO };
         let next_probe = self.next_probe.saturating_add(pause);
         let Some(outage) = self.outage(needs) else { return Admission::Send };
-        if let Some(left) = outage.untried.checked_sub(1) {
-            outage.untried = left;
+        if let Some(left) = outage.immediate_probes_left.checked_sub(1) {
+            outage.immediate_probes_left = left;
             return Admission::SendAsProbe;
         }
         if now < next_probe {
@@ -81,25 +82,26 @@ impl CircuitBreaker {
             Some(outage) => outage.last_failure = last_failure,
             outage => {
                 // A single address may be a load balancer, so it gets one immediate retry.
-                let untried = nodes.saturating_sub(1).max(1);
-                *outage = Some(Outage { end: SharedRequest::default(), untried, last_failure });
+                let immediate_probes_left = nodes.saturating_sub(1).max(1);
+                *outage = Some(Outage { end: SharedRequest::default(), immediate_probes_left, last_failure });
                 if were_both_closed {
-                    // Schedule the probe only for the first outage. Otherwise, intermittent read failures would keep
-                    // postponing the probe for the leader.
+                    // The two circuits share `next_probe`, so set it only when the first of them opens. Otherwise,
+                    // intermittent read failures would keep postponing the probe for the leader.
                     self.next_probe = now.saturating_add(PROBE_INTERVAL);
                 }
             }
         }
     }
 
-    /// Delays the next probe, because a redirect costs an extra request.
+    /// Postpones the next probe by one interval. Following a redirect sends an extra request, which counts towards the
+    /// rate limit of probes.
     pub fn redirected(&mut self) {
         if self.any_node.is_some() || self.leader.is_some() {
             self.next_probe = self.next_probe.saturating_add(PROBE_INTERVAL);
         }
     }
 
-    /// Returns `true` if no node serves requests.
+    /// Returns `true` during a full outage, in which even the requests that don't need the leader fail.
     pub fn is_open(&self) -> bool {
         self.any_node.is_some()
     }

@@ -34,25 +34,28 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The least time between two warnings of stale values. One secret may keep failing while others are refreshed.
 const STALE_REPORT_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Identifies the shared read that an operation performs, if any.
+/// Identifies the [`SharedRead`] that an operation performs, if any. When the operation invalidates the cache, this
+/// keeps it from cancelling its own read.
 pub(crate) type ReadId = Option<Waiter<Arc<CachedSecret>>>;
 
 /// The parameters of a cache lookup.
 #[derive(Clone, Copy)]
 pub(crate) struct Query<'a> {
     pub path: &'a str,
-    /// 0 for the newest version.
+    /// The version to read, or 0 for the newest.
     pub pin: u64,
     pub partition: Partition,
     pub min_version: u64,
     pub strong: bool,
     pub max_age: Duration,
-    /// When the reader's call began, and its timeout.
+    /// When the reader's call began.
     pub began: Duration,
+    /// The timeout of the reader's call.
     pub timeout: Duration,
 }
 
 impl Query<'_> {
+    /// Returns `true` if `entry` meets this reader's requirements. The cache's TTL isn't checked here.
     fn accepts(&self, entry: &Entry, now: Now) -> bool {
         let age = now.monotonic.saturating_sub(entry.fetched);
         let is_live = entry.secret.is_live(now.wall);
@@ -74,11 +77,13 @@ pub(crate) enum Lookup {
 /// Which outcomes of an in-flight read apply to a reader that waits for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Shared {
-    /// The read started a whole TTL before the reader, so its result is too old. The reader looks the secret up again.
+    /// The read in flight started at least a TTL before the waiter's call, so its result is too old. The waiter looks
+    /// the secret up again.
     Nothing,
-    /// Only a secret applies. The read has another `min_version`, which may be the cause of its error.
+    /// The waiter takes a secret, but not an error. The read in flight has a different `min_version`, which may be the
+    /// cause of its error.
     Secret,
-    /// The reader takes the read's result, whatever it is.
+    /// The waiter takes the result of the read in flight, whether it is a secret or an error.
     SecretOrError,
 }
 
@@ -95,9 +100,9 @@ pub(crate) struct Hit {
 pub(crate) struct SharedRead {
     record: u32,
     pub requester: Requester<Arc<CachedSecret>>,
-    /// How long the read may take before it falls back on the entry, if there is one.
+    /// How long the read may take before the cached entry is served instead. `None` if there is no usable entry.
     pub fallback_after: Option<Duration>,
-    /// Whether that time is an [`Extension`].
+    /// Whether the read was granted extra time (an [`Extension`]), because the previous refresh timed out.
     pub is_extended: bool,
 }
 
@@ -149,8 +154,9 @@ impl Cache {
         let record = self.store.get_mut(number)?;
         // A refresh gets time for two requests: one to the leader, and one to a standby if the leader doesn't respond.
         let refresh_limit = || timeouts.optional(RequestKind::Read, 2);
-        // How long a read may take before a waiter takes it over. If the read has a cached fallback, this exceeds the
-        // read's own time limit, so that it isn't taken over just before it returns the fallback.
+        // How long a read may take before a waiter considers it stalled and takes over. If a cached entry can serve as
+        // a fallback, this limit exceeds the read's own time limit. Otherwise a waiter could take over just before the
+        // read gives up and returns that entry.
         let stall_limit = |has_fallback: bool| {
             let needed = if has_fallback {
                 refresh_limit().saturating_add(RETRY_DELAY)
@@ -184,8 +190,8 @@ impl Cache {
         let left = record.started.saturating_add(stall_limit(has_fallback)).saturating_sub(now);
         let head_start = query.began.saturating_sub(record.started);
         let has_stalled = left.is_zero();
-        // The read in flight may miss a change that this client has seen since it started, or that this reader
-        // requires.
+        // Don't join a read in flight that may return outdated data: a strong read needs its own request, the client
+        // may have seen a change since the read started, or the read may be older than this reader's `max_age`.
         let is_fresh_enough = !query.strong && !record.is_overtaken && head_start <= query.max_age;
         if let Some((waiter, _)) = record.read.in_flight(now)
             && !has_stalled
@@ -209,8 +215,8 @@ impl Cache {
         }
         // Wake the waiters of the read that this one replaces, so that they repeat their lookup.
         self.removed.reads.extend(record.read.stop());
-        // If the server is merely slow, every refresh would time out and the value would stay stale. Give this one more
-        // time.
+        // The last refresh may have timed out only because the server is slow. Then every refresh would, and the value
+        // would stay stale, so give this refresh more time.
         let needs_extension = has_fallback && timed_out;
         let is_extended = if needs_extension { self.extension.take(now) } else { false };
         record.min_version = query.min_version;
@@ -218,14 +224,15 @@ impl Cache {
         record.started = now;
         record.is_extended = is_extended;
         let limit = if is_extended { Extension::limit(query.timeout) } else { refresh_limit() };
-        // A normal read's claim lasts a day, which is effectively unlimited. Each waiter applies its own `stall_limit`
-        // instead.
+        // Unless the read is extended, its lease on the shared request lasts a day, which is effectively unlimited.
+        // Each waiter decides with its own `stall_limit` when to take over.
         let requester = record.read.begin(now, if is_extended { limit } else { DAY });
         let fallback_after = has_fallback.then_some(limit);
         Some(Lookup::Read(SharedRead { record: number, requester, fallback_after, is_extended }))
     }
 
-    /// Records that a stale value is served. Returns the cause if it is the first since a read succeeded.
+    /// Records that a stale value is served. If the host should be warned, returns the code of the last failed refresh.
+    /// The host is warned only once until a read succeeds, and at most once per [`STALE_REPORT_INTERVAL`].
     pub fn report_stale(&mut self, now: Duration) -> Option<Code> {
         if self.is_reported_stale || now < self.next_stale_report {
             return None;
@@ -254,7 +261,7 @@ impl Cache {
         let Some(config) = self.config else { return };
         let Some(record) = self.store.get_mut(number) else { return };
         // The client saw newer state during this read. Caching an older result would make later reads go back in time.
-        if record.is_overtaken && !is_admitted(last_seen, record, secret) {
+        if record.is_overtaken && !is_up_to_date(last_seen, record, secret) {
             return self.give_up(read);
         }
         let is_owner = record.read.finish(&read.requester, Some(Ok(secret.clone())));
@@ -278,7 +285,7 @@ impl Cache {
     fn make_room(&mut self, config: CacheConfig, number: u32, now: Duration) {
         while self.store.entries > config.max_entries || self.store.bytes > config.max_bytes {
             // If no other entry is left, the new one is too large by itself.
-            let victim = self.store.victim(number).unwrap_or(number);
+            let victim = self.store.pick_victim(number).unwrap_or(number);
             self.metrics.evictions += 1;
             self.remove(victim);
         }
@@ -293,8 +300,8 @@ impl Cache {
         }
     }
 
-    /// Records a failed read, and returns a cached fallback if there is one. Otherwise, waiters with deadlines up to
-    /// `until` get the same error.
+    /// Records a failed read, and returns the cached entry if it may be served instead. If it may not, waiters whose
+    /// deadline is no later than `until` get the same error.
     pub fn fail(
         &mut self,
         read: &SharedRead,
@@ -351,16 +358,16 @@ impl Cache {
         records.filter_map(|record| record.entry.as_ref()).map(|entry| entry.secret.observation()).collect()
     }
 
-    /// Handles newer state of `path` that the read `by` has seen: drops older entries, and stops readers from joining
-    /// other reads that are already in flight.
+    /// Records that the read `by` has seen newer state of `path`. Drops older entries, and stops readers from joining
+    /// the other reads in flight, whose results may be outdated.
     pub fn overtake(&mut self, path: &str, last_seen: Option<&LastSeen>, by: &ReadId) {
         if self.config.is_none() {
             return;
         }
         for number in self.store.records_of(path) {
             let Some(record) = self.store.get_mut(number) else { continue };
-            record.is_overtaken |= !is_read_by(by, record);
-            if record.entry.as_ref().is_some_and(|entry| !is_admitted(last_seen, record, &entry.secret)) {
+            record.is_overtaken |= !is_own_read(by, record);
+            if record.entry.as_ref().is_some_and(|entry| !is_up_to_date(last_seen, record, &entry.secret)) {
                 self.purge_entry(number);
             }
         }
@@ -395,7 +402,7 @@ impl Cache {
         }
         for number in self.store.records_of(path) {
             let Some(record) = self.store.get_mut(number).filter(|record| matches(record)) else { continue };
-            if !is_read_by(by, record) {
+            if !is_own_read(by, record) {
                 self.removed.reads.extend(record.read.stop());
             }
             self.purge_entry(number);
@@ -438,11 +445,12 @@ impl Cache {
 }
 
 /// Returns `true` if `secret` is at least as new as `last_seen`. Returns `false` if there is no last seen state.
-fn is_admitted(last_seen: Option<&LastSeen>, record: &Record, secret: &CachedSecret) -> bool {
+fn is_up_to_date(last_seen: Option<&LastSeen>, record: &Record, secret: &CachedSecret) -> bool {
     let pin = Some(record.pin).filter(|pin| *pin > 0);
     last_seen.is_some_and(|last_seen| last_seen.admits(&secret.observation(), pin))
 }
 
-fn is_read_by(by: &ReadId, record: &Record) -> bool {
+/// Returns `true` if `by` identifies the record's read in flight.
+fn is_own_read(by: &ReadId, record: &Record) -> bool {
     by.as_ref().is_some_and(|by| record.read.is_joined_by(by))
 }

@@ -1,8 +1,9 @@
-//! The reads in flight, which concurrent reads of the same secret share.
+//! Lets concurrent reads of the same secret share one HTTP request. Such a request in flight is called a flight.
 //!
-//! A read may only use a request that was sent after it began: an earlier one could miss a completed change. So a read
-//! waits for the earlier request to finish, and then shares the next one with all reads that waited too. Only the
-//! response to a first attempt is shared. Each read handles it by itself, and retries by itself.
+//! A read may only use a request that was sent after the read began, because an earlier request could miss a completed
+//! change. So a read waits for the earlier request to finish, and then shares the next request with all reads that
+//! waited too. Only the response to a first attempt is shared. Each read then handles that response, and any retries,
+//! by itself.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,10 +17,10 @@ use crate::hash::{EMPTY, fnv1a};
 use crate::http::Response;
 use crate::shared_request::{LEASE, Requester, SharedRequest, Waiter};
 
-/// The longest that an earlier request delays a read.
+/// The longest time that a read waits for a request that was sent before the read began.
 const MAX_DELAY: Duration = Duration::from_millis(250);
 
-/// What must be equal for two reads to share a request.
+/// Identifies a read request. Two reads can share a request only if their keys are equal.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Key {
     pub target: Arc<str>,
@@ -38,6 +39,7 @@ impl Key {
 }
 
 #[derive(Debug)]
+/// A read request in flight, whose response other reads can share.
 struct Flight {
     key: Key,
     hash: u64,
@@ -46,14 +48,14 @@ struct Flight {
     request: SharedRequest<Response>,
 }
 
-/// The handle of the read that sends a flight's request.
+/// Identifies a flight. The read that sends the request holds it, and passes it to [`Flights::end`].
 #[derive(Debug)]
 pub(crate) struct Sender {
     hash: u64,
     number: u64,
 }
 
-/// A flight that a read waits for instead of sending its request.
+/// Another read's request, which a read waits for instead of sending its own.
 #[derive(Debug)]
 pub(crate) struct Joined {
     pub waiter: Waiter<Response>,
@@ -71,7 +73,7 @@ pub(crate) struct Flights {
 }
 
 impl Flights {
-    /// Returns the number of flights so far. A read records it when it begins.
+    /// Returns how many flights have started. A read saves this number when it begins, to recognize later flights.
     pub fn count(&self) -> u64 {
         self.count
     }
@@ -113,7 +115,7 @@ impl Flights {
         Sender { hash, number }
     }
 
-    /// Ends a flight, and passes its response to the waiting reads. Dropping the result wakes them.
+    /// Ends a flight, and passes its response to the waiting reads. Dropping the returned requester wakes them.
     pub fn end(&mut self, sender: &Sender, response: Option<&Response>) -> Option<Requester<Response>> {
         let entry = self.table.find_entry(sender.hash, |flight| flight.number == sender.number).ok()?;
         let (Flight { mut request, sent, .. }, _) = entry.remove();

@@ -4,8 +4,8 @@
 //! read require one; a lagging standby then forwards the read. Vault Enterprise has an index too, but its standbys
 //! reject such a read with 412 until they have caught up.
 //!
-//! A request that requires an index which no node will ever reach is always forwarded. That is the only cheap way to
-//! the leader through a load balancer.
+//! A standby always forwards a request that requires an index which no node will ever reach. Requiring such an index is
+//! the only cheap way to reach the leader through a load balancer.
 
 use std::sync::Arc;
 
@@ -21,16 +21,19 @@ const MAX_INDEX_BYTES: usize = 256;
 /// The indexes seen in responses.
 #[derive(Debug, Default)]
 pub(crate) struct IndexTracker {
-    /// The newest index of any response. A node that responds as the leader with an older one is deposed.
+    /// The newest index of any response. If a node responds as the leader but with an older index, it is no longer the
+    /// leader.
     newest: Option<Arc<ClusterIndex>>,
-    /// The index that a standby must have reached. Reads at the leader don't raise it: if the leader dies, no standby
-    /// applies its last entries until the election ends, so none could serve any secret.
+    /// The minimum index that a standby must have reached to serve this client. Reads at the leader don't raise it. If
+    /// they did and the leader died, no standby could serve any secret until the election ends, because standbys apply
+    /// the leader's last log entries only then.
     floor: Option<Arc<ClusterIndex>>,
-    /// An index of the same cluster that no node reaches, if `newest` is in OpenBao's format.
+    /// An index so high that no node ever reaches it, so that standbys forward a request that requires it. It belongs
+    /// to the same cluster as `newest`, and is only set if `newest` is in OpenBao's format.
     unreachable: Option<Arc<str>>,
-    /// Whether a response lacked the index that a server with indexes would have sent.
+    /// Whether the server doesn't report indexes: a response that would normally have one came without it.
     server_omits_index: bool,
-    /// Whether the host can't send the index, as on a web page of another origin.
+    /// Whether the host can't send the index header, as in a browser that makes cross-origin requests.
     is_stripped_by_host: bool,
 }
 
@@ -46,11 +49,12 @@ pub(crate) struct ClusterIndex {
 /// Which nodes must reach a response's index before they may serve this client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum IndexRequirement {
-    /// All nodes must reach it, including standbys.
+    /// All nodes, including standbys, must reach the index.
     Floor,
-    /// Only the leader must reach it, because it comes from a read at the leader.
+    /// Only the leader must reach the index, because it comes from a read at the leader.
     LeaderRead,
-    /// All nodes must reach it. It certainly comes from the leader, so it may also lower the index, as after a restore.
+    /// All nodes must reach the index. The response is known to come from the leader, so its index replaces the stored
+    /// one even if it is lower, as after a snapshot restore.
     Authoritative,
 }
 
@@ -94,9 +98,10 @@ impl Index {
         Some(Self { cluster: index.get("cluster")?, value, is_sequence_number })
     }
 
-    /// Encodes the highest index of this cluster. OpenBao documents indexes as opaque, so this is the only place that
-    /// creates one, and only from an index that it could decode. A test on a real cluster pins the server's behaviour.
-    fn highest(&self) -> Arc<str> {
+    /// Returns the highest possible index of this cluster, encoded as a header value. OpenBao documents indexes as
+    /// opaque, so this is the only place that creates one, and only from an index that could be decoded. A test on a
+    /// real cluster checks that the server treats it as expected.
+    fn encode_highest(&self) -> Arc<str> {
         let value = if self.is_sequence_number { "7FFFFFFF/FFFFFFFF" } else { "9223372036854775807" };
         Base64::encode_string(json!({"cluster": self.cluster, "value": value}).to_string().as_bytes()).into()
     }
@@ -119,8 +124,8 @@ impl ClusterIndex {
         self.index.as_ref().map(|index| index.value)
     }
 
-    /// Returns `true` if the index is in OpenBao's format. Only then may a request tell lagging standbys to forward it:
-    /// Vault rejects such requests unless it is configured to allow them.
+    /// Returns `true` if the index is in OpenBao's format. Only with such an index may a request ask a lagging standby
+    /// to forward it, because Vault rejects those requests unless it is configured to allow them.
     pub fn is_openbao(&self) -> bool {
         self.index.is_some()
     }
@@ -147,8 +152,8 @@ impl IndexTracker {
             _ => Freshness::Unknown,
         };
         let freshness = compare(required);
-        // If the real leader is behind, the cluster itself went back, as after a restore. Keeping the higher index
-        // would make every response look stale.
+        // If the confirmed leader reports a lower index, the whole cluster went back, as after a snapshot restore.
+        // Accept the lower index, because keeping the higher one would make every response look stale.
         let is_lowered = requirement == IndexRequirement::Authoritative && freshness == Freshness::Behind;
         let replaces = |old: &Option<Arc<ClusterIndex>>| {
             let is_same = old.as_ref().is_some_and(|old| Arc::ptr_eq(old, &new));
@@ -162,11 +167,12 @@ impl IndexTracker {
             // Standbys ignore an index of another cluster, so rebuild the unreachable index if the cluster changes.
             let is_unreachable_outdated = is_other_cluster || new.index.is_none() || self.unreachable.is_none();
             if is_unreachable_outdated {
-                self.unreachable = new.index.as_ref().filter(|_| !self.is_stripped_by_host).map(Index::highest);
+                self.unreachable = new.index.as_ref().filter(|_| !self.is_stripped_by_host).map(Index::encode_highest);
             }
             self.newest = Some(new.clone());
         }
-        // A read at the leader doesn't move the floor, unless the floor belongs to a previous cluster.
+        // `floor` is the index that standbys must reach. A read at the leader doesn't change it, unless it belongs to a
+        // previous cluster.
         let may_move_floor = requirement != IndexRequirement::LeaderRead || is_other_cluster;
         if may_move_floor && replaces(&self.floor) {
             self.floor = Some(new.clone());
@@ -195,22 +201,23 @@ impl IndexTracker {
         self.newest.clone()
     }
 
-    /// Returns the index that any node must have reached.
+    /// Returns the minimum index that any node, even a standby, must have reached to serve this client.
     pub fn floor(&self) -> Option<Arc<ClusterIndex>> {
         self.floor.clone()
     }
 
-    /// Returns the index that makes a standby forward a request, if the server has one.
+    /// Returns an index that no node ever reaches, so that a standby forwards a request that requires it. `None` unless
+    /// the server reports indexes in OpenBao's format and the host can send them.
     pub fn unreachable(&self) -> Option<&Arc<str>> {
         self.unreachable.as_ref()
     }
 
-    /// Records a successful response without an index.
+    /// Records that the server doesn't report indexes, because a successful response had none.
     pub fn note_absence(&mut self) {
         self.server_omits_index = true;
     }
 
-    /// Returns `true` if the server may still turn out to have an index that the host can send.
+    /// Returns `true` if it is still unknown whether the server reports an index, and the host could send one back.
     pub fn can_be_learned(&self) -> bool {
         self.is_unknown() && !self.is_stripped_by_host
     }

@@ -38,8 +38,8 @@ impl Source {
         }
     }
 
-    /// Returns `true` if each fetch creates a credential.
-    pub fn creates(&self) -> bool {
+    /// Returns `true` if each fetch creates a new credential, rather than reading a stored one.
+    pub fn creates_credentials(&self) -> bool {
         match self {
             Self::Secret(_) => false,
             Self::Database(uri) => !uri.is_static_role(),
@@ -47,12 +47,13 @@ impl Source {
         }
     }
 
-    /// Returns `true` if closing revokes what was fetched.
+    /// Returns `true` if the fetched credentials have leases, which are revoked when the last handle is closed.
     pub fn has_leases(&self) -> bool {
-        matches!(self, Self::Database(_)) && self.creates()
+        matches!(self, Self::Database(_)) && self.creates_credentials()
     }
 
-    /// Returns the key of its entry. Certificates of one role are separate entries if their requests differ.
+    /// Returns this source's key in [`KeptEntries`]. Certificates of one role are separate entries if their requests
+    /// differ.
     fn key(&self) -> String {
         match self {
             Self::Certificate(uri, request) => format!("{uri} {}", request.expose()),
@@ -72,7 +73,7 @@ pub(crate) struct Entry {
 #[derive(Debug)]
 pub(crate) struct State {
     pub upkeep: Upkeep,
-    /// Whether a background task runs the jobs. If not, the callers that wait for a value do.
+    /// Whether a background task runs the fetches and renewals. If not, the callers that wait for a value run them.
     pub has_runner: bool,
     pub watchdog: Watchdog,
     /// Whether the host was already warned that closing left a lease unrevoked.
@@ -80,7 +81,8 @@ pub(crate) struct State {
 }
 
 impl Entry {
-    /// Runs `change` under the lock, and then wakes the waiting tasks if needed. Don't hold the session's lock.
+    /// Runs `change` under the entry's lock, and then wakes the waiting tasks if needed. The caller must not hold the
+    /// session's lock.
     pub fn with<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let result = change(&mut state);
@@ -110,7 +112,8 @@ impl KeptEntries {
     /// Adds a handle to the entry for `source`, which is created if needed.
     pub fn open(&mut self, source: Source, rules: Rules, now: Duration) -> Arc<Entry> {
         let (entry, handles) = self.open.entry(source.key()).or_insert_with_key(|key| {
-            let upkeep = Upkeep::new(source.uri(), source.creates(), rules, self.orphans.get_or_create(key, now));
+            let upkeep =
+                Upkeep::new(source.uri(), source.creates_credentials(), rules, self.orphans.get_or_create(key, now));
             let state = State { upkeep, has_runner: false, watchdog: Watchdog::default(), has_warned: false };
             (Arc::new(Entry { source, state: Mutex::new(state), changed: Event::new() }), 0)
         });
@@ -129,10 +132,10 @@ impl KeptEntries {
         self.open.remove(&key).is_some()
     }
 
-    /// Returns the shortest remaining lifetime among each engine's created credentials, in seconds.
+    /// Returns, for each secrets engine, the shortest remaining lifetime of its dynamic credentials, in seconds.
     pub fn ttls(&self, now: Duration) -> BTreeMap<String, u64> {
         let mut ttls = BTreeMap::new();
-        for (entry, _) in self.open.values().filter(|(entry, _)| entry.source.creates()) {
+        for (entry, _) in self.open.values().filter(|(entry, _)| entry.source.creates_credentials()) {
             if let Source::Database(uri) | Source::Certificate(uri, _) = &entry.source
                 && let Some(ttl) = entry.with(|state| state.upkeep.ttl(now))
             {
@@ -144,7 +147,8 @@ impl KeptEntries {
         ttls
     }
 
-    /// Wipes all values and stops their upkeep. Returns the URIs whose leases remain. Don't hold the session's lock.
+    /// Wipes all values and stops renewing them. Returns the URIs whose leases are left unrevoked. The caller must not
+    /// hold the session's lock.
     pub fn close(self) -> Vec<String> {
         let mut unrevoked = Vec::new();
         for (entry, _) in self.open.into_values() {

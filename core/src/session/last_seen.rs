@@ -17,7 +17,8 @@ const ROW_SIZE: usize = 8;
 /// The number of versions per secret whose deletion state is tracked.
 const MAX_DELETION_STATES: usize = 8;
 
-/// The last seen state of one secret. Revisions count changes to the whole table.
+/// The last seen state of one secret. A revision is a value of [`SeenVersions::revision`], which counts the changes to
+/// all secrets and so orders them in time.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LastSeen {
     /// The newest version that was read or written; 0 if none was.
@@ -26,25 +27,26 @@ pub(crate) struct LastSeen {
     pub created: Option<u64>,
     /// The revision at which `version` was first seen.
     version_revision: u64,
-    /// The position in the cluster's log at which a plain read first showed `version`; 0 if unknown.
+    /// The position in the cluster's log at which a regular (not strong) read first returned `version`; 0 if unknown.
     position: u64,
     /// The newest version before the secret was recreated; 0 if it wasn't.
     version_before_recreation: u64,
     /// The revision at which the recreation was noticed.
     recreation_revision: u64,
-    /// The version of a late result that could belong to either the old or the recreated secret. Only the leader can
-    /// tell.
+    /// The version in a delayed response that could belong to the secret either before or after a recreation. While it
+    /// is set, every response is treated as stale, until a strong read settles the question.
     uncertain_version: Option<u64>,
     /// Versions seen as deleted (`true`) or restored (`false`), oldest observation first.
     deletion_states: Vec<(u64, bool)>,
-    /// `version` at the time this client deleted the whole secret; 0 if it didn't.
+    /// The value of `version` when this client deleted the whole secret; 0 if it didn't.
     version_at_deletion: u64,
     /// The revision of the last change to this entry.
     revision: u64,
 }
 
 impl LastSeen {
-    /// Returns `true` if a response for the newest version, or for the version `pin`, is no older than this state.
+    /// Returns `true` if `observed` is at least as new as this state, so that the response isn't stale. `pin` is the
+    /// version that was requested, or `None` for the newest.
     pub fn admits(&self, observed: &Observation, pin: Option<u64>) -> bool {
         let Observation { version, created, gone, .. } = *observed;
         if self.is_uncertain() {
@@ -65,24 +67,26 @@ impl LastSeen {
         is_new_enough && is_same_state && is_same_secret && !may_be_old_secret
     }
 
-    /// Returns `true` if only the leader can tell whether the secret was recreated.
+    /// Returns `true` if the secret may have been recreated, and only a strong read from the leader can tell.
     pub fn is_uncertain(&self) -> bool {
         self.uncertain_version.is_some()
     }
 
-    /// Returns the newest version that the client may have seen of the current secret.
+    /// Returns the highest version that the current secret may have reached, including an uncertain version that may
+    /// instead be from before a recreation.
     pub fn newest_possible(&self) -> u64 {
         self.version.max(self.uncertain_version.unwrap_or_default())
     }
 
-    /// Returns `true` if a higher version comes from a node whose log `position` is behind that of the last seen
-    /// version. The higher version may then be from before the secret was recreated or a snapshot was restored.
+    /// Returns `true` if this state is newer than `observed`, although `observed` has a higher version. That is assumed
+    /// if the responding node's log `position` is behind the one at which the last seen version was read. The higher
+    /// version may then be from before the secret was recreated or a snapshot was restored.
     pub fn supersedes(&self, observed: &Observation, position: Option<u64>) -> bool {
         observed.version > self.version && position.is_some_and(|position| position < self.position)
     }
 
     /// Merges an observation into this state. It never lowers the version.
-    fn add(&mut self, observed: &Observation) {
+    fn merge(&mut self, observed: &Observation) {
         let Observation { version, created, gone, .. } = *observed;
         if version > self.version {
             self.version_revision = self.revision;
@@ -124,7 +128,7 @@ impl LastSeen {
     }
 
     /// Returns `true` if a result from the leader proves that the secret was recreated since this state.
-    fn is_recreated_in(&self, observed: &Observation, pin: Option<u64>) -> bool {
+    fn is_recreation_proven_by(&self, observed: &Observation, pin: Option<u64>) -> bool {
         let Observation { version, created, .. } = *observed;
         // A pinned read returns an old version on purpose, so its lower number proves nothing.
         let has_lower_version = pin.is_none() && version < self.version;
@@ -133,7 +137,7 @@ impl LastSeen {
         has_lower_version || (is_same_version && has_other_creation_time)
     }
 
-    /// Returns `true` if the observation contains nothing new.
+    /// Returns `true` if the observation adds nothing to this state.
     fn includes(&self, observed: &Observation) -> bool {
         let same_state =
             observed.gone.is_none_or(|gone| gone == self.deletion_state(observed.version).unwrap_or_default());
@@ -157,15 +161,16 @@ impl SeenVersions {
         self.get(key).filter(|last| last.version == version)?.created
     }
 
-    /// Returns the change counter. A read records it when it starts.
+    /// Returns the revision, a counter that grows with every change to the table. A read saves it when it starts, to
+    /// detect changes that happen while it is in flight.
     pub fn revision(&self) -> u64 {
         self.revision
     }
 
     /// Records the result of a read that started at `revision`.
     ///
-    /// Anything seen while the read was in flight takes precedence, so the result can only add to it. If the secret was
-    /// recreated in the meantime, the result may describe the old secret and is ignored.
+    /// If the secret's state changed while the read was in flight, the result is recorded only if it has a higher
+    /// version. If the secret was recreated in the meantime, a result that may describe the old secret is ignored.
     pub fn note(&mut self, key: &str, observed: &Observation, revision: u64) {
         let adds_nothing = |last: &LastSeen| {
             let has_changed_meanwhile = last.revision > revision;
@@ -173,7 +178,8 @@ impl SeenVersions {
             last.includes(observed) || is_outdated || last.may_predate_recreation(observed, revision)
         };
         if self.get(key).is_some_and(adds_nothing) {
-            // A secret that is read often but never changes must not be evicted.
+            // Mark the entry as recently used anyway, so that a secret that is read often but never changes isn't
+            // evicted.
             self.touch(key);
             return;
         }
@@ -182,11 +188,12 @@ impl SeenVersions {
             return;
         }
         if let Some(last) = self.modify(key) {
-            last.add(observed);
+            last.merge(observed);
         }
     }
 
-    /// Records that a node at `position` in the cluster's log showed `version`, if that is still the newest.
+    /// Records the `position` in the cluster's log at which a node returned `version`. Does nothing unless `version` is
+    /// the newest version seen.
     pub fn record_position(&mut self, key: &str, version: u64, position: u64) {
         if let Some(last) = self.touch(key).filter(|last| last.version == version) {
             last.position = position;
@@ -215,8 +222,9 @@ impl SeenVersions {
     /// Records the result of a strong read that started at `revision`, even if it is older than the stored state. If
     /// the secret was recreated, returns its previous newest version.
     ///
-    /// Anything seen while the read was in flight takes precedence, so the result can then only add to it. A missing
-    /// pinned version implies nothing about the newest one, because old versions are pruned.
+    /// If the secret's state changed while the read was in flight, that state takes precedence, and the result can't
+    /// lower the version. A missing pinned version implies nothing about the newest one, because old versions are
+    /// pruned.
     pub fn confirm(&mut self, key: &str, observed: &Observation, pin: Option<u64>, revision: u64) -> Option<u64> {
         let last = self.get(key).cloned().unwrap_or_default();
         let has_changed_meanwhile = last.revision > revision;
@@ -224,9 +232,10 @@ impl SeenVersions {
             self.note(key, observed, revision);
             let may_predate_recreation = last.may_predate_recreation(observed, revision) && !last.includes(observed);
             // A lower version is no sign of a recreation if the higher one was written while this read was in flight.
-            let shows_recreation = last.version_revision <= revision && last.is_recreated_in(observed, pin);
-            // The state recorded since this request started may belong to the old secret or the new one. Mark the entry
-            // as uncertain, so that it admits no response until another strong read resolves it.
+            let shows_recreation = last.version_revision <= revision && last.is_recreation_proven_by(observed, pin);
+            // The secret may have been recreated, and it is unclear whether this result or the state recorded meanwhile
+            // describes the current one. Mark the entry as uncertain, so that every response is treated as stale until
+            // another strong read resolves it.
             let is_ambiguous = may_predate_recreation || shows_recreation;
             let entry = if is_ambiguous { self.modify(key) } else { None };
             if let Some(last) = entry {
@@ -236,7 +245,7 @@ impl SeenVersions {
         }
 
         let Observation { version, gone, .. } = *observed;
-        let is_recreated = last.is_recreated_in(observed, pin);
+        let is_recreated = last.is_recreation_proven_by(observed, pin);
         let old_version = last.version;
         let is_new_version = is_recreated || version > old_version;
         let mut new = if is_recreated {
@@ -247,15 +256,18 @@ impl SeenVersions {
         } else {
             last
         };
-        new.add(observed);
-        // The position isn't needed here: standbys must reach the index of a strong read or a write anyway.
+        new.merge(observed);
+        // Clear the log position, which serves to detect lagging standbys. After a strong read or a write, standbys
+        // must reach that response's index anyway.
         new.position = 0;
-        // Only a read of the newest version shows which secret exists now. A pinned read leaves that open.
+        // Only a read of the newest version shows whether the secret was recreated, so a pinned read doesn't resolve
+        // the uncertainty.
         if pin.is_none() {
             new.uncertain_version = None;
         }
         if let Some(gone) = gone.filter(|_| is_recreated) {
-            // Record the state, so that the old secret's deleted version with the same number isn't taken for this one.
+            // The old secret may have had a deleted version with the same number. Record this version's deletion state,
+            // so that a stale response about the old version is rejected.
             new.set_deletion_state(version, gone);
         }
         if let Some(last) = self.modify(key) {

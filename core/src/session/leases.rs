@@ -11,13 +11,14 @@ use crate::call::auth::TokenInfo;
 use crate::hash::{HashMap, HashSet};
 use crate::secret::SecretValue;
 
-/// The maximum number of tracked leases. Any more are treated like leases from another process.
+/// The maximum number of tracked leases. Further leases aren't recorded, and so are treated as if another process had
+/// created them.
 const MAX_LEASES: usize = 20_000;
 
 /// A snapshot of the client's token, which is the parent of the leases that it creates.
 #[derive(Clone, Debug)]
 pub(crate) struct ParentToken {
-    /// Empty behind a proxy with auto-auth, which removes it from the lookup.
+    /// The token's accessor. It is empty behind a proxy with auto-auth, which removes it from the lookup response.
     accessor: String,
     /// Tells tokens apart if they have no accessor.
     creation_time: u64,
@@ -29,7 +30,7 @@ pub(crate) struct ParentToken {
 }
 
 impl ParentToken {
-    /// Converts the result of a lookup that was sent at `sent`.
+    /// Creates a snapshot from the result of a token lookup that was sent at `sent`.
     pub fn new(token: &TokenInfo, sent: Duration) -> Self {
         // Subtract half a second, since OpenBao rounds the TTL to the nearest second.
         let ttl = Duration::from_secs(token.ttl()).saturating_sub(Duration::from_millis(500));
@@ -56,7 +57,8 @@ impl ParentToken {
         self.accessor == other.accessor && self.creation_time == other.creation_time
     }
 
-    /// Returns the time to cap leases at, if any. OpenBao already caps the leases of a batch token.
+    /// Returns the time at which this token's leases expire with it. `None` if the token never expires, or if it is a
+    /// batch token, whose leases OpenBao already caps.
     fn lease_cap(&self) -> Option<Duration> {
         self.expires_at.filter(|_| !self.is_batch)
     }
@@ -74,19 +76,20 @@ pub(crate) struct Leases {
     by_id: HashMap<String, Lease>,
     /// The PKI roles whose certificates have turned out to have a lease.
     leasing_roles: HashSet<String>,
-    /// When to try again to extend a token that couldn't be extended.
+    /// The earliest time to renew or replace the token again, after an attempt failed to extend its lifetime.
     refresh_from: Duration,
 }
 
 impl Leases {
     /// Returns `true` if `token` should be renewed or replaced before it creates or renews a lease.
     pub fn needs_refresh(&self, token: &ParentToken, now: Duration) -> bool {
-        // A lease expires with its token, so a token near its end would cut the new lease short.
+        // A lease expires with its token, so refresh a token that has less than two thirds of its TTL left.
         let is_aging = token.remaining(now).is_some_and(|remaining| remaining < token.full_ttl / 3 * 2);
         is_aging && now >= self.refresh_from
     }
 
-    /// Pauses refreshes for a third of the token's remaining lifetime, if the last attempt failed to extend `token`.
+    /// Call this after trying to refresh `token`. If it still needs a refresh, further attempts are paused for a third
+    /// of its remaining lifetime.
     pub fn postpone_refresh(&mut self, token: &ParentToken, now: Duration) {
         if self.needs_refresh(token, now) {
             self.refresh_from = now.saturating_add(token.remaining(now).unwrap_or_default() / 3);
@@ -117,15 +120,17 @@ impl Leases {
             Some(parent) if !parent.is_same_token(&token) => Some(parent),
             // The parent is our current token, which may have been renewed since it was recorded.
             Some(_) => Some(token),
-            // Another process created the lease, presumably with the same kind of token as ours. If such tokens expire,
-            // the parent could expire at any moment, so report its lifetime as unknown.
+            // Another process created the lease, presumably with the same kind of token as ours. If that kind of token
+            // caps its leases, the unknown parent could expire at any moment. Return `None` in that case, which reports
+            // a duration of 0.
             None => token.lease_cap().is_none().then_some(token),
         });
     }
 
-    /// Caps `lease_duration` in `response` at the parent's remaining lifetime, and records the lease. `find_parent`
-    /// maps the recorded parent to the current one. If it returns `None`, the lease is reported as non-renewable, with
-    /// a duration of 0.
+    /// Caps `lease_duration` in `response` at the parent token's remaining lifetime, and records the lease.
+    ///
+    /// `find_parent` receives the parent that was recorded for the lease, if any, and returns the parent to use. If it
+    /// returns `None`, the lease is reported as non-renewable, with a duration of 0.
     fn cap_duration(
         &mut self,
         response: &mut SecretValue,
@@ -153,7 +158,7 @@ impl Leases {
             leases.retain(|_, lease| lease.expires_at > now);
         }
         let has_room = leases.len() < MAX_LEASES;
-        // Only a parent that caps its leases is worth remembering.
+        // Record the lease only if its parent token limits its lifetime. Other leases need no correction.
         if let Some(parent) = parent
             && parent.lease_cap().is_some()
             && has_room

@@ -14,8 +14,8 @@ const MAX_MOUNTS: usize = 64;
 /// What the client has learned about the mounts that it uses.
 #[derive(Debug, Default)]
 pub(crate) struct Mounts {
-    /// The mounts that were looked up: `true` if known to be KVv2, and `false` if the lookup was inconclusive. In that
-    /// case, the response to a write reveals the engine.
+    /// The mounts that were looked up: `true` if known to be KVv2, and `false` if the lookup was inconclusive. After an
+    /// inconclusive lookup, the response to a write reveals the engine.
     kv2: Vec<(Box<str>, bool)>,
     pub kv1: Kv1Mounts,
     pub patches: PatchSupport,
@@ -68,7 +68,8 @@ impl Kv1Mounts {
     }
 }
 
-/// The mounts whose last `PATCH` succeeded, and those that rejected one, each with the time of the rejection.
+/// Whether each mount accepts `PATCH`. The time is `None` if the mount's last `PATCH` succeeded, and otherwise says
+/// when it was rejected.
 #[derive(Debug, Default)]
 pub(crate) struct PatchSupport(Vec<(Box<str>, Option<Duration>)>);
 
@@ -82,28 +83,30 @@ impl PatchSupport {
     }
 
     pub fn allow(&mut self, mount: &str) {
-        self.note(mount, None);
+        self.record_outcome(mount, None);
     }
 
     pub fn reject(&mut self, mount: &str, now: Duration) {
-        self.note(mount, Some(now));
+        self.record_outcome(mount, Some(now));
     }
 
-    /// Records that a `PATCH` failed although the `POST` after it got through. `is_lost` means that it got no response.
+    /// Records that a `PATCH` failed, although the `POST` that was sent in its place got through. `is_lost` means that
+    /// the `PATCH` got no response.
     pub fn note_failure(&mut self, mount: &str, is_lost: bool, now: Duration) {
         let has_succeeded_before = self.is_allowed(mount, now) == Some(true);
         if is_lost && has_succeeded_before {
             // `PATCH` has worked on this mount, so an outage is the likely cause. But a proxy that drops every `PATCH`
-            // may have been added since, so forget the success: a second loss then counts as a rejection.
+            // may have been added since. Forget the earlier success, so that a second lost `PATCH` counts as a
+            // rejection.
             self.0.retain(|(known, _)| **known != *mount);
         } else {
             self.reject(mount, now);
         }
     }
 
-    fn note(&mut self, mount: &str, rejected: Option<Duration>) {
+    fn record_outcome(&mut self, mount: &str, rejected_at: Option<Duration>) {
         self.0.retain(|(known, _)| **known != *mount);
         self.0.truncate(MAX_MOUNTS - 1);
-        self.0.insert(0, (mount.into(), rejected));
+        self.0.insert(0, (mount.into(), rejected_at));
     }
 }

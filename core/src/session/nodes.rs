@@ -9,18 +9,19 @@ use crate::error::Error;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct NodeId(usize);
 
-/// The rank of a node that failed and is suspect.
+/// The worst rank, for a node that has both failed and returned stale data. See [`Nodes::rank`].
 const MAX_RANK: u8 = 3;
 
-/// How long reads avoid their home node after it has failed. See [`Nodes::home`].
+/// How long reads avoid the client's preferred node after it has failed. See [`Nodes::home`].
 const HOME_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// The configured nodes. The client sticks to the node that responded last, because its connection is open. A failed
 /// node is tried last, until the others fail too.
 ///
-/// A node that contradicts the leader is suspect: a leader that was paused during an election keeps responding for
-/// minutes, and a removed node does so indefinitely. A suspect node is tried after all healthy ones, until it
-/// acknowledges a check-and-set write, which requires a leader, or a strong read confirms its response.
+/// A node whose response contradicts the leader is marked as suspect, because it may keep serving stale data: a leader
+/// that was paused during an election does so for minutes, and a removed node indefinitely. A suspect node is tried
+/// after all healthy ones. The mark is cleared when the node acknowledges a check-and-set write, which requires a
+/// leader, or when a strong read confirms its response.
 #[derive(Debug)]
 pub(crate) struct Nodes {
     list: Vec<Node>,
@@ -28,9 +29,9 @@ pub(crate) struct Nodes {
     order: Vec<NodeId>,
     /// The node whose idle connections the host must close next.
     pub disconnect: Option<Origin>,
-    /// `true` until a node responds or the host is notified that none does.
+    /// `true` until a node responds, or until the host has been warned that no node responds.
     pub never_responded: bool,
-    /// The randomly chosen node that serves this client's reads with the consistency `session`.
+    /// The randomly chosen node that serves this client's reads if the consistency setting is `session`.
     home: Option<NodeId>,
     /// When a read tries the home node again, if it has failed.
     home_retry_at: Option<Duration>,
@@ -39,10 +40,11 @@ pub(crate) struct Nodes {
 #[derive(Debug)]
 struct Node {
     origin: Origin,
-    suspect: bool,
+    /// Whether the node may be serving stale data; see [`Nodes`].
+    is_suspect: bool,
     /// Whether the node's last attempt failed. Failed nodes are tried after suspect ones, because a suspect node still
     /// responds, and its stale responses can be detected.
-    failed: bool,
+    has_failed: bool,
     has_responded: bool,
     /// When the node's idle connections were last closed.
     disconnected_at: Duration,
@@ -54,8 +56,8 @@ impl Nodes {
     pub fn new(origins: impl Iterator<Item = Origin>) -> Self {
         let node = |origin| Node {
             origin,
-            suspect: false,
-            failed: false,
+            is_suspect: false,
+            has_failed: false,
             has_responded: false,
             disconnected_at: Duration::ZERO,
             is_connected: false,
@@ -71,8 +73,8 @@ impl Nodes {
         candidates.min_by_key(|id| self.rank(*id))
     }
 
-    /// Returns the client's home node, which serves the reads that any node may serve. The first call's `seed` selects
-    /// it. Returns `None` while that node is unhealthy.
+    /// Returns the client's home node: a randomly chosen node that it prefers for reads that don't need the leader. The
+    /// `seed` of the first call selects it. Returns `None` while that node is unhealthy.
     pub fn home(&mut self, seed: u64, now: Duration) -> Option<NodeId> {
         let random_index = usize::try_from(seed.checked_rem(self.list.len() as u64)?).ok()?;
         let home = *self.home.get_or_insert(NodeId(random_index));
@@ -84,8 +86,8 @@ impl Nodes {
         if now < retry || self.is_suspect(home) {
             return None;
         }
-        // Let one read try the failed node again. Otherwise all clients would stay on the nodes that a rolling restart
-        // moved them to.
+        // Let one read try the failed home node again. Otherwise clients would never move back after a rolling restart,
+        // and the load would stay uneven.
         self.home_retry_at = Some(now.saturating_add(HOME_RETRY_DELAY));
         Some(home)
     }
@@ -104,8 +106,8 @@ impl Nodes {
         Some(id)
     }
 
-    /// Has the host close the node's idle connections, because a request that was sent at `sent` met a dead one. A NAT
-    /// may have dropped them all.
+    /// Asks the host to close the node's idle connections, because a request that was sent at `sent` ran into a dead
+    /// connection. A NAT may have dropped the others too.
     pub fn close_idle_connections(&mut self, id: NodeId, sent: Duration, now: Duration) {
         // A request from before the last disconnect says nothing about the connections that were opened since.
         if let Some(node) = self.list.get_mut(id.0).filter(|node| sent >= node.disconnected_at) {
@@ -149,7 +151,7 @@ impl Nodes {
         self.rank(id) == 0
     }
 
-    /// Records any response, even an error.
+    /// Records that a node responded, even if with an error.
     pub fn responded(&mut self, id: Option<NodeId>) {
         self.never_responded = false;
         if let Some(node) = id.and_then(|id| self.list.get_mut(id.0)) {
@@ -167,19 +169,19 @@ impl Nodes {
         self.list.iter().any(|node| node.has_responded)
     }
 
-    /// Returns `true` if the node has ever responded over TLS.
+    /// Returns `true` if the node has ever responded over TLS, which means that its certificate was accepted.
     pub fn was_verified(&self, id: NodeId) -> bool {
         self.list.get(id.0).is_some_and(|node| node.has_responded && node.origin.scheme() == Scheme::Https)
     }
 
     fn is_suspect(&self, id: NodeId) -> bool {
-        self.list.get(id.0).is_some_and(|node| node.suspect)
+        self.list.get(id.0).is_some_and(|node| node.is_suspect)
     }
 
     /// Returns 0 for a healthy node, 1 for a suspect one, 2 for a failed one and 3 for both. Lower ranks are tried
     /// first.
     fn rank(&self, id: NodeId) -> u8 {
-        self.list.get(id.0).map_or(MAX_RANK, |node| 2 * u8::from(node.failed) + u8::from(node.suspect))
+        self.list.get(id.0).map_or(MAX_RANK, |node| 2 * u8::from(node.has_failed) + u8::from(node.is_suspect))
     }
 
     pub fn len(&self) -> usize {
@@ -188,20 +190,20 @@ impl Nodes {
 
     /// Marks a node as suspect. Returns `true` if that changed its state.
     pub fn suspect(&mut self, id: NodeId) -> bool {
-        // A single address may be a load balancer, so one stale response says nothing about the next.
+        // Never mark the only address. It may be a load balancer, so one stale response says nothing about the next.
         if self.list.len() <= 1 {
             return false;
         }
         let Some(node) = self.list.get_mut(id.0) else { return false };
-        let was_suspect = node.suspect;
-        node.suspect = true;
+        let was_suspect = node.is_suspect;
+        node.is_suspect = true;
         !was_suspect
     }
 
     /// Clears the suspect mark, after the node's response was confirmed.
     pub fn trust(&mut self, id: NodeId) {
         if let Some(node) = self.list.get_mut(id.0) {
-            node.suspect = false;
+            node.is_suspect = false;
         }
     }
 
@@ -214,7 +216,7 @@ impl Nodes {
     /// Records a valid response, and moves the node to the front.
     pub fn record_response(&mut self, id: NodeId) {
         if let Some(node) = self.list.get_mut(id.0) {
-            node.failed = false;
+            node.has_failed = false;
         }
         if self.order.first() != Some(&id) {
             self.order.retain(|other| *other != id);
@@ -225,7 +227,7 @@ impl Nodes {
     /// Records a failure, and moves the node to the back.
     pub fn failed(&mut self, id: NodeId) {
         if let Some(node) = self.list.get_mut(id.0) {
-            node.failed = true;
+            node.has_failed = true;
         }
         self.move_to_back(id);
     }

@@ -18,7 +18,7 @@ pub(crate) struct Semaphore(Mutex<State>);
 #[derive(Debug)]
 struct State {
     free: usize,
-    /// The waiters' signals, in order. A cancelled waiter leaves a dead reference.
+    /// The waiters' signals, in order. A cancelled waiter leaves a `Weak` that can't be upgraded.
     queue: VecDeque<Weak<Signal>>,
     /// The number of cancelled waiters in `queue`.
     cancelled: usize,
@@ -37,7 +37,7 @@ impl State {
     }
 
     /// Counts a cancelled waiter. Cancelled waiters are removed once they exceed half the queue, in amortized O(1).
-    fn cancel(&mut self) {
+    fn record_cancellation(&mut self) {
         self.cancelled += 1;
         if self.cancelled > self.queue.len() / 2 {
             self.queue.retain(|signal| signal.strong_count() > 0);
@@ -67,7 +67,8 @@ impl Semaphore {
         Slot { semaphore: self.clone(), signal }
     }
 
-    /// Lifts the limit: all current and future waiters get a slot, so that a closed client can reject them.
+    /// Lifts the limit when the client is closed. All current and future waiters get a slot, so that they fail
+    /// immediately instead of waiting.
     pub fn open(&self) {
         let mut state = self.lock();
         // Effectively unlimited, but low enough that releasing slots can't overflow.
@@ -85,26 +86,26 @@ impl Semaphore {
     }
 }
 
-/// The maximum number of concurrent reads of one secret. One more may bypass the queue, so seven clients send at most 7
-/// × 9 = 63 reads, which is below OpenBao's limit of 64 transactions.
+/// The maximum number of concurrent reads of one secret. One more read may bypass the queue, so a client sends up to 9.
+/// Seven clients then send at most 63, which is below OpenBao's limit of 64 open transactions.
 const MAX_READS: usize = 8;
 
 /// Per-secret queues for KVv2 requests: one write and [`MAX_READS`] reads at a time.
 ///
-/// Without this limit, OpenBao's Raft storage can deadlock. It allows 64 transactions. A read opens one and waits for
-/// the secret's lock, while a write holds the lock and waits for a transaction.
+/// Without this limit, OpenBao's Raft storage can deadlock. It allows 64 open transactions. A read opens a transaction
+/// and then waits for the secret's lock, while a write holds that lock and waits for a free transaction.
 #[derive(Debug, Default)]
 pub(crate) struct Queues {
     /// The client's overall concurrency limit.
     max_concurrent: usize,
-    /// The queues, by secret and number of slots. The hasher needs no seed, because `max_concurrent` bounds their
-    /// number.
+    /// The queues, keyed by secret and number of slots, so that reads and writes have separate queues. The hasher needs
+    /// no random seed, because `max_concurrent` bounds the number of queues.
     map: HashMap<(String, usize), Arc<Semaphore>, BuildHasherDefault<DefaultHasher>>,
     /// How many queues were in use when the unused ones were last removed.
     in_use: usize,
     /// The queues for whole read-modify-write operations, by secret.
     changes: BTreeMap<String, Arc<Semaphore>>,
-    /// Like `in_use`, for `changes`.
+    /// How many queues in `changes` were in use when the unused ones were last removed.
     changes_in_use: usize,
 }
 
@@ -116,7 +117,7 @@ impl Queues {
     /// Takes a slot for `request`, or joins the queue. Returns `None` if the request needs no slot.
     pub fn queue(&mut self, request: &Request) -> Option<Slot> {
         let count = if request.method.is_read() { MAX_READS } else { 1 };
-        // The client's overall limit already keeps this queue from filling.
+        // No queue is needed if the client's overall concurrency limit is at least as strict.
         if self.max_concurrent <= count {
             return None;
         }
@@ -129,7 +130,8 @@ impl Queues {
         Some(self.map.entry((secret, count)).or_insert_with(|| Arc::new(Semaphore::new(count))).queue())
     }
 
-    /// Takes the slot for changing `secret`, or joins the queue. Returns `None` if operations can't overlap anyway.
+    /// Takes the slot for a read-modify-write operation on `secret`, or joins the queue. Returns `None` if the client
+    /// runs only one operation at a time anyway.
     pub fn queue_change(&mut self, secret: String) -> Option<Slot> {
         if self.max_concurrent <= 1 {
             return None;
@@ -151,7 +153,7 @@ impl Queues {
 #[derive(Debug)]
 pub(crate) struct Slot {
     semaphore: Arc<Semaphore>,
-    /// `None` if a slot was free immediately.
+    /// Set when the slot is granted. `None` if a slot was free immediately.
     signal: Option<Arc<Signal>>,
 }
 
@@ -181,7 +183,7 @@ impl Drop for Slot {
         let mut state = self.semaphore.lock();
         let was_waiting = self.signal.take().is_some_and(|signal| !signal.is_set());
         if was_waiting {
-            state.cancel();
+            state.record_cancellation();
             return;
         }
         let Some(next) = state.pop_waiter() else {

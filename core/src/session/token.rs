@@ -18,17 +18,18 @@ use crate::rules::{Rule, Rules};
 use crate::shared_request::{LEASE, Requester, SharedRequest, Waiter};
 use crate::timeouts::Extension;
 
-/// After this many requests, a supplied token probably has no limit on its uses.
-const MANY_USES: u32 = 20;
+/// A token that the application supplied may have a use limit that the client can't see. After this many requests, the
+/// client assumes that it has none.
+const USES_TO_ASSUME_UNLIMITED: u32 = 20;
 
-/// A token's sequence number. A rejection applies only to that generation, never to a later token.
+/// A token's sequence number. If the server rejects a token, only that generation is evicted, never a later token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Generation(u64);
 
 #[derive(Clone, Debug)]
 struct Token {
     proof: Proof,
-    /// The accessor that its login reported.
+    /// The token's accessor, if the login response had one.
     accessor: Option<String>,
     generation: Generation,
     /// `None` if the token doesn't expire or its lease is unknown.
@@ -37,10 +38,10 @@ struct Token {
     uses_left: Option<u64>,
     /// The number of requests that have reserved a use.
     uses: u32,
-    /// Whether the next request must renew or replace it, regardless of its lease.
+    /// Whether the next request must renew or replace the token, even if its lease isn't due yet.
     is_refresh_requested: bool,
-    /// The expiry time from a lookup by `keep_token_alive`, which may come before `lease` is known. Only `stats` uses
-    /// it.
+    /// The expiry time that `keep_token_alive` looked up, possibly before `lease` is known. It is only used for the
+    /// client's `stats`.
     reported_expiry: Option<Duration>,
 }
 
@@ -51,7 +52,8 @@ pub(crate) enum TokenAction {
     /// Obtain a token for all callers, starting with this step. The last field is the current token, if it is still
     /// usable.
     Get(Requester, LoginStep, Purpose, Option<(Proof, Generation)>),
-    /// Use this inline credential, while other calls wait to learn whether the server accepts it.
+    /// Send this inline credential (one that is sent with each request instead of a token) as a trial. Other calls wait
+    /// to learn whether the server accepts it.
     Trial(Requester, Proof, Generation),
     /// Wait for another call to obtain a token, at most for the given duration.
     Wait(Waiter, Duration),
@@ -62,7 +64,8 @@ pub(crate) enum TokenAction {
 pub(crate) enum Purpose {
     /// There is no usable token.
     Login,
-    /// The token expires soon, or its lease is still unknown. The token itself doesn't change.
+    /// The token is renewed because it expires soon, or looked up because its lease is unknown. The token itself
+    /// doesn't change.
     Renewal,
     /// The token expires soon and can't be renewed.
     Replacement,
@@ -72,7 +75,7 @@ pub(crate) enum Purpose {
 pub(crate) enum Refresh {
     /// The next request renews or replaces the token.
     Requested,
-    /// Another call is doing that. Wait for it, at most for the given duration.
+    /// Another call is already renewing or replacing the token. Wait for that call, at most for the given duration.
     InFlight(Waiter, Duration),
     /// There is no token, or it can be neither renewed nor replaced.
     Impossible,
@@ -92,7 +95,7 @@ pub(crate) struct Tokens {
     token: Option<Token>,
     /// The number of tokens that the client has had.
     generations: u64,
-    /// The in-flight login, renewal, replacement or inline trial.
+    /// The login, renewal, replacement or [trial](TokenAction::Trial) in flight, which concurrent calls share.
     request: SharedRequest,
     pub backoff: LoginBackoff,
     /// How long before expiry a token is renewed.
@@ -101,17 +104,19 @@ pub(crate) struct Tokens {
     renewal_timed_out: bool,
     /// Limits how often a renewal gets extra time.
     extension: Extension,
-    /// When to look up a supplied token. `None` once its lease is known, or if it is never looked up.
+    /// When to look up the lease of a token that the application supplied. `None` once the lease is known, or if it is
+    /// never looked up.
     lookup: Option<LookupSchedule>,
-    /// The last token from a file or function that a server rejected. If the next load returns it again, that load
-    /// fails. Later loads may send it again.
+    /// The last token from a file or function that a server rejected. If the next load returns the same token, that
+    /// load fails without sending it. This happens only once: later loads may send it again.
     rejected_token: Option<Proof>,
     /// The number of unwrap requests that got no response. If nonzero, this client may have spent its wrapping token
     /// itself, so a spent token doesn't imply theft.
     pub lost_unwraps: u32,
     /// Whether a server has accepted any token of this client.
     pub was_accepted: bool,
-    /// Why and when the last login failed, or the server rejected a token that has no replacement.
+    /// The error and time of the last failure: either a login failed, or the server rejected a token that can't be
+    /// replaced.
     pub failure: Option<(Error, Duration)>,
 }
 
@@ -164,7 +169,8 @@ impl Tokens {
         self.failure = None;
     }
 
-    /// Decides how a request gets its token. A supplied token is used immediately, and only looked up seconds later.
+    /// Decides how a request gets its token. A token that the application supplied is used immediately; its lease is
+    /// only looked up some seconds later.
     pub fn token_for_request(&mut self, now: Duration, rules: Rules) -> Result<TokenAction> {
         let lease = self.token.as_ref().and_then(|token| token.lease);
         let is_expired = lease.is_some_and(|lease| now >= lease.use_until);
@@ -185,8 +191,8 @@ impl Tokens {
         lease: Option<Lease>,
         now: Duration,
     ) -> Result<TokenAction> {
-        // Every inline request is a login, so concurrent requests with a wrong password would lock the user out. One
-        // request tests the credential while the others wait.
+        // With inline authentication, every request is a login, so concurrent requests with a wrong password would lock
+        // the user out. One request tests the credential while the others wait.
         if self.is_inline() && self.backoff.needs_trial(now) {
             return Ok(match self.request.in_flight(now) {
                 Some((waiter, left)) => TokenAction::Wait(waiter, left),
@@ -213,7 +219,7 @@ impl Tokens {
         let may_renew = !self.has_limited_uses();
         let (step, purpose) = match (proof.token(), lease) {
             // The client never renews a token from a file or function. It loads the token again instead.
-            (_, None) if self.is_loaded() => (self.login.begin()?, Purpose::Replacement),
+            (_, None) if self.is_from_file_or_function() => (self.login.begin()?, Purpose::Replacement),
             (Some(token), None) => (LoginStep::Send(look_up_lease(token.clone())), Purpose::Renewal),
             (Some(token), Some(lease)) if lease.renewable && may_renew => {
                 (LoginStep::Send(renew_proof(token.clone())), Purpose::Renewal)
@@ -244,7 +250,7 @@ impl Tokens {
         if let Some((waiter, limit)) = self.request.in_flight(now) {
             return Refresh::InFlight(waiter, limit);
         }
-        let is_replaceable = self.logs_in() || self.is_loaded();
+        let is_replaceable = self.logs_in() || self.is_from_file_or_function();
         // A supplied token that wasn't looked up yet may turn out to be renewable.
         let awaits_lookup = self.lookup.is_some();
         let Some(token) = &mut self.token else { return Refresh::Impossible };
@@ -257,7 +263,8 @@ impl Tokens {
         }
     }
 
-    /// Claims extra time for the renewal or replacement that starts now. Returns `true` if it gets that time.
+    /// Claims extra time for the renewal or replacement that starts now, if the previous one timed out. Returns `true`
+    /// if the extra time is granted.
     pub fn extends_renewal(&mut self, now: Duration) -> bool {
         if !self.renewal_timed_out {
             return false;
@@ -307,14 +314,16 @@ impl Tokens {
         Some((token.proof.clone(), token.generation))
     }
 
-    /// Returns `true` if the token can afford an optional request, without losing a use that the application needs.
+    /// Returns `true` if the token can be used for an optional request. A limited-use token can't, because the
+    /// application may need every use.
     pub fn has_spare_use(&self) -> bool {
         if self.has_limited_uses() {
             return false;
         }
-        // Only a login reports a use limit. Assume that any other token has one until it has served many requests.
+        // Only a login response reports the token's use limit. Assume that a token from elsewhere has a limit, until it
+        // has served many requests.
         let may_hide_limit = matches!(self.login.method, Method::Token);
-        let has_survived_many_uses = self.token.as_ref().is_some_and(|token| token.uses > MANY_USES);
+        let has_survived_many_uses = self.token.as_ref().is_some_and(|token| token.uses > USES_TO_ASSUME_UNLIMITED);
         !may_hide_limit || has_survived_many_uses
     }
 
@@ -323,7 +332,8 @@ impl Tokens {
         self.token.as_ref().is_some_and(|token| token.uses_left.is_some())
     }
 
-    /// Extends the requester's claim on the shared login. Returns `false` if it stalled and another call took over.
+    /// Extends the time for which other calls wait for the requester's login. Returns `false` if the login stalled and
+    /// another call took over.
     pub fn extend(&mut self, requester: &Requester, now: Duration) -> bool {
         self.request.extend(requester, now.saturating_add(LEASE))
     }
@@ -333,12 +343,12 @@ impl Tokens {
         let is_owner = self.request.finish(requester, None);
         // If this login stalled and another call took over, keep that call's token and discard this one.
         if is_owner {
-            let lease = self.lease(&grant, sent);
+            let lease = self.compute_lease(&grant, sent);
             self.set_token(grant, lease);
         }
     }
 
-    /// Ends an inline trial, so that its waiters check the backoff again.
+    /// Ends the [trial](TokenAction::Trial) of an inline credential, so that the waiting calls check the backoff again.
     pub fn end_trial(&mut self, requester: &Requester) {
         self.request.finish(requester, None);
     }
@@ -348,10 +358,10 @@ impl Tokens {
         self.request.finish(requester, Some(Err((error, until))));
     }
 
-    /// Completes a renewal, or a failed replacement, of the token `generation`. If there was no response, it is retried
-    /// later. If the renewal was rejected or returned a shorter lease, the token is replaced next.
+    /// Completes a renewal, or a failed replacement, of the token `generation`. If there was no response, the attempt
+    /// is repeated later. If the renewal was rejected or returned a shorter lease, the token is replaced next.
     ///
-    /// Returns `true` if the lease was unknown before, in which case it may be about to expire.
+    /// Returns `true` if the token's lease was unknown until now, in which case the token may be about to expire.
     pub fn renewed(&mut self, requester: &Requester, generation: Generation, renewed: Renewed, now: Duration) -> bool {
         let token = self.token.as_ref().filter(|token| token.generation == generation);
         let old_lease = token.map(|token| token.lease);
@@ -372,7 +382,9 @@ impl Tokens {
             }
             (Renewed::NoResponse, Some(old_lease)) => Some(old_lease.after_no_response(now)),
             (Renewed::Refused, _) => old_lease.map(|lease| lease.after_refusal(now)),
-            (Renewed::Lease(grant, sent), _) => self.lease(&grant, sent).map(|lease| lease.as_renewal_of(old_lease)),
+            (Renewed::Lease(grant, sent), _) => {
+                self.compute_lease(&grant, sent).map(|lease| lease.as_renewal_of(old_lease))
+            }
         };
         self.set_lease(lease);
         old_lease.is_none()
@@ -381,10 +393,11 @@ impl Tokens {
     /// Updates the lease after the application renewed the token `generation` with a request sent at `sent`.
     pub fn renewed_by_caller(&mut self, generation: Generation, renewal: Renewal, sent: Duration) {
         let Some(token) = self.token.as_ref().filter(|token| token.generation == generation) else { return };
-        // Recording a lease would start renewals of a token that the client must leave alone, such as one from a file.
+        // Update the lease only if the client manages it. Storing a lease would otherwise make the client renew a token
+        // that it must leave alone, such as one from a file.
         let is_lease_tracked = token.lease.is_some() || self.lookup.is_some();
         if is_lease_tracked {
-            let lease = self.lease(&renewal.with_proof(token.proof.clone()), sent);
+            let lease = self.compute_lease(&renewal.with_proof(token.proof.clone()), sent);
             self.set_lease(lease);
         }
     }
@@ -398,14 +411,15 @@ impl Tokens {
     }
 
     /// Computes the lease of a token that was requested at `sent`. Returns `None` if it doesn't expire.
-    fn lease(&self, grant: &LeasedProof, sent: Duration) -> Option<Lease> {
+    fn compute_lease(&self, grant: &LeasedProof, sent: Duration) -> Option<Lease> {
         let length = Duration::from_secs(grant.whole_lease);
         let refresh_window = if self.is_supplied() {
-            // A supplied token can't be replaced, so renew it halfway. With less time, it could expire between two
-            // requests.
+            // A token that the application supplied can't be replaced, so renew it halfway through its lease. With a
+            // shorter window, it could expire between two requests.
             length / 2
         } else {
-            // Without the cap, a lease that is shorter than the threshold would be renewed before every request.
+            // Cap the window at a third of the lease. Otherwise a lease that is shorter than the threshold would be
+            // renewed before every request.
             self.renewal_threshold.min(length / 3)
         };
         Lease::new(grant, sent, refresh_window)
@@ -414,9 +428,9 @@ impl Tokens {
     /// Drops the rejected token `generation` if it can be replaced. Returns `true` if a new token can be obtained by a
     /// login or a reload.
     pub fn evict(&mut self, generation: Generation, rules: Rules) -> bool {
-        let is_replaceable = self.is_loaded() || self.logs_in();
-        // Concurrent requests are rejected one after another. A late rejection must not evict the token that has
-        // already replaced theirs, or each of them would cause another login.
+        let is_replaceable = self.is_from_file_or_function() || self.logs_in();
+        // Concurrent requests with the same token are rejected one after another. A late rejection must not evict the
+        // replacement token, or each rejection would cause another login.
         let is_rejected =
             |token: &Token| token.generation == generation || !rules.is_active(Rule::OnlyRejectedTokenIsEvicted);
         if is_replaceable && self.token.as_ref().is_some_and(is_rejected) {

@@ -1,6 +1,6 @@
 //! Watched secrets. Each secret's metadata is polled once for all its watchers, at staggered times.
 //!
-//! Plain data, like the rest of the session. The first watcher to arrive when a poll is due performs it, and the others
+//! This is plain data under the session's lock. The first watcher that finds a poll due performs it, and the others
 //! wait for the result.
 
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ struct WatchedSecret {
     last_poll: Duration,
     /// When the next poll is due.
     next_poll: Duration,
-    /// The poll in flight, or else the next one.
+    /// The poll that watchers wait for: the one in flight, or the next one if none is in flight.
     poll: SharedRequest,
     /// The sequence number of the poll that started last.
     poll_number: u64,
@@ -63,7 +63,7 @@ pub(crate) enum WatchAction {
 #[derive(Debug, Default)]
 pub(crate) struct Watches {
     secrets: BTreeMap<Arc<str>, WatchedSecret>,
-    /// The number of entries at which unwatched secrets are removed.
+    /// The size of `secrets` at which the secrets without watchers are next removed.
     sweep_at: usize,
     /// The number of polls started, over all secrets.
     polls: u64,
@@ -72,7 +72,8 @@ pub(crate) struct Watches {
 impl Watches {
     /// Returns the watcher's next action.
     ///
-    /// A result older than the version that the client has seen isn't reported; the secret is polled again.
+    /// If the last poll's result is older than the version that the client has seen, it isn't reported, and the secret
+    /// is polled again.
     pub fn next_action(&mut self, key: &Arc<str>, watcher: Watcher, now: Duration) -> WatchAction {
         let Watcher { first_unseen_poll, seen, interval, limit } = watcher;
         self.sweep(now);
@@ -94,8 +95,8 @@ impl Watches {
                 None => result.is_ok() && now < due.min(watched.last_poll.saturating_add(interval)),
             };
             if is_stale(result, seen) {
-                // Poll again soon, but never postpone the poll: a waiter that is woken by an abandoned poll must find
-                // it due.
+                // The result is stale, so poll again soon. Only ever move the poll earlier: if another watcher abandons
+                // its poll, the waiter that is woken must find the poll due.
                 due = due.min(watched.last_poll.saturating_add(STALE_RETRY_DELAY));
             } else if is_recent {
                 return WatchAction::Report(*number, result.clone());
@@ -124,8 +125,8 @@ impl Watches {
         }
     }
 
-    /// Completes a poll and schedules the next one for `next`. All watchers receive `result`. Pass `None` after a
-    /// transient failure, which also discards the previous result.
+    /// Completes a poll, and schedules the following poll for the time `next`. All watchers receive `result`. Pass
+    /// `None` after a transient failure, which also discards the previous result.
     pub fn finish_poll(
         &mut self,
         key: &str,

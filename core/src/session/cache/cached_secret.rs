@@ -82,6 +82,7 @@ impl CachedSecret {
     }
 }
 
+/// Returns the approximate size of a JSON value in bytes.
 fn weight(value: &Value) -> usize {
     let heap_size = match value {
         Value::String(text) => text.len(),

@@ -38,21 +38,21 @@ pub(super) struct Record {
     pub started: Duration,
     /// Whether the shared read has an extended time limit.
     pub is_extended: bool,
-    /// Whether newer state was seen after the read started. If so, no more readers can join it, and its result is
-    /// discarded unless it is at least as new.
+    /// Whether the client saw newer state of the secret after the shared read started. If so, no more readers can join
+    /// the read, and its result is cached only if it is at least as new as that state.
     pub is_overtaken: bool,
-    /// Whether the entry was served since the clock hand last passed it.
+    /// Whether the entry was served since the eviction scan (`clock_hand`) last passed it.
     pub is_used: bool,
 }
 
 #[derive(Debug)]
 pub(super) struct Entry {
     pub secret: Arc<CachedSecret>,
-    /// When the read was started.
+    /// When the read that fetched the secret started. The entry's age counts from this time.
     pub fetched: Duration,
     /// When the entry is due for a refresh.
     pub refresh_from: Duration,
-    /// Whether its last refresh ran out of time.
+    /// Whether the entry's last refresh timed out.
     pub timed_out: bool,
     /// The approximate size in bytes, which counts towards `max_bytes`.
     weight: usize,
@@ -188,7 +188,8 @@ impl Store {
     ) -> Option<Entry> {
         let before = self.take(number);
         let record = self.records.get_mut(number as usize)?.as_mut()?;
-        // Include the record, its share of the tables, and allocator overhead.
+        // Besides the secret, count the record twice: once for itself, and once for its share of the hash tables and
+        // the allocator's overhead.
         let weight = secret.weight() + 2 * size_of::<Record>() + record.path.len();
         record.entry = Some(Entry { secret, fetched, refresh_from, timed_out: false, weight });
         record.is_used = false;
@@ -225,9 +226,10 @@ impl Store {
         }
     }
 
-    /// Picks the next entry to evict: one that wasn't used since the hand's last pass and isn't being refreshed. The
-    /// second pass also takes entries that are being refreshed. Never picks `protected`.
-    pub fn victim(&mut self, protected: u32) -> Option<u32> {
+    /// Picks the next entry to evict with the CLOCK algorithm: one that wasn't used since `clock_hand` last passed it,
+    /// and isn't being refreshed. If a full pass finds none, the second pass also takes entries that are being
+    /// refreshed. Never picks `protected`.
+    pub fn pick_victim(&mut self, protected: u32) -> Option<u32> {
         let count = self.records.len();
         for step in 0..=2 * count {
             let number = u32::try_from(self.clock_hand).unwrap_or_default();
@@ -245,7 +247,7 @@ impl Store {
         None
     }
 
-    /// Advances the cursor of the incremental sweep, and returns its record number.
+    /// Returns the number of the next record to check for expiry, cycling through all records.
     pub fn advance_sweep(&mut self) -> u32 {
         self.sweep_cursor = (self.sweep_cursor + 1) % self.records.len().max(1);
         u32::try_from(self.sweep_cursor).unwrap_or_default()

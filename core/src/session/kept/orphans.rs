@@ -6,7 +6,8 @@ use std::time::Duration;
 use crate::hash::HashMap;
 use crate::session::token_bucket::TokenBucket;
 
-/// Allows five orphans in a burst and then one every 5 s, so at most 17 in any minute.
+/// Allows five orphans (credentials whose response was lost) in a burst and then one every 5 s, so at most 17 in any
+/// minute.
 const ORPHAN_BUDGET: TokenBucket = TokenBucket::new(5, Duration::from_secs(5));
 
 /// Limits how many attempts to create a credential may lose their response, each possibly leaving an orphan.
@@ -19,7 +20,8 @@ impl OrphanBudget {
     }
 }
 
-/// The budget of each credential. It outlives the handles, so that retrying a failed `keep` doesn't reset it.
+/// The [`OrphanBudget`] of each credential. A budget outlives the credential's handles, so that retrying a failed
+/// `keep` doesn't reset it.
 #[derive(Debug, Default)]
 pub(super) struct OrphanBudgets(HashMap<String, OrphanBudget>);
 

@@ -7,7 +7,8 @@
 //!    └─expired, revoked─┘ └──────────────Fetch◄───────────────┘ otherwise; the old lease is left to expire
 //! ```
 //!
-//! Reported lease durations are already capped at the lifetime of their token, so the token needs no state here.
+//! A lease expires with the token that created it. Reported lease durations are already capped accordingly, so this
+//! module needn't track the token.
 
 mod held;
 mod results;
@@ -24,20 +25,23 @@ use crate::rules::{Rule, Rules};
 use crate::secret::SecretValue;
 use crate::session::token_bucket::TokenBucket;
 
-/// How late a job may be before another caller takes it over.
+/// How long a job may overrun its deadline before another task takes it over, and how late it may start before it
+/// counts as overdue.
 const GRACE_PERIOD: Duration = Duration::from_secs(1);
 
-/// The shortest usable TTL, and the least time that a renewal gets.
+/// The shortest TTL with which a credential is usable. Also the shortest time limit for a renewal request.
 const MIN_TTL: Duration = Duration::from_secs(2);
 
-/// The maximum number of replaced leases kept for revocation on close. They can't be pruned by expiry, because renewing
-/// their token may extend them.
+/// The maximum number of replaced leases that are remembered, to be revoked on close. They are limited by count and not
+/// dropped by expiry time, because renewing their parent token may extend them.
 const MAX_RETIRED_LEASES: usize = 16;
 
-/// How many consecutive failures a caller waits for before it gets the error.
+/// After this many consecutive transient failures, a waiting caller gets the error instead of waiting for another
+/// attempt.
 const MAX_AWAITED_FAILURES: u32 = 3;
 
-/// Limits the replacements that the application requests, to at most 293 in a day. Each creates a credential.
+/// Limits how often the application can request a replacement, because each one creates a credential. It allows at most
+/// 293 in a day.
 const REPLACEMENT_BUDGET: TokenBucket = TokenBucket::new(5, Duration::from_secs(300));
 
 /// The work that a credential needs next.
@@ -90,7 +94,8 @@ pub(crate) enum Step {
 struct Attempt {
     job: Job,
     started: Duration,
-    /// When another task may take the job over. On Workers, a task can end without being dropped.
+    /// When another task may take the job over. This is needed on Cloudflare Workers, where a task can be stopped
+    /// without being dropped, and so never releases its job.
     takeover_at: Duration,
 }
 
@@ -110,11 +115,12 @@ pub(crate) struct Upkeep {
     creates_credentials: bool,
     rules: Rules,
     held: Option<HeldValue>,
-    /// The number of values so far, which is the generation of the latest.
+    /// The generation of the latest value, which is the number of values so far.
     generation: u64,
-    /// Why the value must be fetched rather than renewed, if it must.
+    /// Why the next job must fetch a new value instead of renewing the current one. `None` if nothing forces a fetch.
     fetch_reason: Option<ChangeReason>,
-    /// The IDs of replaced leases, newest first. Open connections may still use them, so only closing revokes them.
+    /// The IDs of replaced leases, newest first. Open database connections may still use their credentials, so they are
+    /// revoked only on close.
     retired_leases: Vec<String>,
     /// The job in flight.
     attempt: Option<Attempt>,
@@ -164,13 +170,14 @@ impl Upkeep {
         }
     }
 
-    /// Returns the value if it is valid, or else the reason why there is none.
+    /// Returns the value if it is valid, or else an error that says why there is none. `stall` is set if the background
+    /// task has stopped doing its work.
     pub fn current(&self, now: Duration, stall: Option<Stall>) -> Result<Arc<KeptValue>> {
         let stalled = |stall: Stall| Err(stall.error().about(self.name.clone()));
         let Some(held) = self.valid_value(now) else {
             let has_failed_permanently = self.failure.as_ref().is_some_and(|failure| !is_transient(&failure.error));
-            // Pools treat a stall as temporary and keep their last password, so a stall must not hide a deletion or a
-            // denial.
+            // Report a permanent error in preference to a stalled background task. Connection pools treat a stall as
+            // temporary and keep their last password, which would hide a deletion or a denial.
             let is_final = self.is_closed || has_failed_permanently;
             return match stall {
                 Some(stall) if !is_final => stalled(stall),
@@ -179,13 +186,14 @@ impl Upkeep {
         };
         let never_expires = held.expires_at == Duration::MAX;
         match stall {
-            // A KVv2 secret has no expiry, so it would be served forever once no task reads it again.
+            // A KVv2 secret never expires. With no background task to read it again, an outdated value would be served
+            // forever, so fail instead.
             Some(stall @ (Stall::Idle | Stall::Stopped)) if never_expires => stalled(stall),
             _ => Ok(held.value.clone()),
         }
     }
 
-    /// Returns `true` if a job should have started a while ago.
+    /// Returns `true` if a job has been due for at least [`GRACE_PERIOD`], and no task has started it.
     pub fn is_overdue(&self, now: Duration) -> bool {
         !self.is_closed && self.has_work(now.saturating_sub(GRACE_PERIOD))
     }
@@ -223,12 +231,12 @@ impl Upkeep {
         self.newer_than(0, now).or_else(|| self.final_error(since, now))
     }
 
-    /// Like [`Self::any_value`], but for an application that reported at `since` that its value was rejected. Schedules
-    /// a replacement, unless the current value is too new to be the rejected one.
+    /// Like [`Self::any_value`], but for an application that reported at `since` that its credential was rejected, for
+    /// example by the database. Schedules a replacement, unless the current value is too new to be the rejected one.
     pub fn replacement(&mut self, since: Duration, now: Duration) -> Option<Result<Arc<KeptValue>>> {
-        // A job that needs an approval pauses the upkeep for up to an hour. The control group may have been removed
-        // since, so let the application end the pause.
-        let was_paused = self.awaits_approval(now).is_some_and(|failure| failure.at < since);
+        // If a job needs a control group's approval, further jobs are paused for up to an hour. The control group may
+        // have been removed in the meantime, so the application's report ends the pause, within the rate limit.
+        let was_paused = self.pending_approval_failure(now).is_some_and(|failure| failure.at < since);
         if was_paused {
             let is_allowed = self.replacement_budget.take(now).is_ok();
             if is_allowed {
@@ -237,14 +245,16 @@ impl Upkeep {
             }
         }
 
-        // Many connections may report the same rejected password. Later reports must not replace its successor too.
+        // Many connections may report the same rejected password. Ignore the reports that are about an earlier value,
+        // or they would replace the new password too.
         let holds_rejected_value = self.valid_value(now).is_some_and(|held| since > held.fresh_until);
         if !holds_rejected_value {
             return self.any_value(since, now);
         }
 
         if self.fetch_reason.is_none() {
-            // An application whose logins always fail would otherwise create credentials without end.
+            // Rate-limit replacements. Otherwise an application whose database logins always fail would create
+            // credentials endlessly.
             let allowance = if self.creates_credentials { self.replacement_budget.take(now) } else { Ok(()) };
             if let Err(wait) = allowance {
                 let error = Error::new(Code::RateLimited).about(self.name.clone()).after(Some(wait));
@@ -256,17 +266,17 @@ impl Upkeep {
         self.final_error(since, now)
     }
 
-    /// Returns the last failure while the upkeep pauses because a job needs an approval.
-    fn awaits_approval(&self, now: Duration) -> Option<&Failure> {
+    /// Returns the last failure if it was a demand for approval, and jobs are still paused because of it.
+    fn pending_approval_failure(&self, now: Duration) -> Option<&Failure> {
         self.failure.as_ref().filter(|failure| failure.error.code() == Code::ApprovalRequired && now < self.not_before)
     }
 
-    /// Returns the error, if any, for a caller that has been waiting since `since`.
+    /// Returns the error that ends the wait of a caller that began to wait at `since`, or `None` to keep waiting.
     fn final_error<T>(&self, since: Duration, now: Duration) -> Option<Result<T>> {
         let is_final = |failure: &&Failure| !is_transient(&failure.error) || failure.count >= MAX_AWAITED_FAILURES;
         // A failure from before the wait doesn't count, because its cause may have been fixed since.
         let failure = self.failure.as_ref().filter(|failure| failure.at >= since).filter(is_final);
-        failure.or(self.awaits_approval(now)).map(|failure| Err(failure.error.clone()))
+        failure.or(self.pending_approval_failure(now)).map(|failure| Err(failure.error.clone()))
     }
 
     /// Returns the error for a caller whose deadline has passed.
@@ -276,7 +286,7 @@ impl Upkeep {
     }
 
     /// Returns when the next job is due.
-    fn due(&self) -> Duration {
+    fn next_job_due(&self) -> Duration {
         if self.is_closed {
             // The only job after closing is to revoke the leases, which is due immediately.
             return if self.retired_leases.is_empty() { Duration::MAX } else { Duration::ZERO };
@@ -294,10 +304,10 @@ impl Upkeep {
 
     /// Returns `true` if a job is due and no task has started it.
     pub fn has_work(&self, now: Duration) -> bool {
-        now >= self.due() && self.running_attempt(now).is_none()
+        now >= self.next_job_due() && self.running_attempt(now).is_none()
     }
 
-    /// Returns `true` once it is closed and has nothing left to revoke.
+    /// Returns `true` once the credential is closed and no lease is left to revoke.
     pub fn is_finished(&self, now: Duration) -> bool {
         self.is_closed && self.retired_leases.is_empty() && self.running_attempt(now).is_none()
     }
@@ -308,14 +318,14 @@ impl Upkeep {
             || self.attempt.as_ref().is_some_and(|attempt| matches!(attempt.job, Job::Revoke(_)))
     }
 
-    /// Starts the next job if it is due. The job must end by `deadline`, and usually within `limit` if the current
-    /// value is still valid.
+    /// Starts the next job if it is due. The job must end by `deadline`. While the current value is still valid, it
+    /// must also end within `limit`, unless it creates a credential.
     pub fn next_step(&mut self, now: Duration, mut deadline: Duration, limit: Duration) -> Step {
         if let Some(attempt) = self.running_attempt(now) {
             return Step::WaitUntil(attempt.takeover_at);
         }
-        if now < self.due() {
-            return Step::WaitUntil(self.due());
+        if now < self.next_job_due() {
+            return Step::WaitUntil(self.next_job_due());
         }
 
         let job = if self.is_closed {
@@ -326,7 +336,7 @@ impl Upkeep {
             deadline = deadline.min(now.saturating_add(renewal_limit));
             Job::Renew(lease.id.clone())
         } else {
-            let reservation = self.reserve_orphan(now);
+            let reservation = self.charge_orphan_budget(now);
             if let Err(wait) = reservation {
                 self.not_before = now.saturating_add(wait);
                 return Step::WaitUntil(self.not_before);
@@ -334,7 +344,8 @@ impl Upkeep {
             Job::Fetch
         };
 
-        // Cancelling a request that creates a credential would leave an orphan, so that request gets the full deadline.
+        // If a request that creates a credential is cancelled, the server may still create one that nobody uses or
+        // revokes. So such a request gets the full deadline.
         let creates_credential = self.creates_credentials && matches!(job, Job::Fetch);
         if self.valid_value(now).is_some() && !creates_credential {
             deadline = deadline.min(now.saturating_add(limit));
@@ -353,12 +364,14 @@ impl Upkeep {
         should_renew.then_some((held, lease))
     }
 
-    /// Charges a fetch to the orphan budget, or returns how long to wait until the budget allows one.
-    fn reserve_orphan(&mut self, now: Duration) -> Result<(), Duration> {
+    /// Charges a fetch to the [`OrphanBudget`], which limits the credentials whose response gets lost. If the budget is
+    /// exhausted, returns how long to wait.
+    fn charge_orphan_budget(&mut self, now: Duration) -> Result<(), Duration> {
         if !self.creates_credentials || !self.rules.is_active(Rule::OrphansAreLimited) {
             return Ok(());
         }
-        // Charge the fetch before it is sent, because a cancelled task never reports its result. `finish` refunds it.
+        // Charge the fetch before it is sent, because a cancelled task never reports its result. `finish` refunds the
+        // charge unless the fetch may have left an unused credential behind.
         self.orphans.bucket().take(now)
     }
 
@@ -412,7 +425,7 @@ fn is_transient(error: &Error) -> bool {
     error.is_retryable() || error.code() == Code::Indeterminate
 }
 
-/// Returns a part of `max` that is proportional to the random byte `jitter`.
-fn random_part(max: Duration, jitter: u8) -> Duration {
+/// Returns a duration between zero and `max`, in proportion to the random byte `jitter`.
+fn random_fraction_of(max: Duration, jitter: u8) -> Duration {
     max / 256 * u32::from(jitter)
 }

@@ -11,7 +11,7 @@ use crate::error::{Code, Error};
 /// How long a task may take to react to a wakeup.
 const WAKEUP_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
-/// Why overdue work isn't being done.
+/// Why a credential's background task isn't running an overdue fetch or renewal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stall {
     /// The task has missed one wakeup. The process may have been suspended again right after it.
@@ -23,7 +23,8 @@ pub(crate) enum Stall {
 }
 
 impl Stall {
-    /// Returns the error that reports the stall. Pools treat its code as temporary, and keep their last password.
+    /// Returns the error that reports the stall. Connection pools treat its code as temporary, and keep their last
+    /// password.
     pub fn error(self) -> Error {
         let reason = match self {
             Self::Suspected | Self::Idle => "its background task isn't being run: the runtime is idle or blocked",
@@ -38,7 +39,7 @@ impl Stall {
 
 #[derive(Debug, Default)]
 pub(crate) struct Watchdog {
-    /// The number of background tasks that exist. `None` if there never was one, as on Workers.
+    /// The number of background tasks that exist. `None` if there never was one, as on Cloudflare Workers.
     tasks: Option<usize>,
     waker: Option<Waker>,
     /// The time of the last wakeup that the task hasn't reacted to.
@@ -60,7 +61,7 @@ impl Watchdog {
         }
     }
 
-    /// Records that the task that runs the jobs is being polled.
+    /// Records that the background task is being polled, which clears any missed wakeups.
     pub fn task_polled(&mut self, waker: &Waker) {
         *self = Self { tasks: self.tasks, waker: Some(waker.clone()), ..Self::default() };
     }
@@ -86,7 +87,7 @@ impl Watchdog {
         (stall, self.waker.take())
     }
 
-    /// Records that the stall is being reported. Returns `false` if it already was.
+    /// Returns `true` only the first time that it is called for a stall, so that the host is warned once.
     pub fn should_warn(&mut self) -> bool {
         !std::mem::replace(&mut self.has_warned, true)
     }

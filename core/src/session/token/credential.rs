@@ -1,4 +1,5 @@
-//! What the client's kind of credential allows, and the login steps that depend on it.
+//! The methods of [`Tokens`] that depend on the kind of credential, such as a supplied token, a file or a wrapped
+//! secret ID.
 
 use secrecy::{ExposeSecret, SecretString};
 
@@ -9,7 +10,7 @@ use crate::login::{Loader, LoginStep, Method, Source};
 
 impl Tokens {
     /// Returns `true` if the token itself comes from a file or a function.
-    pub(super) fn is_loaded(&self) -> bool {
+    pub(super) fn is_from_file_or_function(&self) -> bool {
         !self.logs_in() && self.login.loader().is_some()
     }
 
@@ -25,8 +26,8 @@ impl Tokens {
         error
     }
 
-    /// Directs a login or token call to the login namespace. OpenBao renews a token only in the namespace that issued
-    /// it.
+    /// Makes a login or token call use the login's namespace, because OpenBao renews a token only in the namespace that
+    /// issued it.
     pub fn in_login_namespace<T>(&self, call: Call<T>) -> Call<T> {
         match &self.login.namespace {
             Some(namespace) => call.in_namespace(namespace),
@@ -34,7 +35,7 @@ impl Tokens {
         }
     }
 
-    /// Returns the next step after loading the credential.
+    /// Takes the credential that was loaded from a file or function, and returns the next login step.
     pub fn loaded(&mut self, value: SecretString) -> Result<LoginStep> {
         let Some(loader) = self.login.loader().cloned() else { return self.login.begin() };
         self.backoff.loaded(&loader, value.expose_secret());
@@ -51,7 +52,7 @@ impl Tokens {
         }
     }
 
-    /// Returns the next step if another call has unwrapped the secret ID in the meantime.
+    /// Returns the next login step if another call has unwrapped the secret ID in the meantime.
     pub fn unwrapped(&self) -> Option<LoginStep> {
         self.login.begin().ok().filter(|_| matches!(self.login.source, Source::Value(_)))
     }
@@ -74,11 +75,12 @@ impl Tokens {
 
     /// Returns `true` if a health check may start a login with a short time limit, which may cancel it.
     pub fn may_cancel_login(&self) -> bool {
-        // The server would count a wrong password towards a lockout, and a cancelled call wouldn't learn of that.
+        // The server counts a wrong password towards a lockout. If the login were cancelled, the client wouldn't learn
+        // that the password is wrong.
         let may_send_password = matches!(self.login.method, Method::Password { .. } | Method::Request);
         // A secret ID can be unwrapped only once, so cancelling that request could lose it.
         let is_wrapped = matches!(self.login.source, Source::Wrapped { .. } | Source::WrappedInFile { .. });
-        // An inline login has no token that the check could look up.
+        // An inline credential is sent with each request, so there is no token that the health check could look up.
         let is_inline = self.is_inline();
         !may_send_password && !is_wrapped && !is_inline && !self.backoff.risks_lockout()
     }

@@ -4,19 +4,22 @@ use std::time::Duration;
 
 use crate::call::auth::LeasedProof;
 
-/// A token isn't used in the last tenth of its lease, because it could expire in transit. This caps that margin.
+/// The maximum safety margin before a token's expiry. The margin is normally a tenth of the lease. The token isn't used
+/// during it, because it could expire while a request is in transit.
 const MAX_EXPIRY_MARGIN: Duration = Duration::from_secs(30);
 
 /// The minimum delay before retrying a renewal that got no response.
 const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// The time from a supplied token's first use to its lookup, during its first [`FEW_USES`] requests. The delay spares a
-/// short-lived process the extra request, which would also spend a use of a limited-use token.
+/// How long after its first use a supplied token's lease is looked up, if it has served fewer than [`FEW_USES`]
+/// requests. The delay spares a short-lived process the extra request, which would also spend a use of a limited-use
+/// token.
 const LONG_LOOKUP_DELAY: Duration = Duration::from_secs(20);
 
-/// The time from a supplied token's first use to its lookup, once it has served [`FEW_USES`] requests.
+/// How long after its first use a supplied token's lease is looked up, once it has served [`FEW_USES`] requests.
 const SHORT_LOOKUP_DELAY: Duration = Duration::from_secs(2);
 
+/// The number of requests after which a supplied token is looked up sooner.
 const FEW_USES: u32 = 5;
 
 /// A token's lifetime.
@@ -53,7 +56,8 @@ impl Lease {
         })
     }
 
-    /// Schedules another renewal, after a quarter of the remaining time.
+    /// Returns the lease after a renewal that got no response. The next renewal is due after a quarter of the remaining
+    /// time.
     pub fn after_no_response(self, now: Duration) -> Self {
         let remaining = self.use_until.saturating_sub(now);
         let delay = (remaining / 4).max(MIN_RETRY_DELAY);
@@ -65,7 +69,7 @@ impl Lease {
         Self { renewable: false, refresh_from: now, ..self }
     }
 
-    /// Adjusts a renewed lease by comparing it with the `previous` one.
+    /// Returns this renewed lease, marked as not renewable if it is shorter than the `previous` one.
     pub fn as_renewal_of(self, previous: Option<Self>) -> Self {
         let previous_length = previous.map_or(Duration::ZERO, |previous| previous.length);
         // At its `max_ttl`, OpenBao grants a shorter lease but still calls the token renewable. More renewals gain
@@ -75,7 +79,7 @@ impl Lease {
     }
 }
 
-/// Schedules the lookup of a supplied token's lease.
+/// Decides when to look up the lease of a token that the application supplied.
 #[derive(Debug, Default)]
 pub(super) struct LookupSchedule {
     uses: u32,

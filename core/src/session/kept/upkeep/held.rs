@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Lease, random_part};
+use super::{Lease, random_fraction_of};
 use crate::host::Now;
 use crate::session::kept::KeptValue;
 
-/// The minimum margin before expiry, during which a value isn't handed out. OpenBao counts in whole seconds, so a
-/// renewal whose response is lost may have moved the expiry up to a second earlier.
+/// A value isn't handed out shortly before it expires, and this is the minimum of that margin. OpenBao counts in whole
+/// seconds, so a renewal whose response is lost may have moved the expiry up to a second earlier.
 const MIN_EXPIRY_MARGIN: Duration = Duration::from_secs(1);
 
 /// The maximum margin before expiry, during which a value isn't handed out.
@@ -27,7 +27,8 @@ pub(super) struct HeldValue {
     pub use_until: Duration,
     /// When the value must be renewed, replaced or read again.
     pub due: Duration,
-    /// If the application reports a rejection by this time, it is about an earlier value.
+    /// Until this time, the value is too new to have been rejected. If the application reports a rejected credential by
+    /// then, the report is taken to be about an earlier value.
     pub fresh_until: Duration,
 }
 
@@ -45,16 +46,17 @@ impl HeldValue {
         }
     }
 
-    /// Applies a TTL that was requested at `started`.
+    /// Computes the expiry and renewal times from a `ttl` that was granted to a request sent at `started`.
     pub fn apply_ttl(&mut self, ttl: Duration, started: Duration, jitter: u8) {
         self.ttl = self.ttl.max(ttl);
         self.expires_at = started.saturating_add(ttl);
         self.use_until = self.expires_at.saturating_sub(expiry_margin(self.ttl));
 
         // The jitter keeps processes that started together from all renewing at the same time.
-        let renewal_window = self.ttl / 3 + random_part(self.ttl / 30, jitter);
+        let renewal_window = self.ttl / 3 + random_fraction_of(self.ttl / 30, jitter);
         let usual_due = self.expires_at.saturating_sub(renewal_window);
-        // With a TTL of 3 s, the expiry margin is the whole last third, which would leave no time to renew.
+        // Renew at least a sixth of the TTL before the value becomes unusable. With a TTL of 3 s, the expiry margin
+        // takes up the whole last third, so `usual_due` would leave no time to renew.
         let latest_due = self.use_until.saturating_sub(self.ttl / 6);
         self.due = usual_due.min(latest_due);
     }

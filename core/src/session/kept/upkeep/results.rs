@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use super::held::{HeldValue, expiry_margin};
-use super::{Attempt, Failure, Job, JobResult, Lease, MIN_TTL, Upkeep, is_transient, random_part};
+use super::{Attempt, Failure, Job, JobResult, Lease, MIN_TTL, Upkeep, is_transient, random_fraction_of};
 use crate::error::{Code, Error, Family, Result};
 use crate::host::Now;
 use crate::secret::SecretValue;
 use crate::session::kept::{ChangeReason, KeptValue};
 
-/// How long a new credential isn't replaced, even if the application reports a rejection.
-const MIN_AGE: Duration = Duration::from_secs(1);
+/// The minimum age at which a credential is replaced because the application reports a rejection.
+const MIN_AGE_TO_REPLACE: Duration = Duration::from_secs(1);
 
 const MIN_READ_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -64,8 +64,8 @@ impl Upkeep {
             }
             (Err(error), Job::Renew(_)) if !is_transient(&error) => {
                 self.schedule_replacement();
-                // Without permission to renew, each credential is replaced instead. This still works, so warn only for
-                // the first credential.
+                // If the token may not renew leases, every credential is replaced instead of renewed. The application
+                // keeps working, so warn only for the first credential.
                 let should_warn = error.code() == Code::PermissionDenied && self.generation == 1;
                 should_warn.then_some(error)
             }
@@ -87,9 +87,9 @@ impl Upkeep {
                                   and the clock";
                     return Err(Error::new(Code::CredentialExpired).about(self.name.clone()).because(reason));
                 }
-                // Logins with the previous credential may still be in flight. Their rejections must not replace the new
-                // one.
-                let fresh_until = now.saturating_add(MIN_AGE);
+                // Database logins with the previous credential may still be in flight. Ignore reported rejections for a
+                // moment, so that they don't replace the new credential.
+                let fresh_until = now.saturating_add(MIN_AGE_TO_REPLACE);
                 let held = self.replace_value(value, ChangeReason::Expiring, fresh_until, lease);
                 held.apply_ttl(ttl, started, jitter);
             }
@@ -102,7 +102,7 @@ impl Upkeep {
                 };
                 held.expires_at = started.saturating_add(ttl);
                 held.use_until = held.expires_at;
-                held.due = now.saturating_add(interval - random_part(interval / 8, jitter));
+                held.due = now.saturating_add(interval - random_fraction_of(interval / 8, jitter));
                 self.fetch_reason = None;
                 // Read at most once a second. A static role reports a TTL of 0 until it is rotated, which would cause a
                 // busy loop.
@@ -123,12 +123,13 @@ impl Upkeep {
         if !ttl.is_zero() {
             let old_use_until = held.use_until;
             held.apply_ttl(ttl, started, jitter);
-            // A capped TTL is rounded down, so a renewal can seem to shorten the lease. Keep the old limit if the lease
-            // still covers it, or the value could become unusable before it is replaced.
+            // A TTL that is capped at the token's lifetime is rounded down, so a renewal can seem to shorten the lease.
+            // Keep the old `use_until` as far as the lease still covers it. Otherwise the value could become unusable
+            // before it is replaced.
             held.use_until = held.use_until.max(old_use_until.min(held.expires_at));
         }
-        // The server doesn't report `max_ttl`, and still marks a lease that has reached it as renewable. A shortened
-        // TTL is the only sign.
+        // Replace a lease that is close to its `max_ttl`. The only sign of that is a shortened TTL: the server doesn't
+        // report `max_ttl`, and still marks the lease as renewable.
         let is_near_max_ttl = ttl < (held.ttl / 2).max(MIN_TTL);
         if is_near_max_ttl {
             self.schedule_replacement();
@@ -140,7 +141,8 @@ impl Upkeep {
         self.fetch_reason.get_or_insert(ChangeReason::Expiring);
     }
 
-    /// Makes `value` the current one, with the next generation. `default_reason` applies unless the fetch had its own.
+    /// Makes `value` the current one, with the next generation. The reason for the change is `fetch_reason`, or
+    /// `default_reason` if that is unset or doesn't apply.
     fn replace_value(
         &mut self,
         value: SecretValue,
@@ -151,7 +153,8 @@ impl Upkeep {
         self.retire_value();
         self.generation += 1;
         let fetch_reason = self.fetch_reason.take();
-        // Reading doesn't change a stored value. If it differs, it was updated, whatever caused the read.
+        // `fetch_reason` explains a change only if the fetch created the value, or is the first. If a stored value
+        // differs from the last read, it was updated on the server, whatever prompted the read.
         let reason = fetch_reason.filter(|reason| self.creates_credentials || *reason == ChangeReason::Initial);
         let value = KeptValue {
             value,
@@ -174,10 +177,10 @@ impl Upkeep {
         } else {
             let exponential = MIN_BACKOFF * (1 << count.min(8));
             let remaining = self.valid_value(now).map_or(Duration::MAX, |held| held.use_until.saturating_sub(now));
-            // Retry sooner as the value nears its expiry, so that a single delay doesn't outlast it.
+            // Retry sooner as the value nears its expiry, so that it doesn't expire during a single long delay.
             exponential.min(remaining / 4).clamp(MIN_BACKOFF, MAX_BACKOFF)
         };
-        self.not_before = now.saturating_add(delay - random_part(delay / 2, jitter));
+        self.not_before = now.saturating_add(delay - random_fraction_of(delay / 2, jitter));
         self.failure = Some(Failure { error: error.clone(), at: now, count });
 
         // Warn once for a series of failures. Before the first value, the caller of `keep` gets the error instead.
