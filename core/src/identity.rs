@@ -31,7 +31,7 @@ pub struct IdentityRequest {
 }
 
 impl IdentityRequest {
-    /// The most that a host reads of the response's body.
+    /// The maximum number of bytes that a host reads from the response's body.
     pub const MAX_RESPONSE_BYTES: usize = 64 * 1024;
 
     /// The complete URL.
@@ -53,7 +53,7 @@ impl fmt::Debug for IdentityRequest {
     }
 }
 
-/// Returns `true` if a later request for the identity may succeed.
+/// Returns `true` if a request for an identity failed only temporarily, so that a retry may succeed.
 #[must_use]
 pub fn is_outage(failure: &Failure) -> bool {
     matches!(failure.kind(), FailureKind::Connect | FailureKind::AfterSend | FailureKind::Body | FailureKind::Timeout)

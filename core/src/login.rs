@@ -37,7 +37,7 @@ pub(crate) struct Login {
     mount: Option<ApiPath>,
     /// The namespace to log in to, if it differs from the client's.
     pub namespace: Option<Arc<str>>,
-    /// Whether the login is sent with every request instead of a token.
+    /// Whether the client uses inline authentication: every request carries the credential instead of a token.
     pub is_inline: bool,
 }
 
@@ -46,7 +46,7 @@ pub(crate) struct Login {
 pub(crate) enum Method {
     #[default]
     None,
-    /// An agent adds its own token.
+    /// The client sends no token, because an Agent or Proxy adds its own.
     AutoAuth,
     Token,
     AppRole {
@@ -63,7 +63,7 @@ pub(crate) enum Method {
     },
     /// AWS IAM. The source supplies the whole body.
     Aws,
-    /// A login function. The source supplies the path and the body.
+    /// A login that an application's function builds. The source supplies the path and the body.
     Request,
 }
 
@@ -135,7 +135,7 @@ impl Login {
         }
     }
 
-    /// Returns the name that debug output and `describe` show.
+    /// Returns the name of this kind of credential, as shown by debug output and `describe`.
     pub fn kind(&self) -> &'static str {
         if self.is_inline {
             return "inline";
@@ -158,7 +158,7 @@ impl Login {
 }
 
 impl Method {
-    /// Returns the name of the source's value, in the request and in errors.
+    /// Returns the name of the login parameter that holds the secret. Errors use this name too.
     fn parameter(&self) -> &'static str {
         match self {
             Self::AppRole { .. } => "secret_id",

@@ -44,7 +44,7 @@ pub use trace_parent::TraceParent;
 /// # });
 /// ```
 pub trait Observer: Send + Sync + 'static {
-    /// Called when a span starts. For an attempt, the result is sent as the request's `traceparent` header.
+    /// Called when a span starts. For an attempt, the returned value is sent as the request's `traceparent` header.
     ///
     /// An operation starts in its future's first poll, so the caller's context is still the current one.
     fn start(&self, span: &Span<'_>) -> Option<TraceParent> {

@@ -47,18 +47,19 @@ pub const CHECK_QUERY: &str =
 /// How often a pool looks for idle connections of retired users.
 pub const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The longest that a checkout should wait for a [probe](PoolCredential::probe), since it has a working connection.
-/// No other probe starts in that time, unless this one has ended.
+/// The longest that a checkout should wait for a [probe](PoolCredential::probe), which is a test login with a new user.
+/// The checkout already has a working connection, so a longer wait gains nothing. While a probe is running, no other
+/// probe starts within this time.
 pub const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The most logins for one connection.
+/// The maximum number of login attempts for one connection.
 pub const MAX_LOGINS: u32 = 30;
 
 /// The delay between login attempts while a new user may not have been replicated yet.
 const REPLICATION_PAUSE: Duration = Duration::from_millis(500);
 
-/// A kept credential as one connection pool uses it. Threads may share it, but pools may not: a user that one database
-/// accepts may not have reached another.
+/// Tracks which user of a [`Kept`] credential one connection pool logs in with. Threads may share it, but each pool
+/// needs its own: a user that one database accepts may not have been replicated to another.
 ///
 /// While the credential is expired, as in a long outage, its last value stays in use, since it may still work. Any
 /// other error of [`Kept::current`] is returned.
@@ -67,7 +68,8 @@ pub struct PoolCredential<H> {
     rules: Rules,
     users: Mutex<Users>,
     ownership: Mutex<Schedule>,
-    /// Incremented after each failed check, so that every connection is checked again.
+    /// A counter that is incremented whenever `CHECK_QUERY` fails. Each connection stores the value from its last
+    /// check, so an increment makes every connection due for another check.
     epoch: AtomicUsize,
 }
 
@@ -121,13 +123,14 @@ pub enum ConnectError<E> {
 }
 
 impl<H: Host + Clone> PoolCredential<H> {
-    /// Takes the handle of a database role, or of a secret with the keys `username` and `password`.
+    /// Creates the state for one pool. `kept` must keep a database role, or a secret with the keys `username` and
+    /// `password`.
     pub fn new(kept: Arc<Kept<H>>) -> Self {
         let rules = kept.rules();
         let users = Mutex::new(Users::new(rules));
         let pool = Self { kept, rules, users, ownership: Mutex::default(), epoch: AtomicUsize::new(1) };
-        // Record the value now, in case it expires before the first connection. Ignore an error: the pool's first call
-        // gets it.
+        // Load the current user now, in case the credential expires before the first connection is opened. An error can
+        // be ignored here, because the pool's first call returns it.
         drop(pool.users());
         pool
     }
@@ -172,12 +175,12 @@ impl<H: Host + Clone> PoolCredential<H> {
             return Ok(Some(login));
         }
         let (users, now) = self.users()?;
-        users.serving(now).map(|value| Login::new(value, self.epoch())).transpose()
+        users.serving_value(now).map(|value| Login::new(value, self.epoch())).transpose()
     }
 
-    /// Returns the new user if the previous one still serves: to one caller at a time, and at most once a second. Try
-    /// to log in with it within [`PROBE_TIMEOUT`], and call [`PoolCredential::accept`] or
-    /// [`PoolCredential::probe_failed`].
+    /// Returns a new user to test, if the pool still uses the previous one. Only one caller at a time gets the new
+    /// user, and at most once a second. Try to log in with it within [`PROBE_TIMEOUT`], and then call
+    /// [`PoolCredential::accept`] or [`PoolCredential::probe_failed`].
     ///
     /// # Errors
     /// Those of [`Kept::current`].
@@ -186,7 +189,7 @@ impl<H: Host + Clone> PoolCredential<H> {
         Ok(users.probe(now).and_then(|value| Login::new(value, self.epoch()).ok()))
     }
 
-    /// Records that a [probe](PoolCredential::probe) has failed or timed out. The previous user keeps serving.
+    /// Records that a [probe](PoolCredential::probe) has failed or timed out. The pool keeps using the previous user.
     pub fn probe_failed(&self) {
         let now = self.kept.host().now().monotonic;
         self.lock().end_probe(now);
@@ -197,8 +200,9 @@ impl<H: Host + Clone> PoolCredential<H> {
         self.lock().accept(login.generation());
     }
 
-    /// Records that the database has `rejected` a login, or that there was none, and waits until another may succeed:
-    /// for a replica to catch up, or for [`Kept::refresh`]. It is safe to drop the future.
+    /// Waits until another login may succeed: either for a replica to catch up, or for [`Kept::refresh`]. `rejected` is
+    /// the login that the database rejected, or `None` if there was no user to log in with. It is safe to drop the
+    /// future.
     ///
     /// # Errors
     /// Those of [`Kept::refresh`]; [`Code::CredentialExpired`] if a new credential didn't help either.
@@ -243,7 +247,8 @@ impl<H: Host + Clone> PoolCredential<H> {
     }
 
     /// Returns `true` if a returned connection needs the [check](Checkout::Check) now, because one of its queries was
-    /// denied. If its user is gone, the other connections would each fail a query before its next checkout.
+    /// denied. The denial may mean that the user was dropped. If the check waited for this connection's next checkout,
+    /// the user's other connections could each fail a query in the meantime.
     pub fn check_in(&self, login: &Login) -> bool {
         if !login.is_denied() || !self.rules.is_active(Rule::DenialsAreChecked) {
             return false;
@@ -276,15 +281,16 @@ impl<H: Host + Clone> PoolCredential<H> {
             return None;
         }
         let (users, now) = self.users().ok()?;
-        let value = users.accepted(now)?;
-        let is_due = self.schedule().take(value.generation, now);
+        let value = users.accepted_value(now)?;
+        let is_due = self.schedule().claim_check(value.generation, now);
         Login::new(value, self.epoch()).ok().filter(|_| is_due)
     }
 
     /// Records the result of an [ownership check](PoolCredential::ownership_check), and
     /// [warns](Notice::UserOwnsObjects) once if the user owns any objects.
     pub fn record_ownership(&self, login: &Login, session_user: &str, objects: u64) {
-        // A database proxy may map every login to one permanent user, which is allowed to own the tables.
+        // Don't warn if the session runs as a different user. A database proxy may map every login to one permanent
+        // user, which is allowed to own the tables.
         let is_other_user = session_user != login.username();
         if objects == 0 || is_other_user {
             return;

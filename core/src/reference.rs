@@ -19,22 +19,22 @@ use crate::uri::{Engine, MAX_LENGTH};
 
 const OPTIONAL: &str = "optional:";
 const BYTE_ORDER_MARK: char = '\u{feff}';
-const MAX_SCHEME: usize = "hashicorp+database".len();
+const MAX_SCHEME_LEN: usize = "hashicorp+database".len();
 
 /// What a string is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Kind<'a> {
     /// The whole string is a reference.
     Reference(Reference<'a>),
-    /// It contains a reference between `{{` and `}}`.
+    /// The string contains a reference between `{{` and `}}`.
     Placeholder,
-    /// It is plain text, but probably means a secret.
+    /// The string is plain text, but was probably meant as a reference.
     Mistake(Mistake),
     /// Plain text.
     Text,
 }
 
-/// A string that is meant as a secret's URI. It may still be an invalid one, which reading it reports.
+/// A string that is meant as a secret's URI. The URI may still be invalid, in which case reading it fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reference<'a> {
     /// The string without `optional:`.
@@ -53,18 +53,21 @@ pub fn classify(text: &str) -> Kind<'_> {
     }
 }
 
-/// Returns `true` if the variable `name` is one of baokit's own, whose value is a URI that must not be resolved.
+/// Returns `true` if the environment variable `name` is one of baokit's own settings. Its value looks like a reference,
+/// but must not be replaced with a secret.
 #[must_use]
 pub fn is_own_setting(name: &str) -> bool {
     matches!(name, "SECRETS_STORE" | "TENANT_ALLOWED_MOUNTS")
 }
 
-/// Returns the offset of each `{{` that opens a placeholder, and the rest of the text from its reference.
+/// Finds each `{{` that opens a placeholder. Returns its offset, and the text from the start of its reference to the
+/// end of `text`.
 pub fn placeholders(text: &str) -> impl Iterator<Item = (usize, &str)> {
     find_opening_braces(text).filter(|(_, inside)| Reference::parse(inside).is_some())
 }
 
-/// Returns the offset of each `{{`, and the text from its first word. In `{{{`, the last two braces count.
+/// Finds each `{{`. Returns its offset, and all the text after it without leading whitespace. In `{{{`, the last two
+/// braces also count as `{{`.
 fn find_opening_braces(text: &str) -> impl Iterator<Item = (usize, &str)> {
     text.match_indices('{').filter_map(|(open, _)| Some((open, text.get(open..)?.strip_prefix("{{")?.trim_start())))
 }
@@ -80,12 +83,12 @@ impl<'a> Reference<'a> {
             let mut pairs = rest.as_bytes().windows(2).take(MAX_LENGTH).take_while(|pair| pair != b"{{");
             !rest.starts_with('/') && !pairs.any(|pair| pair.contains(&b'#'))
         };
-        // A transit URI isn't a reference either, because its key can't be read from the server.
+        // A transit URI isn't a reference, because a transit key can't be read from the server.
         let is_other = || split_scheme(uri).is_some_and(is_mount) || starts_with(uri, Engine::Transit.scheme());
         (has_provider(uri) && !is_other()).then_some(reference)
     }
 
-    /// Splits `optional:` from any string, and ignores a byte-order mark.
+    /// Strips a byte-order mark and the prefix `optional:` from `text`, without checking that the rest is a URI.
     #[must_use]
     pub fn split(text: &'a str) -> Self {
         let text = text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text);
@@ -93,7 +96,7 @@ impl<'a> Reference<'a> {
         Self { uri: uri.unwrap_or(text), is_optional: uri.is_some() }
     }
 
-    /// Returns the engine if it issues credentials that expire, whichever provider the URI names.
+    /// Returns the URI's engine if that engine issues credentials that expire. The provider in the scheme is ignored.
     #[must_use]
     pub fn issuer(&self) -> Option<Engine> {
         let (_, name) = split_scheme(self.uri.trim_start())?.0.split_once('+')?;
@@ -113,13 +116,13 @@ fn starts_with(text: &str, prefix: &str) -> bool {
     text.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix))
 }
 
-fn is_in_scheme(character: char) -> bool {
+fn is_scheme_char(character: char) -> bool {
     character.is_ascii_alphanumeric() || matches!(character, '+' | '-')
 }
 
 /// Returns the scheme that `text` starts with, and the text after its colon.
 fn split_scheme(text: &str) -> Option<(&str, &str)> {
-    let length = text.chars().take(MAX_SCHEME).take_while(|character| is_in_scheme(*character)).count();
+    let length = text.chars().take(MAX_SCHEME_LEN).take_while(|character| is_scheme_char(*character)).count();
     let (scheme, rest) = text.split_at_checked(length)?;
     Some((scheme, rest.strip_prefix(':')?))
 }

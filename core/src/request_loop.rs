@@ -47,8 +47,10 @@ use login::LoginRun;
 use login_attempts::LoginAttempts;
 use retry::{Progress, RetriedRequest};
 
-/// Returns the grace period after a shared request that timed out after `time`. Waiters whose deadline falls within it
-/// share the failure: otherwise each would start an attempt that can't finish.
+/// Returns the grace period for the calls that waited for a shared request, which timed out after `time`.
+///
+/// A waiting call gets the same error if its deadline is at most this much later than the request's. It has too little
+/// time left for an attempt of its own.
 pub(crate) fn grace_period(time: Duration) -> Duration {
     Duration::from_secs(1).min(time / 4)
 }
@@ -84,8 +86,8 @@ pub(crate) enum Step {
 }
 
 impl Step {
-    /// Returns how much longer than an ordinary attempt the step may take. Calls that share a login wait that long too,
-    /// instead of starting another.
+    /// Returns how much longer than an ordinary attempt the step may take. If the step is part of a login, the calls
+    /// that wait for that login extend their wait by this time, instead of starting their own login.
     fn extra_time(&self) -> Duration {
         match self {
             Self::Send(_, limit) => limit.saturating_sub(ATTEMPT_TIMEOUT),
@@ -101,16 +103,18 @@ pub(crate) struct CallRun {
     pub request: RetriedRequest,
     /// The generation of the token that the request uses.
     generation: Option<Generation>,
-    /// The attempt for which a use of the token is reserved; `None` if its uses are unlimited.
+    /// The number of the last attempt that has reserved one of the token's limited uses. `None` if the token's uses are
+    /// unlimited.
     reserved_attempt: Option<u32>,
-    /// Whether a retry is waiting to reserve another token use. It then resumes instead of starting over.
+    /// Whether a retry is on hold until another use of the token is reserved. The request then resumes with that retry
+    /// instead of starting over.
     is_suspended: bool,
     /// Whether this call logged in, or renewed or looked up the token.
     has_managed_token: bool,
-    /// Set while this call tests an inline credential for all others.
+    /// Set while this call tests whether the server accepts an inline credential. Other calls wait for the result.
     trial: Option<Requester>,
     inline_attempts: LoginAttempts,
-    /// The result of the last login or token renewal, kept until the driver has ended its span.
+    /// The result of the last login or token renewal. It is kept until `drive` reports it in the login's tracing span.
     pub login_result: Option<Result<(), Code>>,
     phase: Phase,
 }
@@ -180,14 +184,16 @@ impl CallRun {
         }
     }
 
-    /// Identifies the request of the last [`Step::Send`], if other reads may share it.
+    /// Returns the key under which concurrent reads can share the request of the last [`Step::Send`], or `None` if the
+    /// request must not be shared.
     pub fn flight_key(&self) -> Option<Key> {
         let request = &self.request;
         let is_first_attempt = matches!(self.phase, Phase::Calling)
             && request.attempts == 1
             && !request.is_probe
             && request.refused_redirect.is_none();
-        // With inline authentication, each read that shared the response would count it as a login attempt.
+        // Only a first attempt is shared, and never one with inline authentication: each read that shared its response
+        // would count it as a separate login attempt.
         if !is_first_attempt || request.carries_credential() {
             return None;
         }
@@ -224,14 +230,14 @@ impl CallRun {
         match (phase, input) {
             (Phase::Start, Input::Start) => self.get_token_then_send(session, now),
             (Phase::Waiting(waiter), Input::Elapsed) => match waiter.result(self.request.deadline) {
-                Some(Err(error)) => self.done(session, Err(error)),
+                Some(Err(error)) => self.finish(session, Err(error)),
                 _ => self.get_token_then_send(session, now),
             },
             (Phase::GettingToken(mut login), input) => {
                 let still_owns_login = session.tokens.extend(&login.requester, now);
                 if !still_owns_login {
-                    // This login stalled and another call took over, so use that call's token.
-                    login.keep_secret_id(session, now, input);
+                    // This login stalled, and another call has started its own. Use the token from that call's login.
+                    login.save_late_secret_id(session, now, input);
                     self.login_result = Some(Err(Code::DeadlineExceeded));
                     session.finished.push(login.requester);
                     return self.get_token_then_send(session, now);
@@ -244,13 +250,14 @@ impl CallRun {
                 self.on_request_progress(session, now, progress)
             }
             (Phase::Start | Phase::Waiting(_) | Phase::Done, _) => {
-                self.done(session, Err(Error::new(Code::Internal).because("a call received an unexpected input")))
+                self.finish(session, Err(Error::new(Code::Internal).because("a call received an unexpected input")))
             }
         }
     }
 
-    /// Completes the call. An error becomes `Indeterminate` if an earlier attempt at a change may have been applied.
-    fn done(&self, session: &Session, result: Result<ServerResponse>) -> Step {
+    /// Completes the call. If the request is a write and one of its attempts may have been applied, an error becomes
+    /// `Indeterminate`.
+    fn finish(&self, session: &Session, result: Result<ServerResponse>) -> Step {
         let is_change =
             self.request.spec.replay != Replay::Harmless && session.rules.is_active(Rule::UnknownOutcomeIsReported);
         let in_doubt = self.request.in_doubt && is_change;
@@ -265,10 +272,10 @@ impl CallRun {
         if has_outcome {
             let progress = self.request.step(session, now, input);
             if let Progress::Done(result) = progress {
-                return self.done(session, result);
+                return self.finish(session, result);
             }
         }
-        self.done(session, Err(self.error(Code::ClientClosed)))
+        self.finish(session, Err(self.error(Code::ClientClosed)))
     }
 
     fn error(&self, code: Code) -> Error {
@@ -302,8 +309,8 @@ impl CallRun {
     fn on_request_progress(&mut self, session: &mut Session, now: Duration, progress: Progress) -> Step {
         let lacks_reserved_use = self.reserved_attempt.is_some_and(|last| self.request.attempts > last);
         match progress {
-            // Each attempt may consume a use of the token, which other calls share, so a retry must reserve another
-            // use.
+            // The token has a limited number of uses, which all calls share. Each attempt may consume one, so hold this
+            // retry back until it has reserved a use of its own.
             Progress::Next(Step::Send(..)) if lacks_reserved_use => {
                 self.request.undo_attempt();
                 self.is_suspended = true;
@@ -320,7 +327,7 @@ impl CallRun {
                 if let Ok(response) = &result {
                     self.record_token_accepted(session, response);
                 }
-                self.done(session, result)
+                self.finish(session, result)
             }
             Progress::TokenRejected(error) => self.on_token_rejected(session, now, error),
         }

@@ -22,16 +22,20 @@
 //!
 //! *Discovery* queries the status endpoints to learn which of these cases applies.
 //!
-//! A read gives up on the leader after 1 s with a list of nodes, or 4 s behind one address, or later if the link is
-//! [slow](crate::timeouts). All reads then treat the leader as unavailable, and only one read per second tries it. That
-//! ends when the leader responds to any request, or when no read has given up for 3 s.
-//! [`leader`] has that state, [`routing`] follows one request's attempts, and [`search`] finds the leader among the
-//! nodes.
+//! A *fallback* is a read that is sent to any node because the leader is unavailable. A read gives up on the leader
+//! after 1 s with a list of nodes, or after 4 s with a single address. It waits longer if the link is
+//! [slow](crate::timeouts). All reads then treat the leader as unavailable, and only one read per second tries it. The
+//! leader counts as available again when it responds to any request, or when no read has given up for 3 s.
 //!
-//! Behind one address, a client's first read is repeated if its response brings the first index, because a standby may
-//! have served it. Denials and requests about the client's own token are accepted from any node.
+//! [`leader`] tracks the leader's availability, [`routing`] follows one request's attempts, and [`search`] finds the
+//! leader among the nodes.
 //!
-//! No route excludes a deposed leader that still responds. Only a strong read does, because it writes to the log.
+//! With a single address, a client needs a cluster index to make standbys forward its reads. If it first learns the
+//! index from the response to a read, it repeats that read, because a standby may have served it. Denials and requests
+//! about the client's own token are accepted from any node.
+//!
+//! On any route, the response may come from a deposed leader that still responds. Only a strong read rules that out,
+//! because it writes to the cluster's log.
 
 pub(crate) mod leader;
 mod routing;
@@ -64,7 +68,8 @@ pub(crate) enum LeaderAccess {
     Listed,
     /// Any node reaches the leader: the server is alone, or its standbys forward every request.
     AnyNode,
-    /// Standbys forward only wrapped reads: OpenBao 2.5 and 2.6 behind one address, or a proxy removes the index.
+    /// Standbys forward a read only if it requests response wrapping. This applies to OpenBao 2.5 and 2.6 behind one
+    /// address, and to proxies that remove the index header.
     WrappedOnly,
     /// Not known yet. The client doesn't query this in advance, because the login or the first response usually reveals
     /// it.
@@ -77,7 +82,7 @@ impl LeaderAccess {
         if session.index.unreachable().is_some() {
             return Self::Forwarded;
         }
-        // Counting a use of a token is a write, so standbys forward every request whose token has limited uses.
+        // If a token has limited uses, each request with it writes the new use count, so standbys forward them all.
         if session.tokens.has_limited_uses() {
             return Self::AnyNode;
         }

@@ -225,7 +225,8 @@ impl Drop for SecretValue {
 fn wipe(value: &mut Value) {
     match value {
         Value::String(text) => {
-            // Clear first: zeroize wipes spare capacity in bulk, but contents byte by byte.
+            // Clear the string first, for speed: its bytes become spare capacity, which `zeroize` wipes in bulk instead
+            // of one by one.
             text.clear();
             text.zeroize();
         }
@@ -342,8 +343,8 @@ pub struct Secret {
     pub(crate) created_time: String,
     pub(crate) custom_metadata: BTreeMap<String, String>,
     pub(crate) value: SecretValue,
-    /// The version's automatic deletion time since the Unix epoch, or `Duration::MAX` if it has none. The cache doesn't
-    /// serve the version after this time.
+    /// When the server automatically deletes this version, as time since the Unix epoch, or `Duration::MAX` if it never
+    /// does. The cache doesn't serve the version after this time.
     pub(crate) expires_at: Duration,
 }
 
@@ -405,7 +406,7 @@ impl Secret {
     /// The value as a string.
     ///
     /// # Errors
-    /// [`Code::WrongType`] if it isn't a string: a whole secret is a map, so read with a fragment.
+    /// [`Code::WrongType`] if it isn't a string: a whole secret is a map, so select one key with `#key` in the URI.
     pub fn expose_str(&self) -> Result<&str> {
         self.value.expose_str()
     }

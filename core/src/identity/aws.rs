@@ -17,7 +17,7 @@ const BODY: &str = "Action=GetCallerIdentity&Version=2011-06-15";
 const CONTENT_TYPE: &str = "application/x-www-form-urlencoded; charset=utf-8";
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 /// The start of the year 10000, which RFC 3339 can't express.
-const END_OF_TIME: Duration = Duration::from_secs(253_402_300_800);
+const YEAR_10000: Duration = Duration::from_secs(253_402_300_800);
 
 /// The credentials of an IAM user or role. See [`Host::aws_credentials`].
 #[derive(Clone)]
@@ -28,7 +28,7 @@ pub struct AwsCredentials {
 }
 
 impl AwsCredentials {
-    /// Temporary credentials, such as those of a role, have a `session_token`.
+    /// Creates credentials. Only temporary credentials, such as those of a role, have a `session_token`.
     #[must_use]
     pub fn new(access_key_id: String, secret_access_key: SecretString, session_token: Option<SecretString>) -> Self {
         let session_token = session_token.filter(|token| !token.expose_secret().is_empty());
@@ -45,7 +45,8 @@ impl fmt::Debug for AwsCredentials {
 #[derive(Debug)]
 pub(crate) struct AwsLogin {
     pub role: Option<String>,
-    /// `None` for the global endpoint. It doesn't follow `AWS_REGION`, because it must match the server's setting.
+    /// The region of the STS endpoint, or `None` for the global endpoint. It doesn't default to `AWS_REGION`, because
+    /// it must match the server's `sts_region`.
     pub region: Option<String>,
     pub server_id: Option<String>,
     pub metadata_url: Option<String>,
@@ -71,7 +72,7 @@ impl AwsLogin {
             Some(region) if region.starts_with("eusc-") => (region, format!("sts.{region}.amazonaws.eu")),
             Some(region) => (region, format!("sts.{region}.amazonaws.com")),
         };
-        let time = UNIX_EPOCH.checked_add(now).filter(|_| now < END_OF_TIME)?;
+        let time = UNIX_EPOCH.checked_add(now).filter(|_| now < YEAR_10000)?;
         let time = humantime::format_rfc3339_seconds(time).to_string().replace(['-', ':'], "");
         let scope = format!("{}/{region}/sts/aws4_request", time.split('T').next()?);
 

@@ -10,7 +10,8 @@ use crate::host::{Host, within};
 use crate::http::{Failure, FailureKind, Response};
 use crate::secret::from_json;
 
-/// An address instead of a name, so that DNS can't redirect the request.
+/// The metadata service of Google Cloud and Azure. The URL has an IP address instead of a host name, so that DNS can't
+/// redirect the request.
 const METADATA_URL: &str = "http://169.254.169.254";
 
 const TIMEOUT: Duration = Duration::from_secs(8);
@@ -49,7 +50,7 @@ impl IdentityToken {
 
     pub fn google(url: Option<&str>, audience: &str) -> Self {
         let path = "computeMetadata/v1/instance/service-accounts/default/identity";
-        let url = format!("{}/{path}?audience={}&format=full", base(url), escape(audience));
+        let url = format!("{}/{path}?audience={}&format=full", base_url(url), escape(audience));
         let request = IdentityRequest { url, header: ("metadata-flavor", "Google".into()) };
         Self { name: "the identity token of Google Cloud", request, field: None, known_errors: GOOGLE_ERRORS }
     }
@@ -57,16 +58,17 @@ impl IdentityToken {
     pub fn azure(url: Option<&str>, audience: &str, client_id: Option<&str>) -> Self {
         let client = client_id.map(|id| format!("&client_id={}", escape(id))).unwrap_or_default();
         let path = "metadata/identity/oauth2/token?api-version=2018-02-01";
-        let url = format!("{}/{path}&resource={}{client}", base(url), escape(audience));
+        let url = format!("{}/{path}&resource={}{client}", base_url(url), escape(audience));
         let request = IdentityRequest { url, header: ("metadata", "true".into()) };
         Self { name: "Azure's managed identity", request, field: Some("access_token"), known_errors: AZURE_ERRORS }
     }
 
-    /// The failure is of the kind [`FailureKind::Caller`], unless it is an outage. It never quotes the response.
+    /// Requests the JWT. A failure is of the kind [`FailureKind::Caller`] unless the service is only temporarily
+    /// unavailable. Its message never quotes the response.
     pub async fn fetch(&self, host: &impl Host) -> Result<SecretString, Failure> {
         let mut advice = None;
         let (reason, is_outage) = match within(host, TIMEOUT, host.send_identity(self.request.clone())).await {
-            Some(Ok(response)) if response.status() == 200 => match self.token(&response) {
+            Some(Ok(response)) if response.status() == 200 => match self.extract_jwt(&response) {
                 Some(token) => return Ok(token),
                 None => ("the response has no token".to_owned(), false),
             },
@@ -90,7 +92,7 @@ impl IdentityToken {
         Err(Failure::new(kind, format!("{address}: {reason}")).with_advice(advice.unwrap_or(ADVICE)))
     }
 
-    fn token(&self, response: &Response) -> Option<SecretString> {
+    fn extract_jwt(&self, response: &Response) -> Option<SecretString> {
         let document = self.field.map(|_| from_json(response.body())).transpose().ok()?;
         let token = match document.as_ref().zip(self.field) {
             Some((document, field)) => document.expose().get(field)?.as_str()?,
@@ -102,7 +104,7 @@ impl IdentityToken {
     }
 }
 
-fn base(url: Option<&str>) -> &str {
+fn base_url(url: Option<&str>) -> &str {
     url.unwrap_or(METADATA_URL).trim_end_matches('/')
 }
 

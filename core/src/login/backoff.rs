@@ -1,8 +1,8 @@
 //! The backoff for rejected logins, which all of a client's calls and background tasks share.
 //!
 //! After five failed logins with AppRole, userpass or LDAP, OpenBao locks the user or the whole role, for all clients.
-//! Its counter resets after a success, or after 15 minutes without a failure. Only [refusals](super::refusal) that it
-//! counts cause a long delay.
+//! OpenBao resets its failure counter after a success, or after 15 minutes without a failure. The client waits a long
+//! time only after [refusals](super::refusal) that count towards this lockout.
 
 use std::time::Duration;
 
@@ -14,24 +14,25 @@ use crate::hash::{EMPTY, fnv1a};
 /// The longest delay after a refusal that doesn't count towards a lockout, in seconds.
 const MAX_SHORT_DELAY: u64 = 30;
 
-/// How long an accepted inline credential is sent with concurrent requests before one request must test it again.
+/// How long requests may send an inline credential concurrently after the server has accepted it. After this period, a
+/// single request must test the credential again while the others wait.
 const INLINE_TRUST_PERIOD: Duration = Duration::from_secs(5);
 
 /// The result of a login attempt.
 pub(crate) enum LoginResult {
     Accepted,
     Refused(Refusal),
-    /// It was sent but got no response, so the server may have counted it as a failed login.
+    /// The login was sent but got no response, so the server may have counted it as a failure.
     Lost,
     /// The credential wasn't checked, as in an outage.
     Unchecked,
 }
 
-/// An attempt in flight.
+/// A login attempt in flight. `LoginBackoff::begin` returns it, and `LoginBackoff::finish` takes it back.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Attempt {
-    /// When the attempt became due, if it follows a refusal. `begin` advances `next_attempt`, and `finish` restores it
-    /// to this time.
+    /// The value of `next_attempt` before `begin` advanced it, so that `finish` can restore it. `None` unless the
+    /// attempt follows a refusal.
     due: Option<Duration>,
     /// Whether `begin` has already counted the attempt as a failure.
     is_counted: bool,
@@ -43,18 +44,18 @@ pub(crate) struct LoginBackoff {
     has_lockout: bool,
     /// The last refusal, until a login succeeds or the credential changes.
     refusal: Option<Refusal>,
-    /// The failures that the server has counted, or may have.
+    /// The number of failed logins that the server has counted towards a lockout, or may have counted.
     counted_failures: u32,
-    /// The number of other refusals. Concurrent ones count as one.
+    /// The number of refusals that don't count towards a lockout. Refusals of concurrent attempts count as one.
     uncounted_refusals: u32,
     /// When the next attempt may be sent.
     next_attempt: Duration,
-    /// Until this time, concurrent requests may send an inline credential without a trial.
+    /// Until this time, requests may send an inline credential concurrently, without one of them testing it first.
     trusted_until: Duration,
-    /// The hash of the value that was last loaded.
+    /// The hash of the secret that was last loaded from a file or function, to detect when it changes.
     loaded_hash: u64,
-    /// Whether a new value has ended a backoff since the last successful login.
-    was_replaced: bool,
+    /// Whether a changed secret has already reset the backoff since the last successful login.
+    was_reset: bool,
 }
 
 impl LoginBackoff {
@@ -62,28 +63,29 @@ impl LoginBackoff {
         Self { has_lockout: matches!(method, Method::AppRole { .. } | Method::Password { .. }), ..Self::default() }
     }
 
-    /// Returns `true` if a different value from `loader` would end the backoff.
-    pub fn awaits_replacement(&self, loader: &Loader) -> bool {
+    /// Returns `true` if the backoff would end if `loader` returned a different secret than last time.
+    pub fn resets_on_change(&self, loader: &Loader) -> bool {
         // A changed file usually means that the credential was fixed, so always try the new value.
         if matches!(loader, Loader::File(_)) {
             return true;
         }
         // A function may return a new JWT, secret ID or one-time code on every call. Resetting the backoff for each new
-        // value would cause a lockout, so reset only the long backoff, and only once.
-        self.risks_lockout() && !self.was_replaced
+        // value would cause a lockout. So allow only one reset, and only after a refusal that counts towards a lockout,
+        // because only such refusals cause long delays.
+        self.risks_lockout() && !self.was_reset
     }
 
-    /// Records the value that `loader` returned, which may end the backoff.
+    /// Records the secret that `loader` returned. If it differs from the previous one, that may end the backoff.
     pub fn loaded(&mut self, loader: &Loader, value: &str) {
         let hash = fnv1a(EMPTY, value.as_bytes());
         let has_changed = hash != self.loaded_hash;
         self.loaded_hash = hash;
-        if has_changed && self.awaits_replacement(loader) {
+        if has_changed && self.resets_on_change(loader) {
             // Keep `counted_failures`: the server doesn't reset its counter either, so another wrong value still counts
             // towards the lockout.
             self.refusal = None;
             self.uncounted_refusals = 0;
-            self.was_replaced = true;
+            self.was_reset = true;
         }
     }
 
@@ -97,7 +99,8 @@ impl LoginBackoff {
         self.refusal.as_ref().is_some_and(|refusal| refusal.is_counted)
     }
 
-    /// Returns `true` if a refused credential must not be sent to another node, which might count it.
+    /// Returns `true` if the credential was refused and must not be tried on another node, because a second refusal
+    /// might count towards a lockout.
     pub fn forbids_failover(&self) -> bool {
         self.has_lockout && self.refusal.is_some()
     }
@@ -107,7 +110,7 @@ impl LoginBackoff {
         self.refusal.as_ref().filter(|_| now < self.next_attempt)
     }
 
-    /// Returns the last refusal if it is too early for another attempt.
+    /// Returns the error of the last refusal if it is too early for another attempt.
     pub fn blocks(&self, now: Duration) -> Option<Error> {
         self.active_refusal(now).map(|refusal| refusal.error.clone())
     }
@@ -116,9 +119,10 @@ impl LoginBackoff {
     pub fn begin(&mut self, now: Duration) -> Attempt {
         let attempt =
             Attempt { due: self.refusal.as_ref().map(|_| self.next_attempt), is_counted: self.risks_lockout() };
-        // Assume that the attempt fails, and schedule the next one now. If its call is cancelled, `finish` never runs.
+        // Assume that the attempt fails, and schedule the next one now. This can't wait for `finish`, which never runs
+        // if the call is cancelled.
         self.counted_failures = self.counted_failures.saturating_add(attempt.is_counted.into());
-        self.schedule(now);
+        self.schedule_next_attempt(now);
         attempt
     }
 
@@ -133,30 +137,31 @@ impl LoginBackoff {
         self.counted_failures = self.counted_failures.saturating_sub(attempt.is_counted.into());
         self.next_attempt = attempt.due.unwrap_or(self.next_attempt);
 
-        // A response to an attempt that was sent before the last refusal says nothing about the credential now.
+        // An attempt is outdated if it was sent before the server began to refuse the credential. Its response says
+        // nothing about whether the credential works now.
         let is_newest = attempt.due.is_some() || self.refusal.is_none();
         match result {
             LoginResult::Accepted if is_newest => {
                 self.refusal = None;
                 self.counted_failures = 0;
                 self.uncounted_refusals = 0;
-                self.was_replaced = false;
+                self.was_reset = false;
                 self.trusted_until = now.saturating_add(INLINE_TRUST_PERIOD);
                 lost
             }
-            // The server counts every wrong password, so such a refusal matters even if it arrives late.
+            // The server counts every wrong password, so record a counted refusal even if its attempt is outdated.
             LoginResult::Refused(refusal) if is_newest || refusal.is_counted => {
                 if refusal.is_counted {
                     // The lost attempts sent the same wrong credential, so the server may have counted them too.
                     self.counted_failures = self.counted_failures.saturating_add(lost + 1);
-                    // The refusal shows that the method has a lockout, which isn't known in advance for a login
-                    // function.
+                    // A counted refusal proves that the auth method has a lockout. If the application's function builds
+                    // the login, the client has no other way to know that.
                     self.has_lockout = true;
                 } else {
                     self.uncounted_refusals = self.uncounted_refusals.saturating_add(1);
                 }
                 self.refusal = Some(refusal);
-                self.schedule(now);
+                self.schedule_next_attempt(now);
                 0
             }
             LoginResult::Lost => lost + 1,
@@ -165,7 +170,7 @@ impl LoginBackoff {
     }
 
     /// Sets the time of the next attempt from the failures so far.
-    fn schedule(&mut self, now: Duration) {
+    fn schedule_next_attempt(&mut self, now: Duration) {
         let seconds = if self.risks_lockout() {
             match self.counted_failures {
                 // Retry soon after the first failure: a standby may have rejected a secret ID that it didn't know yet.
@@ -182,7 +187,7 @@ impl LoginBackoff {
         self.next_attempt = now.saturating_add(Duration::from_secs(seconds));
     }
 
-    /// Adds the time of the next attempt to a login error, and the lockout if the auth method has one.
+    /// Adds to a login error how long the client waits before its next attempt, and whether a lockout is involved.
     pub fn explain(&self, now: Duration, error: Error) -> Error {
         let Some(refusal) = self.active_refusal(now).filter(|_| error.code() == Code::AuthenticationFailed) else {
             return error;

@@ -37,7 +37,7 @@ impl Login {
         }
     }
 
-    /// Validates the source's value. Errors name the setting `key`.
+    /// Validates the login's secret as its auth method requires. `key` is the name of the setting, for error messages.
     pub(super) fn check_value(&self, key: &str, value: &SecretString) -> Result<()> {
         match self.method {
             Method::Token => check_token(key, value),

@@ -10,7 +10,8 @@ use crate::http::Response;
 
 #[derive(Clone, Copy)]
 enum Cause {
-    /// The failure counts towards a lockout: OpenBao's `ErrInvalidCredentials`, or a directory's own counter.
+    /// The failure counts towards a lockout, either in OpenBao (`ErrInvalidCredentials`) or in a user directory such as
+    /// LDAP.
     Counted,
     /// The server couldn't check the credential, for this reason.
     Outage(&'static str),
@@ -24,7 +25,7 @@ const STS_UNAVAILABLE: Cause = Outage("AWS STS is unavailable, or throttles the 
 const UNKNOWN_ROLE: Cause = Rejected("the auth method has no role of that name");
 const NOT_CONFIGURED: Cause = Rejected("the auth method isn't configured yet: write its config");
 
-/// Phrases of the auth methods' messages. The first match applies.
+/// Maps phrases in the auth methods' error messages to causes. The first match applies.
 const CAUSES: &[(&str, Cause)] = &[
     ("invalid role or secret ID", Counted),
     ("invalid secret id", Counted),
@@ -41,7 +42,8 @@ const CAUSES: &[(&str, Cause)] = &[
     ("upstream request: error making request", STS_UNAVAILABLE),
     ("upstream request: received error code 5", STS_UNAVAILABLE),
     ("Throttling", STS_UNAVAILABLE),
-    // These two quote the role's name. Keep them above the rest, or a role named `audience` would match another phrase.
+    // The next two messages quote the role's name, so they must be matched before the phrases below. Otherwise the
+    // error for an unknown role named `audience` would be taken for an audience mismatch.
     ("invalid role name", UNKNOWN_ROLE),
     ("could not be found", UNKNOWN_ROLE),
     ("could not load backend configuration", NOT_CONFIGURED),
@@ -72,13 +74,13 @@ pub(crate) struct Refusal {
     pub is_forbidden: bool,
 }
 
-fn cause(response: &Response) -> Option<Cause> {
+fn find_cause(response: &Response) -> Option<Cause> {
     CAUSES.iter().find(|(phrase, _)| response.body_contains(phrase)).map(|(_, cause)| *cause)
 }
 
 /// Returns the error if a login failed only because the server's identity provider is unavailable.
-pub(crate) fn outage(spec: &RequestSpec, response: &Response) -> Option<Error> {
-    let Outage(reason) = cause(response)? else { return None };
+pub(crate) fn outage_error(spec: &RequestSpec, response: &Response) -> Option<Error> {
+    let Outage(reason) = find_cause(response)? else { return None };
     let error = Error::new(Code::ServerError).about(spec.path().to_owned()).with_reason(Reason::Outage(reason.into()));
     Some(error.with_advice("check the identity provider and the auth method's configuration"))
 }
@@ -95,7 +97,8 @@ pub(crate) fn explain_bare_denial(method: &Method, error: Error) -> Error {
     )
 }
 
-/// Returns the refusal if the final response to a login rejects it. `failure` is `None` for a successful status.
+/// Returns a refusal if `response` rejects the login. `failure` is the parsed error response, or `None` if the status
+/// is 2xx.
 pub(crate) fn from_login_response(
     spec: &RequestSpec,
     response: &Response,
@@ -112,18 +115,19 @@ pub(crate) fn from_login_response(
         });
     };
     let error = failure.into_error(spec, response.status());
-    let cause = cause(response);
+    let cause = find_cause(response);
     if !matches!(error.code(), Code::AuthenticationFailed | Code::RequestRejected | Code::PermissionDenied) {
         return None;
     }
     let error = match cause {
         Some(Rejected(reason)) => refused().because(format!("the login was refused: {reason}")),
         _ if error.code() == Code::AuthenticationFailed => error,
-        // The message is unknown, since each auth method has its own. The request is well-formed, so blame the
-        // credential.
+        // The message isn't recognised: each auth method has its own wording. The client's request is well-formed, so
+        // assume that the credential is wrong.
         _ => refused().because("the login was refused: the server doesn't accept the role or its credential"),
     };
-    // The response to an inline `HEAD` request has no body to classify. Assume a wrong password, to avoid a lockout.
+    // A `HEAD` request with inline authentication gets a response without a body, so the cause is unknown. Assume a
+    // wrong password, so that the client backs off and avoids a lockout.
     let is_unexplained = response.status() == 400 && response.body().is_empty();
     let is_counted = matches!(cause, Some(Counted)) || is_unexplained;
     Some(Refusal { error, is_counted, is_forbidden: response.status() == 403 })

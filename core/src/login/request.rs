@@ -68,10 +68,11 @@ impl Login {
                 if let (Some(mount), Some(role)) = (&self.mount, &role) {
                     check_creation_path(mount, role, &path)?;
                 }
-                // The check has passed. Clear the role, so that `begin` continues with the unwrap.
+                // The check has passed. Clear the role, so that `begin` unwraps the token instead of checking it again.
                 *role = None;
             }
-            // The source is the file again if another call found the token spent while this response was on its way.
+            // Store the unwrapped secret ID. The source may have been reset to `WrappedInFile` while this response was
+            // in flight, if another call found the wrapping token spent.
             (LoginResponse::SecretId(id), source @ (Source::Wrapped { .. } | Source::WrappedInFile { .. })) => {
                 *source = Source::Value(Arc::new(id));
             }
@@ -81,7 +82,8 @@ impl Login {
         self.begin()
     }
 
-    /// Discards a wrapping token that the server has rejected, if its file may get another.
+    /// Discards a wrapping token that the server has rejected, so that the next login reads the token's file again.
+    /// Does nothing if the token didn't come from a file.
     pub fn discard_wrapping_token(&mut self) {
         if let Source::Wrapped { read_from, .. } = &mut self.source
             && let Some(file) = read_from.take()
@@ -119,11 +121,11 @@ impl Login {
         };
         let secret = value.map(|value| (self.method.parameter(), value));
         let parameters: Vec<_> = identity.into_iter().chain(secret).collect();
-        if self.is_inline { inline(path, &parameters) } else { post(&path, &Fields(&parameters)) }
+        if self.is_inline { encode_inline(path, &parameters) } else { post(&path, &Fields(&parameters)) }
     }
 }
 
-/// Returns the path and the body in a login function's result.
+/// Extracts the path and the body from the JSON that the application's login function returned.
 fn split_request(mut request: SecretValue) -> Result<(ApiPath, SecretValue), &'static str> {
     let path = request.expose().get("path").and_then(|path| ApiPath::parse(path.as_str()?).ok());
     let path = path.filter(|path| path.wire().strip_prefix("auth/").is_some_and(|rest| rest.contains('/')));
@@ -136,12 +138,12 @@ fn split_request(mut request: SecretValue) -> Result<(ApiPath, SecretValue), &'s
 /// Posts `body` to a login endpoint. It is safe to retry: a second login only creates a second token, which expires
 /// with its lease. A single-use secret ID is consumed by the first attempt, so the retry is rejected.
 fn post(path: &str, body: &impl Serialize) -> Result<LoginStep> {
-    let call = Call::with_body(http::Method::Post, format!("/v1/{path}"), Replay::Harmless, body, parse)?;
+    let call = Call::with_body(http::Method::Post, format!("/v1/{path}"), Replay::Harmless, body, parse_login)?;
     Ok(LoginStep::Send(call.unauthenticated().bypassing_cache()))
 }
 
 /// Encodes a login as the headers of inline authentication, which take the place of a token.
-fn inline(path: String, parameters: &[(&str, &str)]) -> Result<LoginStep> {
+fn encode_inline(path: String, parameters: &[(&str, &str)]) -> Result<LoginStep> {
     let mut headers = vec![Header::secret("x-vault-inline-auth-path", Arc::new(path.into()))];
     for (name, (key, value)) in INLINE_PARAMETERS.into_iter().zip(parameters) {
         let json = to_body(&Fields(&[("key", *key), ("value", *value)]))?;
@@ -151,7 +153,7 @@ fn inline(path: String, parameters: &[(&str, &str)]) -> Result<LoginStep> {
 }
 
 /// Extracts the token and its lease from the response to a login.
-fn parse(spec: &RequestSpec, response: ServerResponse) -> Result<LoginResponse> {
+fn parse_login(spec: &RequestSpec, response: ServerResponse) -> Result<LoginResponse> {
     match refusal::from_login_response(spec, &response.response, response.error_response) {
         Some(refusal) if response.in_doubt && refusal.is_counted => {
             return Err(refusal.error.because("an earlier attempt may have succeeded and used up the secret ID"));

@@ -14,7 +14,7 @@ use crate::http::{Failure, FailureKind};
 use crate::identity::{AwsLogin, IdentityToken, is_outage};
 use crate::uri::path::Mount;
 
-/// The names of the application's functions in errors.
+/// How error messages refer to the application's callbacks.
 pub(crate) const TOKEN_FUNCTION: &str = "the function that returns the token";
 pub(crate) const JWT_FUNCTION: &str = "the function that returns the JWT";
 pub(crate) const LOGIN_FUNCTION: &str = "the login function";
@@ -63,7 +63,8 @@ pub(crate) enum Source {
     Wrapped {
         token: Arc<SecretString>,
         role: Option<Mount>,
-        /// The source that the token was read from, if it came from a file.
+        /// The `WrappedInFile` source that the token was read from, if any. It is restored if the token turns out to be
+        /// spent.
         read_from: Option<Box<Self>>,
     },
     /// A file with a wrapping token. The first login reads it.
@@ -80,7 +81,7 @@ pub(crate) enum Loader {
     File(Arc<str>),
     /// An application's function, and its name in errors.
     Function(TokenFunction, &'static str),
-    /// A function that the host calls, and its name in errors.
+    /// An application's function that is called through `Host::load`, and its name in errors.
     Host(&'static str),
     Identity(Arc<IdentityToken>),
     Aws(Arc<AwsLogin>),
@@ -97,7 +98,8 @@ impl Loader {
         }
     }
 
-    /// Loads the value within `limit`. An identity service is retried, because it may start after the application.
+    /// Loads the secret within `limit`. If a cloud's identity service is unavailable, the request is retried, because
+    /// that service may start later than the application.
     pub async fn load(&self, host: &impl Host, limit: Duration) -> Result<SecretString> {
         let mut last_outage = None;
         let attempts = async {
@@ -115,7 +117,7 @@ impl Loader {
         // After a timeout, report the service's last failure if there is one, because it names the cause.
         let timed_out = || Err(last_outage.unwrap_or_else(|| Failure::new(FailureKind::Timeout, "timed out")));
         match result.unwrap_or_else(timed_out) {
-            Ok(value) => Ok(trim(&value)),
+            Ok(value) => Ok(trim_bom_and_newline(&value)),
             Err(failure) => Err(self.error(failure)),
         }
     }
@@ -151,7 +153,7 @@ impl Loader {
 }
 
 /// Removes what editors add to a file: a byte-order mark and the final line break.
-fn trim(content: &SecretString) -> SecretString {
+fn trim_bom_and_newline(content: &SecretString) -> SecretString {
     let text = content.expose_secret();
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     text.strip_suffix("\r\n").or_else(|| text.strip_suffix('\n')).unwrap_or(text).into()

@@ -25,7 +25,8 @@ pub(crate) struct Recorder {
 
 #[derive(Default)]
 struct Counters {
-    /// Few enough for a linear search: an application uses a handful of operations.
+    /// One counter per operation name and error code. A linear search is enough, because an application uses only a
+    /// handful of operations.
     operations: Vec<OperationCounter>,
     attempts: u64,
     failovers: u64,
@@ -42,7 +43,7 @@ struct OperationCounter {
 }
 
 impl Recorder {
-    /// Returns the counters, without the TTLs.
+    /// Returns the counters. The TTLs of the token and the credentials are left empty, for the caller to fill in.
     pub fn stats(&self) -> Stats {
         let Counters { ref operations, attempts, failovers, cache_hits, stale_cache_hits, fallback_reads } =
             *self.counters();
@@ -61,9 +62,9 @@ impl Recorder {
     }
 
     fn start(&self, span: &mut Span<'_>) -> Option<TraceParent> {
-        static SPANS: AtomicUsize = AtomicUsize::new(0);
+        static SPAN_COUNT: AtomicUsize = AtomicUsize::new(0);
         let observer = self.observer.get()?;
-        span.id = SPANS.fetch_add(1, Ordering::Relaxed) as u64 + 1;
+        span.id = SPAN_COUNT.fetch_add(1, Ordering::Relaxed) as u64 + 1;
         catch_unwind(AssertUnwindSafe(|| observer.start(span))).unwrap_or_default()
     }
 
@@ -169,7 +170,8 @@ pub(crate) struct ActiveAttempt<'a, H: Host> {
 }
 
 impl<'a, H: Host> ActiveAttempt<'a, H> {
-    /// Starts an attempt of `login` or else of the current operation, and adds the `traceparent` header to `request`.
+    /// Starts an attempt's span, and adds the `traceparent` header to `request`. The span's parent is `login` if that
+    /// is set, and the current operation otherwise.
     pub fn start(
         host: &'a H,
         recorder: &'a Recorder,
@@ -184,7 +186,7 @@ impl<'a, H: Host> ActiveAttempt<'a, H> {
         let kind = Kind::Attempt(Attempt { method, node, resend_count, target });
         let parent = login.map_or_else(|| SCOPE.get().span, |login| login.scope.span);
         let mut span = Span { id: UNOBSERVED, parent, is_background: false, kind };
-        // The caller of a raw request may have set the header.
+        // Keep an existing `traceparent` header, which the caller of a raw request may have set.
         if let Some(trace_parent) = recorder.start(&mut span).or_else(|| TRACE_PARENT.get())
             && request.headers.iter().all(|header| header.name() != "traceparent")
         {
@@ -200,7 +202,7 @@ impl<'a, H: Host> ActiveAttempt<'a, H> {
             Some(Err(failure)) => (None, Some(failure.kind())),
             None => (None, Some(FailureKind::Timeout)),
         };
-        // A standby redirects if it can't forward to the leader.
+        // A 307 counts as a failed attempt, because a standby redirects only if it can't forward to the leader.
         let is_served = response.is_some_and(|response| !matches!(response.status(), 307 | 500..));
         let scope = SCOPE.get();
         SCOPE.set(Scope { needs_failover: !is_served, ..scope });

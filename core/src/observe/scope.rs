@@ -1,7 +1,8 @@
 //! Tells an attempt which operation it belongs to.
 //!
-//! As in `tracing`, a future sets a thread-local for the duration of each poll. The innermost operation is then the
-//! current one on any executor, and the code between an operation and its requests passes nothing along.
+//! As in `tracing`, a future sets a thread-local for the duration of each poll. On any executor, the thread-local then
+//! holds the innermost operation that is being polled. So the code between an operation and its requests needs no
+//! context parameter.
 
 use std::cell::Cell;
 use std::pin::Pin;
@@ -17,12 +18,12 @@ use crate::host::Host;
 /// The state that an operation shares with its attempts.
 #[derive(Clone, Copy)]
 pub(super) struct Scope {
-    /// The operation's span, if an observer knows it.
+    /// The ID of the operation's span, or `None` if the client had no observer when the operation started.
     pub span: Option<u64>,
     pub cache_hits: u32,
     pub stale_cache_hits: u32,
     pub fallback_reads: u32,
-    /// A failure that the operation returns inside a successful result.
+    /// The error code to report although the operation returns `Ok`, because its result describes a failure.
     pub code: Option<Code>,
     /// Whether a node has failed an attempt, and none has served one since.
     pub needs_failover: bool,
@@ -56,31 +57,32 @@ pub(crate) fn count_as_failed(code: Code) {
     SCOPE.set(Scope { code: Some(code), ..SCOPE.get() });
 }
 
-/// Moves a value into a thread-local, and back on drop.
-struct Entered<'a, T: Copy + 'static>(&'static LocalKey<Cell<T>>, &'a mut T);
+/// A guard that swaps a value into a thread-local, and swaps it back when the guard is dropped.
+struct SwapGuard<'a, T: Copy + 'static>(&'static LocalKey<Cell<T>>, &'a mut T);
 
-impl<'a, T: Copy> Entered<'a, T> {
+impl<'a, T: Copy> SwapGuard<'a, T> {
     fn new(key: &'static LocalKey<Cell<T>>, value: &'a mut T) -> Self {
         *value = key.replace(*value);
         Self(key, value)
     }
 }
 
-impl<T: Copy> Drop for Entered<'_, T> {
+impl<T: Copy> Drop for SwapGuard<'_, T> {
     fn drop(&mut self) {
         *self.1 = self.0.replace(*self.1);
     }
 }
 
 impl<'a, H: Host> ActiveOperation<'a, H> {
-    /// Runs `work` as this operation, which ends with its result.
+    /// Runs `work` with this operation as the current one, and ends the operation's span with the result.
     pub fn run<F>(&mut self, work: F) -> Observed<'_, 'a, H, F> {
         Observed { work, operation: self }
     }
 }
 
 pin_project! {
-    /// The future of [`ActiveOperation::run`]. An `async fn` would hold two copies of `work`, which is large.
+    /// The future of [`ActiveOperation::run`]. It is written by hand because an `async fn` would store two copies of
+    /// `work`, which is large.
     pub(crate) struct Observed<'o, 'a, H: Host, F> {
         #[pin]
         work: F,
@@ -93,7 +95,7 @@ impl<H: Host, T, F: Future<Output = Result<T>>> Future for Observed<'_, '_, H, F
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Result<T>> {
         let this = self.project();
-        let entered = Entered::new(&SCOPE, &mut this.operation.scope);
+        let entered = SwapGuard::new(&SCOPE, &mut this.operation.scope);
         let result = ready!(this.work.poll(context));
         drop(entered);
         let code = result.as_ref().err().map(Error::code).or(this.operation.scope.code);
@@ -123,7 +125,7 @@ impl<F: Future> Future for Traced<F> {
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
         let this = self.project();
-        let _entered = Entered::new(&TRACE_PARENT, this.parent);
+        let _entered = SwapGuard::new(&TRACE_PARENT, this.parent);
         this.work.poll(context)
     }
 }

@@ -57,7 +57,7 @@ pub struct Attempt {
     pub(crate) target: Arc<str>,
 }
 
-/// How a span ended. A span with neither a code, a status nor a failure has succeeded, unless it was cancelled.
+/// How a span ended. It succeeded if it wasn't cancelled and has no code, status or failure.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Outcome<'a> {
@@ -109,8 +109,8 @@ impl Span<'_> {
         }
     }
 
-    /// Returns the attributes that are known at the start. `include_paths` adds `baokit.uri`, or `url.path` and
-    /// `url.full`, which name the secret.
+    /// Returns the attributes that are known at the start. `include_paths` adds the attributes that reveal the secret's
+    /// path: `baokit.uri` for an operation, and `url.path` and `url.full` for an attempt.
     #[must_use]
     pub fn attributes(&self, include_paths: bool) -> Vec<(&'static str, AttributeValue<'_>)> {
         let mut attributes = Vec::new();
@@ -153,7 +153,8 @@ fn redact(target: &str) -> (String, String) {
 }
 
 impl Operation<'_> {
-    /// Returns the URI that the operation was called with, if it looks like one.
+    /// Returns the URI that the operation was called with. Returns `None` if the string doesn't look like a URI,
+    /// because it could be a secret.
     #[must_use]
     pub fn expose_uri(&self) -> Option<&str> {
         is_safe_to_show(self.uri).then_some(self.uri)
@@ -186,7 +187,8 @@ impl Outcome<'_> {
     }
 
     /// Returns the value of `error.type` if the span failed: an operation's error code, or an attempt's status or kind
-    /// of failure. A cancellation is no failure. Nor is a 404, because the first write of a secret expects one.
+    /// of failure. A cancellation doesn't count as a failure. Neither does a 404, because the first write of a secret
+    /// expects one.
     #[must_use]
     pub fn error_type(&self) -> Option<Cow<'static, str>> {
         match (self.code, self.failure) {

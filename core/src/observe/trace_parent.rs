@@ -21,7 +21,8 @@ const LENGTH: usize = 55;
 pub struct TraceParent([u8; LENGTH]);
 
 impl TraceParent {
-    /// Parses a header's value, or returns `None` if it is invalid. A later version is reduced to version 00.
+    /// Parses a header's value, or returns `None` if it is invalid. A header of a later version is converted to version
+    /// 00.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let (known, rest) = text.as_bytes().split_first_chunk::<LENGTH>()?;
@@ -54,7 +55,7 @@ impl TraceParent {
     }
 
     /// Makes `parent` the `traceparent` of the requests that clients send for `work`, unless an observer supplies one.
-    /// With it, a service passes on its caller's trace without recording spans itself.
+    /// This lets a service pass on its caller's trace without recording spans itself.
     pub fn propagate<F: Future>(parent: Option<Self>, work: F) -> Traced<F> {
         Traced::new(parent, work)
     }

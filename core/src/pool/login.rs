@@ -15,14 +15,16 @@ const PROTOCOL_VIOLATION: &str = "08P01";
 /// The SQLSTATEs of a missing grant and of an unknown role, which an open connection gets after its user was dropped.
 const DENIED_QUERY_SQLSTATES: [&str; 2] = ["42501", "42704"];
 
-/// The value of `checked_epoch` after a denied query. A pool's epochs start at 1, so this always makes a check due.
+/// The value of `checked_epoch` after a denied query. A pool's epoch starts at 1, so it never equals this value, and
+/// the connection is always due for a check.
 const DENIED_EPOCH: usize = 0;
 
 /// The user and password of one connection. The pool stores it for as long as that connection is open.
 #[derive(Debug)]
 pub struct Login {
     value: Arc<KeptValue>,
-    /// The pool's epoch in which the connection was last known to work.
+    /// The value of `PoolCredential::epoch` when the connection was last known to work. If the two differ, the
+    /// connection must be checked.
     checked_epoch: AtomicUsize,
 }
 
@@ -53,8 +55,8 @@ impl Login {
         self.value.generation
     }
 
-    /// Records a failed query. Returns `true` if it was denied: then either the query is wrong or the user was revoked,
-    /// and a check tells which.
+    /// Records a failed query. Returns `true` if the database denied the query. That means that either the query is
+    /// wrong or the user was revoked, and the connection's next check tells which.
     pub fn query_failed(&self, sqlstate: &str) -> bool {
         let is_denial = DENIED_QUERY_SQLSTATES.contains(&sqlstate);
         if is_denial {
@@ -67,14 +69,15 @@ impl Login {
         self.checked_epoch.load(Ordering::Acquire) == DENIED_EPOCH
     }
 
-    /// Marks the connection as checked in `epoch`. Returns `true` if it wasn't yet.
+    /// Marks the connection as checked in `epoch`. Returns `true` if it wasn't marked yet, so that the caller must run
+    /// the check.
     pub(super) fn begin_check(&self, epoch: usize) -> bool {
         self.checked_epoch.swap(epoch, Ordering::AcqRel) != epoch
     }
 }
 
 /// Returns `true` if a failure to connect means that PostgreSQL, MySQL or MariaDB rejected the user or password. The
-/// `message` matters if there is no `sqlstate`, as with libpq, or only PgBouncer's general one.
+/// `message` is used only if there is no `sqlstate`, as with libpq, or if `sqlstate` is PgBouncer's catch-all code.
 #[must_use]
 pub fn is_rejected_login(sqlstate: Option<&str>, message: &str) -> bool {
     let is_about_role = |line: &str| {

@@ -1,13 +1,14 @@
 //! Detects that a temporary user owns database objects, and decides when to look for them.
 //!
-//! PostgreSQL can't drop such a user, and denies the next user access to its objects. Without a warning, that shows
-//! only when the credential is replaced, perhaps a day later.
+//! PostgreSQL can't drop such a user, and denies the next user access to its objects. Without a warning, the problem
+//! would appear only when the credential is replaced, perhaps a day later.
 
 use std::time::Duration;
 
 /// Returns the session's user, and how many objects that user owns in the session's database, including large objects.
-/// Temporary objects don't count, because they are dropped with their session. Nor do default privileges and
-/// user mappings, which a role's statements create, and no successor needs. It needs PostgreSQL.
+/// Temporary objects don't count, because they are dropped with their session. Default privileges and user mappings
+/// don't count either: the role's creation statements create them, and the next user doesn't need them. The query works
+/// only on PostgreSQL.
 pub const OWNERSHIP_QUERY: &str = "\
 SELECT session_user::text, count(*)::int FROM pg_shdepend
 WHERE refclassid = 'pg_authid'::regclass AND deptype = 'o'
@@ -26,10 +27,11 @@ const FIRST_PAUSE: Duration = Duration::from_secs(1);
 /// The longest time between two checks.
 const MAX_PAUSE: Duration = Duration::from_secs(15 * 60);
 
-/// When a pool's next check is due. Most objects are created at startup, so each pause is three times the last.
+/// The schedule of a pool's ownership checks. Most objects are created at startup, so checks start early, and each
+/// pause is three times as long as the previous one.
 #[derive(Debug, Default)]
 pub(super) struct Schedule {
-    /// The user that `due` applies to.
+    /// The generation of the user that `due` applies to.
     generation: u64,
     due: Duration,
     pause: Duration,
@@ -38,7 +40,7 @@ pub(super) struct Schedule {
 
 impl Schedule {
     /// Returns `true` if a check of the user `generation` is due, and schedules the next one.
-    pub fn take(&mut self, generation: u64, now: Duration) -> bool {
+    pub fn claim_check(&mut self, generation: u64, now: Duration) -> bool {
         if generation != self.generation {
             self.generation = generation;
             self.schedule_after(FIRST_PAUSE, now);
@@ -50,7 +52,7 @@ impl Schedule {
         is_due
     }
 
-    /// Ends the checks. Returns `true` for the first call.
+    /// Stops further checks. Returns `true` only on the first call, so that the caller warns once.
     pub fn take_warning(&mut self) -> bool {
         !std::mem::replace(&mut self.has_warned, true)
     }

@@ -59,7 +59,8 @@ impl Users {
             Some(latest) if latest.value.generation > value.generation => return,
             _ => {}
         }
-        // The outgoing user was revoked, so it must not keep serving until the new one logs in.
+        // The user that is being replaced was revoked. Expire it now, or the pool would keep using it until the new
+        // user has logged in.
         if value.reason == ChangeReason::Revoked {
             self.expire(now);
         }
@@ -67,7 +68,7 @@ impl Users {
         let was_accepted = replaced.as_ref().is_some_and(|user| user.is_accepted);
         // Keep the replaced user even if it isn't accepted yet, because its first login may be in flight. However,
         // never let it displace a previous user that is known to work.
-        if was_accepted || self.serving_previous(now).is_none() {
+        if was_accepted || self.usable_previous(now).is_none() {
             self.previous = replaced;
         }
         self.replication_deadline = now.saturating_add(REPLICATION_LIMIT);
@@ -82,32 +83,33 @@ impl Users {
     }
 
     /// Returns the user that new connections log in with, or `None` if there has never been one.
-    pub fn serving(&self, now: Duration) -> Option<Arc<KeptValue>> {
+    pub fn serving_value(&self, now: Duration) -> Option<Arc<KeptValue>> {
         self.serving_user(now).map(|user| user.value.clone())
     }
 
-    /// Returns the serving user if it has logged in, and hasn't expired.
-    pub fn accepted(&self, now: Duration) -> Option<Arc<KeptValue>> {
+    /// Returns the user that new connections log in with, but only if the database has accepted it and it hasn't
+    /// expired.
+    pub fn accepted_value(&self, now: Duration) -> Option<Arc<KeptValue>> {
         self.serving_user(now).filter(|user| user.is_accepted && now < user.use_until).map(|user| user.value.clone())
     }
 
-    /// Returns the generation of the serving user. All earlier ones are retired.
+    /// Returns the generation of the user that new connections log in with. All earlier users are retired.
     pub fn oldest_generation(&self, now: Duration) -> u64 {
         self.serving_user(now).map_or(0, |user| user.value.generation)
     }
 
-    /// Returns `true` if the serving user has expired.
+    /// Returns `true` if the user that new connections log in with has expired.
     pub fn is_expired(&self, now: Duration) -> bool {
         self.serving_user(now).is_some_and(|user| now >= user.use_until)
     }
 
-    /// Returns the latest user if the previous one serves, and another attempt is due.
+    /// Returns the latest user for a test login (a probe), if the pool still uses the previous user and a probe is due.
     pub fn probe(&mut self, now: Duration) -> Option<Arc<KeptValue>> {
-        if self.serving_previous(now).is_none() || now < self.next_probe {
+        if self.usable_previous(now).is_none() || now < self.next_probe {
             return None;
         }
-        // Allow for the probe's timeout. If logins hang, a new probe each second would tie up the pool's connections
-        // one by one.
+        // Schedule the next probe for after this one's timeout. If logins hang, a new probe each second would tie up
+        // the pool's connections one by one.
         self.next_probe = now.saturating_add(PROBE_TIMEOUT + PROBE_INTERVAL);
         self.latest.as_ref().map(|latest| latest.value.clone())
     }
@@ -130,7 +132,7 @@ impl Users {
 
     /// Records that the database has rejected the user `generation`, and returns what to do about it.
     pub fn reject(&mut self, generation: u64, now: Duration) -> Recovery {
-        if self.serving_previous(now).is_some_and(|previous| previous.has_generation(generation)) {
+        if self.usable_previous(now).is_some_and(|previous| previous.has_generation(generation)) {
             // A user that worked before was revoked, so the latest user probably was too. Don't wait for replication.
             self.previous = None;
             self.replication_deadline = Duration::ZERO;
@@ -141,7 +143,7 @@ impl Users {
         };
         latest.is_accepted = false;
         self.end_probe(now);
-        if self.serving_previous(now).is_some() {
+        if self.usable_previous(now).is_some() {
             Recovery::Retry
         } else if now < self.replication_deadline && self.rules.is_active(Rule::NewUsersAreAwaited) {
             // The user may not have reached the replica yet, and a replacement would have the same problem.
@@ -152,11 +154,11 @@ impl Users {
     }
 
     fn serving_user(&self, now: Duration) -> Option<&User> {
-        self.serving_previous(now).or(self.latest.as_ref())
+        self.usable_previous(now).or(self.latest.as_ref())
     }
 
     /// Returns the previous user, as long as it is known to work and hasn't expired.
-    fn serving_previous(&self, now: Duration) -> Option<&User> {
+    fn usable_previous(&self, now: Duration) -> Option<&User> {
         let serves = |user: &&User| user.is_accepted && now < user.use_until;
         self.previous.as_ref().filter(serves).filter(|_| self.rules.is_active(Rule::PreviousUserServes))
     }

@@ -1,25 +1,28 @@
-//! Finds text that probably means a secret, but that no resolver replaces.
+//! Finds text that was probably meant as a reference to a secret, but wouldn't be replaced by its value.
 
 use super::{
-    BYTE_ORDER_MARK, MAX_SCHEME, OPTIONAL, Reference, find_opening_braces, has_provider, is_in_scheme, split_scheme,
+    BYTE_ORDER_MARK, MAX_SCHEME_LEN, OPTIONAL, Reference, find_opening_braces, has_provider, is_scheme_char,
+    split_scheme,
 };
 
 const FORM: &str = "openbao+kv2://MOUNT/PATH#KEY";
 const QUOTES: [char; 5] = ['"', '\'', '`', '“', '‘'];
 
-/// Text that would reach the application as it is, although it probably means a secret.
+/// Text that was probably meant as a reference to a secret, but would reach the application unchanged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Mistake {
-    /// Its position in bytes.
+    /// The mistake's position in the text, in bytes.
     pub offset: usize,
-    /// What to do, such as "write the reference without the quotes". It quotes only a scheme.
+    /// What to do, such as "write the reference without the quotes". It never quotes the text, except for a URI scheme.
     pub advice: String,
-    /// Whether it is a correct URI that only lacks braces, as in a setting that was derived from a reference.
+    /// Whether the URI is correct and only lacks `{{ }}`. This happens when one setting is built from another that
+    /// holds a reference.
     pub is_bare: bool,
 }
 
-/// Returns a mistake in `text`, which is read as a template: any reference outside a placeholder is one.
+/// Returns a mistake in `text`, if there is one. The text is treated as a template, so a reference outside `{{ }}`
+/// counts as a mistake.
 #[must_use]
 pub fn find_mistake(text: &str) -> Option<Mistake> {
     let whole = check_word(text.trim_start_matches(BYTE_ORDER_MARK)).map(|advice| (0, advice));
@@ -32,7 +35,7 @@ pub fn find_mistake(text: &str) -> Option<Mistake> {
 
 /// Looks for a mistake in the word whose scheme ends at `end`. Returns the word's offset and the advice.
 fn check_word_at(text: &str, end: usize) -> Option<(usize, String)> {
-    let before = text.get(..end)?.trim_end_matches(is_in_scheme);
+    let before = text.get(..end)?.trim_end_matches(is_scheme_char);
     // In `https://vault:8200`, `vault` is a host and not a scheme, so skip a word that follows a slash.
     let word = text.get(before.len()..).filter(|word| !before.ends_with('/') && !has_provider(word))?;
     Some((before.len(), check_word(word)?))
@@ -45,7 +48,8 @@ fn check_word(text: &str) -> Option<String> {
         if unquoted.len() == text.len() {
             return None;
         }
-        // make's `include` turns `"openbao+kv2://secret/db#user"` into `"openbao+kv2://secret/db`.
+        // make treats `#` as the start of a comment, so its `include` turns `"openbao+kv2://secret/db#user"` into
+        // `"openbao+kv2://secret/db`.
         let was_cut = !unquoted.contains('#') && !unquoted.contains(QUOTES) && !unquoted.contains(['”', '’']);
         let advice = if was_cut { ", and for make, with \\# instead of #" } else { "" };
         return Some(format!("write the reference without the quotes{advice}"));
@@ -95,6 +99,7 @@ fn check_placeholder(inside: &str) -> Option<String> {
     check_word(body).or_else(|| is_path.then(|| format!("write {{{{ {FORM} }}}}")))
 }
 
+/// Returns `true` if `text` starts with a path and key without a scheme, such as `secret/db#password`.
 fn is_short_path(text: &str) -> bool {
     let word = text.split(|it: char| it == ':' || it.is_whitespace()).next().unwrap_or_default();
     let is_path = |path: &str| path.starts_with(char::is_alphanumeric) && path.contains('/');
@@ -103,7 +108,7 @@ fn is_short_path(text: &str) -> bool {
 
 /// Reports the URI whose scheme ends at `end` if it is a reference that isn't inside `{{ }}`.
 fn check_bare_reference(text: &str, end: usize) -> Option<Mistake> {
-    (end.saturating_sub(MAX_SCHEME)..end).find_map(|offset| {
+    (end.saturating_sub(MAX_SCHEME_LEN)..end).find_map(|offset| {
         let (before, uri) = text.split_at_checked(offset)?;
         Reference::parse(Some(uri).filter(|uri| has_provider(uri))?)?;
         let before = before.trim_end().trim_end_matches(OPTIONAL).trim_end();

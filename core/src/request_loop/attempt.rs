@@ -12,7 +12,8 @@ use crate::session::Session;
 use crate::session::nodes::NodeId;
 
 impl RetriedRequest {
-    /// Sends an attempt immediately. Redirects and probes call this directly, bypassing the retry budget.
+    /// Sends an attempt immediately. Redirects and circuit breaker probes call this directly, to bypass the retry
+    /// budget.
     pub(super) fn send_attempt(&mut self, session: &mut Session, now: Duration, node: NodeId) -> Progress {
         self.is_probe = false;
         let left = self.deadline.saturating_sub(now);
@@ -22,7 +23,7 @@ impl RetriedRequest {
         };
         let headers = self.prepare_headers(session);
         // A single address may be a load balancer. After a failure, close the connection so that the next attempt can
-        // reach another node. On a slow link, a new connection costs too much, so keep it.
+        // reach another node. Keep the connection if the link seems slow, because reconnecting would take too long.
         let has_failed = self.last_error.is_some() || self.waited_for_outage;
         let seeks_other_node = session.nodes.len() == 1 && has_failed && !self.may_be_slow;
         let mut request = Request {
@@ -106,7 +107,8 @@ impl RetriedRequest {
         self.tried.pop();
     }
 
-    /// Sends the attempt that was undone, to the same node. Choosing again would skip that node in the rotation.
+    /// Sends the attempt that `undo_attempt` cancelled, to the same node. Choosing a node again would advance the
+    /// round-robin order, and skip this node.
     pub(super) fn resume(&mut self, session: &mut Session, now: Duration) -> Progress {
         let Some(node) = self.node else { return self.next_node(session, now) };
         let is_probe = self.is_probe;

@@ -22,20 +22,20 @@ impl Backoff {
     }
 
     /// Returns the delay after a round in which every node failed.
-    pub fn failed(&mut self) -> Duration {
-        self.next(BASE, CAP)
+    pub fn delay_after_failure(&mut self) -> Duration {
+        self.next_delay(BASE, CAP)
     }
 
     /// Returns the delay after a node throttled the request. Honours `retry_after`, and adds jitter so that clients
     /// that were throttled together don't retry together.
-    pub fn throttled(&mut self, retry_after: Option<Duration>) -> Duration {
+    pub fn delay_after_throttling(&mut self, retry_after: Option<Duration>) -> Duration {
         match retry_after {
-            Some(retry_after) => retry_after.saturating_add(self.next(BASE, CAP)),
-            None => self.next(THROTTLED_BASE, THROTTLED_CAP),
+            Some(retry_after) => retry_after.saturating_add(self.next_delay(BASE, CAP)),
+            None => self.next_delay(THROTTLED_BASE, THROTTLED_CAP),
         }
     }
 
-    fn next(&mut self, base: Duration, cap: Duration) -> Duration {
+    fn next_delay(&mut self, base: Duration, cap: Duration) -> Duration {
         let longest = base.saturating_mul(1 << self.rounds.min(16)).min(cap);
         self.rounds = self.rounds.saturating_add(1);
         // 53 random bits, the precision of an f64, give a number in [0, 1).
@@ -44,7 +44,8 @@ impl Backoff {
         longest.mul_f64(fraction)
     }
 
-    /// Returns the next splitmix64 value. Jitter has to differ between clients, but needn't be unpredictable.
+    /// Returns the next pseudorandom number (splitmix64). Jitter has to differ between clients, but needn't be
+    /// unpredictable.
     pub fn random(&mut self) -> u64 {
         self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.state;
@@ -65,7 +66,7 @@ mod tests {
         for seed in 0..2000 {
             let mut backoff = Backoff::new(seed);
             for (longest, shortest) in longest.iter_mut().zip(&mut shortest) {
-                let wait = backoff.failed();
+                let wait = backoff.delay_after_failure();
                 *longest = wait.max(*longest);
                 *shortest = wait.min(*shortest);
             }
@@ -81,7 +82,7 @@ mod tests {
     fn throttled_delay_is_at_least_retry_after() {
         for seed in 0..100 {
             let retry_after = Duration::from_secs(3);
-            assert!(Backoff::new(seed).throttled(Some(retry_after)) >= retry_after);
+            assert!(Backoff::new(seed).delay_after_throttling(Some(retry_after)) >= retry_after);
         }
     }
 }

@@ -11,17 +11,17 @@ use crate::rules::Rule;
 use crate::session::Session;
 use crate::timeouts::{ATTEMPT_TIMEOUT, Expired, LONG_TIMEOUT};
 
-/// A timeout counts as an outage only if the attempt ran for at least this long.
+/// A timeout opens the circuit breaker only if the attempt ran for at least this long.
 const MIN_CONCLUSIVE_WAIT: Duration = Duration::from_secs(1);
 
-/// The maximum number of lost `PATCH` attempts. A proxy may drop every `PATCH`, so the operation then falls back to
-/// `POST`.
+/// How many attempts of a `PATCH` may be lost before the request gives up. A proxy may be dropping every `PATCH`, so
+/// the operation then sends a `POST` instead.
 const MAX_LOST_PATCHES: u8 = 3;
 
 impl RetriedRequest {
     /// Handles an attempt that the node couldn't serve or didn't respond to.
     pub(super) fn on_attempt_error(&mut self, session: &mut Session, now: Duration, failed: AttemptError) -> Progress {
-        if let Some(progress) = self.on_leader_missed(session, now, &failed) {
+        if let Some(progress) = self.on_missing_leader(session, now, &failed) {
             return progress;
         }
         let AttemptError { executed, scope, error, expired } = failed;
@@ -44,8 +44,8 @@ impl RetriedRequest {
             let longest = self.throttled.flatten().max(retry_after);
             self.throttled = Some(longest);
         }
-        // A status query normally tries each node once. On a slow link they all time out, so start another round, in
-        // which the limits have grown.
+        // A status query normally tries each node once. On a slow link, all those attempts time out, so try the nodes
+        // again with the time limits that the timeouts have raised.
         if self.spec.is_node_status && expired.is_some() && self.may_be_slow_link(session) {
             let is_last_node = self.pinned_node.is_some() || session.nodes.choose(&self.tried).is_none();
             if is_last_node {
@@ -55,15 +55,16 @@ impl RetriedRequest {
         self.next_node(session, now)
     }
 
-    /// Handles a read that failed for lack of a leader. That must not open the circuit breaker, because standbys can
-    /// still serve. Returns `None` for other failures, which are handled as usual.
-    fn on_leader_missed(&mut self, session: &mut Session, now: Duration, failed: &AttemptError) -> Option<Progress> {
+    /// Handles a read that failed for lack of a leader. Such a failure must not open the circuit breaker, because
+    /// standbys can still serve reads. Returns `None` for other failures, which are handled as usual.
+    fn on_missing_leader(&mut self, session: &mut Session, now: Duration, failed: &AttemptError) -> Option<Progress> {
         let Routing { leader, is_forwarded, .. } = self.routing;
         let node = self.node?;
         let code = match failed.expired {
-            // A load balancer may have passed the TLS handshake to a node that hangs.
+            // The only address may be a load balancer that passed the TLS handshake to a hung node, so treat this like
+            // a request that timed out.
             Some(Expired::Connect) if session.nodes.len() == 1 => Code::DeadlineExceeded,
-            // A connect timeout may be due to a slow link, so it doesn't count against the leader.
+            // A connect timeout may be due to a slow link, so it doesn't count as time spent waiting for the leader.
             Some(Expired::Connect) => {
                 self.routing.restart_timer();
                 return None;
@@ -72,15 +73,17 @@ impl RetriedRequest {
         };
         let timed_out = code == Code::DeadlineExceeded;
         if failed.scope == Scope::Throttled {
-            // Waiting for a rate limit doesn't count against the leader.
+            // Waiting for a rate limit doesn't count as time spent waiting for the leader.
             self.routing.restart_timer();
             if leader == Some(node) && !is_forwarded {
-                // A standby would serve the read from its own data. Mark all nodes as tried, to wait for the leader.
+                // Don't move on to a standby, which would serve the read from its own, possibly stale data. Mark all
+                // nodes as tried, so that the read backs off and then retries the leader.
                 self.tried = session.nodes.in_order();
             }
         }
         let is_unrelated = self.refusal.is_some() || failed.scope == Scope::AllNodes;
-        // An expensive read, such as a scan, may time out at a healthy leader.
+        // An expensive read, such as a scan, may time out even at a healthy leader, so its timeout doesn't show that
+        // the leader is missing.
         if is_unrelated || (timed_out && self.spec.is_expensive) {
             return None;
         }
@@ -92,9 +95,11 @@ impl RetriedRequest {
         self.last_error = Some(failed.error.clone());
 
         let wants_leader = self.routing.wants_leader();
-        // Without forwarding, only this node can serve the read as the leader.
+        // The read still needs the leader, and standbys don't forward it. So it must go to this node, the leader,
+        // again.
         let is_only_leader = wants_leader && !is_forwarded;
-        // A standby that has just reported that there is no leader can serve the fallback itself.
+        // The read no longer needs the leader. So the standby that just failed to forward it can serve it from its own
+        // data.
         let can_serve_fallback = !wants_leader && is_forwarded;
         let retries_same_node = session.nodes.len() == 1 || (!timed_out && (is_only_leader || can_serve_fallback));
         if retries_same_node {
@@ -107,7 +112,7 @@ impl RetriedRequest {
             }
             return Some(self.send_attempt(session, now, node));
         }
-        // A standby that times out while it waits for the leader isn't at fault.
+        // Mark the node as failed, unless it is a standby that timed out: it was probably just waiting for the leader.
         if !timed_out || leader == Some(node) {
             session.nodes.failed(node);
         }
@@ -119,15 +124,16 @@ impl RetriedRequest {
     fn count_handshake_failure(&mut self, session: &Session, scope: Scope, mut error: Error) -> Error {
         let was_verified = self.node.is_some_and(|node| session.nodes.was_verified(node));
         let is_handshake_failure = match error.code() {
-            // The address has passed verification before. A load balancer that restarts may serve its default
-            // certificate for a moment.
+            // This address has had a valid certificate before, so treat the failure as temporary. A load balancer that
+            // restarts may serve its default certificate for a moment.
             Code::TlsFailed if scope == Scope::Node && was_verified => {
                 let reason = Reason::Outage(error.reason().unwrap_or_default().to_owned().into());
                 error = error.with_reason(reason);
                 false
             }
             Code::TlsFailed => scope == Scope::Node,
-            // Once a node has responded, an apparent CORS failure may just be a proxy's error page.
+            // Count a CORS failure only if no node has ever responded. After a response, an apparent CORS failure may
+            // just be a proxy's error page.
             Code::CorsRefused => scope == Scope::Node && session.nodes.never_responded,
             _ => false,
         };

@@ -20,7 +20,7 @@ use crate::shared_request::Requester;
 use crate::timeouts::{Growth, SHORT_TIMEOUT};
 
 /// The timeout for reading a credential file. A token callback may run until the deadline.
-const LOAD_LIMIT: Duration = Duration::from_secs(5);
+const FILE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Either the host's next step, or the login's result: the token and the time at which it was requested.
 pub(super) type LoginProgress = ControlFlow<Result<(LeasedProof, Duration)>, Step>;
@@ -42,7 +42,8 @@ pub(super) struct LoginRun {
 enum Stage {
     /// Loading a credential.
     Loading,
-    /// Waiting for the cluster's index, before sending this login.
+    /// Fetching the cluster index with the request in the second field. The login in the first field is sent
+    /// afterwards.
     FetchingIndex(Call<LoginResponse>, Box<RetriedRequest>),
     /// Waiting for a request to complete.
     Requesting(Call<LoginResponse>, Box<RetriedRequest>),
@@ -61,7 +62,7 @@ impl LoginRun {
         }
     }
 
-    /// Starts the step `next`, or finishes with its token or error.
+    /// Runs the login step `next`. If `next` is a token or an error, the login ends with that result.
     pub fn begin(
         &mut self,
         session: &mut Session,
@@ -77,16 +78,17 @@ impl LoginRun {
             Ok(LoginStep::Load(loader)) => {
                 self.stage = Stage::Loading;
                 let backoff = &session.tokens.backoff;
-                // After a rejected login, load the credential only if a changed value would end the backoff.
-                if let Some(error) = backoff.blocks(now).filter(|_| !backoff.awaits_replacement(&loader)) {
+                // While the login backoff lasts, fail without loading the credential, unless a changed credential would
+                // end the backoff.
+                if let Some(error) = backoff.blocks(now).filter(|_| !backoff.resets_on_change(&loader)) {
                     return ControlFlow::Break(Err(error));
                 }
                 let left = self.deadline.saturating_sub(now);
-                let limit = if matches!(loader, Loader::File(..)) { LOAD_LIMIT.min(left) } else { left };
+                let limit = if matches!(loader, Loader::File(..)) { FILE_TIMEOUT.min(left) } else { left };
                 ControlFlow::Continue(Step::Load(loader, limit))
             }
             Ok(LoginStep::Send(call)) if call.spec.is_login() && needs_index(session) => {
-                let request = parent.sibling(status::with_index().for_node_status().spec, self.deadline);
+                let request = parent.sub_request(status::with_index().for_node_status().spec, self.deadline);
                 self.stage = Stage::FetchingIndex(call, Box::new(request));
                 self.step(session, now, parent, Input::Start)
             }
@@ -95,7 +97,7 @@ impl LoginRun {
         }
     }
 
-    /// Starts a request of the login, whose time limits begin with `growth`.
+    /// Starts one request of the login. `growth` says how far earlier timeouts have already raised the time limits.
     fn send(
         &mut self,
         session: &mut Session,
@@ -106,13 +108,14 @@ impl LoginRun {
     ) -> LoginProgress {
         let call = session.tokens.in_login_namespace(call);
         if session.tokens.unwraps(&call.spec) {
-            // Count the unwrap as lost until its response arrives, because the call may be cancelled before then.
+            // Count the unwrap as lost in advance, because the call may be cancelled while it is in flight. The count
+            // is taken back when the response arrives.
             session.tokens.lost_unwraps += 1;
         }
-        let mut request = parent.sibling(call.spec.clone(), self.deadline);
+        let mut request = parent.sub_request(call.spec.clone(), self.deadline);
         request.growth = growth;
         if !call.spec.method.is_read() {
-            // A standby would reject a credential that it doesn't know yet.
+            // Send the login to the leader, because a standby would reject a credential that it hasn't replicated yet.
             request.routing = Routing::new(Route::Leader);
         }
         if let Bearer::Token(token) = &call.spec.bearer {
@@ -122,7 +125,8 @@ impl LoginRun {
         self.step(session, now, parent, Input::Start)
     }
 
-    /// Tries to get the cluster's index without retries, and then sends the login, whatever the outcome.
+    /// Advances the request for the cluster index, which gets at most one attempt per node. Then sends the login,
+    /// whether or not that request succeeded.
     fn fetch_index(
         &mut self,
         session: &mut Session,
@@ -144,7 +148,8 @@ impl LoginRun {
                 self.stage = Stage::FetchingIndex(call, request);
                 ControlFlow::Continue(step)
             }
-            // The deadline has passed. Report this error, because the login could only report a timeout.
+            // The deadline has passed, so the login could only fail with a timeout. The index request's error says
+            // more, so report that one.
             Progress::Done(Err(error)) if now >= request.deadline => {
                 self.stage = Stage::FetchingIndex(call, request);
                 ControlFlow::Break(Err(error))
@@ -215,7 +220,7 @@ impl LoginRun {
 
     /// Handles a response that arrives after another call has taken over the login. An unwrapped secret ID can't be
     /// fetched again, so it is stored for the other call to use.
-    pub fn keep_secret_id(&mut self, session: &mut Session, now: Duration, input: Input) {
+    pub fn save_late_secret_id(&mut self, session: &mut Session, now: Duration, input: Input) {
         let Stage::Requesting(call, request) = &mut self.stage else { return };
         if !matches!(input, Input::Response(_)) || !session.tokens.unwraps(&call.spec) {
             return;
@@ -230,9 +235,11 @@ impl LoginRun {
     }
 }
 
-/// Returns `true` if the login must fetch the cluster index first, so that standbys forward it to the leader. A secret
-/// ID is often created just before its application starts, and a standby that hasn't replicated it yet would count the
-/// login towards a lockout.
+/// Returns `true` if the client must fetch the cluster index before it logs in. With the index, it can make standbys
+/// forward the login to the leader.
+///
+/// This matters for AppRole, because a secret ID is often created just before its application starts. A standby that
+/// hasn't replicated the ID yet would reject the login, and count it towards a lockout.
 fn needs_index(session: &Session) -> bool {
     matches!(session.tokens.login.method, Method::AppRole { .. })
         && LeaderAccess::for_session(session) == LeaderAccess::Unknown

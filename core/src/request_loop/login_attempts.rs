@@ -23,8 +23,8 @@ pub(super) struct LoginAttempts {
 }
 
 impl LoginAttempts {
-    /// Like [`RetriedRequest::step`], but returns [`Progress::TokenRejected`] instead of sending a rejected credential
-    /// too early.
+    /// Like [`RetriedRequest::step`], but records each attempt in the login backoff. Returns
+    /// [`Progress::TokenRejected`] if the backoff doesn't allow the credential to be sent yet.
     pub fn step(
         &mut self,
         request: &mut RetriedRequest,
@@ -44,12 +44,14 @@ impl LoginAttempts {
             self.lost = session.tokens.backoff.finish(now, attempt, outcome, self.lost);
         }
         let blocked = session.tokens.backoff.blocks(now).map(|error| error.about(request.spec.path().to_owned()));
-        // Fail before choosing a node, which could wait out an outage for a credential that can't be sent anyway.
+        // Fail before a node is chosen. During an outage, choosing a node can mean a long wait, which is pointless if
+        // the credential can't be sent anyway.
         if let (Input::Start, Some(error)) = (&input, &blocked) {
             return Progress::TokenRejected(error.clone());
         }
         let progress = request.step(session, now, input);
-        // Compare the target to skip the `sys/leader` query after a redirect, which carries no credential.
+        // Count only sends of the request itself. After a redirect, the step may be a `sys/leader` query instead, which
+        // carries no credential.
         if matches!(&progress, Progress::Next(Step::Send(sent, _)) if sent.target == request.spec.target) {
             if let Some(error) = blocked.filter(|_| session.tokens.backoff.forbids_failover()) {
                 request.undo_attempt();
@@ -83,7 +85,8 @@ fn login_result(request: &RetriedRequest, response: &Response) -> LoginResult {
         // The inline login succeeded, and the request itself failed.
         Verdict::Refused(failure) if is_inline && !failure.rejects_login() => LoginResult::Accepted,
         Verdict::Refused(failure) => refused(Some(failure)).unwrap_or(LoginResult::Unchecked),
-        // Even a plain 403 for an inline request proves nothing: some endpoints return it for a valid credential.
+        // Other responses say nothing about the credential. That includes a plain 403 for an inline request, which some
+        // endpoints return even if the credential is valid.
         _ => LoginResult::Unchecked,
     }
 }

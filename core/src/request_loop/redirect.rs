@@ -4,8 +4,8 @@
 //! without check-and-set follow no redirects, because the redirecting node may also have forwarded the request.
 //!
 //! An OpenBao standby forwards requests, and redirects only if it can't reach the leader. So a redirect to an unknown
-//! address usually means that there is no leader. The client confirms this with the node, because a cluster with
-//! forwarding disabled also redirects to a healthy leader.
+//! address usually means that there is no leader. The client confirms this by querying the node's `sys/leader`, because
+//! a cluster with forwarding disabled also redirects to a healthy leader.
 
 use std::time::Duration;
 
@@ -46,7 +46,8 @@ impl RetriedRequest {
     /// Queries `sys/leader` on the node that redirected, to learn whether it normally forwards requests.
     fn query_leader(&mut self, session: &mut Session, now: Duration, refused: AttemptError) -> Progress {
         let left = self.deadline.saturating_sub(now);
-        // Snapshots are never forwarded, and the caller can disable forwarding with a header.
+        // Skip the query if the request couldn't have been forwarded anyway. For example, standbys never forward
+        // snapshots, and the caller can disable forwarding with a header.
         let can_be_forwarded = self.spec.transfer.is_none()
             && self.spec.headers.iter().all(|header| header.name() != "x-vault-no-request-forwarding")
             && !self.spec.is_for_secrets_api();
@@ -120,7 +121,8 @@ impl RetriedRequest {
         Ok(node)
     }
 
-    /// Returns `true` if the redirect address might echo a secret from the request. Any part of a body could be secret.
+    /// Returns `true` if the redirect address might contain a secret from the request, so that errors must not show it.
+    /// This is assumed for any request with a body, because any part of a body could be secret.
     fn may_echo_secret(&self, address: &str) -> bool {
         match &self.proof {
             Some(Proof::Token(token)) => {

@@ -12,7 +12,7 @@ use crate::error::Error;
 use crate::http::Response;
 use crate::session::Session;
 
-/// An unconfirmed rejection, which is returned if no other node is available.
+/// A rejection that a second node has yet to confirm. It is returned to the caller if no other node is available.
 #[derive(Debug)]
 pub(super) enum Refusal {
     /// An error response, such as a missing permission or mount.
@@ -21,8 +21,9 @@ pub(super) enum Refusal {
 }
 
 impl RetriedRequest {
-    /// Returns `true` if this is the first rejection and a trusted node is available to confirm it. A rejected
-    /// credential isn't sent again if that could cause a lockout.
+    /// Returns `true` if a second node should confirm a rejection. It must be the request's first rejection, and there
+    /// must be an untried node that isn't suspected of being stale. Returns `false` if sending the credential again
+    /// could cause a lockout.
     pub(super) fn needs_confirmation(&self, session: &Session) -> bool {
         let risks_lockout = session.tokens.backoff.forbids_failover() && self.carries_credential();
         !risks_lockout

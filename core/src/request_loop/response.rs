@@ -36,7 +36,8 @@ impl RetriedRequest {
                 self.close_circuit(session, Needs::Leader);
                 Progress::Done(Err(self.with_node(session, error.with_response(response))))
             }
-            // A standby redirects if it can't reach the leader, so a read that can fall back doesn't follow.
+            // A standby redirects if it can't reach the leader. If this read may fall back to a standby's data, treat
+            // the redirect as "no leader" instead of following it.
             Verdict::Redirect if response.status() == 307 && self.routing.may_fall_back() => {
                 let error = self.error(Code::NoLeader, LEADER_UNREACHABLE);
                 self.on_attempt_error(session, now, AttemptError::at_node(Executed::No, error))
@@ -53,8 +54,8 @@ impl RetriedRequest {
         self.close_circuit(session, Needs::AnyNode);
         let error = self.with_node(session, error);
         // A lagging node rejects a token that it hasn't replicated yet. Logging in again is the fastest fix. If the
-        // client can't log in, or already has, ask another node to confirm the rejection. Reading a token file doesn't
-        // count as a login, because the file may not have changed.
+        // client can't log in, or has already done so for this request, have another node confirm the rejection.
+        // Reloading a token file doesn't count as being able to log in, because the file may still hold the same token.
         let is_final = !session.tokens.logs_in() || self.has_new_token;
         if is_final && self.needs_confirmation(session) {
             return self.confirm_refusal(session, now, Refusal::TokenRejected(error));
@@ -62,7 +63,7 @@ impl RetriedRequest {
         Progress::TokenRejected(error)
     }
 
-    /// Handles a success, or the rejection in `error_response`.
+    /// Handles a response that the call can parse: a success if `error_response` is `None`, and a rejection otherwise.
     fn on_server_response(
         &mut self,
         session: &mut Session,
@@ -78,7 +79,7 @@ impl RetriedRequest {
         match freshness {
             // Only reads are retried for a stale index: a write has already been executed.
             Some(Freshness::Behind) if self.spec.is_read() && session.rules.is_active(Rule::StaleIndexIsRejected) => {
-                return self.on_stale(session, now);
+                return self.on_stale_response(session, now);
             }
             Some(Freshness::OtherCluster) => session.forget_cluster(),
             _ => {}
@@ -107,17 +108,20 @@ impl RetriedRequest {
     fn record_index(&mut self, session: &mut Session, response: &Response, is_success: bool) -> Option<Freshness> {
         let Some(index) = response.header_value("x-vault-index") else {
             self.position = None;
-            // Errors and status endpoints never have an index, so only other responses show that the server has none.
+            // Errors and responses of status endpoints never have an index. If any other response lacks one, the server
+            // doesn't report indexes.
             if is_success && !self.spec.is_about_node() {
                 session.index.note_absence();
             }
             return None;
         };
         let requirement = if self.spec.wrap_ttl.is_some() && is_success {
-            // Only the leader can wrap a response. If its index is lower, the cluster was restored from a snapshot.
+            // Only the leader can wrap a response, so trust this index even if it is lower than earlier ones. A lower
+            // index means that the cluster was restored from a snapshot.
             IndexRequirement::Authoritative
         } else if self.routing.may_fall_back() {
-            // Don't require standbys to reach this index: if the leader fails, they can't until the election ends.
+            // This read was meant for the leader. Don't require standbys to reach its index: if the leader fails now,
+            // they can't catch up until the election ends.
             IndexRequirement::LeaderRead
         } else {
             IndexRequirement::Floor
@@ -135,7 +139,7 @@ impl RetriedRequest {
     }
 
     /// Handles a response that is older than the state that the client has seen.
-    fn on_stale(&mut self, session: &mut Session, now: Duration) -> Progress {
+    fn on_stale_response(&mut self, session: &mut Session, now: Duration) -> Progress {
         let node = self.node.filter(|_| self.affects_node_health());
         if let Some(node) = node {
             session.nodes.suspect(node);

@@ -9,8 +9,8 @@
 //!   got no response can still be executed at any later time.
 //! - Each request carries the newest cluster index that the client has seen. Otherwise a lagging standby could return
 //!   data from before the client's own write, reject a correct check-and-set version, or report success for a delete
-//!   that did nothing. A response that is stale anyway comes from a leader that was deposed while paused, so another
-//!   node is tried.
+//!   that did nothing. If a response is stale despite that index, it comes from a leader that was deposed while it was
+//!   paused, so another node is tried.
 //! - During an outage, one request at a time probes the cluster for all others ([`crate::session::breaker`]).
 
 use std::sync::Arc;
@@ -51,7 +51,7 @@ pub(crate) struct RetriedRequest {
     pub(super) proof: Option<Proof>,
     pub deadline: Duration,
     backoff: Backoff,
-    /// A number that distinguishes this request from those of all clients.
+    /// A number that distinguishes this request from all others, including those of other clients.
     pub(super) nonce: u64,
     /// The node of the last attempt.
     pub node: Option<NodeId>,
@@ -64,11 +64,11 @@ pub(crate) struct RetriedRequest {
     pub(super) limits: Limits,
     /// How far timeouts have raised the time limits.
     pub(super) growth: Growth,
-    /// Whether the last attempt failed as it would on a slow link.
+    /// Whether the last attempt timed out in a way that suggests a slow network link.
     pub(super) may_be_slow: bool,
     /// Whether an attempt that any node could have served has timed out, with no response since.
     pub(super) has_unanswered_attempt: bool,
-    /// The time limit of an attempt, if the operation chooses it.
+    /// The time limit for each attempt, if the operation overrides the default.
     pub attempt_limit: Option<Duration>,
     /// The cluster index that the last attempt required.
     pub(super) required_index: Option<Arc<ClusterIndex>>,
@@ -86,7 +86,7 @@ pub(crate) struct RetriedRequest {
     pub(super) has_expired: bool,
     /// The number of consecutive nodes that failed with a TLS or CORS error. If all nodes do, retrying won't help.
     pub(super) handshake_failures: usize,
-    /// The number of attempts that ended in a broken connection, a server error or a browser's refusal.
+    /// The number of attempts that ended in a broken connection, a server error or a CORS failure.
     pub(super) lost_attempts: u8,
     /// A rejection that another node has yet to confirm.
     pub(super) refusal: Option<Box<Refusal>>,
@@ -96,7 +96,8 @@ pub(crate) struct RetriedRequest {
     pub(super) waited_for_outage: bool,
     /// Whether the last attempt was a circuit breaker probe.
     pub(super) is_probe: bool,
-    /// A redirect that wasn't followed, kept while its node is queried for the leader.
+    /// The error for a redirect that wasn't followed. It is kept while the client queries `sys/leader` on the node that
+    /// redirected.
     pub(super) refused_redirect: Option<AttemptError>,
 }
 
@@ -136,8 +137,9 @@ impl RetriedRequest {
         }
     }
 
-    /// Creates another request, whose deadline is the earlier of this request's and `until`.
-    pub fn sibling(&mut self, spec: Arc<RequestSpec>, until: Duration) -> Self {
+    /// Creates a request that runs on behalf of this one, such as a login. Its deadline is this request's, or `until`
+    /// if that is earlier.
+    pub fn sub_request(&mut self, spec: Arc<RequestSpec>, until: Duration) -> Self {
         Self::new(spec, None, self.deadline.min(until), self.backoff.random())
     }
 
@@ -151,7 +153,7 @@ impl RetriedRequest {
         session.nodes.annotate_error(error, self.node, self.attempts)
     }
 
-    /// Returns `true` if the response has exactly the index that its attempt required.
+    /// Returns `true` if the response's cluster index equals the index that the attempt required.
     pub(super) fn is_index_unchanged(&self) -> bool {
         self.position.is_some() && self.position == self.required_index.as_ref().and_then(|index| index.position())
     }
@@ -217,7 +219,8 @@ impl RetriedRequest {
                 let Some(node) = self.routing.choose(session, now, &self.tried, self.nonce) else {
                     return self.back_off(session, now);
                 };
-                // The calls that an outage has held back all resume together, and the retry budget must not delay them.
+                // When an outage ends, all the calls that waited for it resume together. Bypass the retry budget, which
+                // would delay most of them.
                 if self.waited_for_outage {
                     self.waited_for_outage = false;
                     return self.send_attempt(session, now, node);
@@ -271,8 +274,8 @@ impl RetriedRequest {
     /// Backs off before the next round of attempts.
     fn back_off(&mut self, session: &Session, now: Duration) -> Progress {
         let wait = match self.throttled.take() {
-            Some(retry_after) => self.backoff.throttled(retry_after),
-            None => self.backoff.failed(),
+            Some(retry_after) => self.backoff.delay_after_throttling(retry_after),
+            None => self.backoff.delay_after_failure(),
         };
         self.sleep(session, now, wait)
     }
@@ -305,7 +308,8 @@ impl RetriedRequest {
         Progress::Done(Err(self.with_node(session, cause)))
     }
 
-    /// Returns the error for a request that was never sent. During an outage, it uses the last failure's code.
+    /// Returns the error for a request that was never sent. If the request was waiting for an outage to end, the error
+    /// has the code of the outage's last failure.
     fn never_sent_error(&self, session: &Session) -> Error {
         let Some((code, node)) = session.breaker.reason(self.needs(session)).filter(|_| self.waited_for_outage) else {
             return self.error(Code::DeadlineExceeded, "the deadline passed before it was sent");

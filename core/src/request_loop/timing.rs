@@ -13,7 +13,8 @@ const SLOW_CONNECTION_ADVICE: &str =
     "check the address, DNS, and any firewall or proxy; on a slow link, raise the timeout (timeout, OPENBAO_TIMEOUT)";
 
 impl RetriedRequest {
-    /// Returns the limits of the attempt that has begun.
+    /// Returns the time limits of the attempt that is being sent. If the attempt is a read that waits for the leader,
+    /// this also starts the timer after which the read falls back to a standby.
     pub(super) fn next_limits(&mut self, session: &Session, now: Duration) -> Limits {
         let timeouts = &session.timeouts;
         let needed = timeouts.limit_before_fallback(&self.spec).max(timeouts.time_to_connect(&self.growth));
@@ -35,7 +36,7 @@ impl RetriedRequest {
         timeouts.limits(&self.spec, first, &self.growth, self.deadline.saturating_sub(now))
     }
 
-    /// Returns `true` if the current attempt gets all of the read's time.
+    /// Returns `true` if the current attempt may use the read's whole timeout, leaving no time for a retry.
     fn is_only_attempt(&self) -> bool {
         self.routing.is_single_attempt && self.attempts == 1
     }
@@ -63,7 +64,8 @@ impl RetriedRequest {
     /// Handles an attempt that got no response.
     pub(super) fn on_failure(&mut self, session: &mut Session, now: Duration, mut failure: Failure) -> Progress {
         let expired = self.expired_limit(failure.kind(), now);
-        // If a NAT has dropped this connection, it has probably dropped the node's idle connections too.
+        // A NAT may have dropped this connection. If so, it has probably dropped the node's idle connections too, so
+        // close them.
         if let Some(node) = self.node
             && matches!(failure.kind(), FailureKind::Timeout | FailureKind::AfterSend)
         {
@@ -71,12 +73,14 @@ impl RetriedRequest {
         }
         self.may_be_slow = false;
 
-        // A timeout suggests a slow link only if a hung leader can't explain it. Otherwise, after a write timed out,
-        // the next read would spend its whole timeout on the hung leader instead of falling back.
+        // Blame a timeout on a slow link only if a hung leader can't be the cause. After a sign of a slow link, the
+        // next read spends its whole timeout on one attempt. If a hung leader made a write time out, that read would
+        // wait for the same leader instead of falling back to a standby.
         let any_node_could_serve = self.affects_node_health() && self.needs(session) == Needs::AnyNode;
         let is_unexplained = failure.kind() == FailureKind::Timeout && !self.routing.may_fall_back();
         let suggests_slow_link = any_node_could_serve && (is_unexplained || expired == Some(Expired::Connect));
-        // If even one long attempt got no response, the next read goes back to short attempts, which can fail over.
+        // Don't record the timeout if this attempt already had the read's whole timeout. A long attempt didn't help, so
+        // the next read should use short attempts again, which can fail over.
         if suggests_slow_link && !self.is_only_attempt() {
             self.has_unanswered_attempt = true;
         }
@@ -90,14 +94,15 @@ impl RetriedRequest {
             session.timeouts.last_expiry = Some(now);
             let nodes = self.node_count(session);
             let has_grown = self.growth.record(expired, self.limits, nodes);
-            // Don't share every timeout with other calls. When one node hangs, many first attempts expire there
-            // together, which would raise the limits although the link is fast.
+            // Let only some timeouts raise the limits of other calls. When one node hangs, the first attempts of many
+            // calls time out there together. Sharing them all would raise the limits although the link is fast.
             if self.is_probe || (has_grown && any_node_could_serve && !self.routing.may_fall_back()) {
                 session.timeouts.share_expiry(expired, self.limits, nodes);
             }
             self.may_be_slow = has_grown && (expired == Expired::Connect || self.limits.attempt >= ATTEMPT_TIMEOUT);
             if has_grown && expired == Expired::Connect {
-                // No node connects quickly, so the time until now doesn't count against the leader.
+                // Connecting is slow at every node, so the link is at fault and not the leader. Restart the read's wait
+                // for the leader.
                 self.routing.reset_budget();
             }
         }
@@ -120,9 +125,9 @@ impl RetriedRequest {
         let elapsed = now.saturating_sub(self.sent);
         match kind {
             FailureKind::Timeout if now < self.deadline => Some(Expired::Attempt),
-            // Hosts report a connect timeout and a refused connection alike, so tell them apart by the time. Four
-            // fifths of the limit allows for a timer that fires early. A refusal is faster, but can take 2 s on
-            // Windows.
+            // Hosts report a connect timeout and a refused connection as the same kind, so tell them apart by the
+            // elapsed time. Count four fifths of the limit as a timeout, because a timer may fire early. A refusal
+            // comes sooner, although it can take 2 s on Windows.
             FailureKind::Connect if elapsed >= self.limits.connect.saturating_mul(4) / 5 => Some(Expired::Connect),
             _ => None,
         }

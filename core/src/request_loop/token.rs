@@ -42,14 +42,14 @@ impl CallRun {
                     let left = self.request.deadline.saturating_sub(now);
                     if left.is_zero() {
                         let error = self.error(Code::DeadlineExceeded);
-                        return self.done(session, Err(error.because("timed out waiting for a login")));
+                        return self.finish(session, Err(error.because("timed out waiting for a login")));
                     }
                     self.phase = Phase::Waiting(waiter.clone());
                     return Step::Wait(waiter, limit.min(left));
                 }
                 Err(error) => {
                     let path = self.request.spec.path().to_owned();
-                    return self.done(session, Err(error.about(path)));
+                    return self.finish(session, Err(error.about(path)));
                 }
             },
         }
@@ -61,7 +61,8 @@ impl CallRun {
         // The request can succeed with the old token, so keep at least half of the time for it.
         let half = self.request.deadline.saturating_sub(now) / 2;
         let usual = half.min(session.timeouts.optional(RequestKind::Other, 1));
-        // Only the leader can renew a token, so more time won't help while it doesn't respond to reads either.
+        // Only the leader can renew a token. While reads find the leader unavailable, extra time wouldn't help the
+        // renewal.
         if session.leader.is_unavailable(now) {
             return usual;
         }
@@ -86,10 +87,12 @@ impl CallRun {
         let Some(trial) = self.trial.take() else { return };
         let risks_lockout = session.tokens.backoff.forbids_failover();
         match progress {
-            // A request that waits for a leader must not hold up reads, so `Wait` ends the trial unless that risks
-            // a lockout.
+            // Continue the trial while the request is sending or backing off. If it starts to wait for a leader, end
+            // the trial so that it doesn't hold up reads, unless letting other calls send the credential risks a
+            // lockout.
             Progress::Next(step) if matches!(step, Step::Send(..) | Step::Sleep(_)) || risks_lockout => {
-                // An attempt that may last until the deadline must not hold up other calls for that long.
+                // Some attempts may run until the deadline. Don't make other calls wait that long, unless they would
+                // risk a lockout.
                 let is_unlimited = matches!(step, Step::Send(..)) && !self.request.spec.is_ordinary();
                 let may_be_overtaken = is_unlimited && !risks_lockout;
                 let extra = if may_be_overtaken { Duration::ZERO } else { step.extra_time() };
@@ -124,7 +127,8 @@ impl CallRun {
         if login.purpose != Purpose::Login {
             session.tokens.note_renewal(result.as_ref().err().map(Error::code));
         }
-        // A call that had no token starts over to take the new one. After a renewal, it already has a token.
+        // After a login, the call goes back to the session to pick up the new token. After a renewal or replacement, it
+        // already has a token that it can use.
         let must_recheck_token = match (login.purpose, result) {
             (Purpose::Login, Ok((grant, sent))) => {
                 session.tokens.obtained(&login.requester, grant, sent);
@@ -133,7 +137,7 @@ impl CallRun {
             (Purpose::Login, Err(error)) => {
                 let error = self.record_login_failure(session, now, &login, error);
                 session.finished.push(login.requester);
-                return self.done(session, Err(error));
+                return self.finish(session, Err(error));
             }
             (Purpose::Replacement, Ok((grant, sent))) => {
                 session.tokens.obtained(&login.requester, grant, sent);
@@ -153,7 +157,8 @@ impl CallRun {
         if must_recheck_token { self.get_token_then_send(session, now) } else { self.start_request(session, now) }
     }
 
-    /// Shares the failure of a login with the calls that wait for it. Returns the error with its explanation.
+    /// Shares the failure of a login with the calls that wait for it. Returns the error, with likely causes and the
+    /// backoff delay added.
     fn record_login_failure(&self, session: &mut Session, now: Duration, login: &LoginRun, error: Error) -> Error {
         let error = crate::login::refusal::explain_bare_denial(&session.tokens.login.method, error);
         let error = session.tokens.backoff.explain(now, error);
@@ -168,8 +173,8 @@ impl CallRun {
         error
     }
 
-    /// Records the result of a renewal, or a failed replacement. Returns `true` if the token must be checked again,
-    /// because its lease has only now become known and may be about to expire.
+    /// Records the result of a renewal, or the failure of a replacement. Returns `true` if the token's lease was
+    /// unknown before. The caller must then check the token again, because it may be about to expire.
     fn record_renewal(
         &self,
         session: &mut Session,
@@ -195,7 +200,8 @@ impl CallRun {
             return;
         }
         session.tokens.failure = None;
-        // Mount lookups need no policy, so they succeed even if the user supplied a wrapping token by mistake.
+        // A successful mount lookup doesn't prove that the token is usable. It needs no policy, so it succeeds even if
+        // the user supplied a wrapping token by mistake.
         let needs_policy = !self.request.spec.path().starts_with("sys/internal/ui/");
         if needs_policy && response.response.status() != 403 {
             session.tokens.was_accepted = true;
@@ -213,13 +219,13 @@ impl CallRun {
             self.request.has_new_token = true;
             return self.get_token_then_send(session, now);
         }
-        // Some endpoints deny a valid inline login, so blame the credential only if the denial also started the login
-        // backoff.
+        // With inline authentication, some endpoints deny even a valid credential. So record a credential failure only
+        // if the denial also started the login backoff.
         let is_credential_at_fault = !session.tokens.is_inline() || session.tokens.backoff.blocks(now).is_some();
         if self.generation.is_some() && is_credential_at_fault {
             session.tokens.failure = Some((error.clone(), now));
         }
         let error = session.tokens.backoff.explain(now, error);
-        self.done(session, Err(session.tokens.explain(error)))
+        self.finish(session, Err(session.tokens.explain(error)))
     }
 }

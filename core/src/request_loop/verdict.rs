@@ -31,7 +31,7 @@ pub(super) enum Executed {
 pub(super) enum Verdict {
     /// The request was served.
     Success,
-    /// OpenBao rejected the request with this error, which the call interprets.
+    /// OpenBao returned this error response. The call's own parser decides what it means.
     Refused(ErrorResponse),
     /// The token is invalid, and the request wasn't executed.
     TokenRejected(Error),
@@ -56,7 +56,7 @@ pub(super) struct AttemptError {
 /// What a failure affects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Scope {
-    /// This request on this node, and possibly on all nodes: a 500 may be specific to one secret.
+    /// Only this request, though it may fail on other nodes too. For example, a 500 may be specific to one secret.
     Request,
     /// All requests on this node, because the node or its leader has failed.
     Node,
@@ -109,7 +109,7 @@ pub(super) fn classify_response(spec: &RequestSpec, response: &Response) -> Verd
         return verdict;
     }
     if (inline_auth_failed || spec.is_login())
-        && let Some(error) = crate::login::refusal::outage(spec, response)
+        && let Some(error) = crate::login::refusal::outage_error(spec, response)
     {
         // OpenBao can't reach the identity provider. Back off as for a rate limit: the node itself is healthy, and
         // quick retries would only add to the provider's load.
@@ -163,8 +163,8 @@ pub(super) fn classify_response(spec: &RequestSpec, response: &Response) -> Verd
     })
 }
 
-/// Classifies an error from a Secrets API. Returns `None` if the response came from something else. Any code other than
-/// `Indeterminate` means that nothing was changed.
+/// Classifies an error from a Secrets API. Returns `None` if the response isn't in that API's error format, such as a
+/// proxy's error page. Any error code other than `Indeterminate` means that nothing was changed.
 fn classify_secrets_api_error(spec: &RequestSpec, response: &Response) -> Option<Verdict> {
     let (error, rejects_token) = secrets_api::parse_error(spec, response)?;
     let code = error.code();
@@ -173,7 +173,7 @@ fn classify_secrets_api_error(spec: &RequestSpec, response: &Response) -> Option
     }
     let executed = if code == Code::Indeterminate { Executed::Maybe } else { Executed::No };
     let scope = match error.retry_after() {
-        // Don't retry a stale read: the service reports one only after it has tried the leader.
+        // Don't retry `StaleRead`: the Secrets API returns it only after it has tried the leader itself.
         _ if !code.is_retryable() || code == Code::StaleRead => Scope::AllNodes,
         Some(_) => Scope::Throttled,
         None => Scope::Request,

@@ -13,14 +13,15 @@ use crate::uri::Provider;
 /// How long a request waits for one node that may be the leader or forward to it, unless the link is slow.
 pub(crate) const LEADER_WAIT: Duration = SHORT_TIMEOUT;
 
-/// How long reads go to standbys before one of them tries the leader again.
+/// After a read has given up on the leader, how long all reads go to standbys before one tries the leader again.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long a failure of the leader diverts reads, unless another attempt fails too.
-const MAX_FALLBACK: Duration = Duration::from_secs(3);
+/// How long the leader counts as unavailable after a read has given up on it. Each further failure restarts this
+/// period.
+const UNAVAILABLE_PERIOD: Duration = Duration::from_secs(3);
 
-/// How long reads run with unknown leader access before one starts discovery. The delay saves short-lived clients a
-/// request.
+/// How long reads may run without knowing how to reach the leader, before one of them queries the status endpoints to
+/// find out. The delay saves short-lived clients that request.
 const DISCOVERY_DELAY: Duration = Duration::from_secs(30);
 
 /// How the cluster's standbys handle a plain read.
@@ -46,7 +47,8 @@ pub(crate) struct Leader {
     /// The OpenBao version that `sys/health` last reported.
     version: Option<[u32; 3]>,
     pub(super) search: HealthSearch,
-    /// When a read may query `sys/health` just to warn about stale reads.
+    /// When a read should run discovery: query `sys/health` to learn how to reach the leader, and whether to warn about
+    /// stale reads. `None` if discovery isn't scheduled.
     discovery_due: Option<Duration>,
     /// When the leader last responded to a request.
     last_response: Duration,
@@ -60,11 +62,14 @@ pub(crate) struct Leader {
     was_bypassed: bool,
     /// Whether the host was notified that a read bypassed the leader. It is notified only once.
     is_bypass_reported: bool,
-    /// Whether the last wrapping token had to be sent in the body.
+    /// Whether the last successful unwrap sent its wrapping token in the body, as it must if a proxy overwrites the
+    /// token header.
     unwraps_in_body: bool,
-    /// The time until which changes skip wrapped reads. `None` if wrapping has never been blocked.
+    /// Until this time, write operations don't confirm their reads with a wrapped read, because wrapping recently
+    /// failed. `None` if wrapping has never been blocked.
     wrapping_blocked_until: Option<Duration>,
-    /// When a search last finished closing its connection. While one is closing it, this is that search's deadline.
+    /// When a `ProbeSearch` last finished closing the connection in order to reach another node. While a search is
+    /// still closing it, this is the time at which other searches stop waiting for that.
     reconnecting_until: Duration,
 }
 
@@ -109,7 +114,7 @@ impl Leader {
         *self.discovery_due.get_or_insert(now.saturating_add(DISCOVERY_DELAY))
     }
 
-    /// Makes the next read run discovery, if the leader access is still unknown.
+    /// Makes the next read query the status endpoints, if the client still doesn't know how to reach the leader.
     pub fn request_discovery(&mut self) {
         self.discovery_due = Some(Duration::ZERO);
     }
@@ -127,7 +132,7 @@ impl Leader {
         self.unwraps_in_body
     }
 
-    /// Records where the wrapping token of a successful unwrap was.
+    /// Records whether a successful unwrap sent its wrapping token in the body or in the header.
     pub fn note_unwrap(&mut self, in_body: bool) {
         self.unwraps_in_body = in_body;
     }
@@ -136,17 +141,19 @@ impl Leader {
         self.wrapping_blocked_until.is_some_and(|until| now < until)
     }
 
-    /// Makes changes skip wrapped reads before `until`. Returns `true` the first time, when the host must be warned.
+    /// Makes write operations skip wrapped reads until `until`. Returns `true` on the first call, so that the caller
+    /// warns the host only once.
     pub fn block_wrapping(&mut self, until: Duration) -> bool {
         let is_first = self.wrapping_blocked_until.is_none();
         self.wrapping_blocked_until = Some(until);
         is_first
     }
 
-    /// Returns `true` if a search whose probe was sent at `probed` may close its connection, and records that it does.
+    /// Decides whether a search may close the connection after a failed probe, which was sent at `probed`. If it may,
+    /// records that a reconnect has begun, and returns `true`.
     ///
-    /// If another search has reconnected since then, the new connection may lead to the leader. Closing it could send
-    /// that search's read to a standby, right after its probe has succeeded.
+    /// Returns `false` if another search has reconnected since the probe was sent. The new connection may lead to the
+    /// leader. Closing it could send the other search's read to a standby, right after its probe has succeeded.
     pub fn begin_reconnect(&mut self, probed: Duration, now: Duration) -> bool {
         if probed < self.reconnecting_until {
             return false;
@@ -172,7 +179,7 @@ impl Leader {
     }
 
     pub fn is_unavailable(&self, now: Duration) -> bool {
-        self.gave_up_at.is_some_and(|time| now < time.saturating_add(MAX_FALLBACK))
+        self.gave_up_at.is_some_and(|time| now < time.saturating_add(UNAVAILABLE_PERIOD))
     }
 
     /// Returns `true` if a read may try the leader. While the leader is unavailable, only one read per
@@ -202,7 +209,7 @@ impl Leader {
     }
 
     #[cfg(test)]
-    pub(super) fn assume(&mut self, standbys: Standbys) {
+    pub(super) fn set_standbys(&mut self, standbys: Standbys) {
         self.standbys = standbys;
     }
 
@@ -210,7 +217,8 @@ impl Leader {
     pub fn take_notice(&mut self, served_by: ServedBy, began: Duration, now: Duration) -> Option<Notice<'static>> {
         let has_responded_since = |time| self.gave_up_at.is_none() && self.last_response > time;
         match self.reported_unavailable_at {
-            // A read that was diverted before the leader returned must not report it as unavailable again.
+            // Skip the notice if the leader has responded since this read began: the read fell back to a standby before
+            // the leader returned.
             None if served_by == ServedBy::Fallback && !has_responded_since(began) => {
                 self.reported_unavailable_at = Some(now);
                 Some(Notice::LeaderUnavailable)

@@ -22,10 +22,12 @@ struct LeaderBudget {
     attempts: u8,
 }
 
-/// The budget with a list of nodes. It has a second attempt, because one failure may be that node's own problem.
+/// The budget if several nodes are configured. It allows a second attempt, because the first may have failed only
+/// because of the node that it was sent to.
 const NODE_LIST_BUDGET: LeaderBudget = LeaderBudget { time: LEADER_WAIT, attempts: 2 };
 
-/// The budget behind one address, where any attempt may reach the one standby that is cut off from the leader.
+/// The budget for a single address, which may be a load balancer. It is larger, because each attempt may happen to
+/// reach a standby that is cut off from the leader.
 const LOAD_BALANCER_BUDGET: LeaderBudget = LeaderBudget { time: Duration::from_secs(4), attempts: 8 };
 
 /// A request's route, and its progress on it.
@@ -33,18 +35,21 @@ const LOAD_BALANCER_BUDGET: LeaderBudget = LeaderBudget { time: Duration::from_s
 pub(crate) struct Routing {
     route: Route,
     phase: Phase,
-    /// The listed node that reported being the leader.
+    /// The configured node that reported being the leader, if a search found one.
     pub leader: Option<NodeId>,
-    /// Whether the first attempt gets all of the read's time.
+    /// Whether the first attempt may use the read's whole timeout, because the link seems too slow for shorter
+    /// attempts.
     pub is_single_attempt: bool,
     /// The number of attempts that found no leader.
     leader_misses: u8,
-    /// Whether the last attempt required the unreachable index.
+    /// Whether the last attempt made standbys forward it to the leader, by requiring a cluster index that no node can
+    /// reach.
     pub is_forwarded: bool,
     /// The latest [`Review`] step taken so far, which keeps steps from repeating.
     last_review: Review,
     pub served_by: ServedBy,
-    /// The partition whose concurrent reads may share the request. `None` if it must not be shared.
+    /// The cache partition of the read. Only concurrent reads in the same partition may share the request. `None` if it
+    /// must not be shared.
     pub partition: Option<Partition>,
 }
 
@@ -53,12 +58,12 @@ pub(crate) struct Routing {
 enum Phase {
     #[default]
     AnyNode,
-    /// The leader, without a fallback.
+    /// The attempt must reach the leader. The request never falls back to a standby.
     LeaderRequired,
-    /// The leader, for which the read may wait for `budget`. The timer starts with the next attempt, so that a login or
-    /// a backoff doesn't use it up.
+    /// The read waits up to `budget` for the leader, and then falls back to a standby. The timer starts only with the
+    /// next attempt, so that a login or a backoff doesn't use up the budget.
     LeaderPreferred { budget: Duration },
-    /// The leader, with the timer running: the read falls back at `until`.
+    /// Like `LeaderPreferred`, but the timer is running: the read falls back to a standby at `until`.
     AwaitingLeader {
         budget: Duration,
         until: Duration,
@@ -72,7 +77,8 @@ enum Phase {
 pub(crate) enum Review {
     #[default]
     Accept,
-    /// Search for the leader, which an outage may have prevented, and review the response again.
+    /// Search for the leader, and then review the response again. An outage may have prevented the search before the
+    /// read.
     Search,
     /// Discover how to reach the leader, and review the response again.
     Discover,
@@ -85,8 +91,8 @@ fn leader_budget(session: &Session) -> LeaderBudget {
     if may_be_load_balancer { LOAD_BALANCER_BUDGET } else { NODE_LIST_BUDGET }
 }
 
-/// Returns the time that a read can spend on the leader. It keeps time for the fallback, even if a login or a queue has
-/// used most of the timeout.
+/// Returns how much of its remaining time a read may spend on the leader. It normally keeps half for the fallback to a
+/// standby, even if a login or a queue has already used most of the timeout.
 fn time_for_leader(session: &Session, now: Duration, deadline: Duration) -> Duration {
     let left = deadline.saturating_sub(now);
     // If there is only time for one read, splitting it would make both the leader's attempt and the fallback time out.
@@ -132,32 +138,34 @@ impl Routing {
         !matches!(self.phase, Phase::AnyNode)
     }
 
-    /// Deducts the `time` of a search for the leader from the time that a read waits for it.
+    /// Deducts the `time` spent on searching for the leader from the time that the read may wait for the leader.
     pub fn deduct_search_time(&mut self, time: Duration) {
         if let Phase::LeaderPreferred { budget } = &mut self.phase {
             *budget = budget.saturating_sub(time);
         }
     }
 
-    /// Returns the kind of node that the request needs. A read with a fallback needs no leader.
+    /// Returns the kind of node that the request needs. A read that can fall back to a standby doesn't need the leader.
     pub fn needs(&self, session: &Session, spec: &RequestSpec) -> Needs {
         let must_be_forwarded = matches!(self.phase, Phase::LeaderRequired)
             && LeaderAccess::for_session(session) == LeaderAccess::Forwarded;
         if must_be_forwarded { Needs::Leader } else { spec.needs() }
     }
 
-    /// Returns the node for the next attempt, unless all are in `tried`. `seed` differs between clients.
+    /// Returns the node for the next attempt, or `None` if all nodes are in `tried`. With the consistency `session`,
+    /// the random `seed` selects the client's preferred node, which spreads clients over the cluster.
     pub fn choose(&self, session: &mut Session, now: Duration, tried: &[NodeId], seed: u64) -> Option<NodeId> {
         let spreads_load = self.route == Route::Read && session.leader.consistency() == Consistency::Session;
         let preferred = if spreads_load { session.nodes.home(seed, now) } else { self.leader };
         preferred.filter(|node| !tried.contains(node)).or_else(|| session.nodes.choose(tried))
     }
 
-    /// Begins an attempt. Returns the index that its response must have reached, and the index to send.
+    /// Begins an attempt. Returns the cluster index that its response must have reached, and the value for the
+    /// `x-vault-index` header. The two differ if the header is meant to make a standby forward the request.
     pub fn begin_attempt(&mut self, session: &Session, spec: &RequestSpec) -> Option<(Arc<ClusterIndex>, Arc<str>)> {
         self.is_forwarded = self.wants_leader() && LeaderAccess::for_session(session) == LeaderAccess::Forwarded;
         let required = if self.wants_leader() {
-            // A leader that is behind the newest index of any response has been deposed.
+            // Require the newest index that the client has seen. A leader that is behind that index has been deposed.
             session.index.newest()?
         } else {
             session.index.floor().filter(|_| spec.depends_on_storage())?
@@ -169,9 +177,10 @@ impl Routing {
         Some((required, sent))
     }
 
-    /// Starts the fallback timer unless it is running, and returns the time limit of the attempt that has begun.
-    /// Returns `None` if no fallback can follow the attempt. `needed` is the time that a healthy leader may take on
-    /// this link.
+    /// Starts the timer after which a read falls back to a standby, unless it is already running. `needed` is the time
+    /// that a healthy leader may take on this link.
+    ///
+    /// Returns the time limit of the current attempt, or `None` if no fallback can follow it.
     pub fn start_timer(
         &mut self,
         session: &Session,
@@ -192,8 +201,8 @@ impl Routing {
             *budget = wanted;
             *until
         } else {
-            // A read that is close to its deadline can time out at a healthy leader. That must not send all other
-            // reads to standbys.
+            // A read that is close to its deadline can time out even at a healthy leader. Mark such a short wait as
+            // inconclusive, so that its timeout doesn't send all other reads to standbys.
             let expected = session.timeouts.expected(RequestKind::Read);
             let conclusive_wait = (expected + expected / 2).max(wanted.min(LEADER_WAIT) / 2);
             let until = now.saturating_add(granted);
@@ -215,7 +224,7 @@ impl Routing {
         Some(left.min(share.max(needed)))
     }
 
-    /// Returns `true` if the last attempt was meant for the leader, and a fallback may follow it.
+    /// Returns `true` if the last attempt was meant for the leader, and the read may still fall back to a standby.
     pub fn may_fall_back(&self) -> bool {
         matches!(self.phase, Phase::AwaitingLeader { .. })
     }
@@ -276,7 +285,8 @@ impl Routing {
         *self = Self { served_by: ServedBy::Fallback, partition: self.partition, ..Self::new(self.route) };
     }
 
-    /// Records who served a response from `node`. `freshness` is `None` if it has no index, like most rejections.
+    /// Records whether the leader served the response from `node`. `freshness` is `None` if the response has no cluster
+    /// index, as is the case for most rejections.
     pub fn note_response(
         &mut self,
         session: &mut Session,
@@ -293,19 +303,21 @@ impl Routing {
         } else if self.is_from_leader(session, node, freshness, is_success) {
             ServedBy::Leader
         } else {
-            // Keep `Fallback`, but drop any claim that an earlier response made about the leader.
+            // Keep `Fallback`, but reset `Leader` and `ConfirmedLeader`, which described an earlier response.
             self.served_by.min(ServedBy::Unknown)
         };
         if self.served_by >= ServedBy::Leader {
             session.leader.record_response(now);
         }
-        // A stale response to a read that was meant for the leader suggests that a proxy removed the index.
+        // A stale response to a read that was meant for the leader suggests that a proxy removed the index header, so
+        // that a standby served the read instead of forwarding it.
         if self.may_fall_back() && freshness == Some(Freshness::Behind) && session.nodes.len() == 1 {
             session.leader.note_bypass();
         }
     }
 
-    /// Returns `true` if a response from `node` has the data of a node that acts as the leader.
+    /// Returns `true` if the response from `node` was served by a node that acts as the leader, directly or by
+    /// forwarding.
     fn is_from_leader(
         &self,
         session: &Session,
@@ -314,12 +326,13 @@ impl Routing {
         is_success: bool,
     ) -> bool {
         if self.is_forwarded {
-            // Requiring the unreachable index doesn't prove that the request was forwarded. A standby of another
-            // cluster or of an older version ignores the index, and a proxy may remove it.
+            // The request told standbys to forward it by requiring an unreachable index, but that may not have worked.
+            // A standby of another cluster or of an older version ignores the index, and a proxy may remove it. So
+            // check the response.
             return match freshness {
                 Some(freshness) => freshness == Freshness::Fresh,
-                // The leader sends an index with every success but not with errors, so only an error can be from the
-                // leader.
+                // The leader sends an index with every success, so a success without one isn't from the leader. Errors
+                // never have an index, so assume that an error is.
                 None => !is_success,
             };
         }
@@ -355,7 +368,8 @@ impl Routing {
         let may_search = is_read && session.nodes.len() > 1 && self.last_review < Review::Search;
         let may_discover = self.last_review < Review::Discover;
         let may_repeat = self.last_review < Review::Repeat;
-        // A node that returns data without an index would also ignore the index of a repeated request.
+        // Repeating the read is useless if the node returned data without an index: such a node would also ignore the
+        // index header that tells it to forward the read.
         let ignores_index = reply.is_success() && reply.response.header_value("x-vault-index").is_none();
         match LeaderAccess::for_session(session) {
             LeaderAccess::Listed | LeaderAccess::Unknown if may_search => return Review::Search,
@@ -363,7 +377,8 @@ impl Routing {
                 let due = session.leader.schedule_discovery(now);
                 // A 404 has no index, so it doesn't reveal whether standbys can forward reads.
                 let hides_index = reply.response.status() == 404 && session.index.is_unknown();
-                // A change can't postpone discovery as a read does: it must start from the leader's state.
+                // A plain read may postpone discovery until it is due. A read that is part of a write operation can't,
+                // because the write must be based on the leader's state.
                 if !is_read || now >= due || hides_index {
                     session.leader.begin_discovery();
                     return Review::Discover;

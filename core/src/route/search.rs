@@ -1,5 +1,6 @@
 //! The two searches for the leader. [`HealthSearch`] trusts a node's own report, which is cheap and enough for a plain
-//! read. [`ProbeSearch`] finds the node that can write, for a strong read that has nothing to wrap.
+//! read. [`ProbeSearch`] finds the leader by sending a test write. A strong read uses it if there is no response to
+//! wrap, as for a missing secret.
 
 use std::time::Duration;
 
@@ -12,12 +13,13 @@ use crate::session::nodes::NodeId;
 use crate::shared_request::{Requester, SharedRequest, Waiter};
 use crate::timeouts::{ATTEMPT_TIMEOUT, RequestKind, next_attempt_limit};
 
-/// How long a node's report that it is the leader is trusted. A new leader takes at least 0.6 s to take over, so none
-/// is ready within this time.
+/// How long a node's report that it is the leader is trusted. A new leader needs at least 0.6 s to take over, so there
+/// can't be one within this time.
 const LEADER_LEASE: Duration = Duration::from_millis(250);
 
-/// The interval between searches when a fresh result matters little. If standbys forward reads, sending one to a former
-/// leader only costs an extra hop. If `sys/health` was unusable, it probably still is.
+/// How long a search result is reused if an outdated result does little harm. That is so if standbys forward reads,
+/// because a read sent to a former leader only costs an extra hop. It is also so if `sys/health` was unusable, because
+/// it probably still is.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Queries `sys/health` on each listed node until one reports being the leader. Concurrent reads share the search.
@@ -37,7 +39,7 @@ struct SearchResult {
 
 /// The next step of a read that needs the result of a [`HealthSearch`].
 pub(crate) enum SearchStep {
-    /// Send the read, to this leader if one was found.
+    /// No further search is needed. Send the read, to the given leader if there is one.
     Done(Option<NodeId>),
     /// Run the search on behalf of all reads.
     Run(Requester),
@@ -60,29 +62,31 @@ impl HealthSearch {
         reason == SearchReason::NoOtherAccess || LeaderAccess::for_session(session) == LeaderAccess::Listed
     }
 
-    /// Returns the time that a healthy `node` may take to respond. Without a `node`, it covers every node.
+    /// Returns the time that a healthy `node` may take to respond. If `node` is `None`, returns a time that is long
+    /// enough for any node.
     pub fn allowance(session: &Session, reason: SearchReason, node: Option<NodeId>) -> Duration {
         let is_connected = node.is_some_and(|node| session.nodes.is_connected(node));
-        // A slow connection is only worth waiting for if reads can't reach the leader without it.
+        // Allow time for opening a connection only if reads depend on the search to reach the leader.
         if Self::is_required(session, reason) && !is_connected {
             return session.timeouts.allowance_to_connect();
         }
         session.timeouts.allowance(RequestKind::Read)
     }
 
-    /// Returns `false` if the search would cost more than it saves: on a slow link, a standby forwards a read sooner.
+    /// Returns `true` if the search is required or is expected to be quick. On a slow link, an optional search takes
+    /// longer than letting a standby forward the read.
     pub fn is_worthwhile(session: &Session, reason: SearchReason) -> bool {
         Self::is_required(session, reason) || Self::allowance(session, reason, None) <= LEADER_WAIT
     }
 
-    /// Returns the nodes to query, and how many of them concurrently.
+    /// Returns the nodes to query, in order, and the number of queries to run concurrently.
     pub fn plan(session: &Session, reason: SearchReason) -> (Vec<NodeId>, usize) {
         let mut nodes = session.nodes.in_order();
         if Self::allowance(session, reason, None) <= LEADER_WAIT {
             return (nodes, 1);
         }
-        // A slow link leaves no time to query the nodes in turn. Query them all concurrently, unless the last known
-        // leader is still healthy.
+        // A slow link leaves no time to query the nodes in turn. So query them all concurrently. The exception is if
+        // the last known leader is still healthy: then query them in turn, starting with that node.
         let last_leader = session.leader.search.last.and_then(|last| last.leader);
         let Some(leader) = last_leader.filter(|leader| session.nodes.is_healthy(*leader)) else {
             return (nodes, session.nodes.len());
@@ -116,7 +120,8 @@ impl HealthSearch {
             return SearchStep::Done(None);
         }
         if let Some(last) = session.leader.search.last {
-            // Compare with the start of the read, not with `now`: a read only has to see changes that finished earlier.
+            // Measure the result's age at the start of the read, not at `now`. A read only has to see the writes that
+            // finished before it started.
             let is_recent = began < last.sent.saturating_add(Self::validity(session, last, now));
             if is_recent && last.leader.is_none_or(|leader| session.nodes.is_healthy(leader)) {
                 return SearchStep::Done(last.leader);
@@ -132,13 +137,15 @@ impl HealthSearch {
         }
     }
 
-    /// Records a node's response, or the lack of one. Returns `true` if that ends the search.
+    /// Records a node's response to `sys/health`. `status` is `None` if the node didn't respond, and an error if the
+    /// response was unusable. Returns `true` if the search is complete.
     pub fn record(session: &mut Session, node: NodeId, status: Option<Result<NodeStatus>>) -> bool {
         match status {
             Some(Ok(status)) if !status.is_sealed() => {
                 session.leader.note_status(Some(&status));
                 if status.leads() {
-                    // Healthy nodes were queried first, so a suspect node gets here only if none of them leads.
+                    // Trust this node again, even if it was suspected of being a deposed leader. Healthy nodes are
+                    // queried first, so the search reaches a suspect node only if none of them is the leader.
                     session.nodes.acknowledged(node);
                 }
                 // If standbys forward reads, any node will do, so there is no need to find the leader.
@@ -155,13 +162,16 @@ impl HealthSearch {
         session.leader.search.request.extend(requester, until);
     }
 
-    /// Ends a search whose failure says nothing about the leader.
+    /// Ends a search without storing a result, because its failure says nothing about the leader.
     pub fn abandon(session: &mut Session, requester: &Requester) {
         session.leader.search.request.finish(requester, None);
     }
 
-    /// Ends the search at `node`, which was queried at `sent`. Returns the node if reads must be sent to it, which is
-    /// only the case if standbys would serve them.
+    /// Ends the search and stores its result. `node` is the node whose response completed the search, if any, and
+    /// `sent` is when the last query was sent.
+    ///
+    /// Returns `node` only if standbys serve reads from their own data, because only then must reads be sent directly
+    /// to the leader.
     pub fn finish(
         session: &mut Session,
         requester: &Requester,
@@ -175,27 +185,30 @@ impl HealthSearch {
     }
 }
 
-/// After this many pauses, nodes that respond but can't write are treated as standbys cut off from the leader.
-const STANDBY_PAUSES: u32 = 30;
+/// After this many pauses between rounds, the search gives up on nodes that respond but can't write. They are taken to
+/// be standbys that are cut off from the leader.
+const MAX_STANDBY_PAUSES: u32 = 30;
 
-/// How many rounds behind one address may reconnect without a pause. A load balancer can need several connections to
-/// reach the leader of a healthy cluster, and a pause after each would use up a short timeout.
-const QUICK_ROUNDS: u32 = 8;
+/// With a single address, the number of rounds after which the search reconnects without pausing first. A load balancer
+/// can need several connections to reach the leader of a healthy cluster, and a pause after each would use up a short
+/// timeout.
+const ROUNDS_WITHOUT_PAUSE: u32 = 8;
 
-/// After this many rounds behind one address, a host that can't reconnect settles for a plain read.
-const PLAIN_READ_ROUNDS: u32 = 10;
+/// If there is a single address and the host can't reconnect, the search gives up after this many rounds, and sends a
+/// plain read.
+const ROUNDS_BEFORE_PLAIN_READ: u32 = 10;
 
 /// The minimum pause between rounds.
 const ROUND_PAUSE: Duration = Duration::from_millis(100);
 
-/// Probes each node with a write, in rounds. A node that accepts the write is the leader or forwards to it, so its next
-/// response is current. This doesn't hold for a single address, where a load balancer may send the next request to
-/// another node.
+/// Finds the leader by sending a test write, the probe, to each node in turn. One pass over the nodes is a round. A
+/// node that accepts the write is the leader or forwards to it, so its next response is current. This doesn't hold for
+/// a single address, where a load balancer may send the next request to another node.
 #[derive(Debug, Default)]
 pub(crate) struct ProbeSearch {
     pub rounds: u32,
     pauses: u32,
-    /// When to stop searching among nodes that can't write, even before [`STANDBY_PAUSES`].
+    /// When to stop searching among nodes that can't write, even before [`MAX_STANDBY_PAUSES`].
     standby_deadline: Option<Duration>,
     /// The number of nodes in this round.
     nodes: usize,
@@ -203,7 +216,8 @@ pub(crate) struct ProbeSearch {
     pub denials: usize,
     /// The number of nodes that failed in this round with anything but a server error.
     unavailable: usize,
-    /// The longest limit with which a read has timed out on a node that passed the probe.
+    /// The time limit of the last read that timed out at a node that had passed the probe. The next read gets more
+    /// time.
     expired_read_limit: Duration,
     /// How long to pause after this round, based on its failures.
     pause: Duration,
@@ -241,7 +255,7 @@ impl ProbeSearch {
         limit.max(allowance)
     }
 
-    /// Returns the time limit of a read at the node that passed a probe with this limit.
+    /// Returns the time limit for the read that follows a successful probe. `probe_limit` was the probe's own limit.
     pub fn read_limit(&self, probe_limit: Duration) -> Duration {
         probe_limit.max(next_attempt_limit(self.expired_read_limit))
     }
@@ -263,7 +277,7 @@ impl ProbeSearch {
     /// Ends a round that found no leader, and returns the pause before the next one.
     pub fn end_round(&mut self, can_reconnect: bool) -> Duration {
         let reached_standby = self.nodes == 1 && self.unavailable == 0;
-        if reached_standby && can_reconnect && self.rounds <= QUICK_ROUNDS {
+        if reached_standby && can_reconnect && self.rounds <= ROUNDS_WITHOUT_PAUSE {
             return Duration::ZERO;
         }
         self.pauses += 1;
@@ -273,13 +287,13 @@ impl ProbeSearch {
     /// Decides what follows the round that has just ended.
     pub fn next_round(&self, now: Duration, can_reconnect: bool) -> NextRound {
         let is_past_deadline = self.standby_deadline.is_some_and(|deadline| now >= deadline);
-        let has_waited_enough = self.pauses >= STANDBY_PAUSES || is_past_deadline;
+        let has_waited_enough = self.pauses >= MAX_STANDBY_PAUSES || is_past_deadline;
         if self.unavailable == 0 && has_waited_enough {
             return NextRound::StandbysOnly;
         }
         match self.nodes {
             1 if can_reconnect => NextRound::Reconnect,
-            1 if self.rounds >= PLAIN_READ_ROUNDS => NextRound::PlainRead,
+            1 if self.rounds >= ROUNDS_BEFORE_PLAIN_READ => NextRound::PlainRead,
             nodes if self.unavailable == nodes => NextRound::NoLeader,
             _ => NextRound::Probe,
         }

@@ -20,7 +20,7 @@ fn access(standbys: Standbys, index: Index, nodes: usize) -> LeaderAccess {
     let urls = (1..=nodes).map(|port| format!("http://127.0.0.1:{port}"));
     let settings = Settings::builder(Provider::OpenBao).urls(urls).credential(Credential::token("t")).build().unwrap();
     let mut session = Session::new(&settings, None);
-    session.leader.assume(standbys);
+    session.leader.set_standbys(standbys);
     match index {
         Index::NotYet => {}
         Index::Missing => session.index.note_absence(),

@@ -23,18 +23,19 @@ pub(super) fn deserialize<'a, T: Deserialize<'a>>(value: &'a Value) -> Result<T>
     })
 }
 
-/// Why a value doesn't match its type, and its JSON pointer. It includes field names but never values.
+/// A deserialization error: why a value doesn't match the target type, and the JSON pointer to that value. It includes
+/// field names but never values.
 #[derive(Debug, thiserror::Error)]
 #[error("{reason}")]
 struct Mismatch {
     pointer: String,
     reason: String,
-    names_key: bool,
+    mentions_key: bool,
 }
 
 impl Mismatch {
     fn new(reason: String) -> Self {
-        Self { pointer: String::new(), reason, names_key: false }
+        Self { pointer: String::new(), reason, mentions_key: false }
     }
 
     fn expected(expected: &dyn Expected) -> Self {
@@ -45,12 +46,12 @@ impl Mismatch {
         Self::new("the target type rejects it".to_owned())
     }
 
-    fn inside(self, name: &str) -> Self {
+    fn in_field(self, name: &str) -> Self {
         Self { pointer: pointer_to(name, &self.pointer), ..self }
     }
 
     fn in_key(self, name: &str) -> Self {
-        if self.names_key { self } else { Self::new(format!("its key '{name}' is invalid: {}", self.reason)) }
+        if self.mentions_key { self } else { Self::new(format!("its key '{name}' is invalid: {}", self.reason)) }
     }
 }
 
@@ -77,7 +78,7 @@ impl de::Error for Mismatch {
     }
 
     fn unknown_field(name: &str, _: &'static [&'static str]) -> Self {
-        Self { names_key: true, ..Self::new(format!("the target type has no field '{name}'")) }
+        Self { mentions_key: true, ..Self::new(format!("the target type has no field '{name}'")) }
     }
 
     fn missing_field(name: &'static str) -> Self {
@@ -85,7 +86,8 @@ impl de::Error for Mismatch {
     }
 }
 
-/// Implements the methods for booleans and numbers. If `self.text()` returns a string, they parse it as JSON.
+/// Implements the `deserialize_*` methods for booleans and numbers. If the input is a string, such as `"5432"`, they
+/// parse it as JSON.
 macro_rules! parse_scalars {
     () => {
         parse_scalars! {
@@ -106,7 +108,7 @@ macro_rules! parse_scalars {
     )+};
 }
 
-/// Deserializes a value.
+/// The deserializer for a JSON value.
 struct Reader<'a>(&'a Value);
 
 impl Reader<'_> {
@@ -147,7 +149,7 @@ impl<'de> Deserializer<'de> for Reader<'de> {
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Mismatch> {
-        // Only serde_json can create its `RawValue`.
+        // Only serde_json's own deserializer can create its `RawValue`, so delegate to it.
         if name.starts_with("$serde_json::") {
             return self.0.deserialize_newtype_struct(name, visitor).map_err(|_| Mismatch::rejected());
         }
@@ -175,7 +177,7 @@ impl<'de> Deserializer<'de> for Reader<'de> {
     }
 }
 
-/// Deserializes a key of an object.
+/// The deserializer for a key of a JSON object.
 struct Key<'a>(&'a str);
 
 impl Key<'_> {
@@ -222,7 +224,7 @@ impl<'de> SeqAccess<'de> for Items<'de> {
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Mismatch> {
         let Some((i, item)) = self.0.next() else { return Ok(None) };
-        seed.deserialize(Reader(item)).map(Some).map_err(|mismatch| mismatch.inside(&i.to_string()))
+        seed.deserialize(Reader(item)).map(Some).map_err(|mismatch| mismatch.in_field(&i.to_string()))
     }
 }
 
@@ -242,6 +244,6 @@ impl<'de> MapAccess<'de> for Fields<'de> {
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Mismatch> {
         let (name, value) = self.next.take().ok_or_else(Mismatch::rejected)?;
-        seed.deserialize(Reader(value)).map_err(|mismatch| mismatch.inside(name))
+        seed.deserialize(Reader(value)).map_err(|mismatch| mismatch.in_field(name))
     }
 }

@@ -20,7 +20,7 @@ pub(crate) struct JsonError {
     pub at: usize,
 }
 
-/// Drops serde's message, which may quote the value.
+/// The conversion drops serde's message, which may quote the value.
 impl From<serde_json::Error> for JsonError {
     fn from(error: serde_json::Error) -> Self {
         let what = match error.classify() {
@@ -79,13 +79,13 @@ pub fn to_json(value: &impl Serialize) -> Result<Zeroizing<Vec<u8>>> {
     Ok(writer.bytes)
 }
 
-/// Omits serde's message, which may quote the value.
+/// Returns the error for a value that can't be serialised. It omits serde's message, which may quote the value.
 pub(super) fn serialisation_error() -> Error {
     Error::new(Code::InvalidValue).because("the value can't be written as JSON")
 }
 
-/// A writer that counts all bytes but stores only those that fit its capacity. Writing twice, first to measure, avoids
-/// reallocations, which would leave unwiped copies behind.
+/// A writer that counts all bytes but stores only those that fit its capacity. `to_json` writes twice: first to measure
+/// the size, and then into a buffer of that size. A buffer that grew would leave unwiped copies behind.
 #[derive(Default)]
 struct SizedWriter {
     size: usize,
@@ -106,8 +106,8 @@ impl Write for SizedWriter {
     }
 }
 
-/// Builds a JSON object. `collect` would first copy the fields into a vector and sort it, with a separate sort function
-/// for each caller.
+/// Builds a JSON object. It avoids `collect`, which would copy the fields into a vector and sort it, and would add a
+/// copy of the sort code to the binary for each caller.
 pub(crate) fn json_object<K: Into<String>, V: Into<serde_json::Value>>(
     fields: impl IntoIterator<Item = (K, V)>,
 ) -> serde_json::Map<String, serde_json::Value> {

@@ -11,7 +11,8 @@ use crate::error::{Code, Error, Result};
 const PLACEHOLDER: &str = "[redacted]";
 
 thread_local! {
-    /// Whether an [`Exposure`] exists on this thread. serde has no way to pass an option to a field's `Serialize`.
+    /// Whether an [`Exposure`] exists on this thread. This is a thread-local because serde has no way to pass an option
+    /// to a field's `Serialize`.
     static IS_EXPOSED: Cell<bool> = const { Cell::new(false) };
 }
 
