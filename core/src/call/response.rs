@@ -13,7 +13,9 @@ use super::{Bearer, RequestSpec, approval};
 use crate::error::{Code, Error, Reason, Result};
 use crate::http::{Method, Response};
 use crate::secret::{JsonError, SecretValue, from_json, read_json};
-use phrases::{BATCH_REJECTED, INLINE_FAILED, INLINE_MFA, INLINE_PREFIX, NO_SUCH_PATH, NO_TRANSACTION, PHRASES, Phrase};
+use phrases::{
+    BATCH_REJECTED, INLINE_FAILED, INLINE_MFA, INLINE_PREFIX, NO_SUCH_PATH, NO_TRANSACTION, PHRASES, Phrase,
+};
 
 /// A body larger than this isn't treated as an OpenBao error.
 const MAX_ERROR_BYTES: usize = 64 * 1024;

@@ -219,6 +219,11 @@ impl SeenVersions {
         self.get(key).is_some_and(|last| last.version_at_deletion == last.version)
     }
 
+    /// Returns `true` if this client has seen a version of the secret, and hasn't deleted the whole secret since.
+    pub fn should_exist(&self, key: &str) -> bool {
+        self.get(key).is_some_and(|last| last.version > 0) && !self.is_deletion_expected(key)
+    }
+
     /// Records the result of a strong read that started at `revision`, even if it is older than the stored state. If
     /// the secret was recreated, returns its previous newest version.
     ///

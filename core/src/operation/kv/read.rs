@@ -211,6 +211,10 @@ impl<H: Host> Operation<'_, H> {
         // has time left.
         let standby_limit = self.strategy_for(read).is_for_change().then(|| self.leader_wait());
         let mut strong_read = StrongRead::new(self, &call.spec, standby_limit);
+        // A pinned version may have been pruned, so its 404 contradicts nothing.
+        if pin.is_none() && self.session(|session| session.seen.should_exist(key)) {
+            strong_read.expect_secret();
+        }
         let (seen_revision, response, run) = loop {
             let seen_revision = self.session(|session| session.seen.revision());
             if let Some((response, run)) = strong_read.attempt().await? {

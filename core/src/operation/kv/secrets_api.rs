@@ -56,7 +56,9 @@ impl<H: Host> ViaSecretsApi<'_, H> {
                 Err(error) if error.code() == Code::PermissionDenied => secret,
                 confirmed => confirmed?,
             },
-            Some(Err(error)) if error.code() != Code::StaleRead || at_least == options.min_version => return Err(error),
+            Some(Err(error)) if error.code() != Code::StaleRead || at_least == options.min_version => {
+                return Err(error);
+            }
             // Send a strong read, without the last seen version as a minimum: the current version may be lower if the
             // secret was recreated or a snapshot was restored.
             _ => read(options.min_version, true).await?,

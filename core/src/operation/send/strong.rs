@@ -15,7 +15,7 @@ use crate::call::{Needs, RequestSpec, ServerResponse, approval, wrapping};
 use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
 use crate::route::search::{NextRound, ProbeSearch};
-use crate::route::{Route, Routing};
+use crate::route::{LeaderAccess, Route, Routing};
 use crate::rules::Rule;
 use crate::secret::SecretValue;
 use crate::session::nodes::NodeId;
@@ -61,6 +61,8 @@ pub(crate) struct StrongRead<'a, H> {
     spec: &'a Arc<RequestSpec>,
     /// Whether two requests may reach different nodes, because the only address may be a load balancer.
     may_be_load_balancer: bool,
+    /// Whether a 404 must be confirmed even if all nodes that respond agree on it.
+    distrusts_not_found: bool,
     probes: ProbeSearch,
     /// The number of responses to wrapped reads that were truncated or not JSON.
     damaged_responses: u32,
@@ -97,7 +99,22 @@ impl<'a, H: Host> StrongRead<'a, H> {
     pub fn new(operation: &'a Operation<'a, H>, spec: &'a Arc<RequestSpec>, standby_limit: Option<Duration>) -> Self {
         let probes = ProbeSearch::new(standby_limit.map(|limit| operation.now().saturating_add(limit)));
         let may_be_load_balancer = operation.client.settings.nodes().len() == 1;
-        Self { operation, spec, may_be_load_balancer, probes, damaged_responses: 0, unwrap_limit: ATTEMPT_TIMEOUT }
+        Self {
+            operation,
+            spec,
+            may_be_load_balancer,
+            distrusts_not_found: false,
+            probes,
+            damaged_responses: 0,
+            unwrap_limit: ATTEMPT_TIMEOUT,
+        }
+    }
+
+    /// Tells the read that the client has seen the secret, so that a 404 may come from a standby that lags behind.
+    pub fn expect_secret(&mut self) {
+        // If standbys forward reads, none of them can have sent the 404.
+        let access = self.operation.session(|session| LeaderAccess::for_session(session));
+        self.distrusts_not_found = !matches!(access, LeaderAccess::Forwarded | LeaderAccess::AnyNode);
     }
 
     /// Reads from the leader. Returns `None` if the only responses come from standbys that can't forward the request,
@@ -174,7 +191,9 @@ impl<'a, H: Host> StrongRead<'a, H> {
         // The wrapped read returned no secret. The nodes therefore disagree unless the probed node returned 404, and no
         // earlier search found the secret.
         let nodes_disagree = !is_missing || state.was_found;
-        nodes_disagree || reached_other_node
+        // The read after a probe may take another connection, and so reach a standby that lacks a new secret.
+        let contradicts_client = self.distrusts_not_found && state.confirmations < MAX_CONFIRMATIONS;
+        nodes_disagree || reached_other_node || contradicts_client
     }
 
     /// Unwraps `token`. Returns `None` if the read must start again: a failed unwrap may have consumed the token, so

@@ -217,6 +217,41 @@ fn denial_after_a_probe_costs_a_missing_secret_only_one_more_search() {
     assert_eq!(world.seen().iter().filter(|seen| seen.target == "/v1/sys/wrapping/wrap").count(), 2);
 }
 
+/// Returns a cluster on 2.6 and a client behind its load balancer that has just read the secret.
+fn seen_behind_one_address() -> (Cluster, Client<World>) {
+    let cluster = Cluster::with_secret(Server::V2_6);
+    let client = cluster.client(1, Consistency::Leader);
+    assert_eq!(version(&cluster, &client), 1);
+    cluster.world.forget();
+    (cluster, client)
+}
+
+/// Found by the simulator's seed 80000355.
+#[test]
+fn secret_that_the_client_has_seen_survives_a_stale_404_after_the_probe() {
+    let (cluster, client) = seen_behind_one_address();
+    // The plain read, the wrapped read and the read after the probe all reach standbys that lack the secret.
+    let mut stale_responses = 0..3;
+    cluster.proxy(move |seen, _| {
+        let is_stale = seen.target == "/v1/secret/data/app" && stale_responses.next().is_some();
+        is_stale.then(scenario::nothing)
+    });
+    assert_eq!(version(&cluster, &client), 1);
+}
+
+#[test]
+fn secret_that_another_client_removed_is_confirmed_missing_only_once() {
+    let (cluster, client) = seen_behind_one_address();
+    cluster.change("DELETE", "secret/metadata/app", json!({}));
+    cluster.replicate();
+    for expected_probes in [6, 0] {
+        assert_eq!(cluster.world.run(client.read(URI)).unwrap_err().code(), Code::SecretNotFound);
+        let probes = cluster.world.seen().iter().filter(|seen| seen.target == "/v1/sys/wrapping/wrap").count();
+        assert_eq!(probes, expected_probes);
+        cluster.world.forget();
+    }
+}
+
 /// Bodies that a proxy has cut short, with a matching `Content-Length`.
 const TRUNCATED: [&str; 2] = ["", r#"{"request_id":"#];
 
