@@ -165,7 +165,7 @@ impl RequestSpec {
 
     /// Returns `true` if the request's latency is typical, so that it can be used to estimate timeouts. That excludes
     /// expensive requests, and those that are unsafe to retry.
-    pub fn is_ordinary(&self) -> bool {
+    pub fn has_typical_latency(&self) -> bool {
         !self.is_expensive && self.replay != Replay::Unsafe
     }
 
@@ -333,7 +333,7 @@ impl<T> Call<T> {
 impl Call<()> {
     /// Creates a `DELETE` call. It is never retried: a delayed duplicate could remove newer data.
     pub fn delete(path: &str) -> Result<Self> {
-        Ok(Self::new(Method::Delete, target(path)?, Replay::Unsafe, ServerResponse::nothing))
+        Ok(Self::new(Method::Delete, target(path)?, Replay::Unsafe, ServerResponse::discard_body))
     }
 }
 

@@ -173,7 +173,7 @@ fn update_login_span<'a, H: Host>(
         }
     }
     if span.is_none()
-        && let Some(name) = run.login_name()
+        && let Some(name) = run.login_span_name()
     {
         *span = Some(Box::new(ActiveOperation::start(host, &shared.recorder, name, "", Caller::Operation)));
     }

@@ -426,7 +426,7 @@ impl Error {
     }
 
     /// Sets the delay that [`Self::retry_after`] returns.
-    pub(crate) fn after(mut self, time: Option<Duration>) -> Self {
+    pub(crate) fn with_retry_after(mut self, time: Option<Duration>) -> Self {
         self.0.retry_after = time;
         self
     }

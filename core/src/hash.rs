@@ -10,7 +10,7 @@ pub(crate) type HashMap<K, V> = hashbrown::HashMap<K, V, BuildHasherDefault<Defa
 pub(crate) type HashSet<T> = hashbrown::HashSet<T, BuildHasherDefault<DefaultHasher>>;
 
 /// The hash of the empty string (the FNV offset basis).
-pub(crate) const EMPTY: u64 = 0xcbf2_9ce4_8422_2325;
+pub(crate) const FNV_OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
 
 /// Extends `hash` with `bytes`.
 pub(crate) fn fnv1a(hash: u64, bytes: &[u8]) -> u64 {
@@ -24,7 +24,7 @@ mod tests {
     #[test]
     fn matches_reference_vector() {
         // From the published test vectors. Hashes are stored in records, so they must not change between releases.
-        assert_eq!(fnv1a(EMPTY, b"foobar"), 0x8594_4171_f739_67e8);
-        assert_eq!(fnv1a(fnv1a(EMPTY, b"foo"), b"bar"), fnv1a(EMPTY, b"foobar"));
+        assert_eq!(fnv1a(FNV_OFFSET_BASIS, b"foobar"), 0x8594_4171_f739_67e8);
+        assert_eq!(fnv1a(fnv1a(FNV_OFFSET_BASIS, b"foo"), b"bar"), fnv1a(FNV_OFFSET_BASIS, b"foobar"));
     }
 }

@@ -16,7 +16,7 @@ use crate::http::{Failure, FailureKind, Request, Response};
 use crate::identity::{AwsCredentials, IdentityRequest};
 use crate::observe::{Attempt, Outcome};
 pub use notice::Notice;
-pub(crate) use signal::{POLL, Signal};
+pub(crate) use signal::{SIGNAL_POLL_INTERVAL, Signal};
 
 /// The I/O that the core needs: clocks, randomness and an HTTP transport.
 ///

@@ -161,9 +161,9 @@ impl<H: Host> Client<H> {
         }
         // Release every queued operation, so that it fails now instead of at its deadline.
         let queues = self.shared.with(|session| std::mem::take(&mut session.queues));
-        queues.open();
-        self.slots.open();
-        self.searches.open();
+        queues.lift_limits();
+        self.slots.lift_limit();
+        self.searches.lift_limit();
     }
 
     /// Disables one safety rule; see [`Rule`](crate::Rule).
@@ -196,7 +196,7 @@ impl<H: Host> Client<H> {
     /// Waits until `slot` is acquired. Fails with `DeadlineExceeded` if `deadline` passes first.
     async fn wait_for_slot(&self, slot: Option<&Slot>, deadline: Duration) -> Result<()> {
         let Some(slot) = slot else { return Ok(()) };
-        let is_acquired = slot.take(&self.host, deadline).await;
+        let is_acquired = slot.wait_until_granted(&self.host, deadline).await;
         if is_acquired {
             return Ok(());
         }
@@ -284,7 +284,7 @@ struct CacheInvalidation<'a> {
 impl Drop for CacheInvalidation<'_> {
     fn drop(&mut self) {
         self.shared.with(|session| match &self.key {
-            Some(key) => session.changed(key),
+            Some(key) => session.invalidate_cached_secret(key),
             None => session.cache.clear(),
         });
     }

@@ -310,7 +310,7 @@ impl<H: Host + Clone> PoolCredential<H> {
         let now = self.kept.host().now().monotonic;
         // Read the credential before locking. Reading it may log a warning, and a log handler that uses the pool would
         // deadlock.
-        let current = self.kept.current_until(now);
+        let current = self.kept.current_with_expiry(now);
         let mut users = self.lock();
         match current {
             Ok((value, use_until)) => users.update(value, use_until, now),

@@ -208,7 +208,7 @@ impl CallRun {
     }
 
     /// Returns the operation name of the login or token renewal in progress.
-    pub fn login_name(&self) -> Option<&'static str> {
+    pub fn login_span_name(&self) -> Option<&'static str> {
         let Phase::GettingToken(login) = &self.phase else { return None };
         Some(if login.purpose == Purpose::Renewal { "token.renew" } else { "login" })
     }
@@ -234,7 +234,7 @@ impl CallRun {
                 _ => self.get_token_then_send(session, now),
             },
             (Phase::GettingToken(mut login), input) => {
-                let still_owns_login = session.tokens.extend(&login.requester, now);
+                let still_owns_login = session.tokens.extend_login_wait(&login.requester, now);
                 if !still_owns_login {
                     // This login stalled, and another call has started its own. Use the token from that call's login.
                     login.save_late_secret_id(session, now, input);

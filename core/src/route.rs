@@ -79,7 +79,7 @@ pub(crate) enum LeaderAccess {
 impl LeaderAccess {
     /// Returns how to reach the leader, given what the session knows.
     pub fn for_session(session: &Session) -> Self {
-        if session.index.unreachable().is_some() {
+        if session.index.unreachable_index().is_some() {
             return Self::Forwarded;
         }
         // If a token has limited uses, each request with it writes the new use count, so standbys forward them all.

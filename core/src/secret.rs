@@ -151,7 +151,7 @@ impl SecretValue {
 pub const MAX_DEPTH: usize = 100;
 
 /// Rejects a value nested so deeply that it could be written but not read back.
-pub(crate) fn require_depth(value: &SecretValue, levels: usize) -> Result<()> {
+pub(crate) fn require_max_depth(value: &SecretValue, levels: usize) -> Result<()> {
     if is_nested_within(&value.0, levels) {
         return Ok(());
     }
@@ -161,7 +161,7 @@ pub(crate) fn require_depth(value: &SecretValue, levels: usize) -> Result<()> {
 
 /// Rejects integers that wouldn't survive a round trip through KVv2. OpenBao stores numbers as `float64`, which is
 /// exact up to 2^53, and returns the fewest digits that identify the float.
-pub(crate) fn require_exact(value: &SecretValue) -> Result<()> {
+pub(crate) fn require_exact_integers(value: &SecretValue) -> Result<()> {
     let is_inexact = |leaf: &Value| leaf.as_number().is_some_and(|number| !is_exact(number));
     let Some(pointer) = find_leaf(&value.0, is_inexact) else { return Ok(()) };
     let reason = format!(
@@ -482,18 +482,18 @@ mod tests {
             json!(1e300),
             json!({"a": [1, "9007199254740993"]}),
         ] {
-            assert!(require_exact(&SecretValue::from(kept.clone())).is_ok(), "{kept}");
+            assert!(require_exact_integers(&SecretValue::from(kept.clone())).is_ok(), "{kept}");
         }
         for changed in [two_53 + 1, -two_53 - 1, 1 << 60, i64::MAX, i64::MIN] {
-            assert!(require_exact(&SecretValue::from(json!(changed))).is_err(), "{changed}");
+            assert!(require_exact_integers(&SecretValue::from(json!(changed))).is_err(), "{changed}");
         }
-        assert!(require_exact(&SecretValue::from(json!(u64::MAX))).is_err());
+        assert!(require_exact_integers(&SecretValue::from(json!(u64::MAX))).is_err());
     }
 
     #[test]
     fn inexact_integer_error_shows_pointer_not_value() {
         let value = json!({"a": 1, "b~/c": [0, {"d": 9_007_199_254_740_993_u64}]});
-        let error = require_exact(&SecretValue::from(value)).unwrap_err();
+        let error = require_exact_integers(&SecretValue::from(value)).unwrap_err();
         assert_eq!(error.code(), Code::InvalidValue);
         let text = error.to_string();
         assert!(text.contains("'/b~0~1c/1/d'") && !text.contains("900719"), "{text}");

@@ -114,7 +114,7 @@ impl Session {
         if self.seen.get(key).is_none() {
             for observation in self.cache.observations(key) {
                 let revision = self.seen.revision();
-                self.seen.note(key, &observation, revision);
+                self.seen.record_observation(key, &observation, revision);
             }
         }
         (self.seen.get(key).cloned().unwrap_or_default(), self.seen.revision())
@@ -125,18 +125,18 @@ impl Session {
     ///
     /// `revision` is the value that [`Self::last_seen`] returned when the read started. `by` identifies the shared read
     /// that produced the result.
-    pub fn note(&mut self, key: &str, observation: &Observation, revision: u64, by: &ReadId) {
+    pub fn record_regular_read(&mut self, key: &str, observation: &Observation, revision: u64, by: &ReadId) {
         let revision_before = self.seen.revision();
-        self.seen.note(key, observation, revision);
+        self.seen.record_observation(key, observation, revision);
         let is_newer = self.seen.revision() != revision_before;
         if is_newer {
-            self.cache.overtake(key, self.seen.get(key), by);
+            self.cache.invalidate_older(key, self.seen.get(key), by);
         }
     }
 
     /// Records the result of a strong read that started at `revision`, and purges the secret from the cache. Returns
     /// the previously seen version if another client deleted or recreated the secret.
-    pub fn confirm(
+    pub fn record_strong_read(
         &mut self,
         key: &str,
         observation: &Observation,
@@ -150,8 +150,8 @@ impl Session {
         replaced
     }
 
-    /// Like [`Self::confirm`], but for a write. It doesn't purge the cache, because that is done separately after every
-    /// attempt to change a secret.
+    /// Like [`Self::record_strong_read`], but for a write. It doesn't purge the cache, because that is done
+    /// separately after every attempt to change a secret.
     pub fn record_write(
         &mut self,
         key: &str,
@@ -160,12 +160,12 @@ impl Session {
         revision: u64,
     ) -> Option<u64> {
         if !self.rules.is_active(Rule::RecreationLowersVersion) {
-            self.seen.note(key, observation, revision);
+            self.seen.record_observation(key, observation, revision);
             return None;
         }
         let is_own_deletion = self.seen.is_deletion_expected(key);
         let was_uncertain = self.seen.get(key).is_some_and(LastSeen::is_uncertain);
-        let replaced = self.seen.confirm(key, observation, pin, revision);
+        let replaced = self.seen.record_confirmed(key, observation, pin, revision);
         let is_uncertain = self.seen.get(key).is_some_and(LastSeen::is_uncertain);
         let may_be_recreated = replaced.is_some() || (is_uncertain && !was_uncertain);
         // A watcher's last poll may describe the secret before it was recreated, so poll again.
@@ -177,7 +177,7 @@ impl Session {
     }
 
     /// Invalidates the cache after this client has changed a secret, or tried to.
-    pub fn changed(&mut self, key: &str) {
+    pub fn invalidate_cached_secret(&mut self, key: &str) {
         if self.rules.is_active(Rule::CacheIsPurged) {
             self.cache.purge(key, &ReadId::default());
         }
@@ -192,8 +192,8 @@ impl Session {
     }
 
     /// Records that a node served a request with these `needs`, which closes the matching circuit breakers.
-    pub fn served(&mut self, needs: Needs) {
-        self.breaker.served(needs, &mut self.finished);
+    pub fn close_circuits(&mut self, needs: Needs) {
+        self.breaker.close_after_success(needs, &mut self.finished);
     }
 
     /// Closes the session: wipes the token and the cache, and makes every later step fail.
@@ -201,7 +201,7 @@ impl Session {
         self.closed = true;
         self.finished.extend(self.tokens.forget());
         // Close both circuit breakers, so that the calls that wait for an outage to end wake up and fail.
-        self.served(Needs::Leader);
+        self.close_circuits(Needs::Leader);
         self.cache.clear();
         self.finished.extend(self.watches.clear());
     }

@@ -63,7 +63,7 @@ pub(crate) struct Limits {
 
 /// The limit that ended an attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Expired {
+pub(crate) enum ExpiredLimit {
     Attempt,
     Connect,
 }
@@ -81,7 +81,7 @@ pub(crate) enum InitialLimit {
     /// A read waits this long for the leader, and then falls back to a standby.
     UntilFallback(Duration),
     /// The operation chose this limit, to keep time for checking or repeating the request.
-    Given(Duration),
+    SetByOperation(Duration),
     /// This is the call's only attempt; see [`Timeouts::claim_single_attempt`].
     UntilDeadline,
 }
@@ -105,10 +105,10 @@ impl Growth {
 
     /// Records that one of `limits` has expired. `nodes` is the number of configured addresses. Returns `true` if the
     /// expired limit is raised for the next attempt.
-    pub fn record(&mut self, expired: Expired, limits: Limits, nodes: usize) -> bool {
+    pub fn record(&mut self, expired: ExpiredLimit, limits: Limits, nodes: usize) -> bool {
         match expired {
-            Expired::Attempt => self.grow_attempt(limits.attempt, nodes),
-            Expired::Connect => self.grow_connect(limits.connect, nodes),
+            ExpiredLimit::Attempt => self.grow_attempt(limits.attempt, nodes),
+            ExpiredLimit::Connect => self.grow_connect(limits.connect, nodes),
         }
     }
 
@@ -225,7 +225,7 @@ impl Timeouts {
         let kind = RequestKind::for_request(spec);
         // Cap the time that past latencies grant, so that one slow request in the past doesn't use up the time needed
         // for a failover. The cap is higher if the latest requests were slow too.
-        let expected = self.expected(kind);
+        let expected = self.expected_latency(kind);
         let max_allowance = ATTEMPT_TIMEOUT.max(left / 2).max(expected.saturating_add(expected / 4));
         let allowance = self.allowance(kind).min(max_allowance);
 
@@ -239,17 +239,17 @@ impl Timeouts {
             InitialLimit::Ordinary => needed.max(ATTEMPT_TIMEOUT),
             InitialLimit::Wrapped => needed.max(SHORT_TIMEOUT).max(ATTEMPT_TIMEOUT.min(left / 2)),
             InitialLimit::UntilFallback(limit) => limit,
-            InitialLimit::Given(limit) => needed.max(limit),
+            InitialLimit::SetByOperation(limit) => needed.max(limit),
             InitialLimit::UntilDeadline => return Limits { attempt: left, connect: left.saturating_sub(left / 10) },
         };
 
         // Set no limit if cancelling the request would gain nothing: it can't be repeated, or the server would keep
         // working on it.
-        let is_given = matches!(first, InitialLimit::Given(_));
-        let is_unlimited = spec.is_expensive || (spec.replay == Replay::Unsafe && !is_given);
+        let is_set_by_operation = matches!(first, InitialLimit::SetByOperation(_));
+        let is_unlimited = spec.is_expensive || (spec.replay == Replay::Unsafe && !is_set_by_operation);
         let attempt = if is_unlimited { Duration::MAX } else { attempt };
 
-        let remembered = self.slow_connect_limit.min(if is_given { attempt } else { allowance });
+        let remembered = self.slow_connect_limit.min(if is_set_by_operation { attempt } else { allowance });
         let connect = self.raised_connect_limit(growth).min(before_last_attempt).max(remembered).max(CONNECT_TIMEOUT);
         // The connect timeout must fire before the attempt's limit and the deadline. Only a connect timeout proves that
         // a change was never sent; after any other timeout, its outcome must be reported as indeterminate.
@@ -306,12 +306,12 @@ impl Timeouts {
     }
 
     /// Returns how long the next request probably takes.
-    pub fn expected(&self, kind: RequestKind) -> Duration {
+    pub fn expected_latency(&self, kind: RequestKind) -> Duration {
         self.max_latency(kind, |latency| latency.last)
     }
 
     /// Returns the time limit for optional work, such as a renewal, that consists of the given number of `requests`.
-    pub fn optional(&self, kind: RequestKind, requests: u32) -> Duration {
+    pub fn optional_work_limit(&self, kind: RequestKind, requests: u32) -> Duration {
         OPTIONAL_TIMEOUT.max(self.allowance(kind).saturating_mul(requests))
     }
 
@@ -346,7 +346,7 @@ impl Timeouts {
 
     /// Records that a node took `time` to serve `spec`.
     pub fn record_latency(&mut self, spec: &RequestSpec, time: Duration, now: Duration) {
-        if !spec.is_ordinary() {
+        if !spec.has_typical_latency() {
             return;
         }
         match RequestKind::for_request(spec) {
@@ -362,7 +362,7 @@ impl Timeouts {
     }
 
     /// Records an expired limit for the whole client, so that other calls start with the raised limit too.
-    pub fn share_expiry(&mut self, expired: Expired, limits: Limits, nodes: usize) {
+    pub fn share_expiry(&mut self, expired: ExpiredLimit, limits: Limits, nodes: usize) {
         self.shared_growth.record(expired, limits, nodes);
     }
 
@@ -384,7 +384,7 @@ impl Timeouts {
 
     /// Records that every node has just timed out with a short limit. The next request then starts with
     /// [`ATTEMPT_TIMEOUT`], instead of trying each node with the short limit again.
-    pub fn all_nodes_expired(&mut self) {
+    pub fn record_all_nodes_timed_out(&mut self) {
         self.shared_growth.attempt = self.shared_growth.attempt.max(ATTEMPT_TIMEOUT);
     }
 }

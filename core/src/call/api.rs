@@ -10,7 +10,7 @@ use super::{Bearer, Call, Parser, Replay, RequestSpec, paths, size};
 use crate::error::{Code, Error, Result};
 use crate::http::{Body, Header, Method};
 use crate::login::check_token;
-use crate::secret::{MAX_DEPTH, SecretValue, from_json, require_depth, to_body};
+use crate::secret::{MAX_DEPTH, SecretValue, from_json, require_max_depth, to_body};
 use crate::uri::path::ApiPath;
 
 /// Endpoints that report a node's state. Their response is a valid result even if it has an error status.
@@ -83,7 +83,7 @@ impl ApiRequest {
     /// Sets a JSON body.
     #[must_use]
     pub fn json(mut self, value: &SecretValue) -> Self {
-        self.body = Some(require_depth(value, MAX_DEPTH).and_then(|()| to_body(value)));
+        self.body = Some(require_max_depth(value, MAX_DEPTH).and_then(|()| to_body(value)));
         self
     }
 

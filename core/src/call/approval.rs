@@ -46,11 +46,11 @@ pub(super) fn check_dropped(spec: &RequestSpec, document: &Value) -> Result<()> 
     let is_empty =
         ["data", "wrap_info", "warnings", "auth"].iter().all(|name| document.get(name) == Some(&Value::Null));
     // This check applies only to OpenBao, so skip Vault's responses, which have a `mount_type` field.
-    if is_empty && document.get("mount_type").is_none() { Err(dropped(spec)) } else { Ok(()) }
+    if is_empty && document.get("mount_type").is_none() { Err(dropped_request_error(spec)) } else { Ok(()) }
 }
 
 /// Returns the error for a request that a control group without a TTL has dropped.
-pub(crate) fn dropped(spec: &RequestSpec) -> Error {
+pub(crate) fn dropped_request_error(spec: &RequestSpec) -> Error {
     let error = Error::new(Code::ApprovalRequired).about(spec.path().to_owned());
     let error = error.because("a control group without a ttl dropped the request");
     error.with_advice("give the control group a ttl, so that requests can be approved")

@@ -31,7 +31,7 @@ impl Proof {
     }
 
     /// Returns `true` if `self` and `other` hold the same credential.
-    pub fn is(&self, other: &Self) -> bool {
+    pub fn is_same_credential(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Token(one), Self::Token(other)) => one.expose_secret() == other.expose_secret(),
             (Self::Inline(one), Self::Inline(other)) => {
@@ -61,7 +61,7 @@ pub(crate) struct LeasedProof {
     /// The remaining TTL in seconds; 0 if it never expires or the expiry is unknown.
     pub lease_duration: u64,
     /// The initial TTL in seconds.
-    pub whole_lease: u64,
+    pub initial_lease_duration: u64,
     /// Whether the lease can be renewed.
     pub renewable: bool,
     /// How many requests the token allows; `None` if unlimited or unknown.
@@ -72,8 +72,8 @@ pub(crate) struct LeasedProof {
 
 impl LeasedProof {
     /// Wraps a credential without a lease. It is used until a server rejects it.
-    pub fn lasting(proof: Proof) -> Self {
-        Self { proof, lease_duration: 0, whole_lease: 0, renewable: false, num_uses: None, accessor: None }
+    pub fn without_lease(proof: Proof) -> Self {
+        Self { proof, lease_duration: 0, initial_lease_duration: 0, renewable: false, num_uses: None, accessor: None }
     }
 }
 
@@ -237,7 +237,7 @@ pub(crate) fn look_up_lease(token: Arc<SecretString>) -> Call<LoginResponse> {
         Ok(LoginResponse::Proof(LeasedProof {
             proof,
             lease_duration: lease.ttl,
-            whole_lease: lease.creation_ttl.max(lease.period),
+            initial_lease_duration: lease.creation_ttl.max(lease.period),
             renewable: lease.renewable && lease.num_uses == 0,
             num_uses: None,
             accessor: None,
@@ -281,7 +281,14 @@ impl Renewal {
     pub(crate) fn with_proof(&self, proof: Proof) -> LeasedProof {
         let lease_duration = self.lease_duration;
         let renewable = self.renewable;
-        LeasedProof { proof, lease_duration, whole_lease: lease_duration, renewable, num_uses: None, accessor: None }
+        LeasedProof {
+            proof,
+            lease_duration,
+            initial_lease_duration: lease_duration,
+            renewable,
+            num_uses: None,
+            accessor: None,
+        }
     }
 }
 
@@ -317,5 +324,5 @@ const REVOKE_SELF: &str = "/v1/auth/token/revoke-self";
 
 /// `POST auth/token/revoke-self`. Safe to retry: a second attempt finds the token already revoked.
 pub(crate) fn revoke_self() -> Call<()> {
-    Call::new(Method::Post, REVOKE_SELF.to_owned(), Replay::Harmless, ServerResponse::nothing)
+    Call::new(Method::Post, REVOKE_SELF.to_owned(), Replay::Harmless, ServerResponse::discard_body)
 }

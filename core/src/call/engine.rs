@@ -148,7 +148,7 @@ impl EngineAction {
         }
         let given = body.expose().as_object().into_iter().flatten().map(|(name, value)| (name.as_str(), value.clone()));
         let fields = given.chain([("uri", uri.to_string().into())]).collect();
-        Some(secrets_api::change(&format!("/{}", self.name()), self.replay(), fields, ServerResponse::whole))
+        Some(secrets_api::change(&format!("/{}", self.name()), self.replay(), fields, ServerResponse::whole_body))
     }
 
     /// Moves the fields that [`Self::response_fields`] lists from OpenBao's response into a flat object, and wipes the

@@ -25,7 +25,7 @@ use super::time::timestamp;
 use super::{Call, Fields, Observation, Parser, Replay, RequestSpec, ServerResponse};
 use crate::error::{Code, Error, Reason, Result};
 use crate::http::Method;
-use crate::secret::{MAX_DEPTH, Secret, SecretValue, require_depth};
+use crate::secret::{MAX_DEPTH, Secret, SecretValue, require_max_depth};
 use crate::uri::SecretUri;
 use crate::uri::path::{Mount, SecretPath};
 pub(crate) use read::{read_call, subkeys_call};
@@ -196,11 +196,11 @@ pub(super) fn parse_kv2<T>(
         let data = document.object("data")?;
         if data.has("ttl") || data.has("lease") { Some(None) } else { parser(data) }
     });
-    parsed?.ok_or_else(|| wrong_engine(spec))
+    parsed?.ok_or_else(|| wrong_engine_error(spec))
 }
 
 /// Returns the error for a mount that isn't KVv2. It is most likely KVv1.
-fn wrong_engine(spec: &RequestSpec) -> Error {
+fn wrong_engine_error(spec: &RequestSpec) -> Error {
     let reason = "the mount is KVv1, where data/ and metadata/ are ordinary parts of a path";
     Error::new(Code::UnsupportedEngine).about(spec.path().to_owned()).because(reason)
 }
@@ -270,7 +270,7 @@ pub(crate) fn write_call(at: Address<'_>, data: &SecretValue, cas: Option<u64>) 
     change_data(Method::Post, at, data, cas, |spec, response| {
         if response.response.status() == 204 {
             // Only KVv1 returns 204. It has stored the value under a literal `data/` prefix.
-            return Err(wrong_engine(spec));
+            return Err(wrong_engine_error(spec));
         }
         parse_write(spec, response)
     })
@@ -299,7 +299,7 @@ fn change_data(
     parser: Parser<WriteResponse>,
 ) -> Result<Call<WriteResponse>> {
     let replay = if cas.is_some() { Replay::Guarded } else { Replay::Unsafe };
-    require_depth(data, MAX_DEPTH)?;
+    require_max_depth(data, MAX_DEPTH)?;
     let body = WriteBody { data: data.expose(), options: cas.map(|cas| WriteOptions { cas }) };
     Call::with_body(method, at.target("data"), replay, &body, parser)
 }
@@ -322,7 +322,7 @@ fn parse_write(spec: &RequestSpec, response: ServerResponse) -> Result<WriteResp
 
 /// `DELETE mount/data/path`: deletes the latest version. Not retried, because a duplicate could delete a newer one.
 pub(crate) fn delete_latest(at: Address<'_>) -> Call<()> {
-    Call::new(Method::Delete, at.target("data"), Replay::Unsafe, ServerResponse::nothing)
+    Call::new(Method::Delete, at.target("data"), Replay::Unsafe, ServerResponse::discard_body)
 }
 
 /// An operation on specific versions.
@@ -364,7 +364,7 @@ pub(crate) fn change_versions(at: Address<'_>, change: VersionChange, versions: 
         at.target(endpoint),
         replay,
         &Fields(&[("versions", versions)]),
-        ServerResponse::nothing,
+        ServerResponse::discard_body,
     )
 }
 

@@ -32,7 +32,7 @@ pub(crate) enum MetadataResponse {
 
 fn parse_update(spec: &RequestSpec, response: ServerResponse) -> Result<MetadataResponse> {
     if response.is_success() {
-        return ServerResponse::nothing(spec, response).map(|()| MetadataResponse::Done);
+        return ServerResponse::discard_body(spec, response).map(|()| MetadataResponse::Done);
     }
     if response.rejects_patch(spec) {
         return Ok(MetadataResponse::PatchRejected(response.into_error(spec)));
@@ -43,7 +43,7 @@ fn parse_update(spec: &RequestSpec, response: ServerResponse) -> Result<Metadata
 
 /// `DELETE mount/metadata/path`: removes all versions. Not retried: a duplicate could remove a recreated secret.
 pub(crate) fn delete(at: Address<'_>) -> Call<()> {
-    Call::new(Method::Delete, at.target("metadata"), Replay::Unsafe, ServerResponse::nothing)
+    Call::new(Method::Delete, at.target("metadata"), Replay::Unsafe, ServerResponse::discard_body)
 }
 
 /// A secret's metadata: its versions, its settings and its `custom_metadata`.

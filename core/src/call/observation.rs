@@ -1,6 +1,6 @@
 //! What a response reveals about a secret, for comparison with earlier responses.
 
-use crate::hash::{EMPTY, fnv1a};
+use crate::hash::{FNV_OFFSET_BASIS, fnv1a};
 
 /// The state of a secret as seen in one response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -18,6 +18,6 @@ pub(crate) struct Observation {
 
 impl Observation {
     pub fn new(version: u64, created_time: &str, gone: Option<bool>) -> Self {
-        Self { version, created: Some(fnv1a(EMPTY, created_time.as_bytes())), gone, is_assumed: false }
+        Self { version, created: Some(fnv1a(FNV_OFFSET_BASIS, created_time.as_bytes())), gone, is_assumed: false }
     }
 }

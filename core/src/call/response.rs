@@ -128,7 +128,7 @@ impl ErrorResponse {
 
     /// Returns `true` if replication lag could explain the error, so that another node may accept the request. A policy
     /// or a wrapping token takes 100 ms to reach a standby, and a mount takes a second.
-    pub fn may_be_late(self) -> bool {
+    pub fn may_be_replication_lag(self) -> bool {
         match self {
             Self::MissingCapability => true,
             Self::Phrase { phrase, .. } => {
@@ -282,7 +282,7 @@ impl ServerResponse {
 
     /// Returns `true` if this is a kind of response that OpenBao would wrap on request, and that unwrapping can
     /// therefore return: a success, or a 404 that has data.
-    pub fn is_unwrapped(&self) -> bool {
+    pub fn is_wrappable(&self) -> bool {
         self.is_success()
             || self.is_deleted_version()
             || matches!(self.error_response, Some(ErrorResponse::Phrase { phrase, .. }) if *phrase == NO_SUCH_PATH)
@@ -296,7 +296,7 @@ impl ServerResponse {
 
     /// Returns the raw response, or fails if it is an error or isn't from OpenBao. A response that describes a deleted
     /// version or a node's status is accepted despite its error status.
-    pub fn checked(spec: &RequestSpec, reply: Self) -> Result<Response> {
+    pub fn checked_raw_response(spec: &RequestSpec, reply: Self) -> Result<Response> {
         let status = reply.response.status();
         let response = &reply.response;
         let is_document =
@@ -312,9 +312,9 @@ impl ServerResponse {
         Ok(reply.response)
     }
 
-    /// Like [`Self::checked`], but returns the body as a value.
+    /// Like [`Self::checked_raw_response`], but returns the body as a value.
     pub fn value(spec: &RequestSpec, response: Self) -> Result<SecretValue> {
-        Self::checked(spec, response)?.value().map_err(|error| error.about(spec.path().to_owned()))
+        Self::checked_raw_response(spec, response)?.value().map_err(|error| error.about(spec.path().to_owned()))
     }
 
     /// Deserializes the `data` of a successful response.
@@ -361,7 +361,7 @@ impl ServerResponse {
     }
 
     /// Returns the whole body of a successful response, or null if it has no content.
-    pub fn whole(spec: &RequestSpec, response: Self) -> Result<SecretValue> {
+    pub fn whole_body(spec: &RequestSpec, response: Self) -> Result<SecretValue> {
         // Only a 204 may lack a JSON body. A 200 without one is probably a proxy's page.
         if response.response.status() == 204 && response.response.body().is_empty() {
             return Ok(SecretValue::default());
@@ -370,8 +370,8 @@ impl ServerResponse {
     }
 
     /// Checks for success and discards the body.
-    pub fn nothing(spec: &RequestSpec, response: Self) -> Result<()> {
-        approval::check_dropped(spec, Self::whole(spec, response)?.expose())
+    pub fn discard_body(spec: &RequestSpec, response: Self) -> Result<()> {
+        approval::check_dropped(spec, Self::whole_body(spec, response)?.expose())
     }
 }
 

@@ -137,7 +137,8 @@ pub(crate) fn set_owner(uri: &str, owner: &str) -> Result<Call<()>> {
 /// `GET /api/secrets/metadata/detail`.
 pub(crate) fn metadata(uri: &str) -> Call<Metadata> {
     query(Method::Get, "/metadata/detail", &[("uri", uri)], Replay::Harmless, |spec, response| {
-        let parsed = ServerResponse::whole(spec, response).map(to_openbao_format)?.and_then(Metadata::parse).flatten();
+        let parsed =
+            ServerResponse::whole_body(spec, response).map(to_openbao_format)?.and_then(Metadata::parse).flatten();
         parsed.ok_or_else(|| Error::new(Code::MalformedAnswer).because("the metadata has unexpected JSON"))
     })
 }

@@ -23,13 +23,13 @@ impl NodeStatus {
         self.sealed
     }
 
-    pub fn leads(&self) -> bool {
+    pub fn is_leader(&self) -> bool {
         !self.sealed && !self.standby
     }
 
     /// Returns `true` if the cluster may have standbys that serve reads, judging by `replication_performance_mode`.
     /// OpenBao 2.5 and later report `primary` there if their storage supports high availability.
-    pub fn standbys_serve(&self) -> bool {
+    pub fn standbys_may_serve_reads(&self) -> bool {
         self.replication_performance_mode != "disabled"
     }
 
@@ -60,7 +60,7 @@ pub(crate) fn for_any_node() -> Call<NodeStatus> {
 
 /// `GET sys/internal/ui/mounts`, sent only to get the `X-Vault-Index` header of its response. The status endpoints
 /// don't return that header.
-pub(crate) fn with_index() -> Call<()> {
+pub(crate) fn cluster_index_call() -> Call<()> {
     let target = "/v1/sys/internal/ui/mounts".to_owned();
-    Call::new(Method::Get, target, Replay::Harmless, ServerResponse::nothing).without_namespace().unauthenticated()
+    Call::new(Method::Get, target, Replay::Harmless, ServerResponse::discard_body).without_namespace().unauthenticated()
 }

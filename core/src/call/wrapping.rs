@@ -24,8 +24,8 @@ fn post<T>(endpoint: &str, replay: Replay, body: &Fields<'_, &str>, parser: Pars
 
 /// `POST sys/wrapping/wrap` with a dummy value, to test whether a node is the leader. Only the leader can store the
 /// value; a standby or a deposed leader returns 500.
-pub(crate) fn probe(seconds: u64) -> Result<Call<()>> {
-    let call = post("wrap", Replay::Harmless, &Fields(&[("baokit", "who leads?")]), ServerResponse::nothing)?;
+pub(crate) fn leader_probe_call(seconds: u64) -> Result<Call<()>> {
+    let call = post("wrap", Replay::Harmless, &Fields(&[("baokit", "who leads?")]), ServerResponse::discard_body)?;
     Ok(call.with(|spec| {
         spec.wrap_ttl = Some(seconds);
         spec.is_node_status = true;
@@ -33,18 +33,18 @@ pub(crate) fn probe(seconds: u64) -> Result<Call<()>> {
 }
 
 /// A dummy request that closes its connection, so that a load balancer can route the next request to another node.
-pub(crate) fn closing() -> Call<()> {
-    health(ServerResponse::nothing).with(|spec| spec.closes = true)
+pub(crate) fn close_connection_call() -> Call<()> {
+    health(ServerResponse::discard_body).with(|spec| spec.closes = true)
 }
 
 /// `POST sys/wrapping/unwrap`: returns the whole wrapped response. The wrapping token authenticates the request.
 pub(crate) fn unwrap(token: &SecretValue) -> Result<Call<SecretValue>> {
-    unwrap_as(Arc::new(SecretString::from(token.expose_str()?)), ServerResponse::whole)
+    unwrap_as(Arc::new(SecretString::from(token.expose_str()?)), ServerResponse::whole_body)
 }
 
 /// Like [`unwrap`], but sends the wrapping token in the body, and authenticates with the client's token.
 pub(crate) fn unwrap_in_body(token: &SecretValue) -> Result<Call<SecretValue>> {
-    post("unwrap", Replay::Unsafe, &Fields(&[("token", token.expose_str()?)]), ServerResponse::whole)
+    post("unwrap", Replay::Unsafe, &Fields(&[("token", token.expose_str()?)]), ServerResponse::whole_body)
 }
 
 fn unwrap_as<T>(token: Arc<SecretString>, parser: Parser<T>) -> Result<Call<T>> {

@@ -30,7 +30,7 @@ impl ClockSkew {
     ///
     /// `expected` is the client's estimate of the server's time. If `Date` is close to it, the clock didn't cause the
     /// rejection, and nothing changes.
-    fn correct(&self, host: &impl Host, response: &Response, expected: u64) -> bool {
+    fn update_from_response(&self, host: &impl Host, response: &Response, expected: u64) -> bool {
         let rejects_proof = response.status() == 401 && response.body_contains("invalid_dpop_proof");
         if !rejects_proof {
             return false;
@@ -100,7 +100,7 @@ async fn send_with_proof<H: Host>(
         let result = within(host, limit.min(left()), pin!(host.send(bound))).await;
         let expected = issued_at.saturating_add(host.now().monotonic.saturating_sub(start).as_secs());
         let is_corrected = match &result {
-            Some(Ok(response)) if is_bound && is_first => skew.correct(host, response, expected),
+            Some(Ok(response)) if is_bound && is_first => skew.update_from_response(host, response, expected),
             _ => false,
         };
         if !is_corrected {

@@ -10,7 +10,7 @@ use crate::http::Response;
 use crate::request_loop::{CallRun, Input, Step};
 use crate::rules::Rule;
 use crate::session::Session;
-use crate::session::flights::{Joined, Sender};
+use crate::session::flights::{JoinedFlight, Sender};
 use crate::session::semaphore::Slot;
 
 /// A call's place among the concurrent requests for one secret: its slot in the queue, and the in-flight read
@@ -22,7 +22,7 @@ pub(super) struct Turn<'a> {
     /// The call's place in the queue of its secret.
     slot: Option<Slot>,
     /// Another read's flight, which this call waits for.
-    joined: Option<Joined>,
+    joined: Option<JoinedFlight>,
     /// The call's own flight, which other reads may join.
     sender: Option<Sender>,
 }
@@ -52,7 +52,7 @@ impl<'a> Turn<'a> {
             self.slot = session.queues.queue(request);
         }
 
-        let is_queued = self.slot.as_ref().is_some_and(|slot| !slot.is_taken());
+        let is_queued = self.slot.as_ref().is_some_and(|slot| !slot.is_granted());
         let must_wait = self.joined.is_some() || is_queued;
         self.sender = match key {
             Some(key) if !must_wait => Some(session.flights.start(key, now)),
@@ -64,7 +64,7 @@ impl<'a> Turn<'a> {
     /// Waits for the in-flight read that the call has joined, or for a slot in the queue. `now` is when the wait
     /// starts. Returns the next input for the request loop.
     pub async fn wait(&mut self, host: &impl Host, run: &mut CallRun, now: Duration) -> Input {
-        if let Some(Joined { waiter, limit, is_usable }) = self.joined.take() {
+        if let Some(JoinedFlight { waiter, limit, is_usable }) = self.joined.take() {
             self.leave_queue();
             waiter.wait(host, limit).await;
             match waiter.result(Duration::MAX) {
@@ -73,7 +73,7 @@ impl<'a> Turn<'a> {
                 _ => {}
             }
         } else if let Some(slot) = &self.slot {
-            slot.take(host, run.request.deadline).await;
+            slot.wait_until_granted(host, run.request.deadline).await;
         }
         // Re-plan the request: the state may have changed while it waited.
         run.request.undo_attempt();

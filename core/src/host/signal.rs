@@ -8,7 +8,7 @@ use event_listener::Event;
 use super::{Host, within};
 
 /// The polling interval on hosts that can't wake one task from another.
-pub(crate) const POLL: Duration = Duration::from_millis(25);
+pub(crate) const SIGNAL_POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// A flag that tasks can wait on. Setting it and waking the waiters are separate steps, because some executors run a
 /// task as soon as it is woken: if you set the flag under a lock, release the lock before waking.
@@ -51,12 +51,12 @@ impl Signal {
     }
 
     /// Waits until the flag is set, for at most `limit`. If the host can't wake one task from another, sleeps for at
-    /// most [`POLL`] instead, so the caller must check again.
+    /// most [`SIGNAL_POLL_INTERVAL`] instead, so the caller must check again.
     pub async fn wait<H: Host>(&self, host: &H, limit: Duration) {
         if host.wakes_across_tasks() {
             within(host, limit, self.wait_until_set()).await;
         } else {
-            host.sleep(limit.min(POLL)).await;
+            host.sleep(limit.min(SIGNAL_POLL_INTERVAL)).await;
         }
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::refusal::Refusal;
 use super::{Loader, Method};
 use crate::error::{Code, Error};
-use crate::hash::{EMPTY, fnv1a};
+use crate::hash::{FNV_OFFSET_BASIS, fnv1a};
 
 /// The longest delay after a refusal that doesn't count towards a lockout, in seconds.
 const MAX_SHORT_DELAY: u64 = 30;
@@ -76,8 +76,8 @@ impl LoginBackoff {
     }
 
     /// Records the secret that `loader` returned. If it differs from the previous one, that may end the backoff.
-    pub fn loaded(&mut self, loader: &Loader, value: &str) {
-        let hash = fnv1a(EMPTY, value.as_bytes());
+    pub fn record_loaded_secret(&mut self, loader: &Loader, value: &str) {
+        let hash = fnv1a(FNV_OFFSET_BASIS, value.as_bytes());
         let has_changed = hash != self.loaded_hash;
         self.loaded_hash = hash;
         if has_changed && self.resets_on_change(loader) {
@@ -111,7 +111,7 @@ impl LoginBackoff {
     }
 
     /// Returns the error of the last refusal if it is too early for another attempt.
-    pub fn blocks(&self, now: Duration) -> Option<Error> {
+    pub fn blocking_error(&self, now: Duration) -> Option<Error> {
         self.active_refusal(now).map(|refusal| refusal.error.clone())
     }
 
@@ -205,6 +205,6 @@ impl LoginBackoff {
         };
         let reason = error.reason().unwrap_or_default();
         let reason = format!("{reason}; the next login attempt is in {seconds} s{lockout}");
-        error.because(reason).after(Some(wait))
+        error.because(reason).with_retry_after(Some(wait))
     }
 }

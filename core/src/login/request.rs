@@ -55,7 +55,7 @@ impl Login {
         }
         self.check_value(self.loader().map_or("", Loader::name), &value)?;
         match self.method {
-            Method::Token => Ok(LoginStep::Done(LeasedProof::lasting(Proof::Token(Arc::new(value))))),
+            Method::Token => Ok(LoginStep::Done(LeasedProof::without_lease(Proof::Token(Arc::new(value))))),
             _ => self.request(Some(&value)),
         }
     }
@@ -149,7 +149,7 @@ fn encode_inline(path: String, parameters: &[(&str, &str)]) -> Result<LoginStep>
         let json = to_body(&Fields(&[("key", *key), ("value", *value)]))?;
         headers.push(Header::secret(name, Arc::new(Base64UrlUnpadded::encode_string(json.as_ref()).into())));
     }
-    Ok(LoginStep::Done(LeasedProof::lasting(Proof::Inline(headers.into()))))
+    Ok(LoginStep::Done(LeasedProof::without_lease(Proof::Inline(headers.into()))))
 }
 
 /// Extracts the token and its lease from the response to a login.

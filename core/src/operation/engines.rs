@@ -6,7 +6,7 @@ mod parent_token;
 mod pki;
 mod transit;
 
-use super::kv::secrets_api::{ViaSecretsApi, not_offered};
+use super::kv::secrets_api::{ViaSecretsApi, not_offered_error};
 use super::{Client, Operation};
 use crate::call::engine::EngineAction;
 use crate::call::object::Object;
@@ -48,10 +48,10 @@ impl<H: Host> Operation<'_, H> {
     async fn call_engine(self, uri: &EngineUri, action: EngineAction, body: &SecretValue) -> Result<SecretValue> {
         if self.client.settings.is_via_secrets_api() {
             let about = uri.to_string();
-            let call = action.secrets_api_call(uri, body).ok_or_else(|| not_offered(&about))??;
+            let call = action.secrets_api_call(uri, body).ok_or_else(|| not_offered_error(&about))??;
             return ViaSecretsApi(self).send(&about, call).await;
         }
-        let call = action.call(uri, body, ServerResponse::whole)?;
+        let call = action.call(uri, body, ServerResponse::whole_body)?;
         match action.engine() {
             Engine::Database | Engine::Lease => self.call_database(uri, action, body, call).await,
             Engine::Pki => self.call_pki(call).await,

@@ -9,7 +9,7 @@ pub(super) mod strong;
 
 use std::sync::Arc;
 
-use super::kv::secrets_api::not_offered;
+use super::kv::secrets_api::not_offered_error;
 use super::{CacheInvalidation, Client, Operation};
 use crate::call::{self, Call, RequestSpec, ServerResponse};
 use crate::drive::drive;
@@ -25,7 +25,7 @@ impl<H: Host> Client<H> {
     /// Fails if the client is configured for a Secrets API, but `spec` is a request to OpenBao's own API.
     pub(super) fn check_backend(&self, spec: &RequestSpec) -> Result<()> {
         if self.settings.is_via_secrets_api() && !spec.is_for_secrets_api() {
-            return Err(not_offered(spec.path()));
+            return Err(not_offered_error(spec.path()));
         }
         Ok(())
     }
@@ -84,7 +84,7 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Sends a read to a node that the setting `consistency` allows, and returns the unparsed response.
-    pub(super) async fn read_response(&self, spec: &Arc<RequestSpec>) -> Result<CallResponse> {
+    pub(super) async fn send_consistent_read(&self, spec: &Arc<RequestSpec>) -> Result<CallResponse> {
         self.read_strong_if_stale(spec, self.send_read(spec, Route::Read, None).await).await
     }
 
@@ -118,7 +118,7 @@ impl<H: Host> Operation<'_, H> {
     /// Adds the node and the number of attempts to an error detected after the call.
     pub(super) fn with_node(&self, run: &CallSummary, error: Error) -> Error {
         self.session(|session| {
-            let error = if run.generation.is_some() { session.tokens.explain(error) } else { error };
+            let error = if run.generation.is_some() { session.tokens.add_wrapping_token_hint(error) } else { error };
             session.nodes.annotate_error(error, run.node, run.attempts)
         })
     }

@@ -76,7 +76,7 @@ impl<H: Host> Client<H> {
             let (response, run) = operation.route_and_send(&call.spec).await?;
             let (renewal, run) = operation.name_node_on_error(call.parse(response), run)?;
             if let Some(generation) = run.generation {
-                self.shared.with(|session| session.tokens.renewed_by_caller(generation, renewal.clone(), sent));
+                self.shared.with(|session| session.tokens.record_renewal_by_caller(generation, renewal.clone(), sent));
             }
             Ok(renewal)
         };
@@ -180,8 +180,9 @@ impl<H: Host> Client<H> {
         let last_failure = failure();
         let now = operation.now();
         let Some((error, time)) = last_failure else { return Ok(()) };
-        let (is_backing_off, may_cancel) = operation
-            .session(|session| (session.tokens.backoff.blocks(now).is_some(), session.tokens.may_cancel_login()));
+        let (is_backing_off, may_cancel) = operation.session(|session| {
+            (session.tokens.backoff.blocking_error(now).is_some(), session.tokens.may_cancel_login())
+        });
         // Trigger a login by sending a request. During the login backoff this is always safe, because the client then
         // only checks whether the credential's file has changed.
         if is_backing_off || may_cancel {

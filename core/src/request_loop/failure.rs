@@ -9,7 +9,7 @@ use crate::error::{Code, Error, Reason};
 use crate::route::Routing;
 use crate::rules::Rule;
 use crate::session::Session;
-use crate::timeouts::{ATTEMPT_TIMEOUT, Expired, LONG_TIMEOUT};
+use crate::timeouts::{ATTEMPT_TIMEOUT, ExpiredLimit, LONG_TIMEOUT};
 
 /// A timeout opens the circuit breaker only if the attempt ran for at least this long.
 const MIN_CONCLUSIVE_WAIT: Duration = Duration::from_secs(1);
@@ -63,9 +63,9 @@ impl RetriedRequest {
         let code = match failed.expired {
             // The only address may be a load balancer that passed the TLS handshake to a hung node, so treat this like
             // a request that timed out.
-            Some(Expired::Connect) if session.nodes.len() == 1 => Code::DeadlineExceeded,
+            Some(ExpiredLimit::Connect) if session.nodes.len() == 1 => Code::DeadlineExceeded,
             // A connect timeout may be due to a slow link, so it doesn't count as time spent waiting for the leader.
-            Some(Expired::Connect) => {
+            Some(ExpiredLimit::Connect) => {
                 self.routing.restart_timer();
                 return None;
             }
@@ -105,7 +105,7 @@ impl RetriedRequest {
         if retries_same_node {
             if self.is_probe {
                 // This retry is an extra request during an outage, so delay the next probe, as after a redirect.
-                session.breaker.redirected();
+                session.breaker.postpone_next_probe();
             }
             if wants_leader {
                 return Some(self.send_within_budget(session, now, node));
@@ -114,7 +114,7 @@ impl RetriedRequest {
         }
         // Mark the node as failed, unless it is a standby that timed out: it was probably just waiting for the leader.
         if !timed_out || leader == Some(node) {
-            session.nodes.failed(node);
+            session.nodes.mark_failed(node);
         }
         Some(self.next_node(session, now))
     }
@@ -160,11 +160,16 @@ impl RetriedRequest {
     /// Marks the node as failed, and opens the circuit breaker if the failure affects other requests too.
     fn record_node_failure(&self, session: &mut Session, now: Duration, scope: Scope, code: Code) {
         let Some(node) = self.node.filter(|_| self.affects_node_health()) else { return };
-        session.nodes.failed(node);
+        session.nodes.mark_failed(node);
         let is_hanging = code == Code::DeadlineExceeded && now.saturating_sub(self.sent) >= MIN_CONCLUSIVE_WAIT;
         if scope == Scope::Node || is_hanging {
             let reported_code = self.last_error.as_ref().map_or(Code::NoLeader, Error::code);
-            session.breaker.failed(self.needs(session), now, session.nodes.len(), (reported_code, Some(node)));
+            session.breaker.open_after_failure(
+                self.needs(session),
+                now,
+                session.nodes.len(),
+                (reported_code, Some(node)),
+            );
         }
     }
 

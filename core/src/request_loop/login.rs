@@ -80,7 +80,7 @@ impl LoginRun {
                 let backoff = &session.tokens.backoff;
                 // While the login backoff lasts, fail without loading the credential, unless a changed credential would
                 // end the backoff.
-                if let Some(error) = backoff.blocks(now).filter(|_| !backoff.resets_on_change(&loader)) {
+                if let Some(error) = backoff.blocking_error(now).filter(|_| !backoff.resets_on_change(&loader)) {
                     return ControlFlow::Break(Err(error));
                 }
                 let left = self.deadline.saturating_sub(now);
@@ -88,7 +88,7 @@ impl LoginRun {
                 ControlFlow::Continue(Step::Load(loader, limit))
             }
             Ok(LoginStep::Send(call)) if call.spec.is_login() && needs_index(session) => {
-                let request = parent.sub_request(status::with_index().for_node_status().spec, self.deadline);
+                let request = parent.sub_request(status::cluster_index_call().for_node_status().spec, self.deadline);
                 self.stage = Stage::FetchingIndex(call, Box::new(request));
                 self.step(session, now, parent, Input::Start)
             }
@@ -107,7 +107,7 @@ impl LoginRun {
         growth: Growth,
     ) -> LoginProgress {
         let call = session.tokens.in_login_namespace(call);
-        if session.tokens.unwraps(&call.spec) {
+        if session.tokens.is_unwrap_request(&call.spec) {
             // Count the unwrap as lost in advance, because the call may be cancelled while it is in flight. The count
             // is taken back when the response arrives.
             session.tokens.lost_unwraps += 1;
@@ -139,7 +139,7 @@ impl LoginRun {
         };
         let mut may_send = matches!(input, Input::Start);
         if let (Input::Failed(_), Some(node)) = (&input, request.node) {
-            session.nodes.failed(node);
+            session.nodes.mark_failed(node);
             // Try another node only after a quick failure. After a timeout, the login itself needs the remaining time.
             may_send = request.elapsed(now) < SHORT_TIMEOUT && request.tried.len() < session.nodes.len();
         }
@@ -167,7 +167,7 @@ impl LoginRun {
         input: Input,
     ) -> LoginProgress {
         let next = match (&mut self.stage, input) {
-            (Stage::Loading, Input::Loaded(loaded)) => loaded.and_then(|value| session.tokens.loaded(value)),
+            (Stage::Loading, Input::Loaded(loaded)) => loaded.and_then(|value| session.tokens.step_after_load(value)),
             (Stage::Loading, _) => Err(unexpected_input()),
             (Stage::FetchingIndex(..), input) => return self.fetch_index(session, now, parent, input),
             (Stage::Requesting(call, request), input) => {
@@ -186,11 +186,11 @@ impl LoginRun {
                 self.sent = request.sent;
                 let is_spent = result.as_ref().is_err_and(|error| error.code() == Code::WrappingTokenSpent);
                 let next = match result {
-                    result if session.tokens.unwraps(&call.spec) => {
+                    result if session.tokens.is_unwrap_request(&call.spec) => {
                         step_after_unwrap(session, result, request.in_doubt)
                     }
                     // Another call may have unwrapped the secret ID in the meantime. If so, use it.
-                    Err(error) if is_spent => session.tokens.unwrapped().ok_or(error),
+                    Err(error) if is_spent => session.tokens.step_if_already_unwrapped().ok_or(error),
                     result => result.and_then(|result| session.tokens.login.on_response(result)),
                 };
                 if is_spent {
@@ -222,7 +222,7 @@ impl LoginRun {
     /// fetched again, so it is stored for the other call to use.
     pub fn save_late_secret_id(&mut self, session: &mut Session, now: Duration, input: Input) {
         let Stage::Requesting(call, request) = &mut self.stage else { return };
-        if !matches!(input, Input::Response(_)) || !session.tokens.unwraps(&call.spec) {
+        if !matches!(input, Input::Response(_)) || !session.tokens.is_unwrap_request(&call.spec) {
             return;
         }
         let Progress::Done(response) = request.step(session, now, input) else { return };

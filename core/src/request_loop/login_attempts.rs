@@ -43,7 +43,8 @@ impl LoginAttempts {
             };
             self.lost = session.tokens.backoff.finish(now, attempt, outcome, self.lost);
         }
-        let blocked = session.tokens.backoff.blocks(now).map(|error| error.about(request.spec.path().to_owned()));
+        let blocked =
+            session.tokens.backoff.blocking_error(now).map(|error| error.about(request.spec.path().to_owned()));
         // Fail before a node is chosen. During an outage, choosing a node can mean a long wait, which is pointless if
         // the credential can't be sent anyway.
         if let (Input::Start, Some(error)) = (&input, &blocked) {

@@ -33,7 +33,7 @@ impl RetriedRequest {
             Ok(node) => {
                 // The node may have forwarded the request before it redirected, so a change may have been applied.
                 self.in_doubt = true;
-                session.breaker.redirected();
+                session.breaker.postpone_next_probe();
                 // Report this error if the redirect target doesn't respond either.
                 self.last_error = Some(self.error(Code::NoLeader, LEADER_UNREACHABLE));
                 self.send_attempt(session, now, node)
@@ -54,7 +54,7 @@ impl RetriedRequest {
         let node =
             self.node.and_then(|node| session.nodes.origin(node)).filter(|_| can_be_forwarded && !left.is_zero());
         let Some(node) = node.cloned() else { return self.on_attempt_error(session, now, refused) };
-        session.breaker.redirected();
+        session.breaker.postpone_next_probe();
         self.refused_redirect = Some(refused);
         let mut request = Request::new(Method::Get, node, "/v1/sys/leader").with_header("x-vault-request", "true");
         request.headers.extend(session.headers.iter().cloned());
@@ -96,7 +96,7 @@ impl RetriedRequest {
             let reason = "the node redirected a request that is for this node only";
             return Err(AttemptError::at_all_nodes(Executed::Maybe, self.error(Code::RedirectRefused, reason)));
         }
-        let found = session.nodes.redirected(&origin, path, &self.spec.target, &self.tried);
+        let found = session.nodes.find_redirect_target(&origin, path, &self.spec.target, &self.tried);
         if found.is_none() && path != &*self.spec.target {
             let error = self.error(Code::PathRewritten, "a redirect to another path");
             return Err(AttemptError::at_all_nodes(Executed::Maybe, error));
@@ -109,7 +109,7 @@ impl RetriedRequest {
         };
         if self.node == Some(node) {
             // The node redirects to itself, so it wrongly believes that it is the leader.
-            session.nodes.suspect(node);
+            session.nodes.mark_suspect(node);
         }
         if self.spec.replay == Replay::Unsafe && session.rules.is_active(Rule::NoRedirectForPlainWrites) {
             let reason = "a redirect; this change can't be repeated safely, so it wasn't followed";

@@ -20,7 +20,7 @@ use crate::session::index::{Freshness, IndexRequirement};
 
 impl RetriedRequest {
     pub(super) fn on_response(&mut self, session: &mut Session, now: Duration, response: Response) -> Progress {
-        self.note_response(session, now);
+        self.record_any_response(session, now);
         match verdict::classify_response(&self.spec, &response) {
             // Treat a rejected inline login like a rejected token.
             Verdict::Refused(error_response)
@@ -74,7 +74,7 @@ impl RetriedRequest {
         let is_success = error_response.is_none();
         session.timeouts.record_latency(&self.spec, self.elapsed(now), now);
         let freshness = self.record_index(session, &response, is_success);
-        self.routing.note_response(session, now, &self.spec, self.node, freshness, is_success);
+        self.routing.record_response(session, now, &self.spec, self.node, freshness, is_success);
         self.is_current = freshness == Some(Freshness::Fresh);
         match freshness {
             // Only reads are retried for a stale index: a write has already been executed.
@@ -90,15 +90,15 @@ impl RetriedRequest {
         // A standby can reject a request from its local state, so an error doesn't prove that there is a leader.
         let proven = if is_success { self.needs(session) } else { Needs::AnyNode };
         self.close_circuit(session, proven);
-        if error_response.is_some_and(ErrorResponse::may_be_late) && self.needs_confirmation(session) {
+        if error_response.is_some_and(ErrorResponse::may_be_replication_lag) && self.needs_confirmation(session) {
             return self.confirm_refusal(session, now, Refusal::Response(response, error_response));
         }
         if let Some(node) = self.node.filter(|_| self.affects_node_health()) {
             // Only a check-and-set write proves that a node is current: a stale node accepts other writes too.
             if is_success && self.spec.replay == Replay::Guarded {
-                session.nodes.acknowledged(node);
+                session.nodes.record_acknowledged_write(node);
             } else {
-                session.nodes.record_response(node);
+                session.nodes.record_valid_response(node);
             }
         }
         Progress::Done(Ok(ServerResponse { response, error_response, in_doubt: self.in_doubt }))
@@ -111,7 +111,7 @@ impl RetriedRequest {
             // Errors and responses of status endpoints never have an index. If any other response lacks one, the server
             // doesn't report indexes.
             if is_success && !self.spec.is_about_node() {
-                session.index.note_absence();
+                session.index.record_missing_index();
             }
             return None;
         };
@@ -124,9 +124,9 @@ impl RetriedRequest {
             // they can't catch up until the election ends.
             IndexRequirement::LeaderRead
         } else {
-            IndexRequirement::Floor
+            IndexRequirement::AllNodes
         };
-        let freshness = session.index.note(index, self.required_index.as_deref(), requirement);
+        let freshness = session.index.record_response_index(index, self.required_index.as_deref(), requirement);
         self.position = session.index.position(index);
         Some(freshness)
     }
@@ -134,7 +134,7 @@ impl RetriedRequest {
     /// Closes the circuit breaker for requests with these `needs`.
     fn close_circuit(&self, session: &mut Session, needs: Needs) {
         if self.affects_node_health() {
-            session.served(needs);
+            session.close_circuits(needs);
         }
     }
 
@@ -142,7 +142,7 @@ impl RetriedRequest {
     fn on_stale_response(&mut self, session: &mut Session, now: Duration) -> Progress {
         let node = self.node.filter(|_| self.affects_node_health());
         if let Some(node) = node {
-            session.nodes.suspect(node);
+            session.nodes.mark_suspect(node);
         }
         self.last_error = Some(self.error(Code::StaleRead, "the node returned older data than this client has seen"));
         match session.nodes.choose(&self.tried).filter(|_| node.is_some()) {

@@ -214,7 +214,7 @@ impl RetriedRequest {
                 None => self.give_up(session),
             };
         }
-        match session.breaker.may_send(self.needs(session), now) {
+        match session.breaker.admit(self.needs(session), now) {
             Admission::Send => {
                 let Some(node) = self.routing.choose(session, now, &self.tried, self.nonce) else {
                     return self.back_off(session, now);
@@ -311,7 +311,8 @@ impl RetriedRequest {
     /// Returns the error for a request that was never sent. If the request was waiting for an outage to end, the error
     /// has the code of the outage's last failure.
     fn never_sent_error(&self, session: &Session) -> Error {
-        let Some((code, node)) = session.breaker.reason(self.needs(session)).filter(|_| self.waited_for_outage) else {
+        let Some((code, node)) = session.breaker.outage_cause(self.needs(session)).filter(|_| self.waited_for_outage)
+        else {
             return self.error(Code::DeadlineExceeded, "the deadline passed before it was sent");
         };
         let reason = Reason::Outage("no node could serve it before the deadline".into());

@@ -7,7 +7,7 @@ use super::verdict;
 use crate::call::Needs;
 use crate::http::{Failure, FailureKind};
 use crate::session::Session;
-use crate::timeouts::{ATTEMPT_TIMEOUT, Expired, InitialLimit, Limits};
+use crate::timeouts::{ATTEMPT_TIMEOUT, ExpiredLimit, InitialLimit, Limits};
 
 const SLOW_CONNECTION_ADVICE: &str =
     "check the address, DNS, and any firewall or proxy; on a slow link, raise the timeout (timeout, OPENBAO_TIMEOUT)";
@@ -21,8 +21,8 @@ impl RetriedRequest {
         let until_fallback = self.routing.start_timer(session, now, self.deadline, needed);
         let has_other_nodes = session.nodes.len() > 1 && self.affects_node_health();
         let first = if let Some(limit) = self.attempt_limit {
-            InitialLimit::Given(limit)
-        } else if self.is_only_attempt() && self.spec.is_ordinary() {
+            InitialLimit::SetByOperation(limit)
+        } else if self.is_only_attempt() && self.spec.has_typical_latency() {
             InitialLimit::UntilDeadline
         } else if let Some(limit) = until_fallback {
             InitialLimit::UntilFallback(limit)
@@ -48,16 +48,16 @@ impl RetriedRequest {
     }
 
     /// Records that the last attempt got a response, even an error.
-    pub(super) fn note_response(&mut self, session: &mut Session, now: Duration) {
+    pub(super) fn record_any_response(&mut self, session: &mut Session, now: Duration) {
         self.may_be_slow = false;
         self.has_unanswered_attempt = false;
         let elapsed = self.elapsed(now);
         let was_connected = self.node.is_none_or(|node| session.nodes.is_connected(node));
         let opened_connection = !was_connected || self.growth.is_connecting_slowly();
-        if opened_connection && self.spec.is_ordinary() {
+        if opened_connection && self.spec.has_typical_latency() {
             session.timeouts.record_connection(elapsed);
         }
-        session.nodes.responded(self.node);
+        session.nodes.record_any_response(self.node);
         session.timeouts.record_response(&mut self.growth, elapsed);
     }
 
@@ -78,14 +78,14 @@ impl RetriedRequest {
         // wait for the same leader instead of falling back to a standby.
         let any_node_could_serve = self.affects_node_health() && self.needs(session) == Needs::AnyNode;
         let is_unexplained = failure.kind() == FailureKind::Timeout && !self.routing.may_fall_back();
-        let suggests_slow_link = any_node_could_serve && (is_unexplained || expired == Some(Expired::Connect));
+        let suggests_slow_link = any_node_could_serve && (is_unexplained || expired == Some(ExpiredLimit::Connect));
         // Don't record the timeout if this attempt already had the read's whole timeout. A long attempt didn't help, so
         // the next read should use short attempts again, which can fail over.
         if suggests_slow_link && !self.is_only_attempt() {
             self.has_unanswered_attempt = true;
         }
 
-        if expired == Some(Expired::Connect) {
+        if expired == Some(ExpiredLimit::Connect) {
             failure.advice.get_or_insert(SLOW_CONNECTION_ADVICE);
         }
         let mut failed = verdict::classify_failure(&self.spec, failure);
@@ -99,8 +99,9 @@ impl RetriedRequest {
             if self.is_probe || (has_grown && any_node_could_serve && !self.routing.may_fall_back()) {
                 session.timeouts.share_expiry(expired, self.limits, nodes);
             }
-            self.may_be_slow = has_grown && (expired == Expired::Connect || self.limits.attempt >= ATTEMPT_TIMEOUT);
-            if has_grown && expired == Expired::Connect {
+            self.may_be_slow =
+                has_grown && (expired == ExpiredLimit::Connect || self.limits.attempt >= ATTEMPT_TIMEOUT);
+            if has_grown && expired == ExpiredLimit::Connect {
                 // Connecting is slow at every node, so the link is at fault and not the leader. Restart the read's wait
                 // for the leader.
                 self.routing.reset_budget();
@@ -121,14 +122,14 @@ impl RetriedRequest {
     }
 
     /// Returns the time limit whose expiry caused a failure. Returns `None` if the deadline or anything else caused it.
-    fn expired_limit(&self, kind: FailureKind, now: Duration) -> Option<Expired> {
+    fn expired_limit(&self, kind: FailureKind, now: Duration) -> Option<ExpiredLimit> {
         let elapsed = now.saturating_sub(self.sent);
         match kind {
-            FailureKind::Timeout if now < self.deadline => Some(Expired::Attempt),
+            FailureKind::Timeout if now < self.deadline => Some(ExpiredLimit::Attempt),
             // Hosts report a connect timeout and a refused connection as the same kind, so tell them apart by the
             // elapsed time. Count four fifths of the limit as a timeout, because a timer may fire early. A refusal
             // comes sooner, although it can take 2 s on Windows.
-            FailureKind::Connect if elapsed >= self.limits.connect.saturating_mul(4) / 5 => Some(Expired::Connect),
+            FailureKind::Connect if elapsed >= self.limits.connect.saturating_mul(4) / 5 => Some(ExpiredLimit::Connect),
             _ => None,
         }
     }

@@ -11,7 +11,7 @@ use crate::call::{Bearer, ServerResponse};
 use crate::error::{Code, Error, Result};
 use crate::login::LoginStep;
 use crate::session::Session;
-use crate::session::token::{Generation, Purpose, Renewed, TokenAction};
+use crate::session::token::{Generation, Purpose, RenewalOutcome, TokenAction};
 use crate::timeouts::RequestKind;
 
 impl CallRun {
@@ -60,13 +60,13 @@ impl CallRun {
     fn renewal_limit(&self, session: &mut Session, now: Duration) -> Duration {
         // The request can succeed with the old token, so keep at least half of the time for it.
         let half = self.request.deadline.saturating_sub(now) / 2;
-        let usual = half.min(session.timeouts.optional(RequestKind::Other, 1));
+        let usual = half.min(session.timeouts.optional_work_limit(RequestKind::Other, 1));
         // Only the leader can renew a token. While reads find the leader unavailable, extra time wouldn't help the
         // renewal.
         if session.leader.is_unavailable(now) {
             return usual;
         }
-        let is_extended = session.tokens.extends_renewal(now);
+        let is_extended = session.tokens.claim_renewal_extension(now);
         if is_extended { half } else { usual }
     }
 
@@ -93,10 +93,10 @@ impl CallRun {
             Progress::Next(step) if matches!(step, Step::Send(..) | Step::Sleep(_)) || risks_lockout => {
                 // Some attempts may run until the deadline. Don't make other calls wait that long, unless they would
                 // risk a lockout.
-                let is_unlimited = matches!(step, Step::Send(..)) && !self.request.spec.is_ordinary();
+                let is_unlimited = matches!(step, Step::Send(..)) && !self.request.spec.has_typical_latency();
                 let may_be_overtaken = is_unlimited && !risks_lockout;
                 let extra = if may_be_overtaken { Duration::ZERO } else { step.extra_time() };
-                session.tokens.extend(&trial, now.saturating_add(extra));
+                session.tokens.extend_login_wait(&trial, now.saturating_add(extra));
                 self.trial = Some(trial);
             }
             _ => {
@@ -117,7 +117,7 @@ impl CallRun {
         self.has_managed_token = true;
         let result = match progress {
             ControlFlow::Continue(step) => {
-                session.tokens.extend(&login.requester, now.saturating_add(step.extra_time()));
+                session.tokens.extend_login_wait(&login.requester, now.saturating_add(step.extra_time()));
                 self.phase = Phase::GettingToken(login);
                 return step;
             }
@@ -125,13 +125,13 @@ impl CallRun {
         };
         self.login_result.get_or_insert(result.as_ref().map(drop).map_err(Error::code));
         if login.purpose != Purpose::Login {
-            session.tokens.note_renewal(result.as_ref().err().map(Error::code));
+            session.tokens.record_renewal_end(result.as_ref().err().map(Error::code));
         }
         // After a login, the call goes back to the session to pick up the new token. After a renewal or replacement, it
         // already has a token that it can use.
         let must_recheck_token = match (login.purpose, result) {
             (Purpose::Login, Ok((grant, sent))) => {
-                session.tokens.obtained(&login.requester, grant, sent);
+                session.tokens.complete_login(&login.requester, grant, sent);
                 true
             }
             (Purpose::Login, Err(error)) => {
@@ -140,7 +140,7 @@ impl CallRun {
                 return self.finish(session, Err(error));
             }
             (Purpose::Replacement, Ok((grant, sent))) => {
-                session.tokens.obtained(&login.requester, grant, sent);
+                session.tokens.complete_login(&login.requester, grant, sent);
                 // The old token is still valid, so most requests can use it. Requests that are tied to their token
                 // need the new one: a lease, for example, would expire with the old token.
                 if self.request.spec.is_tied_to_token() {
@@ -168,7 +168,7 @@ impl CallRun {
         } else {
             Duration::MAX
         };
-        session.tokens.failed(&login.requester, error.clone(), cutoff);
+        session.tokens.fail_login(&login.requester, error.clone(), cutoff);
         session.tokens.failure = Some((error.clone(), now));
         error
     }
@@ -182,15 +182,15 @@ impl CallRun {
         login: &LoginRun,
         result: Result<(LeasedProof, Duration)>,
     ) -> bool {
-        let renewed = match result {
-            Ok((grant, sent)) => Renewed::Lease(grant, sent),
-            Err(error) if error.is_retryable() || login.purpose == Purpose::Replacement => Renewed::NoResponse,
+        let outcome = match result {
+            Ok((grant, sent)) => RenewalOutcome::Lease(grant, sent),
+            Err(error) if error.is_retryable() || login.purpose == Purpose::Replacement => RenewalOutcome::NoResponse,
             // The application's own code or a proxy failed, which says nothing about the token.
-            Err(error) if error.code() == Code::LocalIo || error.was_not_sent() => Renewed::NoResponse,
-            Err(_) => Renewed::Refused,
+            Err(error) if error.code() == Code::LocalIo || error.was_not_sent() => RenewalOutcome::NoResponse,
+            Err(_) => RenewalOutcome::Refused,
         };
         let Some(generation) = self.generation else { return false };
-        session.tokens.renewed(&login.requester, generation, renewed, now)
+        session.tokens.complete_renewal(&login.requester, generation, outcome, now)
     }
 
     /// Records what a `response` shows about the client's token, if the request used it.
@@ -221,11 +221,12 @@ impl CallRun {
         }
         // With inline authentication, some endpoints deny even a valid credential. So record a credential failure only
         // if the denial also started the login backoff.
-        let is_credential_at_fault = !session.tokens.is_inline() || session.tokens.backoff.blocks(now).is_some();
+        let is_credential_at_fault =
+            !session.tokens.is_inline() || session.tokens.backoff.blocking_error(now).is_some();
         if self.generation.is_some() && is_credential_at_fault {
             session.tokens.failure = Some((error.clone(), now));
         }
         let error = session.tokens.backoff.explain(now, error);
-        self.finish(session, Err(session.tokens.explain(error)))
+        self.finish(session, Err(session.tokens.add_wrapping_token_hint(error)))
     }
 }

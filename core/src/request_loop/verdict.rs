@@ -7,7 +7,7 @@ use crate::call::response::{ErrorResponse, is_outage};
 use crate::call::{Bearer, RequestSpec, approval, secrets_api};
 use crate::error::{Code, Error, RAISE_TIMEOUT, Reason};
 use crate::http::{Failure, FailureKind, Method, Response, Transfer};
-use crate::timeouts::Expired;
+use crate::timeouts::ExpiredLimit;
 
 const SHORT_WILDCARD_ADVICE: &str = "a wildcard is only valid before two or more labels: issue a certificate that \
                                      lists the host, or set OPENBAO_TLS_SERVER_NAME to another name in this one";
@@ -50,7 +50,7 @@ pub(super) struct AttemptError {
     pub scope: Scope,
     pub error: Error,
     /// The time limit that ended the attempt, if any.
-    pub expired: Option<Expired>,
+    pub expired: Option<ExpiredLimit>,
 }
 
 /// What a failure affects.
@@ -148,9 +148,9 @@ pub(super) fn classify_response(spec: &RequestSpec, response: &Response) -> Verd
             AttemptError::at_node(executed, Error::new(Code::NoLeader).about(spec.path().to_owned()).because(reason))
         }
         (429 | 503, _) if status == 429 || retry_after.is_some() => {
-            AttemptError::new(executed, Scope::Throttled, error.after(retry_after))
+            AttemptError::new(executed, Scope::Throttled, error.with_retry_after(retry_after))
         }
-        (407, _) => AttemptError::at_all_nodes(Executed::No, proxy_denied()),
+        (407, _) => AttemptError::at_all_nodes(Executed::No, proxy_denied_error()),
         _ if is_outage(status) => AttemptError::new(executed, Scope::Node, error),
         // A 412 comes from a performance standby of Vault Enterprise that lags behind the requested index.
         (412 | 500, _) => AttemptError::at_node(executed, error),
@@ -185,7 +185,7 @@ fn classify_secrets_api_error(spec: &RequestSpec, response: &Response) -> Option
 pub(super) fn classify_failure(spec: &RequestSpec, failure: Failure) -> AttemptError {
     let is_download = matches!(spec.transfer, Some(Transfer::Download(_)));
     let (code, executed, is_retryable) = match failure.kind() {
-        FailureKind::ProxyDenied => return AttemptError::at_all_nodes(Executed::No, proxy_denied()),
+        FailureKind::ProxyDenied => return AttemptError::at_all_nodes(Executed::No, proxy_denied_error()),
         FailureKind::NoRuntime => (Code::NoRuntime, Executed::No, false),
         FailureKind::NotTls => (Code::TlsFailed, Executed::No, true),
         FailureKind::NotHttp => (Code::ConnectionLost, Executed::Maybe, true),
@@ -230,7 +230,7 @@ fn mentions_tld_wildcard(message: &str) -> bool {
     message.split("*.").skip(1).any(|rest| rest.chars().take_while(is_in_name).all(|c| c != '.'))
 }
 
-fn proxy_denied() -> Error {
+fn proxy_denied_error() -> Error {
     let reason = Reason::NotSent("the proxy requires other credentials (407)".into());
     let error = Error::new(Code::InvalidSetting).about("proxy").with_reason(reason);
     error.with_advice("correct the user and password in the proxy's URL")

@@ -124,7 +124,7 @@ impl Leader {
     }
 
     /// Records that a standby has served a read although the leader is available.
-    pub(super) fn note_bypass(&mut self) {
+    pub(super) fn record_bypass(&mut self) {
         self.was_bypassed = true;
     }
 
@@ -133,7 +133,7 @@ impl Leader {
     }
 
     /// Records whether a successful unwrap sent its wrapping token in the body or in the header.
-    pub fn note_unwrap(&mut self, in_body: bool) {
+    pub fn record_unwrap(&mut self, in_body: bool) {
         self.unwraps_in_body = in_body;
     }
 
@@ -167,9 +167,9 @@ impl Leader {
     }
 
     /// Records a response of `sys/health`, which is `None` if it was unusable.
-    pub fn note_status(&mut self, status: Option<&NodeStatus>) {
+    pub fn record_status(&mut self, status: Option<&NodeStatus>) {
         self.standbys = match status {
-            Some(status) if status.standbys_serve() => Standbys::Serve,
+            Some(status) if status.standbys_may_serve_reads() => Standbys::Serve,
             Some(status) if status.may_have_standbys() => Standbys::Forward,
             Some(_) => Standbys::Absent,
             None if self.standbys == Standbys::Unknown => Standbys::Hidden,

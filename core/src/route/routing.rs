@@ -96,7 +96,7 @@ fn leader_budget(session: &Session) -> LeaderBudget {
 fn time_for_leader(session: &Session, now: Duration, deadline: Duration) -> Duration {
     let left = deadline.saturating_sub(now);
     // If there is only time for one read, splitting it would make both the leader's attempt and the fallback time out.
-    let fits_two_reads = left / 2 >= session.timeouts.expected(RequestKind::Read);
+    let fits_two_reads = left / 2 >= session.timeouts.expected_latency(RequestKind::Read);
     if fits_two_reads { left / 2 } else { left }
 }
 
@@ -156,7 +156,7 @@ impl Routing {
     /// the random `seed` selects the client's preferred node, which spreads clients over the cluster.
     pub fn choose(&self, session: &mut Session, now: Duration, tried: &[NodeId], seed: u64) -> Option<NodeId> {
         let spreads_load = self.route == Route::Read && session.leader.consistency() == Consistency::Session;
-        let preferred = if spreads_load { session.nodes.home(seed, now) } else { self.leader };
+        let preferred = if spreads_load { session.nodes.home_node(seed, now) } else { self.leader };
         preferred.filter(|node| !tried.contains(node)).or_else(|| session.nodes.choose(tried))
     }
 
@@ -168,9 +168,9 @@ impl Routing {
             // Require the newest index that the client has seen. A leader that is behind that index has been deposed.
             session.index.newest()?
         } else {
-            session.index.floor().filter(|_| spec.depends_on_storage())?
+            session.index.min_standby_index().filter(|_| spec.depends_on_storage())?
         };
-        let sent = match session.index.unreachable() {
+        let sent = match session.index.unreachable_index() {
             Some(unreachable) if self.is_forwarded => unreachable.clone(),
             _ => required.text.clone(),
         };
@@ -203,7 +203,7 @@ impl Routing {
         } else {
             // A read that is close to its deadline can time out even at a healthy leader. Mark such a short wait as
             // inconclusive, so that its timeout doesn't send all other reads to standbys.
-            let expected = session.timeouts.expected(RequestKind::Read);
+            let expected = session.timeouts.expected_latency(RequestKind::Read);
             let conclusive_wait = (expected + expected / 2).max(wanted.min(LEADER_WAIT) / 2);
             let until = now.saturating_add(granted);
             self.phase = Phase::AwaitingLeader { budget: wanted, until, is_inconclusive: granted < conclusive_wait };
@@ -287,7 +287,7 @@ impl Routing {
 
     /// Records whether the leader served the response from `node`. `freshness` is `None` if the response has no cluster
     /// index, as is the case for most rejections.
-    pub fn note_response(
+    pub fn record_response(
         &mut self,
         session: &mut Session,
         now: Duration,
@@ -312,7 +312,7 @@ impl Routing {
         // A stale response to a read that was meant for the leader suggests that a proxy removed the index header, so
         // that a standby served the read instead of forwarding it.
         if self.may_fall_back() && freshness == Some(Freshness::Behind) && session.nodes.len() == 1 {
-            session.leader.note_bypass();
+            session.leader.record_bypass();
         }
     }
 
@@ -352,7 +352,7 @@ impl Routing {
     ) -> Review {
         let is_missing = reply.response.status() == 404 && !reply.is_deleted_version();
         // Only data and "not found" have to come from the leader. A denial is accepted from any node.
-        let needs_leader = if is_missing { self.route != Route::LeaderIfFound } else { reply.is_unwrapped() };
+        let needs_leader = if is_missing { self.route != Route::LeaderIfFound } else { reply.is_wrappable() };
         let may_be_from_standby = self.wants_leader() && self.served_by == ServedBy::Unknown;
         if !may_be_from_standby || !needs_leader || spec.is_about_client() {
             return Review::Accept;
@@ -385,9 +385,9 @@ impl Routing {
                 }
             }
             LeaderAccess::Forwarded if may_repeat && !ignores_index => return Review::Repeat,
-            LeaderAccess::Forwarded if is_read => session.leader.note_bypass(),
+            LeaderAccess::Forwarded if is_read => session.leader.record_bypass(),
             LeaderAccess::WrappedOnly if is_read && session.leader.standbys() == Standbys::Serve => {
-                session.leader.note_bypass()
+                session.leader.record_bypass()
             }
             LeaderAccess::Listed if is_read && self.leader.is_some() && may_repeat => {
                 self.phase = Phase::LeaderPreferred { budget: LEADER_WAIT };

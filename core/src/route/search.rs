@@ -15,7 +15,7 @@ use crate::timeouts::{ATTEMPT_TIMEOUT, RequestKind, next_attempt_limit};
 
 /// How long a node's report that it is the leader is trusted. A new leader needs at least 0.6 s to take over, so there
 /// can't be one within this time.
-const LEADER_LEASE: Duration = Duration::from_millis(250);
+const LEADER_REPORT_VALIDITY: Duration = Duration::from_millis(250);
 
 /// How long a search result is reused if an outdated result does little harm. That is so if standbys forward reads,
 /// because a read sent to a former leader only costs an extra hop. It is also so if `sys/health` was unusable, because
@@ -101,7 +101,7 @@ impl HealthSearch {
             LeaderAccess::Forwarded if !session.leader.is_unavailable(now) => SEARCH_INTERVAL,
             // Search again eventually: a proxy may have blocked `sys/health` only while it restarted.
             LeaderAccess::WrappedOnly => SEARCH_INTERVAL,
-            _ if last.leader.is_some() => LEADER_LEASE,
+            _ if last.leader.is_some() => LEADER_REPORT_VALIDITY,
             _ => RETRY_INTERVAL,
         }
     }
@@ -142,17 +142,17 @@ impl HealthSearch {
     pub fn record(session: &mut Session, node: NodeId, status: Option<Result<NodeStatus>>) -> bool {
         match status {
             Some(Ok(status)) if !status.is_sealed() => {
-                session.leader.note_status(Some(&status));
-                if status.leads() {
+                session.leader.record_status(Some(&status));
+                if status.is_leader() {
                     // Trust this node again, even if it was suspected of being a deposed leader. Healthy nodes are
                     // queried first, so the search reaches a suspect node only if none of them is the leader.
-                    session.nodes.acknowledged(node);
+                    session.nodes.record_acknowledged_write(node);
                 }
                 // If standbys forward reads, any node will do, so there is no need to find the leader.
-                return status.leads() || !status.standbys_serve();
+                return status.is_leader() || !status.standbys_may_serve_reads();
             }
-            Some(Err(_)) => session.leader.note_status(None),
-            _ => session.nodes.failed(node),
+            Some(Err(_)) => session.leader.record_status(None),
+            _ => session.nodes.mark_failed(node),
         }
         false
     }

@@ -23,12 +23,16 @@ fn access(standbys: Standbys, index: Index, nodes: usize) -> LeaderAccess {
     session.leader.set_standbys(standbys);
     match index {
         Index::NotYet => {}
-        Index::Missing => session.index.note_absence(),
+        Index::Missing => session.index.record_missing_index(),
         Index::OpenBao => {
-            session.index.note("eyJjbHVzdGVyIjoiYyIsInZhbHVlIjoiOCJ9", None, IndexRequirement::Floor);
+            session.index.record_response_index(
+                "eyJjbHVzdGVyIjoiYyIsInZhbHVlIjoiOCJ9",
+                None,
+                IndexRequirement::AllNodes,
+            );
         }
         Index::Opaque => {
-            session.index.note("opaque", None, IndexRequirement::Floor);
+            session.index.record_response_index("opaque", None, IndexRequirement::AllNodes);
         }
     }
     LeaderAccess::for_session(&session)

@@ -48,7 +48,7 @@ pub(crate) struct CircuitBreaker {
 }
 
 impl CircuitBreaker {
-    fn outage(&mut self, needs: Needs) -> &mut Option<Outage> {
+    fn outage_mut(&mut self, needs: Needs) -> &mut Option<Outage> {
         match needs {
             Needs::AnyNode => &mut self.any_node,
             Needs::Leader => &mut self.leader,
@@ -56,12 +56,12 @@ impl CircuitBreaker {
     }
 
     /// Decides whether a request may be sent now.
-    pub fn may_send(&mut self, needs: Needs, now: Duration) -> Admission {
+    pub fn admit(&mut self, needs: Needs, now: Duration) -> Admission {
         let are_both_open = self.any_node.is_some() && self.leader.is_some();
         // If both circuits are open, alternate their probes, so that neither starves.
         let pause = if are_both_open && self.last_probe == Some(needs) { PROBE_INTERVAL } else { Duration::ZERO };
         let next_probe = self.next_probe.saturating_add(pause);
-        let Some(outage) = self.outage(needs) else { return Admission::Send };
+        let Some(outage) = self.outage_mut(needs) else { return Admission::Send };
         if let Some(left) = outage.immediate_probes_left.checked_sub(1) {
             outage.immediate_probes_left = left;
             return Admission::SendAsProbe;
@@ -76,9 +76,15 @@ impl CircuitBreaker {
 
     /// Opens the circuit after a failure. `last_failure` is its code and node, and `nodes` is the number of configured
     /// nodes.
-    pub fn failed(&mut self, needs: Needs, now: Duration, nodes: usize, last_failure: (Code, Option<NodeId>)) {
+    pub fn open_after_failure(
+        &mut self,
+        needs: Needs,
+        now: Duration,
+        nodes: usize,
+        last_failure: (Code, Option<NodeId>),
+    ) {
         let were_both_closed = self.any_node.is_none() && self.leader.is_none();
-        match self.outage(needs) {
+        match self.outage_mut(needs) {
             Some(outage) => outage.last_failure = last_failure,
             outage => {
                 // A single address may be a load balancer, so it gets one immediate retry.
@@ -95,7 +101,7 @@ impl CircuitBreaker {
 
     /// Postpones the next probe by one interval. Following a redirect sends an extra request, which counts towards the
     /// rate limit of probes.
-    pub fn redirected(&mut self) {
+    pub fn postpone_next_probe(&mut self) {
         if self.any_node.is_some() || self.leader.is_some() {
             self.next_probe = self.next_probe.saturating_add(PROBE_INTERVAL);
         }
@@ -107,13 +113,13 @@ impl CircuitBreaker {
     }
 
     /// Returns the failure that keeps the circuit open, and its node.
-    pub fn reason(&self, needs: Needs) -> Option<(Code, Option<NodeId>)> {
+    pub fn outage_cause(&self, needs: Needs) -> Option<(Code, Option<NodeId>)> {
         let outage = if needs == Needs::Leader { &self.leader } else { &self.any_node };
         outage.as_ref().map(|outage| outage.last_failure)
     }
 
     /// Closes the circuit after a success. A request that needed the leader closes both circuits.
-    pub fn served(&mut self, needs: Needs, finished: &mut Vec<Requester>) {
+    pub fn close_after_success(&mut self, needs: Needs, finished: &mut Vec<Requester>) {
         if self.any_node.is_none() && self.leader.is_none() {
             return;
         }
@@ -140,7 +146,7 @@ mod tests {
         let mut count = vec![0; kinds.len()];
         for tick in 0..1000 {
             for (count, needs) in count.iter_mut().zip(kinds) {
-                let admission = breaker.may_send(*needs, start + PROBE_INTERVAL * tick / 10);
+                let admission = breaker.admit(*needs, start + PROBE_INTERVAL * tick / 10);
                 *count += usize::from(matches!(admission, Admission::SendAsProbe));
             }
         }
@@ -150,35 +156,35 @@ mod tests {
     #[test]
     fn read_and_write_probes_share_one_rate_limit() {
         let mut breaker = CircuitBreaker::default();
-        breaker.failed(Needs::AnyNode, SECOND, 1, SEALED);
-        breaker.failed(Needs::Leader, SECOND, 1, SEALED);
+        breaker.open_after_failure(Needs::AnyNode, SECOND, 1, SEALED);
+        breaker.open_after_failure(Needs::Leader, SECOND, 1, SEALED);
         assert_eq!(probes(&mut breaker, SECOND, &[Needs::AnyNode, Needs::Leader]), [51, 50], "one is immediate");
-        breaker.served(Needs::AnyNode, &mut Vec::new());
+        breaker.close_after_success(Needs::AnyNode, &mut Vec::new());
         assert_eq!(probes(&mut breaker, 60 * SECOND, &[Needs::Leader]), [100], "one kind gets the full rate");
     }
 
     #[test]
     fn leader_is_probed_as_soon_as_nodes_respond() {
         let mut breaker = CircuitBreaker::default();
-        breaker.failed(Needs::Leader, SECOND, 1, SEALED);
-        breaker.failed(Needs::AnyNode, SECOND, 1, SEALED);
+        breaker.open_after_failure(Needs::Leader, SECOND, 1, SEALED);
+        breaker.open_after_failure(Needs::AnyNode, SECOND, 1, SEALED);
         probes(&mut breaker, SECOND, &[Needs::Leader, Needs::AnyNode]);
         let now = 60 * SECOND;
-        assert!(matches!(breaker.may_send(Needs::AnyNode, now), Admission::SendAsProbe));
-        assert!(matches!(breaker.may_send(Needs::Leader, now), Admission::Wait(..)));
-        breaker.served(Needs::AnyNode, &mut Vec::new());
-        assert!(matches!(breaker.may_send(Needs::Leader, now), Admission::SendAsProbe));
+        assert!(matches!(breaker.admit(Needs::AnyNode, now), Admission::SendAsProbe));
+        assert!(matches!(breaker.admit(Needs::Leader, now), Admission::Wait(..)));
+        breaker.close_after_success(Needs::AnyNode, &mut Vec::new());
+        assert!(matches!(breaker.admit(Needs::Leader, now), Admission::SendAsProbe));
     }
 
     #[test]
     fn intermittent_read_failures_do_not_delay_leader_probe() {
         let mut breaker = CircuitBreaker::default();
-        breaker.failed(Needs::Leader, SECOND, 1, SEALED);
-        assert!(matches!(breaker.may_send(Needs::Leader, SECOND), Admission::SendAsProbe));
+        breaker.open_after_failure(Needs::Leader, SECOND, 1, SEALED);
+        assert!(matches!(breaker.admit(Needs::Leader, SECOND), Admission::SendAsProbe));
         for step in 1..50 {
-            breaker.failed(Needs::AnyNode, SECOND + step * Duration::from_millis(10), 3, SEALED);
-            breaker.served(Needs::AnyNode, &mut Vec::new());
+            breaker.open_after_failure(Needs::AnyNode, SECOND + step * Duration::from_millis(10), 3, SEALED);
+            breaker.close_after_success(Needs::AnyNode, &mut Vec::new());
         }
-        assert!(matches!(breaker.may_send(Needs::Leader, SECOND + PROBE_INTERVAL), Admission::SendAsProbe));
+        assert!(matches!(breaker.admit(Needs::Leader, SECOND + PROBE_INTERVAL), Admission::SendAsProbe));
     }
 }

@@ -69,14 +69,14 @@ pub(crate) enum Lookup {
     /// Use the cached secret.
     Hit(Hit),
     /// Wait for an in-flight read, at most for the given duration.
-    Wait(Waiter<Arc<CachedSecret>>, Duration, Shared),
+    Wait(Waiter<Arc<CachedSecret>>, Duration, SharedOutcomes),
     /// Fetch the secret on behalf of all readers of this key.
     Read(SharedRead),
 }
 
 /// Which outcomes of an in-flight read apply to a reader that waits for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Shared {
+pub(crate) enum SharedOutcomes {
     /// The read in flight started at least a TTL before the waiter's call, so its result is too old. The waiter looks
     /// the secret up again.
     Nothing,
@@ -132,7 +132,7 @@ pub(crate) struct Cache {
 
 impl Cache {
     /// Enables the cache, unless it is already enabled. `seed` must be secret, to prevent hash flooding.
-    pub fn turn_on(&mut self, config: CacheConfig, seed: [u8; 16]) {
+    pub fn enable(&mut self, config: CacheConfig, seed: [u8; 16]) {
         if self.config.is_none() {
             *self = Self { config: Some(config), store: Store::new(seed), ..Self::default() };
         }
@@ -153,7 +153,7 @@ impl Cache {
         };
         let record = self.store.get_mut(number)?;
         // A refresh gets time for two requests: one to the leader, and one to a standby if the leader doesn't respond.
-        let refresh_limit = || timeouts.optional(RequestKind::Read, 2);
+        let refresh_limit = || timeouts.optional_work_limit(RequestKind::Read, 2);
         // How long a read may take before a waiter considers it stalled and takes over. If a cached entry can serve as
         // a fallback, this limit exceeds the read's own time limit. Otherwise a waiter could take over just before the
         // read gives up and returns that entry.
@@ -182,7 +182,7 @@ impl Cache {
             };
             if has_fallback && (now < entry.refresh_from || is_refreshed_by_another()) {
                 record.is_used = true;
-                self.metrics.hit(age, ttl);
+                self.metrics.record_hit(age, ttl);
                 return Some(Lookup::Hit(Hit { secret: entry.secret.clone(), is_stale: age >= ttl }));
             }
         }
@@ -199,11 +199,11 @@ impl Cache {
         {
             self.metrics.joined += 1;
             let shared = if head_start >= ttl {
-                Shared::Nothing
+                SharedOutcomes::Nothing
             } else if query.min_version == record.min_version {
-                Shared::SecretOrError
+                SharedOutcomes::SecretOrError
             } else {
-                Shared::Secret
+                SharedOutcomes::Secret
             };
             return Some(Lookup::Wait(waiter, left, shared));
         }
@@ -262,7 +262,7 @@ impl Cache {
         let Some(record) = self.store.get_mut(number) else { return };
         // The client saw newer state during this read. Caching an older result would make later reads go back in time.
         if record.is_overtaken && !is_up_to_date(last_seen, record, secret) {
-            return self.give_up(read);
+            return self.abandon_read(read);
         }
         let is_owner = record.read.finish(&read.requester, Some(Ok(secret.clone())));
         // The read was cancelled by a purge or taken over by another reader, so its result may be outdated.
@@ -302,7 +302,7 @@ impl Cache {
 
     /// Records a failed read, and returns the cached entry if it may be served instead. If it may not, waiters whose
     /// deadline is no later than `until` get the same error.
-    pub fn fail(
+    pub fn record_failure(
         &mut self,
         read: &SharedRead,
         query: &Query<'_>,
@@ -328,7 +328,7 @@ impl Cache {
             entry.refresh_from = now.saturating_add(RETRY_DELAY).min(entry.fetched.saturating_add(max_age));
             let age = now.saturating_sub(entry.fetched);
             if query.accepts(entry, at) && age < max_age {
-                self.metrics.hit(age, config.ttl);
+                self.metrics.record_hit(age, config.ttl);
                 fallback = Some(Hit { secret: entry.secret.clone(), is_stale: age >= config.ttl });
             }
         }
@@ -344,7 +344,7 @@ impl Cache {
     }
 
     /// Ends a shared read without a result, because the reader has finished or was cancelled.
-    pub fn give_up(&mut self, read: &SharedRead) {
+    pub fn abandon_read(&mut self, read: &SharedRead) {
         let Some(record) = self.store.get_mut(read.record) else { return };
         let is_owner = record.read.finish(&read.requester, None);
         if is_owner {
@@ -360,7 +360,7 @@ impl Cache {
 
     /// Records that the read `by` has seen newer state of `path`. Drops older entries, and stops readers from joining
     /// the other reads in flight, whose results may be outdated.
-    pub fn overtake(&mut self, path: &str, last_seen: Option<&LastSeen>, by: &ReadId) {
+    pub fn invalidate_older(&mut self, path: &str, last_seen: Option<&LastSeen>, by: &ReadId) {
         if self.config.is_none() {
             return;
         }
@@ -379,14 +379,14 @@ impl Cache {
     }
 
     /// Invalidates a secret, or the version `pin`, that no longer exists.
-    pub fn gone(&mut self, path: &str, pin: Option<u64>, by: &ReadId) {
+    pub fn invalidate_missing(&mut self, path: &str, pin: Option<u64>, by: &ReadId) {
         self.invalidate_where(path, by, |record| pin.is_none_or(|pin| record.pin == pin));
     }
 
     /// Invalidates the versions that the metadata reports as deleted or scheduled for deletion. `versions` is `None` if
     /// the secret doesn't exist.
     pub fn apply_metadata(&mut self, path: &str, versions: Option<&Versions>, by: &ReadId) {
-        let Some(versions) = versions else { return self.gone(path, None, by) };
+        let Some(versions) = versions else { return self.invalidate_missing(path, None, by) };
         let is_gone = |version: &&Version| version.is_destroyed() || version.deletion_time().is_some();
         for version in versions.versions().iter().filter(is_gone).map(Version::version) {
             let is_newest = version == versions.current_version();

@@ -13,7 +13,7 @@ use hashbrown::HashTable;
 use super::cache::Partition;
 use super::nodes::NodeId;
 use super::token::Generation;
-use crate::hash::{EMPTY, fnv1a};
+use crate::hash::{FNV_OFFSET_BASIS, fnv1a};
 use crate::http::Response;
 use crate::shared_request::{LEASE, Requester, SharedRequest, Waiter};
 
@@ -34,7 +34,7 @@ pub(crate) struct Key {
 impl Key {
     /// Hashes the target. Hash flooding is no risk, because `max_concurrent` bounds the number of flights.
     fn hash(&self) -> u64 {
-        fnv1a(EMPTY, self.target.as_bytes())
+        fnv1a(FNV_OFFSET_BASIS, self.target.as_bytes())
     }
 }
 
@@ -57,7 +57,7 @@ pub(crate) struct Sender {
 
 /// Another read's request, which a read waits for instead of sending its own.
 #[derive(Debug)]
-pub(crate) struct Joined {
+pub(crate) struct JoinedFlight {
     pub waiter: Waiter<Response>,
     /// The longest time to wait.
     pub limit: Duration,
@@ -84,7 +84,7 @@ impl Flights {
 
     /// Returns the flight that a read should wait for, if any. `earlier` is the [count](Self::count) when the read
     /// began, and `limit` is the time limit of its attempt.
-    pub fn join(&mut self, key: &Key, earlier: u64, now: Duration, limit: Duration) -> Option<Joined> {
+    pub fn join(&mut self, key: &Key, earlier: u64, now: Duration, limit: Duration) -> Option<JoinedFlight> {
         if self.is_empty() {
             return None;
         }
@@ -102,7 +102,7 @@ impl Flights {
         if limit.is_zero() {
             return None;
         }
-        Some(Joined { waiter: flight.request.waiter(), limit, is_usable })
+        Some(JoinedFlight { waiter: flight.request.waiter(), limit, is_usable })
     }
 
     /// Records that a read sends its request now.

@@ -27,10 +27,10 @@ pub(crate) struct IndexTracker {
     /// The minimum index that a standby must have reached to serve this client. Reads at the leader don't raise it. If
     /// they did and the leader died, no standby could serve any secret until the election ends, because standbys apply
     /// the leader's last log entries only then.
-    floor: Option<Arc<ClusterIndex>>,
+    min_standby_index: Option<Arc<ClusterIndex>>,
     /// An index so high that no node ever reaches it, so that standbys forward a request that requires it. It belongs
     /// to the same cluster as `newest`, and is only set if `newest` is in OpenBao's format.
-    unreachable: Option<Arc<str>>,
+    unreachable_index: Option<Arc<str>>,
     /// Whether the server doesn't report indexes: a response that would normally have one came without it.
     server_omits_index: bool,
     /// Whether the host can't send the index header, as in a browser that makes cross-origin requests.
@@ -50,7 +50,7 @@ pub(crate) struct ClusterIndex {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum IndexRequirement {
     /// All nodes, including standbys, must reach the index.
-    Floor,
+    AllNodes,
     /// Only the leader must reach the index, because it comes from a read at the leader.
     LeaderRead,
     /// All nodes must reach the index. The response is known to come from the leader, so its index replaces the stored
@@ -138,9 +138,14 @@ impl IndexTracker {
 
     /// Records a response's index, and compares it with `required`, the index that the request required. The new index
     /// replaces the stored one if it is newer, belongs to another cluster, or can't be compared.
-    pub fn note(&mut self, text: &str, required: Option<&ClusterIndex>, requirement: IndexRequirement) -> Freshness {
+    pub fn record_response_index(
+        &mut self,
+        text: &str,
+        required: Option<&ClusterIndex>,
+        requirement: IndexRequirement,
+    ) -> Freshness {
         // Most responses repeat a stored index. Reusing it avoids decoding and allocating on each read.
-        let known = [&self.newest, &self.floor].into_iter().flatten().find(|known| *known.text == *text);
+        let known = [&self.newest, &self.min_standby_index].into_iter().flatten().find(|known| *known.text == *text);
         let new = match known {
             Some(known) => known.clone(),
             // The index is sent back verbatim, so an invalid header value would break every later request.
@@ -165,17 +170,18 @@ impl IndexTracker {
             let before = self.newest.as_ref().and_then(|known| known.index.as_ref());
             is_other_cluster = matches!((&new.index, before), (Some(new), Some(old)) if new.cluster != old.cluster);
             // Standbys ignore an index of another cluster, so rebuild the unreachable index if the cluster changes.
-            let is_unreachable_outdated = is_other_cluster || new.index.is_none() || self.unreachable.is_none();
+            let is_unreachable_outdated = is_other_cluster || new.index.is_none() || self.unreachable_index.is_none();
             if is_unreachable_outdated {
-                self.unreachable = new.index.as_ref().filter(|_| !self.is_stripped_by_host).map(Index::encode_highest);
+                self.unreachable_index =
+                    new.index.as_ref().filter(|_| !self.is_stripped_by_host).map(Index::encode_highest);
             }
             self.newest = Some(new.clone());
         }
-        // `floor` is the index that standbys must reach. A read at the leader doesn't change it, unless it belongs to a
-        // previous cluster.
-        let may_move_floor = requirement != IndexRequirement::LeaderRead || is_other_cluster;
-        if may_move_floor && replaces(&self.floor) {
-            self.floor = Some(new.clone());
+        // `min_standby_index` is the index that standbys must reach. A read at the leader doesn't change it,
+        // unless it belongs to a previous cluster.
+        let may_move_minimum = requirement != IndexRequirement::LeaderRead || is_other_cluster;
+        if may_move_minimum && replaces(&self.min_standby_index) {
+            self.min_standby_index = Some(new.clone());
         }
 
         if is_other_cluster {
@@ -202,18 +208,18 @@ impl IndexTracker {
     }
 
     /// Returns the minimum index that any node, even a standby, must have reached to serve this client.
-    pub fn floor(&self) -> Option<Arc<ClusterIndex>> {
-        self.floor.clone()
+    pub fn min_standby_index(&self) -> Option<Arc<ClusterIndex>> {
+        self.min_standby_index.clone()
     }
 
     /// Returns an index that no node ever reaches, so that a standby forwards a request that requires it. `None` unless
     /// the server reports indexes in OpenBao's format and the host can send them.
-    pub fn unreachable(&self) -> Option<&Arc<str>> {
-        self.unreachable.as_ref()
+    pub fn unreachable_index(&self) -> Option<&Arc<str>> {
+        self.unreachable_index.as_ref()
     }
 
     /// Records that the server doesn't report indexes, because a successful response had none.
-    pub fn note_absence(&mut self) {
+    pub fn record_missing_index(&mut self) {
         self.server_omits_index = true;
     }
 
@@ -243,7 +249,7 @@ mod tests {
     fn after(strings: &[&str]) -> Option<Arc<str>> {
         let mut seen = IndexTracker::default();
         for text in strings {
-            seen.note(text, None, IndexRequirement::Floor);
+            seen.record_response_index(text, None, IndexRequirement::AllNodes);
         }
         seen.newest().map(|index| index.text.clone())
     }
@@ -269,29 +275,44 @@ mod tests {
     #[test]
     fn response_is_compared_with_required_index_not_latest() {
         let mut seen = IndexTracker::default();
-        seen.note(&index("a", "5"), None, IndexRequirement::Floor);
+        seen.record_response_index(&index("a", "5"), None, IndexRequirement::AllNodes);
         let required = seen.newest();
-        seen.note(&index("a", "9"), None, IndexRequirement::Floor);
-        assert_eq!(seen.note(&index("a", "7"), required.as_deref(), IndexRequirement::Floor), Freshness::Fresh);
-        assert_eq!(seen.note(&index("a", "4"), required.as_deref(), IndexRequirement::Floor), Freshness::Behind);
-        assert_eq!(seen.note("opaque", required.as_deref(), IndexRequirement::Floor), Freshness::Unknown);
-        seen.note(&index("a", "9"), None, IndexRequirement::Floor);
-        assert_eq!(seen.note(&index("b", "1"), required.as_deref(), IndexRequirement::Floor), Freshness::OtherCluster);
+        seen.record_response_index(&index("a", "9"), None, IndexRequirement::AllNodes);
+        assert_eq!(
+            seen.record_response_index(&index("a", "7"), required.as_deref(), IndexRequirement::AllNodes),
+            Freshness::Fresh
+        );
+        assert_eq!(
+            seen.record_response_index(&index("a", "4"), required.as_deref(), IndexRequirement::AllNodes),
+            Freshness::Behind
+        );
+        assert_eq!(
+            seen.record_response_index("opaque", required.as_deref(), IndexRequirement::AllNodes),
+            Freshness::Unknown
+        );
+        seen.record_response_index(&index("a", "9"), None, IndexRequirement::AllNodes);
+        assert_eq!(
+            seen.record_response_index(&index("b", "1"), required.as_deref(), IndexRequirement::AllNodes),
+            Freshness::OtherCluster
+        );
     }
 
     #[test]
     fn lower_index_from_leader_is_accepted() {
         let mut seen = IndexTracker::default();
-        seen.note(&index("a", "9"), None, IndexRequirement::Floor);
+        seen.record_response_index(&index("a", "9"), None, IndexRequirement::AllNodes);
         let required = seen.newest();
         for _ in 0..2 {
             // The second iteration is a concurrent request with the same result.
             assert_eq!(
-                seen.note(&index("a", "3"), required.as_deref(), IndexRequirement::Authoritative),
+                seen.record_response_index(&index("a", "3"), required.as_deref(), IndexRequirement::Authoritative),
                 Freshness::Fresh
             );
         }
-        assert_eq!(seen.note(&index("a", "3"), required.as_deref(), IndexRequirement::Floor), Freshness::Behind);
+        assert_eq!(
+            seen.record_response_index(&index("a", "3"), required.as_deref(), IndexRequirement::AllNodes),
+            Freshness::Behind
+        );
         assert_eq!(seen.newest().map(|index| index.text.to_string()), Some(index("a", "3")));
     }
 
@@ -322,16 +343,27 @@ mod tests {
             (&five, "a b", Freshness::Unknown),
         ] {
             let mut seen = IndexTracker::default();
-            assert_eq!(seen.note(known, None, IndexRequirement::Floor), Freshness::Unknown, "no index was required");
+            assert_eq!(
+                seen.record_response_index(known, None, IndexRequirement::AllNodes),
+                Freshness::Unknown,
+                "no index was required"
+            );
             let required = seen.newest();
-            assert_eq!(seen.note(response, required.as_deref(), IndexRequirement::Floor), noted, "{known} {response}");
+            assert_eq!(
+                seen.record_response_index(response, required.as_deref(), IndexRequirement::AllNodes),
+                noted,
+                "{known} {response}"
+            );
         }
         // The cluster has changed since the request was sent.
         let mut seen = IndexTracker::default();
-        seen.note(&five, None, IndexRequirement::Floor);
+        seen.record_response_index(&five, None, IndexRequirement::AllNodes);
         let required = seen.newest();
-        seen.note(&index("b", "1"), None, IndexRequirement::Floor);
-        assert_eq!(seen.note(&index("b", "2"), required.as_deref(), IndexRequirement::Floor), Freshness::Unknown);
+        seen.record_response_index(&index("b", "1"), None, IndexRequirement::AllNodes);
+        assert_eq!(
+            seen.record_response_index(&index("b", "2"), required.as_deref(), IndexRequirement::AllNodes),
+            Freshness::Unknown
+        );
     }
 
     #[test]

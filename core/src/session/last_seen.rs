@@ -8,7 +8,7 @@
 //! read confirms the current state, which becomes the new baseline.
 
 use crate::call::Observation;
-use crate::hash::{EMPTY, fnv1a};
+use crate::hash::{FNV_OFFSET_BASIS, fnv1a};
 
 /// The table holds `ROWS` rows of `ROW_SIZE` secrets each.
 const ROWS: usize = 1024;
@@ -157,7 +157,7 @@ pub(crate) struct SeenVersions {
 
 impl SeenVersions {
     /// Returns the hash of the creation time of `version`, if it is the newest version seen.
-    pub fn created(&self, key: &str, version: u64) -> Option<u64> {
+    pub fn creation_time_hash(&self, key: &str, version: u64) -> Option<u64> {
         self.get(key).filter(|last| last.version == version)?.created
     }
 
@@ -171,7 +171,7 @@ impl SeenVersions {
     ///
     /// If the secret's state changed while the read was in flight, the result is recorded only if it has a higher
     /// version. If the secret was recreated in the meantime, a result that may describe the old secret is ignored.
-    pub fn note(&mut self, key: &str, observed: &Observation, revision: u64) {
+    pub fn record_observation(&mut self, key: &str, observed: &Observation, revision: u64) {
         let adds_nothing = |last: &LastSeen| {
             let has_changed_meanwhile = last.revision > revision;
             let is_outdated = has_changed_meanwhile && observed.version <= last.version;
@@ -201,7 +201,7 @@ impl SeenVersions {
     }
 
     /// Records that `versions` were deleted or destroyed (`gone`), or undeleted.
-    pub fn changed(&mut self, key: &str, versions: &[u64], gone: bool) {
+    pub fn record_deletion_states(&mut self, key: &str, versions: &[u64], gone: bool) {
         if let Some(last) = self.modify(key) {
             versions.iter().for_each(|version| last.set_deletion_state(*version, gone));
         }
@@ -230,11 +230,17 @@ impl SeenVersions {
     /// If the secret's state changed while the read was in flight, that state takes precedence, and the result can't
     /// lower the version. A missing pinned version implies nothing about the newest one, because old versions are
     /// pruned.
-    pub fn confirm(&mut self, key: &str, observed: &Observation, pin: Option<u64>, revision: u64) -> Option<u64> {
+    pub fn record_confirmed(
+        &mut self,
+        key: &str,
+        observed: &Observation,
+        pin: Option<u64>,
+        revision: u64,
+    ) -> Option<u64> {
         let last = self.get(key).cloned().unwrap_or_default();
         let has_changed_meanwhile = last.revision > revision;
         if has_changed_meanwhile {
-            self.note(key, observed, revision);
+            self.record_observation(key, observed, revision);
             let may_predate_recreation = last.may_predate_recreation(observed, revision) && !last.includes(observed);
             // A lower version is no sign of a recreation if the higher one was written while this read was in flight.
             let shows_recreation = last.version_revision <= revision && last.is_recreation_proven_by(observed, pin);
@@ -325,7 +331,7 @@ impl SeenVersions {
 
 /// Returns the row for `key`. Deliberate hash collisions can only cause evictions.
 fn row_index(key: &str) -> usize {
-    fnv1a(EMPTY, key.as_bytes()) as usize % ROWS
+    fnv1a(FNV_OFFSET_BASIS, key.as_bytes()) as usize % ROWS
 }
 
 #[cfg(test)]
@@ -348,12 +354,12 @@ mod tests {
         /// Creates a table with these observations, recorded in order.
         fn with_observations(observed: &[Observation]) -> Self {
             let mut table = Self::default();
-            observed.iter().for_each(|observed| table.0.note("s", observed, table.0.revision()));
+            observed.iter().for_each(|observed| table.0.record_observation("s", observed, table.0.revision()));
             table
         }
 
         fn confirm(&mut self, observed: Observation) -> Option<u64> {
-            self.0.confirm("s", &observed, None, self.0.revision())
+            self.0.record_confirmed("s", &observed, None, self.0.revision())
         }
 
         fn last(&self) -> LastSeen {
@@ -370,7 +376,7 @@ mod tests {
         let mut table = Table::with_observations(&[data(5)]);
         let sent = table.0.revision();
         table.confirm(observation(1, "new", false));
-        table.0.confirm("s", &observation(2, "new", false), None, sent);
+        table.0.record_confirmed("s", &observation(2, "new", false), None, sent);
         assert_eq!((table.last().version, table.last().newest_possible()), (1, 2));
         table.confirm(observation(1, "new", false));
         assert_eq!(table.last().newest_possible(), 1);
@@ -380,8 +386,8 @@ mod tests {
     fn recreation_is_noticed_despite_a_concurrent_deletion() {
         let mut table = Table::with_observations(&[data(3)]);
         let sent = table.0.revision();
-        table.0.changed("s", &[2], true);
-        table.0.confirm("s", &observation(1, "new", false), None, sent);
+        table.0.record_deletion_states("s", &[2], true);
+        table.0.record_confirmed("s", &observation(1, "new", false), None, sent);
         assert!(!table.admits(data(3), None));
         assert_eq!(table.confirm(observation(1, "new", false)), Some(3));
     }
@@ -391,7 +397,7 @@ mod tests {
         let mut table = Table::with_observations(&[data(3)]);
         let sent = table.0.revision();
         table.confirm(data(4));
-        table.0.confirm("s", &data(3), None, sent);
+        table.0.record_confirmed("s", &data(3), None, sent);
         assert!(table.admits(data(4), None));
     }
 
@@ -422,9 +428,9 @@ mod tests {
         assert_eq!(table.confirm(data(5)), None);
         assert!(table.admits(data(5), None), "it was undeleted");
         assert!(!table.admits(observation(5, "old", true), None), "the deletion is now stale");
-        table.0.changed("s", &[3, 4], true);
+        table.0.record_deletion_states("s", &[3, 4], true);
         assert!(!table.admits(data(3), Some(3)) && table.admits(observation(4, "old", true), Some(4)));
-        table.0.changed("s", &(7..20).collect::<Vec<_>>(), true);
+        table.0.record_deletion_states("s", &(7..20).collect::<Vec<_>>(), true);
         assert_eq!(
             (table.last().deletion_states.len(), table.last().deletion_state(3)),
             (MAX_DELETION_STATES, None),
@@ -436,14 +442,14 @@ mod tests {
     fn late_response_does_not_override_newer_state() {
         let mut table = Table::with_observations(&[data(5)]);
         let started = table.0.revision();
-        table.0.note("s", &observation(5, "old", true), started);
-        table.0.note("s", &data(5), started);
+        table.0.record_observation("s", &observation(5, "old", true), started);
+        table.0.record_observation("s", &data(5), started);
         assert!(!table.admits(data(5), None), "its deletion was seen later");
-        table.0.note("s", &data(6), started);
+        table.0.record_observation("s", &data(6), started);
         assert_eq!(table.last().version, 6);
-        table.0.confirm("s", &data(8), None, started);
+        table.0.record_confirmed("s", &data(8), None, started);
         assert_eq!(table.last().version, 8, "a late strong read can advance the version");
-        assert_eq!(table.0.confirm("s", &data(2), None, started), None);
+        assert_eq!(table.0.record_confirmed("s", &data(2), None, started), None);
         assert_eq!(table.last().version, 8, "a late strong read can't lower the version");
     }
 
@@ -454,7 +460,7 @@ mod tests {
         let written = observation(1, "anew", false);
         let started = table.0.revision();
         assert_eq!(table.confirm(nothing), Some(1));
-        table.0.confirm("s", &written, None, started);
+        table.0.record_confirmed("s", &written, None, started);
         assert!(!table.admits(nothing, None), "it may be older than the write");
         assert!(!table.admits(written, None), "it may be older than the strong read");
         assert_eq!(table.confirm(written), None);
@@ -471,12 +477,12 @@ mod tests {
             !table.admits(data(5), None) && !table.admits(observation(2, "old", true), Some(2)),
             "from the old secret"
         );
-        table.0.note("s", &data(5), started);
-        table.0.confirm("s", &data(4), None, started);
+        table.0.record_observation("s", &data(5), started);
+        table.0.record_confirmed("s", &data(4), None, started);
         assert_eq!(table.last().version, 2, "late responses are ignored");
         let started = table.0.revision();
-        table.0.changed("s", &[1], true);
-        table.0.confirm("s", &observation(3, "newer", false), None, started);
+        table.0.record_deletion_states("s", &[1], true);
+        table.0.record_confirmed("s", &observation(3, "newer", false), None, started);
         assert_eq!(table.last().version, 3, "a write is recorded despite a concurrent deletion");
         assert_eq!(
             table.confirm(observation(3, "another", false)),
@@ -492,7 +498,7 @@ mod tests {
     fn pinned_read_does_not_change_newest_version() {
         let mut table = Table::with_observations(&[data(5)]);
         for (observed, pin) in [(Observation::default(), 3), (data(3), 3), (Observation::default(), 5)] {
-            assert_eq!(table.0.confirm("s", &observed, Some(pin), table.0.revision()), None);
+            assert_eq!(table.0.record_confirmed("s", &observed, Some(pin), table.0.revision()), None);
         }
         assert_eq!(table.last().version, 5);
     }
@@ -502,20 +508,24 @@ mod tests {
         let mut table = Table::with_observations(&[data(5)]);
         let before = table.0.revision();
         for observed in [data(5), data(4), Observation::default()] {
-            table.0.note("s", &observed, before);
+            table.0.record_observation("s", &observed, before);
         }
         assert_eq!(table.0.revision(), before);
-        table.0.note("other", &data(1), before);
-        assert_eq!(table.0.confirm("s", &data(2), None, before), Some(5), "the other secret's change has no effect");
+        table.0.record_observation("other", &data(1), before);
+        assert_eq!(
+            table.0.record_confirmed("s", &data(2), None, before),
+            Some(5),
+            "the other secret's change has no effect"
+        );
     }
 
     #[test]
     fn full_table_keeps_recently_used_secrets() {
         let mut table = Table::with_observations(&[data(5)]);
         for i in 0..2 * ROWS * ROW_SIZE {
-            table.0.confirm(&i.to_string(), &data(1), None, table.0.revision());
+            table.0.record_confirmed(&i.to_string(), &data(1), None, table.0.revision());
             assert_eq!(table.last().version, 5);
-            table.0.note("s", &data(5), 0);
+            table.0.record_observation("s", &data(5), 0);
         }
         assert!(table.0.rows.iter().all(|row| row.len() <= ROW_SIZE));
         assert!(table.0.get(&(2 * ROWS * ROW_SIZE - 1).to_string()).is_some(), "the newest entry is kept");

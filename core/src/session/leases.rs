@@ -97,24 +97,24 @@ impl Leases {
     }
 
     /// Returns `true` if the PKI role at `path` is known to generate leases.
-    pub fn is_leasing(&self, path: &str) -> bool {
+    pub fn role_generates_leases(&self, path: &str) -> bool {
         self.leasing_roles.contains(path)
     }
 
     /// Records that the PKI role at `path` generates leases.
-    pub fn note_leasing(&mut self, path: &str) {
+    pub fn record_role_generates_leases(&mut self, path: &str) {
         if self.leasing_roles.len() < MAX_LEASES {
             self.leasing_roles.insert(path.to_owned());
         }
     }
 
     /// Records the lease that `token` created, and corrects its duration in `response`.
-    pub fn created(&mut self, response: &mut SecretValue, token: ParentToken, now: Duration) {
+    pub fn record_created_lease(&mut self, response: &mut SecretValue, token: ParentToken, now: Duration) {
         self.cap_duration(response, now, |_| Some(token));
     }
 
     /// Corrects the lease duration in a renewal `response`. `token` is the token that sent the renewal.
-    pub fn renewed(&mut self, response: &mut SecretValue, token: ParentToken, now: Duration) {
+    pub fn record_renewed_lease(&mut self, response: &mut SecretValue, token: ParentToken, now: Duration) {
         self.cap_duration(response, now, |parent| match parent {
             // Renewing a lease with a newer token doesn't move it to that token: it still expires with the old one.
             Some(parent) if !parent.is_same_token(&token) => Some(parent),

@@ -30,11 +30,11 @@ impl Mounts {
     /// Records that the mount responded like KVv2.
     pub fn record_kv2(&mut self, mount: &str) {
         if self.is_kv2(mount) != Some(true) {
-            self.note(mount, true);
+            self.record_lookup(mount, true);
         }
     }
 
-    pub fn note(&mut self, mount: &str, is_kv2: bool) {
+    pub fn record_lookup(&mut self, mount: &str, is_kv2: bool) {
         self.forget(mount);
         self.kv2.truncate(MAX_MOUNTS - 1);
         self.kv2.insert(0, (mount.into(), is_kv2));
@@ -61,7 +61,7 @@ impl Kv1Mounts {
         self.0.iter().any(|(known, _)| **known == *mount)
     }
 
-    pub fn note(&mut self, mount: &str, now: Duration) {
+    pub fn record_lookup(&mut self, mount: &str, now: Duration) {
         if !self.contains(mount, now) {
             self.0.push((mount.into(), now));
         }
@@ -82,17 +82,17 @@ impl PatchSupport {
         }
     }
 
-    pub fn allow(&mut self, mount: &str) {
+    pub fn record_success(&mut self, mount: &str) {
         self.record_outcome(mount, None);
     }
 
-    pub fn reject(&mut self, mount: &str, now: Duration) {
+    pub fn record_rejection(&mut self, mount: &str, now: Duration) {
         self.record_outcome(mount, Some(now));
     }
 
     /// Records that a `PATCH` failed, although the `POST` that was sent in its place got through. `is_lost` means that
     /// the `PATCH` got no response.
-    pub fn note_failure(&mut self, mount: &str, is_lost: bool, now: Duration) {
+    pub fn record_failure(&mut self, mount: &str, is_lost: bool, now: Duration) {
         let has_succeeded_before = self.is_allowed(mount, now) == Some(true);
         if is_lost && has_succeeded_before {
             // `PATCH` has worked on this mount, so an outage is the likely cause. But a proxy that drops every `PATCH`
@@ -100,7 +100,7 @@ impl PatchSupport {
             // rejection.
             self.0.retain(|(known, _)| **known != *mount);
         } else {
-            self.reject(mount, now);
+            self.record_rejection(mount, now);
         }
     }
 

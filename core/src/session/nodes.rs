@@ -12,7 +12,7 @@ pub(crate) struct NodeId(usize);
 /// The worst rank, for a node that has both failed and returned stale data. See [`Nodes::rank`].
 const MAX_RANK: u8 = 3;
 
-/// How long reads avoid the client's preferred node after it has failed. See [`Nodes::home`].
+/// How long reads avoid the client's preferred node after it has failed. See [`Nodes::home_node`].
 const HOME_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// The configured nodes. The client sticks to the node that responded last, because its connection is open. A failed
@@ -75,7 +75,7 @@ impl Nodes {
 
     /// Returns the client's home node: a randomly chosen node that it prefers for reads that don't need the leader. The
     /// `seed` of the first call selects it. Returns `None` while that node is unhealthy.
-    pub fn home(&mut self, seed: u64, now: Duration) -> Option<NodeId> {
+    pub fn home_node(&mut self, seed: u64, now: Duration) -> Option<NodeId> {
         let random_index = usize::try_from(seed.checked_rem(self.list.len() as u64)?).ok()?;
         let home = *self.home.get_or_insert(NodeId(random_index));
         if self.is_healthy(home) {
@@ -134,7 +134,7 @@ impl Nodes {
     }
 
     /// Returns the node that a redirect for `target` points to. If several share the host, prefers one not in `tried`.
-    pub fn redirected(&self, origin: &Origin, path: &str, target: &str, tried: &[NodeId]) -> Option<NodeId> {
+    pub fn find_redirect_target(&self, origin: &Origin, path: &str, target: &str, tried: &[NodeId]) -> Option<NodeId> {
         let matching =
             self.list.iter().enumerate().filter(|(_, node)| node.origin.matches_redirect(origin, path, target));
         matching.map(|(index, _)| NodeId(index)).min_by_key(|id| tried.contains(id))
@@ -152,7 +152,7 @@ impl Nodes {
     }
 
     /// Records that a node responded, even if with an error.
-    pub fn responded(&mut self, id: Option<NodeId>) {
+    pub fn record_any_response(&mut self, id: Option<NodeId>) {
         self.never_responded = false;
         if let Some(node) = id.and_then(|id| self.list.get_mut(id.0)) {
             node.has_responded = true;
@@ -189,7 +189,7 @@ impl Nodes {
     }
 
     /// Marks a node as suspect. Returns `true` if that changed its state.
-    pub fn suspect(&mut self, id: NodeId) -> bool {
+    pub fn mark_suspect(&mut self, id: NodeId) -> bool {
         // Never mark the only address. It may be a load balancer, so one stale response says nothing about the next.
         if self.list.len() <= 1 {
             return false;
@@ -201,20 +201,20 @@ impl Nodes {
     }
 
     /// Clears the suspect mark, after the node's response was confirmed.
-    pub fn trust(&mut self, id: NodeId) {
+    pub fn clear_suspect(&mut self, id: NodeId) {
         if let Some(node) = self.list.get_mut(id.0) {
             node.is_suspect = false;
         }
     }
 
     /// Records that the node acknowledged a write, which proves that it is the leader or can reach it.
-    pub fn acknowledged(&mut self, id: NodeId) {
-        self.trust(id);
-        self.record_response(id);
+    pub fn record_acknowledged_write(&mut self, id: NodeId) {
+        self.clear_suspect(id);
+        self.record_valid_response(id);
     }
 
     /// Records a valid response, and moves the node to the front.
-    pub fn record_response(&mut self, id: NodeId) {
+    pub fn record_valid_response(&mut self, id: NodeId) {
         if let Some(node) = self.list.get_mut(id.0) {
             node.has_failed = false;
         }
@@ -225,7 +225,7 @@ impl Nodes {
     }
 
     /// Records a failure, and moves the node to the back.
-    pub fn failed(&mut self, id: NodeId) {
+    pub fn mark_failed(&mut self, id: NodeId) {
         if let Some(node) = self.list.get_mut(id.0) {
             node.has_failed = true;
         }
@@ -249,12 +249,12 @@ mod tests {
     #[test]
     fn suspect_node_is_preferred_to_failed_node() {
         let mut nodes = nodes(3);
-        nodes.suspect(NodeId(0));
-        nodes.suspect(NodeId(1));
+        nodes.mark_suspect(NodeId(0));
+        nodes.mark_suspect(NodeId(1));
         assert_eq!(nodes.choose(&[]), Some(NodeId(2)));
-        nodes.failed(NodeId(2));
+        nodes.mark_failed(NodeId(2));
         assert_eq!(nodes.choose(&[]), Some(NodeId(0)));
-        nodes.record_response(NodeId(2));
+        nodes.record_valid_response(NodeId(2));
         assert_eq!(nodes.choose(&[]), Some(NodeId(2)));
     }
 }

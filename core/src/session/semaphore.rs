@@ -69,7 +69,7 @@ impl Semaphore {
 
     /// Lifts the limit when the client is closed. All current and future waiters get a slot, so that they fail
     /// immediately instead of waiting.
-    pub fn open(&self) {
+    pub fn lift_limit(&self) {
         let mut state = self.lock();
         // Effectively unlimited, but low enough that releasing slots can't overflow.
         state.free = usize::MAX / 2;
@@ -143,9 +143,9 @@ impl Queues {
         Some(self.changes.entry(secret).or_insert_with(|| Arc::new(Semaphore::new(1))).queue())
     }
 
-    /// Lifts the limits of all queues, like [`Semaphore::open`].
-    pub fn open(self) {
-        self.map.values().chain(self.changes.values()).for_each(|slots| slots.open());
+    /// Lifts the limits of all queues, like [`Semaphore::lift_limit`].
+    pub fn lift_limits(self) {
+        self.map.values().chain(self.changes.values()).for_each(|slots| slots.lift_limit());
     }
 }
 
@@ -159,12 +159,12 @@ pub(crate) struct Slot {
 
 impl Slot {
     /// Returns `true` if the slot has been granted.
-    pub fn is_taken(&self) -> bool {
+    pub fn is_granted(&self) -> bool {
         self.signal.as_ref().is_none_or(|signal| signal.is_set())
     }
 
     /// Waits until the slot is granted. Returns `false` if the deadline passes first.
-    pub async fn take<H: Host>(&self, host: &H, deadline: Duration) -> bool {
+    pub async fn wait_until_granted<H: Host>(&self, host: &H, deadline: Duration) -> bool {
         while let Some(signal) = self.signal.as_ref().filter(|signal| !signal.is_set()) {
             let left = deadline.saturating_sub(host.now().monotonic);
             if left.is_zero() {
@@ -208,16 +208,16 @@ mod tests {
         let second = slots.queue();
         let third = slots.queue();
         let fourth = slots.queue();
-        assert!(first.is_taken() && !second.is_taken() && !third.is_taken());
+        assert!(first.is_granted() && !second.is_granted() && !third.is_granted());
         drop(third);
         drop(first);
-        assert!(second.is_taken() && !fourth.is_taken());
-        assert!(!slots.queue().is_taken(), "a new waiter doesn't skip the queue");
+        assert!(second.is_granted() && !fourth.is_granted());
+        assert!(!slots.queue().is_granted(), "a new waiter doesn't skip the queue");
         // Drop a slot that was granted but never used.
         drop(second);
-        assert!(fourth.is_taken());
+        assert!(fourth.is_granted());
         drop(fourth);
-        assert!(slots.queue().is_taken());
+        assert!(slots.queue().is_granted());
     }
 
     #[test]
@@ -230,14 +230,14 @@ mod tests {
         let first = queue(Method::Post, "/v1/team/kv/data/a").unwrap();
         let second = queue(Method::Delete, "/v1/team/kv/metadata/a?x=1").unwrap();
         let other = queue(Method::Post, "/v1/team/kv/data/b").unwrap();
-        assert!(first.is_taken() && !second.is_taken() && other.is_taken());
-        assert!(queue(Method::Get, "/v1/team/kv/data/a").unwrap().is_taken(), "reads don't wait for writes");
+        assert!(first.is_granted() && !second.is_granted() && other.is_granted());
+        assert!(queue(Method::Get, "/v1/team/kv/data/a").unwrap().is_granted(), "reads don't wait for writes");
         assert!(queue(Method::Post, "/v1/sys/mounts/a").is_none());
         drop((first, other));
-        assert!(second.is_taken() && !queue(Method::Post, "/v1/team/kv/destroy/a").unwrap().is_taken());
+        assert!(second.is_granted() && !queue(Method::Post, "/v1/team/kv/destroy/a").unwrap().is_granted());
         drop(second);
         for name in 0..10 {
-            assert!(queue(Method::Post, &format!("/v1/team/kv/data/{name}")).unwrap().is_taken());
+            assert!(queue(Method::Post, &format!("/v1/team/kv/data/{name}")).unwrap().is_granted());
         }
         assert_eq!(queues.map.len(), 1, "unused queues are removed");
     }
@@ -259,7 +259,7 @@ mod tests {
         }
         assert!(steps <= 4 * 10_000, "{steps} steps");
         drop(first);
-        assert!(last.is_some_and(|last| last.is_taken()));
+        assert!(last.is_some_and(|last| last.is_granted()));
         assert_eq!(slots.lock().free, 1);
     }
 }

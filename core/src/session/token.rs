@@ -71,7 +71,7 @@ pub(crate) enum Purpose {
     Replacement,
 }
 
-/// The result of [`Tokens::refresh`].
+/// The result of [`Tokens::request_refresh`].
 pub(crate) enum Refresh {
     /// The next request renews or replaces the token.
     Requested,
@@ -82,7 +82,7 @@ pub(crate) enum Refresh {
 }
 
 /// The outcome of a renewal.
-pub(crate) enum Renewed {
+pub(crate) enum RenewalOutcome {
     /// The new lease, and the time at which it was requested.
     Lease(LeasedProof, Duration),
     Refused,
@@ -147,7 +147,7 @@ impl Tokens {
             failure: None,
         };
         if let Some(token) = initial_token {
-            tokens.set_token(LeasedProof::lasting(Proof::Token(token)), None);
+            tokens.set_token(LeasedProof::without_lease(Proof::Token(token)), None);
         }
         tokens
     }
@@ -246,7 +246,7 @@ impl Tokens {
     }
 
     /// Makes the next request renew the token, or replace it if it can't be renewed.
-    pub fn refresh(&mut self, now: Duration) -> Refresh {
+    pub fn request_refresh(&mut self, now: Duration) -> Refresh {
         if let Some((waiter, limit)) = self.request.in_flight(now) {
             return Refresh::InFlight(waiter, limit);
         }
@@ -265,7 +265,7 @@ impl Tokens {
 
     /// Claims extra time for the renewal or replacement that starts now, if the previous one timed out. Returns `true`
     /// if the extra time is granted.
-    pub fn extends_renewal(&mut self, now: Duration) -> bool {
+    pub fn claim_renewal_extension(&mut self, now: Duration) -> bool {
         if !self.renewal_timed_out {
             return false;
         }
@@ -273,7 +273,7 @@ impl Tokens {
     }
 
     /// Records the end of a renewal or replacement, with the code of its error if it failed.
-    pub fn note_renewal(&mut self, failure: Option<Code>) {
+    pub fn record_renewal_end(&mut self, failure: Option<Code>) {
         self.renewal_timed_out = failure == Some(Code::DeadlineExceeded);
         if failure.is_none() {
             self.extension.give_back();
@@ -293,7 +293,7 @@ impl Tokens {
     }
 
     /// Records the expiry time that a lookup of the token reported.
-    pub fn note_expiry(&mut self, expiry: Option<Duration>) {
+    pub fn record_expiry(&mut self, expiry: Option<Duration>) {
         if let Some(token) = &mut self.token {
             token.reported_expiry = expiry;
         }
@@ -334,12 +334,12 @@ impl Tokens {
 
     /// Extends the time for which other calls wait for the requester's login. Returns `false` if the login stalled and
     /// another call took over.
-    pub fn extend(&mut self, requester: &Requester, now: Duration) -> bool {
+    pub fn extend_login_wait(&mut self, requester: &Requester, now: Duration) -> bool {
         self.request.extend(requester, now.saturating_add(LEASE))
     }
 
     /// Completes a login or replacement with a token that was requested at `sent`.
-    pub fn obtained(&mut self, requester: &Requester, grant: LeasedProof, sent: Duration) {
+    pub fn complete_login(&mut self, requester: &Requester, grant: LeasedProof, sent: Duration) {
         let is_owner = self.request.finish(requester, None);
         // If this login stalled and another call took over, keep that call's token and discard this one.
         if is_owner {
@@ -354,7 +354,7 @@ impl Tokens {
     }
 
     /// Fails a login, and passes the error to all waiters with deadlines up to `until`.
-    pub fn failed(&mut self, requester: &Requester, error: Error, until: Duration) {
+    pub fn fail_login(&mut self, requester: &Requester, error: Error, until: Duration) {
         self.request.finish(requester, Some(Err((error, until))));
     }
 
@@ -362,7 +362,13 @@ impl Tokens {
     /// is repeated later. If the renewal was rejected or returned a shorter lease, the token is replaced next.
     ///
     /// Returns `true` if the token's lease was unknown until now, in which case the token may be about to expire.
-    pub fn renewed(&mut self, requester: &Requester, generation: Generation, renewed: Renewed, now: Duration) -> bool {
+    pub fn complete_renewal(
+        &mut self,
+        requester: &Requester,
+        generation: Generation,
+        outcome: RenewalOutcome,
+        now: Duration,
+    ) -> bool {
         let token = self.token.as_ref().filter(|token| token.generation == generation);
         let old_lease = token.map(|token| token.lease);
         let is_owner = self.request.finish(requester, None);
@@ -372,17 +378,17 @@ impl Tokens {
         // The token was evicted during its renewal. The late result must not be applied to its successor.
         let Some(old_lease) = old_lease else { return false };
 
-        let lease = match (renewed, old_lease) {
+        let lease = match (outcome, old_lease) {
             // The lookup of a supplied token got no response, so its lease is still unknown.
-            (Renewed::NoResponse, None) => {
+            (RenewalOutcome::NoResponse, None) => {
                 if let Some(lookup) = &mut self.lookup {
                     lookup.postpone(now);
                 }
                 return true;
             }
-            (Renewed::NoResponse, Some(old_lease)) => Some(old_lease.after_no_response(now)),
-            (Renewed::Refused, _) => old_lease.map(|lease| lease.after_refusal(now)),
-            (Renewed::Lease(grant, sent), _) => {
+            (RenewalOutcome::NoResponse, Some(old_lease)) => Some(old_lease.after_no_response(now)),
+            (RenewalOutcome::Refused, _) => old_lease.map(|lease| lease.after_refusal(now)),
+            (RenewalOutcome::Lease(grant, sent), _) => {
                 self.compute_lease(&grant, sent).map(|lease| lease.as_renewal_of(old_lease))
             }
         };
@@ -391,7 +397,7 @@ impl Tokens {
     }
 
     /// Updates the lease after the application renewed the token `generation` with a request sent at `sent`.
-    pub fn renewed_by_caller(&mut self, generation: Generation, renewal: Renewal, sent: Duration) {
+    pub fn record_renewal_by_caller(&mut self, generation: Generation, renewal: Renewal, sent: Duration) {
         let Some(token) = self.token.as_ref().filter(|token| token.generation == generation) else { return };
         // Update the lease only if the client manages it. Storing a lease would otherwise make the client renew a token
         // that it must leave alone, such as one from a file.
@@ -412,7 +418,7 @@ impl Tokens {
 
     /// Computes the lease of a token that was requested at `sent`. Returns `None` if it doesn't expire.
     fn compute_lease(&self, grant: &LeasedProof, sent: Duration) -> Option<Lease> {
-        let length = Duration::from_secs(grant.whole_lease);
+        let length = Duration::from_secs(grant.initial_lease_duration);
         let refresh_window = if self.is_supplied() {
             // A token that the application supplied can't be replaced, so renew it halfway through its lease. With a
             // shorter window, it could expire between two requests.

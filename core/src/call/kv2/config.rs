@@ -65,6 +65,6 @@ pub(crate) fn write(mount: &Mount, config: &Kv2Config) -> Result<Call<()>> {
         "metadata_cas_required": config.metadata_cas_required,
         "delete_version_after": format!("{}s", config.delete_version_after),
     });
-    let call = Call::with_body(Method::Post, target(mount), Replay::Unsafe, &body, ServerResponse::nothing)?;
+    let call = Call::with_body(Method::Post, target(mount), Replay::Unsafe, &body, ServerResponse::discard_body)?;
     call.check_duration("delete_version_after", config.delete_version_after.unsigned_abs())
 }

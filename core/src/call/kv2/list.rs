@@ -51,7 +51,7 @@ impl Folder {
 
     /// Resolves a listed name relative to this folder. Returns `None` if no request can address it, for example because
     /// it isn't valid UTF-8.
-    pub fn below(&self, names: &str) -> Option<(Mount, SecretPath)> {
+    pub fn resolve_child(&self, names: &str) -> Option<(Mount, SecretPath)> {
         let slash = if self.path.is_empty() { "" } else { "/" };
         let names = names.strip_suffix('/').unwrap_or(names);
         let path = SecretPath::parse(&[&self.path, slash, &escape(names)].concat()).ok()?;
@@ -59,8 +59,8 @@ impl Folder {
     }
 
     /// Returns the subfolder `names`, or `None` if no request can address it.
-    pub fn enter(&self, names: &str) -> Option<Self> {
-        let (mount, path) = self.below(names)?;
+    pub fn subfolder(&self, names: &str) -> Option<Self> {
+        let (mount, path) = self.resolve_child(names)?;
         Some(Self { mount: mount.wire().into(), path: path.wire().into(), is_kv1: self.is_kv1 })
     }
 
@@ -72,7 +72,7 @@ impl Folder {
 
     /// Returns a stand-in secret address in this folder's mount. It is used to check the mount's engine, and whether
     /// another mount could serve the list request.
-    pub fn at(&self) -> Address<'_> {
+    pub fn mount_check_address(&self) -> Address<'_> {
         Address { mount: &self.mount, path: "metadata/" }
     }
 

@@ -26,7 +26,7 @@ impl MountInfo {
     }
 
     /// Returns a message that `mount` doesn't exist, suggesting this mount instead.
-    pub fn instead_of(&self, mount: &str) -> String {
+    pub fn suggestion_for(&self, mount: &str) -> String {
         format!("nothing is mounted at {mount}; {} is a mount", self.path.trim_end_matches('/'))
     }
 }
@@ -62,7 +62,7 @@ pub(crate) fn probe(at: Address<'_>) -> Call<bool> {
 }
 
 /// Returns the error for a change that wasn't sent because the mount isn't KVv2.
-pub(crate) fn wrong_engine(at: Address<'_>) -> Error {
+pub(crate) fn wrong_engine_error(at: Address<'_>) -> Error {
     let (mount, _) = at.parts();
     let reason = format!("{mount} is a KVv1 mount or another engine; nothing was changed");
     Error::new(Code::UnsupportedEngine).about(at.data_path()).because(reason)

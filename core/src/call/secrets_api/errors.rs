@@ -53,7 +53,7 @@ pub(crate) fn parse_error(spec: &RequestSpec, response: &Response) -> Option<(Er
     let kind = document.get::<&str>("error");
     let known = Code::ALL.iter().copied().find(|known| known.as_str() == name);
     let code = known.unwrap_or_else(|| code_from_status(spec, response.status()));
-    let error = Error::new(code).about(spec.path().to_owned()).after(response.retry_after());
+    let error = Error::new(code).about(spec.path().to_owned()).with_retry_after(response.retry_after());
     let error = match REJECTIONS.iter().find(|(key, ..)| *key == name || Some(*key) == kind) {
         Some((_, reason, advice)) => error.because(*reason).with_advice(advice),
         None => error.because(format!("the Secrets API returned {}", response.status())),

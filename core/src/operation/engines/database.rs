@@ -146,8 +146,8 @@ impl<H: Host> Operation<'_, H> {
         let now = self.client.host.now().monotonic;
         self.session(|session| match action {
             _ if !session.rules.is_active(Rule::LeaseExpiresWithToken) => {}
-            EngineAction::Lease => session.leases.created(&mut fields, token, now),
-            _ => session.leases.renewed(&mut fields, token, now),
+            EngineAction::Lease => session.leases.record_created_lease(&mut fields, token, now),
+            _ => session.leases.record_renewed_lease(&mut fields, token, now),
         });
         Ok(fields)
     }
@@ -158,7 +158,7 @@ impl<H: Host> Operation<'_, H> {
             Err(denial) if denial.code() == Code::PermissionDenied => {
                 let path =
                     lease_id.split('/').map(escape).fold("sys/leases/revoke".to_owned(), |path, it| path + "/" + &it);
-                let call = Call::post(&path, Replay::Repeatable, Value::Null, ServerResponse::nothing)?;
+                let call = Call::post(&path, Replay::Repeatable, Value::Null, ServerResponse::discard_body)?;
                 self.run_on_engine(EngineAction::RevokeLease, call).await
             }
             result => result.map(drop),

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use super::CertificateRequest;
 use crate::error::{Code, Error, Result};
-use crate::host::{Host, POLL, within};
+use crate::host::{Host, SIGNAL_POLL_INTERVAL, within};
 use crate::observe::Caller;
 use crate::operation::{Client, MAX_SLEEP};
 use crate::rules::Rules;
@@ -104,7 +104,7 @@ impl<H: Host + Clone> Kept<H> {
     }
 
     /// Like [`Kept::current`], but also returns when the value stops being valid unless it is renewed.
-    pub(crate) fn current_until(&self, now: Duration) -> Result<(Arc<KeptValue>, Duration)> {
+    pub(crate) fn current_with_expiry(&self, now: Duration) -> Result<(Arc<KeptValue>, Duration)> {
         self.current_with(now, |value, upkeep| (value, now.saturating_add(upkeep.ttl(now).unwrap_or(Duration::MAX))))
     }
 
@@ -166,7 +166,8 @@ impl<H: Host + Clone> Kept<H> {
     /// Otherwise those of [`Client::keep`].
     pub async fn refresh(&self) -> Result<Arc<KeptValue>> {
         let since = self.task.now();
-        let replacement = self.wait(Role::Caller, self.task.deadline(), |upkeep, now| upkeep.replacement(since, now));
+        let replacement =
+            self.wait(Role::Caller, self.task.deadline(), |upkeep, now| upkeep.request_replacement(since, now));
         self.task.client.span("keep.refresh", &self.task.entry.source.uri()).run(replacement).await
     }
 
@@ -220,7 +221,7 @@ impl<H: Host + Clone> Kept<H> {
     }
 
     fn error_if_closed<T>(&self, upkeep: &Upkeep) -> Option<Result<T>> {
-        self.is_closed.load(Ordering::Acquire).then(|| Err(upkeep.closed()))
+        self.is_closed.load(Ordering::Acquire).then(|| Err(upkeep.client_closed_error()))
     }
 
     /// Returns the background task that keeps the credential valid. The host spawns it for each new handle, without
@@ -304,7 +305,7 @@ impl<H: Host + Clone> Task<H> {
             let job_deadline = deadline.min(now.saturating_add(self.client.timeout));
             let step = self.entry.with(|state| match result(&mut state.upkeep, now) {
                 Some(result) => Err(result),
-                None if now >= deadline => Err(Err(state.upkeep.timed_out())),
+                None if now >= deadline => Err(Err(state.upkeep.wait_timeout_error())),
                 None if role != Role::Runner && state.has_runner => Ok(Step::WaitUntil(deadline)),
                 None => Ok(state.upkeep.next_step(now, job_deadline, limit)),
             });
@@ -318,7 +319,9 @@ impl<H: Host + Clone> Task<H> {
                 (Ok(Step::WaitUntil(time)), Some(changed)) => {
                     within(host, time.min(deadline).saturating_sub(now).min(MAX_SLEEP), changed).await;
                 }
-                (Ok(Step::WaitUntil(time)), None) => host.sleep(time.saturating_sub(now).min(POLL)).await,
+                (Ok(Step::WaitUntil(time)), None) => {
+                    host.sleep(time.saturating_sub(now).min(SIGNAL_POLL_INTERVAL)).await
+                }
             }
         }
     }

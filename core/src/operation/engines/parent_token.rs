@@ -45,7 +45,7 @@ impl<H: Host> Client<H> {
                     is_failing = false;
                     let remaining = token.remaining(now);
                     let expiry = remaining.map(|remaining| now.saturating_add(remaining));
-                    self.shared.with(|session| session.tokens.note_expiry(expiry));
+                    self.shared.with(|session| session.tokens.record_expiry(expiry));
                     remaining.map_or(MAX_PAUSE, |remaining| remaining / 2)
                 }
                 Err(error) if error.code() == Code::ClientClosed => return,
@@ -76,7 +76,7 @@ impl<H: Host> Operation<'_, H> {
     /// its lifetime can't be predicted.
     pub(super) async fn ensure_fresh_token(&self) -> Result<ParentToken> {
         if self.session(|session| session.tokens.is_inline()) {
-            return Err(unsupported(
+            return Err(unsupported_error(
                 "inline",
                 "an inline login has no token that a lease could belong to: turn it off",
             ));
@@ -89,7 +89,7 @@ impl<H: Host> Operation<'_, H> {
             let before = usable_until();
             let refresh = self.session(|session| {
                 let is_needed = session.leases.needs_refresh(&token, now);
-                is_needed.then(|| session.tokens.refresh(now))
+                is_needed.then(|| session.tokens.request_refresh(now))
             });
             match refresh {
                 // A proxy with auto-auth renews its token only shortly before expiry. Leases are capped at the token's
@@ -158,12 +158,12 @@ impl<H: Host> Operation<'_, H> {
         if token.num_uses() > 0 {
             let reason = "the token has limited uses, and OpenBao would revoke the lease after the last one; leases need \
                           token_num_uses=0";
-            return Err(unsupported("the token", reason));
+            return Err(unsupported_error("the token", reason));
         }
         Ok(ParentToken::new(&token, sent))
     }
 }
 
-fn unsupported(subject: &'static str, reason: &'static str) -> Error {
+fn unsupported_error(subject: &'static str, reason: &'static str) -> Error {
     Error::new(Code::NotSupported).about(subject).because(reason)
 }

@@ -141,14 +141,14 @@ impl<H: Host> Operation<'_, H> {
     /// Finding the token's lifetime takes a token lookup, which the policy may deny. So the client does that only for a
     /// role with `generate_lease`, which it recognizes by the role's first response.
     pub(super) async fn call_pki(&self, call: Call<SecretValue>) -> Result<SecretValue> {
-        let generates_leases = self.session(|session| session.leases.is_leasing(call.spec.path()));
+        let generates_leases = self.session(|session| session.leases.role_generates_leases(call.spec.path()));
         let parent = if generates_leases { self.ensure_fresh_token().await.ok() } else { None };
         let (document, run) = self.send(&call, Route::Any).await?;
         let mut fields = EngineAction::Issue.flatten(document);
         let granted = fields.expose().get("lease_duration").and_then(Value::as_u64).unwrap_or_default();
         let mut duration = granted;
         if granted > 0 {
-            self.session(|session| session.leases.note_leasing(call.spec.path()));
+            self.session(|session| session.leases.record_role_generates_leases(call.spec.path()));
             let remaining = match parent {
                 Some(parent) => parent.remaining(self.client.host.now().monotonic),
                 None => self.token_lifetime(run.generation).await,

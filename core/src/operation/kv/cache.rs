@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::read::no_such_key;
+use super::read::no_such_key_error;
 use super::{Client, ReadOptions};
 use crate::drive::SharedSession;
 use crate::error::{Code, Error, Result};
@@ -12,7 +12,7 @@ use crate::observe::count_cache_hit;
 use crate::request_loop::grace_period;
 use crate::rules::Rule;
 use crate::secret::Secret;
-use crate::session::cache::{CacheMetrics, CachedSecret, Hit, Lookup, Partition, Query, Shared, SharedRead};
+use crate::session::cache::{CacheMetrics, CachedSecret, Hit, Lookup, Partition, Query, SharedOutcomes, SharedRead};
 use crate::uri::SecretUri;
 use crate::uri::tenant::TenantUriRef;
 
@@ -81,8 +81,8 @@ impl<H: Host> Client<H> {
                     }
                     waiter.wait(&self.host, limit.min(left)).await;
                     waiter.result(deadline).filter(|shared_result| match shared_result {
-                        Ok(secret) => shared != Shared::Nothing && secret.version() >= query.min_version,
-                        Err(_) => shared == Shared::SecretOrError,
+                        Ok(secret) => shared != SharedOutcomes::Nothing && secret.version() >= query.min_version,
+                        Err(_) => shared == SharedOutcomes::SecretOrError,
                     })
                 }
                 Some(Lookup::Read(read)) => {
@@ -103,7 +103,7 @@ impl<H: Host> Client<H> {
                 let cached = outcome?;
                 let fragment = uri.fragment();
                 let secret = cached.to_secret(fragment.as_deref());
-                return secret.ok_or_else(|| no_such_key(uri, cached.version()));
+                return secret.ok_or_else(|| no_such_key_error(uri, cached.version()));
             }
             at = self.host.now();
         }
@@ -129,7 +129,7 @@ impl<H: Host> Client<H> {
         };
         let mut seed = [0; 16];
         fill_random(&self.host, &mut seed)?;
-        self.shared.with(|session| session.cache.turn_on(*config, seed));
+        self.shared.with(|session| session.cache.enable(*config, seed));
         Ok(())
     }
 
@@ -177,9 +177,9 @@ impl<H: Host> Client<H> {
                 } else {
                     Duration::MAX
                 };
-                let cached_hit = self
-                    .shared
-                    .with(|session| session.cache.fail(&guard.read, query, &error, until, &session.timeouts, now));
+                let cached_hit = self.shared.with(|session| {
+                    session.cache.record_failure(&guard.read, query, &error, until, &session.timeouts, now)
+                });
                 let hit = cached_hit.ok_or(error)?;
                 self.record_hit(&hit);
                 Ok(hit.secret)
@@ -196,6 +196,6 @@ struct SharedReadGuard<'a> {
 
 impl Drop for SharedReadGuard<'_> {
     fn drop(&mut self) {
-        self.shared.with(|session| session.cache.give_up(&self.read));
+        self.shared.with(|session| session.cache.abandon_read(&self.read));
     }
 }

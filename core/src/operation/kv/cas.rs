@@ -89,7 +89,8 @@ impl<H: Host> Operation<'_, H> {
         let previous = cas.base.version;
         // Look up when the base version (the one being replaced) was created. If the response is lost, comparing that
         // time with the server's shows whether the secret was deleted and recreated in the meantime.
-        cas.base.created = cas.base.created.or_else(|| self.session(|session| session.seen.created(key, previous)));
+        cas.base.created =
+            cas.base.created.or_else(|| self.session(|session| session.seen.creation_time_hash(key, previous)));
         loop {
             let seen_revision = self.session(|session| session.seen.revision());
             let (response, run) = match self.send(call, Route::Leader).await {
@@ -120,7 +121,7 @@ impl<H: Host> Operation<'_, H> {
             let version = written.version();
             if Some(version) != previous.checked_add(1) {
                 let reason = format!("the server reported version {version} for a write after version {previous}");
-                return Err(self.unknown_outcome(&run, key, reason));
+                return Err(self.unknown_outcome_error(&run, key, reason));
             }
             self.record_written(at, key, &written, seen_revision);
             return Ok(CasWriteResult::Written(written));
@@ -177,7 +178,12 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Returns the error for a change whose outcome is unknown.
-    pub(super) fn unknown_outcome(&self, run: &CallSummary, path: &str, reason: impl Into<Cow<'static, str>>) -> Error {
+    pub(super) fn unknown_outcome_error(
+        &self,
+        run: &CallSummary,
+        path: &str,
+        reason: impl Into<Cow<'static, str>>,
+    ) -> Error {
         self.with_node(run, Error::new(Code::Indeterminate).about(path.to_owned()).because(reason))
     }
 
@@ -213,18 +219,21 @@ impl<H: Host> Operation<'_, H> {
 
         // An attempt got no response. If it was applied, it created the version after `cas`.
         let Some(successor) = self.read_successor(at, cas, newest).await? else {
-            return Err(indeterminate(mismatch, RECREATED));
+            return Err(indeterminate_error(mismatch, RECREATED));
         };
         let VersionState::Data(secret) = successor else {
             let reason = "the version that it may have written is deleted, destroyed or pruned";
-            return Err(indeterminate(mismatch, reason));
+            return Err(indeterminate_error(mismatch, reason));
         };
         if is_stored_as(data.expose(), secret.value.expose()) {
             // A copy may have assumed the destination's state instead of reading it from the leader. A matching version
             // that is no longer the newest may then come from an earlier copy. Don't report success: a move would
             // delete its source, although the destination now has another value.
             if base.is_assumed && secret.version < version {
-                return Err(indeterminate(mismatch, "an older version has this value, but may be an earlier copy"));
+                return Err(indeterminate_error(
+                    mismatch,
+                    "an older version has this value, but may be an earlier copy",
+                ));
             }
             return Ok(Some(Written::new(secret.version, secret.created_time.clone())));
         }
@@ -241,7 +250,7 @@ impl<H: Host> Operation<'_, H> {
             return Err(mismatch.into_indeterminate().with_reason(Reason::OtherValueStored));
         }
         if created != base.created {
-            return Err(indeterminate(mismatch, RECREATED));
+            return Err(indeterminate_error(mismatch, RECREATED));
         }
 
         // Read again before reporting a conflict. If a snapshot was restored since the read above, `cas` may be the
@@ -252,7 +261,7 @@ impl<H: Host> Operation<'_, H> {
             return Ok(None);
         }
         match self.read_successor(at, cas, newest).await? {
-            None => Err(indeterminate(mismatch, RECREATED)),
+            None => Err(indeterminate_error(mismatch, RECREATED)),
             Some(VersionState::Data(secret)) if is_stored_as(data.expose(), secret.value.expose()) => {
                 Ok(Some(Written::new(secret.version, secret.created_time.clone())))
             }
@@ -286,7 +295,7 @@ impl<H: Host> Operation<'_, H> {
 }
 
 /// Turns a version mismatch into an error that says why the outcome of the write is unknown.
-fn indeterminate(mismatch: Error, reason: &'static str) -> Error {
+fn indeterminate_error(mismatch: Error, reason: &'static str) -> Error {
     mismatch.because(reason).into_indeterminate()
 }
 

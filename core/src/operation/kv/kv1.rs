@@ -53,7 +53,7 @@ impl<H: Host> Operation<'_, H> {
                 .parse(spec, |mut document| Some(document.take("data")).filter(|data| data.expose().is_object()))
                 .map(Some)
         })?;
-        let (response, run) = self.read_response(&call.spec).await?;
+        let (response, run) = self.send_consistent_read(&call.spec).await?;
         let missing = || {
             let error = Error::new(Code::SecretNotFound).about(uri.to_string());
             error.with_advice("check the path")

@@ -279,7 +279,7 @@ impl<H: Host> Operation<'_, H> {
     /// the same.
     pub(super) async fn send_list(&self, folder: &Folder, call: Call<Items>) -> Result<Items> {
         self.acquire_slot().await?;
-        let at = folder.at();
+        let at = folder.mount_check_address();
         let is_ambiguous = folder.is_ambiguous();
         if folder.is_kv1 {
             Box::pin(self.require_kv1(at.parts().0)).await?;
@@ -311,7 +311,7 @@ impl<H: Host> Operation<'_, H> {
         }
         let call = list::list(folder, part, Some("\u{10FFFF}"), PageSize::Allowed);
         match self.send(&call, Route::Any).await {
-            Ok((None, run)) => Err(self.with_node(&run, approval::dropped(&call.spec))),
+            Ok((None, run)) => Err(self.with_node(&run, approval::dropped_request_error(&call.spec))),
             Err(error) if error.is_retryable() => Err(error),
             _ => Ok(()),
         }
@@ -351,7 +351,7 @@ impl<H: Host> Operation<'_, H> {
         let mut visited = 0;
         let mut listed = 0;
         while let Some(prefix) = pending.pop_front() {
-            let Some(folder) = (if prefix.is_empty() { Some(root.clone()) } else { root.enter(&prefix) }) else {
+            let Some(folder) = (if prefix.is_empty() { Some(root.clone()) } else { root.subfolder(&prefix) }) else {
                 walk.is_complete = false;
                 continue;
             };

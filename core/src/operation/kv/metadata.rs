@@ -111,7 +111,7 @@ impl<H: Host> Operation<'_, H> {
             }
         }
         if self.send_metadata_change(at, change, CustomMetadata::Merge, cas, Some(base)).await? == Method::Post {
-            self.session(|session| session.mounts.patches.reject(&endpoint, now));
+            self.session(|session| session.mounts.patches.record_rejection(&endpoint, now));
         }
         Ok(())
     }
@@ -196,7 +196,7 @@ impl<H: Host> Operation<'_, H> {
                 self.session(|session| session.seen.expect_deletion(key, error.code() == Code::Indeterminate));
             })?;
             if before.version > 0 {
-                self.session(|session| session.seen.changed(key, &[before.version], true));
+                self.session(|session| session.seen.record_deletion_states(key, &[before.version], true));
             }
             if run.is_current {
                 return Ok(());
@@ -211,7 +211,7 @@ impl<H: Host> Operation<'_, H> {
             let is_same = newest.version == before.version && newest.created == before.created;
             if !is_same || !self.pause().await {
                 let reason = format!("version {} exists; the secret may have been recreated", newest.version);
-                return Err(self.unknown_outcome(&run, key, reason));
+                return Err(self.unknown_outcome_error(&run, key, reason));
             }
         }
     }

@@ -53,11 +53,11 @@ impl<H: Host> Operation<'_, H> {
             return Ok(known);
         }
         let find = mount::find(mount);
-        let found = self.read_response(&find.spec).await;
+        let found = self.send_consistent_read(&find.spec).await;
         let is_truncated = found.as_ref().is_ok_and(|(response, _)| response.is_truncated());
         let is_kv2 = match found.and_then(|(response, run)| self.name_node_on_error(find.parse(response), run)) {
             Ok((found, run)) if !self.is_mounted_at(&found, mount) => {
-                let error = Error::new(Code::MountNotFound).about(at.key()).because(found.instead_of(mount));
+                let error = Error::new(Code::MountNotFound).about(at.key()).because(found.suggestion_for(mount));
                 return Err(self.with_node(&run, error));
             }
             Ok((found, _)) => Some(found.is_kv2),
@@ -75,10 +75,10 @@ impl<H: Host> Operation<'_, H> {
             Err(error) => return Err(error),
         };
         if is_kv2 == Some(false) {
-            return Err(mount::wrong_engine(at));
+            return Err(mount::wrong_engine_error(at));
         }
         if is_kv2.is_some() || !is_truncated {
-            self.session(|session| session.mounts.note(mount, is_kv2.is_some()));
+            self.session(|session| session.mounts.record_lookup(mount, is_kv2.is_some()));
         }
         Ok(is_kv2.is_some())
     }
@@ -91,10 +91,10 @@ impl<H: Host> Operation<'_, H> {
         }
         let error = |code, reason: String| Error::new(code).about(mount.to_owned()).because(reason);
         let find = mount::find(mount);
-        let found = self.read_response(&find.spec).await;
+        let found = self.send_consistent_read(&find.spec).await;
         let found = match found.and_then(|(response, run)| self.name_node_on_error(find.parse(response), run)) {
             Ok((found, _)) if self.is_mounted_at(&found, mount) => Some(found),
-            Ok((found, _)) => return Err(error(Code::MountNotFound, found.instead_of(mount))),
+            Ok((found, _)) => return Err(error(Code::MountNotFound, found.suggestion_for(mount))),
             Err(denial) if denial.code() == Code::PermissionDenied => self.find_in_child_namespaces(mount).await,
             Err(failure) if is_endpoint_unavailable(&failure) || self.is_inline_auth_refused(&failure) => None,
             Err(failure) => return Err(failure),
@@ -108,7 +108,7 @@ impl<H: Host> Operation<'_, H> {
                 return Err(error(Code::UnsupportedEngine, reason.to_owned()).with_advice("use that engine's scheme"));
             }
         }
-        self.session(|session| session.mounts.kv1.note(mount, now));
+        self.session(|session| session.mounts.kv1.record_lookup(mount, now));
         Ok(())
     }
 
@@ -171,7 +171,7 @@ impl<H: Host> Operation<'_, H> {
         let (mount, _) = at.parts();
         match self.send(&mount::find(&path), Route::Any).await {
             Ok((found, run)) if !self.is_mounted_at(&found, mount) => {
-                let error = Error::new(Code::MountNotFound).about(at.key()).because(found.instead_of(mount));
+                let error = Error::new(Code::MountNotFound).about(at.key()).because(found.suggestion_for(mount));
                 self.with_node(&run, error)
             }
             _ => error,

@@ -75,7 +75,7 @@ impl<H: Host> Patch<'_, H> {
                 Ok(PatchOrPostResult::Written(written)) => return Ok(written),
                 Ok(PatchOrPostResult::Outdated(current)) => confirmed = Some(current),
                 Ok(PatchOrPostResult::DeletedInDoubt((_, run))) => {
-                    return Err(operation.unknown_outcome(
+                    return Err(operation.unknown_outcome_error(
                         &run,
                         &at.key(),
                         "the version was deleted, and may be undeleted",
@@ -120,7 +120,7 @@ impl<H: Host> Operation<'_, H> {
         let Some(Ok(origin)) = error.node().map(Origin::parse) else { return };
         self.session(|session| {
             if let Some(node) = session.nodes.find(&origin) {
-                session.nodes.suspect(node);
+                session.nodes.mark_suspect(node);
             }
         });
     }

@@ -13,7 +13,7 @@ use crate::call::metadata::{self, Metadata};
 use crate::call::{Call, Observation};
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
-use crate::operation::send::strong::{StrongRead, stale};
+use crate::operation::send::strong::{StrongRead, stale_read_error};
 use crate::request_loop::CallSummary;
 use crate::route::{Route, Routing, ServedBy};
 use crate::rules::Rule;
@@ -135,7 +135,7 @@ impl<H: Host> Operation<'_, H> {
             Some(Ok(plain)) if self.is_new_enough(read, &known, &plain) => {
                 let seen = plain.0.observation();
                 self.session(|session| {
-                    session.note(key, &seen, seen_revision, &self.shared_read);
+                    session.record_regular_read(key, &seen, seen_revision, &self.shared_read);
                     if let Some(position) = plain.1.position.filter(|_| seen.version > known.version) {
                         session.seen.record_position(key, seen.version, position);
                     }
@@ -183,13 +183,15 @@ impl<H: Host> Operation<'_, H> {
         }
         let key = read.at.key();
         self.session(|session| match result {
-            Ok(ReadResponse::Version(_)) => session.cache.gone(&key, read.pin, &self.shared_read),
+            Ok(ReadResponse::Version(_)) => session.cache.invalidate_missing(&key, read.pin, &self.shared_read),
             Ok(response) => session.cache.apply_metadata(&key, response.versions(), &self.shared_read),
             // Purge only if the data path was denied: metadata and subkeys have their own permissions.
             Err(error) if error.code() == Code::PermissionDenied && read.call.spec.path() == read.at.data_path() => {
                 session.cache.purge(&key, &self.shared_read);
             }
-            Err(error) if error.code() == Code::MountNotFound => session.cache.gone(&key, None, &self.shared_read),
+            Err(error) if error.code() == Code::MountNotFound => {
+                session.cache.invalidate_missing(&key, None, &self.shared_read)
+            }
             // Clear the whole cache: every entry was read with the token that is now rejected.
             Err(error) if error.code() == Code::AuthenticationFailed => session.cache.clear(),
             Err(_) => {}
@@ -233,17 +235,18 @@ impl<H: Host> Operation<'_, H> {
             Err(error) => return Err(self.explain_mount_error(*at, error).await),
         };
         let seen = value.observation();
-        let lowered_from = self.session(|session| session.confirm(key, &seen, *pin, seen_revision, &self.shared_read));
+        let lowered_from =
+            self.session(|session| session.record_strong_read(key, &seen, *pin, seen_revision, &self.shared_read));
         self.report_regression(key, lowered_from, seen.version);
         // If the leader has the same state, the suspected node wasn't stale after all.
         if let Some((node, before)) = suspect
             && before == seen
         {
-            self.session(|session| session.nodes.trust(node));
+            self.session(|session| session.nodes.clear_suspect(node));
         }
         if pin.is_none() && seen.version < *min_version {
             let reason = format!("the newest version is {}, and {min_version} was requested", seen.version);
-            return Err(self.with_node(&run, stale(key, reason)));
+            return Err(self.with_node(&run, stale_read_error(key, reason)));
         }
         Ok((value, run))
     }
@@ -259,7 +262,9 @@ impl<H: Host> Operation<'_, H> {
         if !self.is_new_enough(read, &known, &result) {
             return Ok(None);
         }
-        self.session(|session| session.note(key, &result.0.observation(), seen_revision, &self.shared_read));
+        self.session(|session| {
+            session.record_regular_read(key, &result.0.observation(), seen_revision, &self.shared_read)
+        });
         Ok(Some(result))
     }
 
@@ -284,7 +289,7 @@ impl<H: Host> Operation<'_, H> {
     /// Marks the responding node as suspect, so that later requests avoid it. Returns the node if it was newly marked.
     pub(super) fn mark_suspect(&self, run: &CallSummary) -> Option<NodeId> {
         let node = run.node?;
-        let is_newly_suspect = self.session(|session| session.nodes.suspect(node));
+        let is_newly_suspect = self.session(|session| session.nodes.mark_suspect(node));
         is_newly_suspect.then_some(node)
     }
 }
@@ -293,11 +298,11 @@ impl<H: Host> Operation<'_, H> {
 pub(super) fn extract_fragment(mut secret: Secret, fragment: &str, uri: &SecretUri) -> Result<Secret> {
     let value = secret.value.expose_mut().as_object_mut().and_then(|map| map.remove(fragment));
     // Replacing the value drops the old one, which wipes the other keys.
-    secret.value = value.ok_or_else(|| no_such_key(uri, secret.version))?.into();
+    secret.value = value.ok_or_else(|| no_such_key_error(uri, secret.version))?.into();
     Ok(secret)
 }
 
-pub(super) fn no_such_key(uri: &SecretUri, version: u64) -> Error {
+pub(super) fn no_such_key_error(uri: &SecretUri, version: u64) -> Error {
     let reason = format!("version {version} has no such key");
     Error::new(Code::FragmentNotFound).about(uri.to_string()).because(reason)
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::read::no_such_key;
+use super::read::no_such_key_error;
 use super::{Client, Operation, kv1};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
@@ -55,7 +55,7 @@ impl<H: Host> Client<H> {
                 let read = secrets.get(request).and_then(Option::as_ref).ok_or_else(|| Error::new(Code::Internal))?;
                 let secret = read.as_ref().map_err(Error::clone)?;
                 let fragment = uri.fragment().filter(|_| uri != request);
-                secret.select(fragment.as_deref()).ok_or_else(|| no_such_key(uri, secret.version()))
+                secret.select(fragment.as_deref()).ok_or_else(|| no_such_key_error(uri, secret.version()))
             };
             let mut results: Vec<_> = plans.iter().map(result).collect();
             if plans.iter().any(Result::is_err) {

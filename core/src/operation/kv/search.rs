@@ -125,7 +125,7 @@ impl<H: Host> Operation<'_, H> {
                 found.add_match(provider, folder, &name);
                 continue;
             }
-            let Some((mount, path)) = folder.below(&name).filter(|_| reads < MAX_METADATA_READS) else {
+            let Some((mount, path)) = folder.resolve_child(&name).filter(|_| reads < MAX_METADATA_READS) else {
                 found.is_complete = false;
                 continue;
             };
@@ -155,7 +155,7 @@ fn has_many_small_folders(WalkProgress { listed, pending, secrets }: WalkProgres
 
 impl Search {
     fn add_match(&mut self, provider: Provider, folder: &Folder, name: &str) {
-        let uri = folder.below(name).and_then(|(mount, path)| SecretUri::new(provider, &mount, &path).ok());
+        let uri = folder.resolve_child(name).and_then(|(mount, path)| SecretUri::new(provider, &mount, &path).ok());
         match uri {
             Some(uri) => self.uris.push(uri),
             None => self.is_complete = false,

@@ -11,7 +11,7 @@ use crate::call::kv2::Versions;
 use crate::call::metadata::Metadata;
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
-use crate::secret::{MAX_DEPTH, Secret, SecretValue, kind, require_depth, require_exact};
+use crate::secret::{MAX_DEPTH, Secret, SecretValue, kind, require_exact_integers, require_max_depth};
 use crate::uri::tenant::{TenantPrefix, TenantUri};
 use crate::uri::{ParseOptions, Provider, SecretUri};
 
@@ -331,7 +331,7 @@ fn reject_version(admitted: TenantUri) -> Result<TenantUri> {
 /// Rejects a value that wouldn't be read back unchanged. Only the caller's value is checked, since the secret's other
 /// keys came from OpenBao.
 fn require_round_trip(value: &SecretValue, max_depth: usize, name: &dyn Display) -> Result<()> {
-    let kept = require_depth(value, max_depth).and_then(|()| require_exact(value));
+    let kept = require_max_depth(value, max_depth).and_then(|()| require_exact_integers(value));
     kept.map_err(|error| error.about(name.to_string()))
 }
 

@@ -20,7 +20,7 @@ use crate::uri::{SecretPrefix, SecretUri};
 pub(crate) struct ViaSecretsApi<'a, H>(pub Operation<'a, H>);
 
 /// Returns the error for a feature that the API doesn't offer.
-pub(crate) fn not_offered(what: &str) -> Error {
+pub(crate) fn not_offered_error(what: &str) -> Error {
     let reason = "the Secrets API doesn't offer this: use a client that connects to OpenBao directly";
     Error::new(Code::NotSupported).about(what.to_owned()).because(reason)
 }
@@ -81,7 +81,7 @@ impl<H: Host> ViaSecretsApi<'_, H> {
         let endpoint = match purpose {
             Purpose::Write | Purpose::Copy => "",
             Purpose::Rotate => "/rotate",
-            Purpose::RotateExisting => return Err(not_offered("a rotation that requires an existing value")),
+            Purpose::RotateExisting => return Err(not_offered_error("a rotation that requires an existing value")),
         };
         self.write(endpoint, uri, value).await
     }
@@ -105,7 +105,7 @@ impl<H: Host> ViaSecretsApi<'_, H> {
 
     pub async fn metadata(&self, uri: &SecretUri, options: ReadOptions) -> Result<Metadata> {
         if options != ReadOptions::new() {
-            return Err(not_offered("a metadata read with read options"));
+            return Err(not_offered_error("a metadata read with read options"));
         }
         self.send(uri.as_str(), api::metadata(uri.as_str())).await
     }
@@ -147,7 +147,7 @@ impl<H: Host> ViaSecretsApi<'_, H> {
     /// Copies or moves a secret. The API doesn't report the newest version of the source.
     async fn transfer(&self, endpoint: &str, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<Copied> {
         if options.all_versions {
-            return Err(not_offered("a copy of all versions"));
+            return Err(not_offered_error("a copy of all versions"));
         }
         let revision = self.0.session(|session| session.seen.revision());
         let call = api::transfer(endpoint, from.as_str(), to.as_str(), options.overwrite)?;
@@ -170,6 +170,6 @@ impl<H: Host> ViaSecretsApi<'_, H> {
     /// as it was before the request was sent.
     fn record_version(&self, uri: &SecretUri, version: u64, revision: u64) {
         let seen = Observation { version, ..Observation::default() };
-        self.0.session(|session| session.seen.confirm(&Address::from_uri(uri).key(), &seen, None, revision));
+        self.0.session(|session| session.seen.record_confirmed(&Address::from_uri(uri).key(), &seen, None, revision));
     }
 }

@@ -28,7 +28,7 @@ impl<H: Host> Client<H> {
         let deadline = self.host.now().monotonic.saturating_add(self.timeout);
         let slot = self.shared.with(|session| session.queues.queue_change(at.key()));
         if let Some(slot) = &slot
-            && !slot.take(&self.host, deadline).await
+            && !slot.wait_until_granted(&self.host, deadline).await
         {
             let reason = "timed out waiting for this client's earlier changes of the secret";
             return Err(Error::new(Code::DeadlineExceeded).about(at.key()).because(reason));

@@ -59,7 +59,7 @@ impl<H: Host> Operation<'_, H> {
             Code::ValueTooLarge => error.with_advice("name fewer versions in one call"),
             _ => error,
         })?;
-        self.session(|session| session.seen.changed(key, versions, change != VersionChange::Undelete));
+        self.session(|session| session.seen.record_deletion_states(key, versions, change != VersionChange::Undelete));
         if run.is_current {
             return Ok(());
         }
@@ -76,7 +76,7 @@ impl<H: Host> Operation<'_, H> {
                     _ => held,
                 };
                 if newest.observation().created != created {
-                    return Err(self.unknown_outcome(&run, key, "the secret was recreated in the meantime"));
+                    return Err(self.unknown_outcome_error(&run, key, "the secret was recreated in the meantime"));
                 }
             }
             if versions.is_empty()
@@ -84,11 +84,11 @@ impl<H: Host> Operation<'_, H> {
                 && self.may_have_deleted_previous(at, version).await.map_err(Error::into_indeterminate)?
             {
                 let reason = format!("version {version} exists, and may have been written since");
-                return Err(self.unknown_outcome(&run, key, reason));
+                return Err(self.unknown_outcome_error(&run, key, reason));
             }
             self.mark_suspect(&run);
             if !self.pause().await {
-                return Err(self.unknown_outcome(
+                return Err(self.unknown_outcome_error(
                     &run,
                     key,
                     "a lagging node reported success, but nothing was changed",

@@ -236,7 +236,7 @@ impl<H: Host> Operation<'_, H> {
         let call = || kv2::patch_call(at, changes, Some(version));
         let rejection = match self.write_with_cas(at, &call()?.with_fallback(), data, &mut cas).await {
             Ok(CasWriteResult::Written(written)) => {
-                self.session(|session| session.mounts.patches.allow(mount));
+                self.session(|session| session.mounts.patches.record_success(mount));
                 return Ok(PatchOrPostResult::Written(written));
             }
             Ok(CasWriteResult::PatchRejected(error)) if is_nothing_to_patch(&error) => {
@@ -266,7 +266,7 @@ impl<H: Host> Operation<'_, H> {
             Err(error) if !is_conflict(&error) && error.code() != Code::ApprovalRequired => Err(error),
             posted => {
                 let now = self.now();
-                self.session(|session| session.mounts.patches.note_failure(mount, is_lost, now));
+                self.session(|session| session.mounts.patches.record_failure(mount, is_lost, now));
                 posted
             }
         }
@@ -315,7 +315,7 @@ impl<H: Host> Operation<'_, H> {
         let conflict = self.with_node(&current.1, Error::new(Code::CasConflict).about(at.data_path()));
         let written = self.resolve_mismatch(at, data, cas, conflict).await?;
         let reason = "the secret was recreated in the meantime";
-        written.map(PatchOrPostResult::Written).ok_or_else(|| self.unknown_outcome(&current.1, &at.key(), reason))
+        written.map(PatchOrPostResult::Written).ok_or_else(|| self.unknown_outcome_error(&current.1, &at.key(), reason))
     }
 
     /// Returns `true` if a `PATCH` of the secret will probably be accepted. `run` is the read of the secret.
@@ -340,14 +340,14 @@ impl<H: Host> Operation<'_, H> {
             return true;
         }
         let Ok(call) = self.capability_query(at) else { return false };
-        let limit = self.session(|session| session.timeouts.optional(RequestKind::Read, 1));
+        let limit = self.session(|session| session.timeouts.optional_work_limit(RequestKind::Read, 1));
         let is_allowed = match self.sub_operation(None, limit).send(&call, Route::Any).await {
             Ok((is_allowed, _)) => is_allowed,
             // A token without the default policy may not query its capabilities, so attempt the PATCH.
             Err(error) => error.code() == Code::PermissionDenied,
         };
         if !is_allowed {
-            self.session(|session| session.mounts.patches.reject(mount, now));
+            self.session(|session| session.mounts.patches.record_rejection(mount, now));
         }
         is_allowed
     }

@@ -91,7 +91,7 @@ impl<H: Host> Client<H> {
         let work = async {
             let is_checked = !request.is_as_received();
             let parse = if is_checked {
-                ServerResponse::checked
+                ServerResponse::checked_raw_response
             } else {
                 |_: &RequestSpec, reply: ServerResponse| {
                     if reply.response.status() == 403 {

@@ -148,13 +148,13 @@ impl<H: Host> Operation<'_, H> {
         if known() == (LeaderAccess::Unknown, Standbys::Unknown) {
             let call = status::for_any_node();
             if let Some(response) = self.send_discovery(&call.spec).await?.filter(|response| !response.is_truncated()) {
-                self.session(|session| session.leader.note_status(call.parse(response).ok().as_ref()));
+                self.session(|session| session.leader.record_status(call.parse(response).ok().as_ref()));
             }
         }
         // Standbys serve reads. Check whether the server reports an index, which the client can use to make them
         // forward reads to the leader.
         if known() == (LeaderAccess::Unknown, Standbys::Serve) {
-            self.send_discovery(&status::with_index().spec).await?;
+            self.send_discovery(&status::cluster_index_call().spec).await?;
         }
         Ok(known().0)
     }
@@ -261,7 +261,7 @@ impl<H: Host> Operation<'_, H> {
             // If every query timed out, the leader may be healthy and the link just slow. So record no result, and let
             // the read be sent anyway. The read's response time then sets a long enough timeout for the next search.
             if all_timed_out && reason == SearchReason::BeforeRead {
-                session.timeouts.all_nodes_expired();
+                session.timeouts.record_all_nodes_timed_out();
                 HealthSearch::abandon(session, &requester);
                 return None;
             }

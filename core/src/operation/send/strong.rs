@@ -217,8 +217,8 @@ impl<'a, H: Host> StrongRead<'a, H> {
                 state.can_wrap = false;
                 return Ok(None);
             }
-            Ok((response, run)) if response.is_unwrapped() && !response.is_blocked() => {
-                operation.session(|session| session.leader.note_unwrap(in_body));
+            Ok((response, run)) if response.is_wrappable() && !response.is_blocked() => {
+                operation.session(|session| session.leader.record_unwrap(in_body));
                 return Ok(Some((response, run)));
             }
             // Each failed unwrap leaves a copy of the secret in storage, so give up if the endpoint stays blocked.
@@ -265,7 +265,10 @@ impl<'a, H: Host> StrongRead<'a, H> {
         }
         let may_retry = if is_persistent { false } else { self.operation.pause().await };
         if !may_retry {
-            return Err(stale(self.spec.path(), "the response to the wrapped read is truncated or isn't OpenBao's"));
+            return Err(stale_read_error(
+                self.spec.path(),
+                "the response to the wrapped read is truncated or isn't OpenBao's",
+            ));
         }
         Ok(())
     }
@@ -276,7 +279,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
         let operation = self.operation;
         let now = operation.now();
         if operation.session(|session| session.leader.begin_reconnect(probe_sent_at, now)) {
-            drop(operation.send(&wrapping::closing(), Route::Any).await);
+            drop(operation.send(&wrapping::close_connection_call(), Route::Any).await);
             let now = operation.now();
             operation.session(|session| session.leader.end_reconnect(now));
         }
@@ -294,7 +297,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             let limit = self.probes.begin_round(nodes.len(), allowance);
             let probe_sent_at = operation.now();
             for &node in &nodes {
-                let probe = wrapping::probe(WRAP_TTL_SECONDS)?.spec;
+                let probe = wrapping::leader_probe_call(WRAP_TTL_SECONDS)?.spec;
                 let read = match operation.sub_operation(Some(node), limit).send_request(probe, to_leader).await {
                     Ok((response, _)) if response.is_success() => self.read_at_probed_node(node, limit).await,
                     Ok((_, run)) => {
@@ -350,7 +353,9 @@ impl<'a, H: Host> StrongRead<'a, H> {
                 NextRound::StandbysOnly => return Ok(SearchOutcome::StandbysOnly),
                 NextRound::NoLeader => {
                     let failure = (last_error.code(), None);
-                    operation.session(|session| session.breaker.failed(Needs::Leader, now, nodes.len(), failure));
+                    operation.session(|session| {
+                        session.breaker.open_after_failure(Needs::Leader, now, nodes.len(), failure)
+                    });
                     return Ok(SearchOutcome::NoLeader);
                 }
             }
@@ -360,8 +365,8 @@ impl<'a, H: Host> StrongRead<'a, H> {
     /// Sends the read to `node`, which has just passed a probe. `probe_limit` was that probe's timeout.
     async fn read_at_probed_node(&mut self, node: NodeId, probe_limit: Duration) -> Result<CallResponse> {
         self.operation.session(|session| {
-            session.nodes.acknowledged(node);
-            session.served(Needs::Leader);
+            session.nodes.record_acknowledged_write(node);
+            session.close_circuits(Needs::Leader);
         });
         let limit = self.probes.read_limit(probe_limit);
         let at_node = self.operation.sub_operation(Some(node), limit).with_attempt_limit(limit);
@@ -377,7 +382,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
 fn to_stale_read(spec: &RequestSpec, error: Error) -> Error {
     match error.code() {
         code if code.is_retryable() || code == Code::Indeterminate => {
-            let mut stale = stale(spec.path(), format!("the read from the leader failed ({code})"));
+            let mut stale = stale_read_error(spec.path(), format!("the read from the leader failed ({code})"));
             if error.is_outage() && code != Code::Indeterminate {
                 // Keep the original advice. The cause is an outage, but the advice of `StaleRead` blames outdated data.
                 stale = stale.with_advice(error.advice());
@@ -392,9 +397,9 @@ fn to_stale_read(spec: &RequestSpec, error: Error) -> Error {
 }
 
 fn leader_read_error(spec: &RequestSpec) -> Error {
-    stale(spec.path(), "the read from the leader failed")
+    stale_read_error(spec.path(), "the read from the leader failed")
 }
 
-pub(crate) fn stale(path: &str, reason: impl Into<Cow<'static, str>>) -> Error {
+pub(crate) fn stale_read_error(path: &str, reason: impl Into<Cow<'static, str>>) -> Error {
     Error::new(Code::StaleRead).about(path.to_owned()).because(reason)
 }

@@ -115,7 +115,7 @@ impl<H: Host> AppRole<'_, H> {
     /// [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn put_role(&self, name: &str, role: &Role) -> Result<()> {
         // Never retried: a delayed request could undo a later change.
-        let call = Call::post(&self.path(name)?, Replay::Unsafe, json!(role), ServerResponse::nothing)?
+        let call = Call::post(&self.path(name)?, Replay::Unsafe, json!(role), ServerResponse::discard_body)?
             .check_duration("token_ttl", role.token_ttl)?
             .check_duration("token_max_ttl", role.token_max_ttl)?
             .check_duration("secret_id_ttl", role.secret_id_ttl)?;
@@ -308,7 +308,7 @@ impl<H: Host> AppRole<'_, H> {
     pub async fn destroy_secret_id(&self, name: &str, accessor: &str) -> Result<()> {
         let path = self.path(name)? + "/secret-id-accessor/destroy";
         let body = json!({ "secret_id_accessor": accessor });
-        let call = Call::post(&path, Replay::Repeatable, body, ServerResponse::nothing)?;
+        let call = Call::post(&path, Replay::Repeatable, body, ServerResponse::discard_body)?;
         self.sys.call("sys.app_role.destroy_secret_id", call).await
     }
 }

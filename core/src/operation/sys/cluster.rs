@@ -248,7 +248,7 @@ impl<H: Host> Sys<'_, H> {
     /// [`InvalidNode`](crate::Code::InvalidNode).
     pub async fn seal(self) -> Result<()> {
         // Never retried: a delayed request could seal a node that has since been unsealed.
-        let call = Call::post("sys/seal", Replay::Unsafe, Value::Null, ServerResponse::nothing)?;
+        let call = Call::post("sys/seal", Replay::Unsafe, Value::Null, ServerResponse::discard_body)?;
         self.at_one_node()?.call("sys.seal", call.without_namespace()).await
     }
 
@@ -271,7 +271,7 @@ impl<H: Host> Sys<'_, H> {
     pub async fn step_down(self) -> Result<()> {
         // Never retried: a delayed request could depose the next leader.
         let call =
-            Call::post("sys/step-down", Replay::Unsafe, Value::Null, ServerResponse::nothing)?.without_namespace();
+            Call::post("sys/step-down", Replay::Unsafe, Value::Null, ServerResponse::discard_body)?.without_namespace();
         self.call("sys.step_down", call).await
     }
 }

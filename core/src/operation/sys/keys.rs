@@ -52,8 +52,8 @@ impl<'a, H: Host> Sys<'a, H> {
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn rotate_encryption_key(self) -> Result<()> {
         // Safe to retry: a second rotation is harmless.
-        let call =
-            Call::post("sys/rotate", Replay::Repeatable, Value::Null, ServerResponse::nothing)?.without_namespace();
+        let call = Call::post("sys/rotate", Replay::Repeatable, Value::Null, ServerResponse::discard_body)?
+            .without_namespace();
         self.call("sys.rotate_encryption_key", call).await
     }
 

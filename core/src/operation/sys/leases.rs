@@ -61,7 +61,7 @@ impl<H: Host> Sys<'_, H> {
     /// [`Code::PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn revoke_lease(self, lease_id: &str) -> Result<()> {
         let body = json!({ "lease_id": lease_id });
-        let call = Call::post("sys/leases/revoke", Replay::Repeatable, body, ServerResponse::nothing)?;
+        let call = Call::post("sys/leases/revoke", Replay::Repeatable, body, ServerResponse::discard_body)?;
         self.call("sys.revoke_lease", call).await
     }
 

@@ -57,7 +57,7 @@ impl<H: Host> Sys<'_, H> {
             &format!("sys/mounts/{}", ApiPath::parse(path)?.wire()),
             Replay::Unsafe,
             json!(config),
-            ServerResponse::nothing,
+            ServerResponse::discard_body,
         )?;
         self.call("sys.enable_mount", call).await
     }
@@ -127,7 +127,7 @@ impl<H: Host> Sys<'_, H> {
             &format!("sys/auth/{}", ApiPath::parse(path)?.wire()),
             Replay::Unsafe,
             json!(config),
-            ServerResponse::nothing,
+            ServerResponse::discard_body,
         )?;
         self.call("sys.enable_auth", call).await
     }

@@ -74,7 +74,7 @@ impl<H: Host> Sys<'_, H> {
         // Never retried: a delayed request could undo a later change.
         let path = format!("sys/policies/acl/{}", ApiPath::parse(name)?.wire());
         let body = json!({ "policy": policy });
-        self.call("sys.put_policy", Call::post(&path, Replay::Unsafe, body, ServerResponse::nothing)?).await
+        self.call("sys.put_policy", Call::post(&path, Replay::Unsafe, body, ServerResponse::discard_body)?).await
     }
 
     /// Deletes a policy. Succeeds if there is no such policy.

@@ -63,7 +63,7 @@ impl<H: Host> Raft<'_, H> {
     pub async fn join(&self, leader: impl Into<Join>) -> Result<()> {
         // Idempotent: a node that has already joined returns the same response.
         let join = json!(leader.into());
-        let call = Call::post("sys/storage/raft/join", Replay::Harmless, join, ServerResponse::nothing)?;
+        let call = Call::post("sys/storage/raft/join", Replay::Harmless, join, ServerResponse::discard_body)?;
         self.0.at_one_node()?.call("sys.raft.join", call.without_namespace().unauthenticated()).await
     }
 
@@ -107,7 +107,7 @@ impl<H: Host> Raft<'_, H> {
     /// [`Code::PermissionDenied`]; [`Code::Indeterminate`].
     pub async fn remove_peer(&self, id: &str) -> Result<()> {
         // Never retried: a delayed request could remove a node that has rejoined.
-        self.change("sys.raft.remove_peer", "remove-peer", json!({ "server_id": id })).await
+        self.send_change("sys.raft.remove_peer", "remove-peer", json!({ "server_id": id })).await
     }
 
     /// Promotes a member to a voter. Autopilot applies this a few seconds later, once the member has been healthy for
@@ -127,7 +127,7 @@ impl<H: Host> Raft<'_, H> {
     /// # Errors
     /// [`Code::RequestRejected`] if the node isn't a member or is already a voter; [`Code::Indeterminate`].
     pub async fn promote(&self, id: &str) -> Result<()> {
-        self.change("sys.raft.promote", "promote", json!({ "server_id": id })).await
+        self.send_change("sys.raft.promote", "promote", json!({ "server_id": id })).await
     }
 
     /// Demotes a member to a non-voter. Autopilot applies this a few seconds later.
@@ -147,7 +147,7 @@ impl<H: Host> Raft<'_, H> {
     /// [`Code::RequestRejected`] if the member isn't a voter, although the server sometimes accepts that;
     /// [`Code::Indeterminate`].
     pub async fn demote(&self, id: &str) -> Result<()> {
-        self.change("sys.raft.demote", "demote", json!({ "server_id": id })).await
+        self.send_change("sys.raft.demote", "demote", json!({ "server_id": id })).await
     }
 
     /// Reads the state of the cluster, as autopilot sees it.
@@ -211,13 +211,15 @@ impl<H: Host> Raft<'_, H> {
     /// # Errors
     /// [`Code::RequestRejected`] if a field is malformed; [`Code::Indeterminate`].
     pub async fn set_autopilot_configuration(&self, configuration: &AutopilotConfiguration) -> Result<()> {
-        self.change("sys.raft.set_autopilot_configuration", "autopilot/configuration", json!(configuration)).await
+        self.send_change("sys.raft.set_autopilot_configuration", "autopilot/configuration", json!(configuration)).await
     }
 
     /// Sends a change to the cluster. It is never retried, because a delayed change could undo a newer one.
-    async fn change(&self, name: &'static str, endpoint: &str, body: Value) -> Result<()> {
+    async fn send_change(&self, name: &'static str, endpoint: &str, body: Value) -> Result<()> {
         let path = format!("sys/storage/raft/{endpoint}");
-        self.0.call(name, Call::post(&path, Replay::Unsafe, body, ServerResponse::nothing)?.without_namespace()).await
+        self.0
+            .call(name, Call::post(&path, Replay::Unsafe, body, ServerResponse::discard_body)?.without_namespace())
+            .await
     }
 
     /// Writes a snapshot of the cluster's whole storage, and returns the writer. The snapshot contains every secret,
@@ -316,7 +318,7 @@ impl<H: Host> Raft<'_, H> {
             let leader = self.0.at_leader().await?;
             // Never retried: a delayed request would discard the writes made since the first attempt.
             let path = format!("sys/storage/raft/{endpoint}");
-            let call = Call::post(&path, Replay::Unsafe, Value::Null, ServerResponse::nothing)?;
+            let call = Call::post(&path, Replay::Unsafe, Value::Null, ServerResponse::discard_body)?;
             leader.run(with_transfer(call, Transfer::Upload(Source::new(snapshot)))).await
         };
         self.0.client.span("sys.raft.restore", "").run(work).await

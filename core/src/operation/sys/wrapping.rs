@@ -11,7 +11,7 @@ use crate::call::size::require_readable;
 use crate::call::{Call, Replay, RequestSpec, ServerResponse, wrapping};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
-use crate::secret::{MAX_DEPTH, SecretValue, require_depth};
+use crate::secret::{MAX_DEPTH, SecretValue, require_max_depth};
 
 impl<H: Host> Sys<'_, H> {
     /// Wraps a JSON object in a single-use token. Anyone with the token can read the object once. `ttl` must be above
@@ -39,7 +39,7 @@ impl<H: Host> Sys<'_, H> {
         if !object.expose().is_object() {
             return Err(Error::new(Code::InvalidValue).because("only a JSON object can be wrapped"));
         }
-        require_depth(&object, MAX_DEPTH)?;
+        require_max_depth(&object, MAX_DEPTH)?;
         require_readable(object.expose(), "sys/wrapping/wrap")?;
         // Safe to retry: the token from a lost response is never used, and expires with its TTL.
         let call = Call::post("sys/wrapping/wrap", Replay::Harmless, object, Wrapped::read)?;

@@ -53,7 +53,7 @@ pub struct CacheMetrics {
 
 impl CacheMetrics {
     /// Records a hit on an entry of the given `age`.
-    pub(super) fn hit(&mut self, age: Duration, ttl: Duration) {
+    pub(super) fn record_hit(&mut self, age: Duration, ttl: Duration) {
         self.hits += 1;
         self.stale += u64::from(age >= ttl);
         self.hit_age = self.hit_age.saturating_add(age);

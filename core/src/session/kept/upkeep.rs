@@ -201,7 +201,7 @@ impl Upkeep {
     /// Returns the error that explains why there is no valid value.
     fn no_value_error(&self) -> Error {
         if self.is_closed {
-            return self.closed();
+            return self.client_closed_error();
         }
         let expired = || Error::new(Code::CredentialExpired).about(self.name.clone());
         match &self.failure {
@@ -213,14 +213,14 @@ impl Upkeep {
         }
     }
 
-    pub fn closed(&self) -> Error {
+    pub fn client_closed_error(&self) -> Error {
         Error::new(Code::ClientClosed).about(self.name.clone()).because("the handle or its client was closed")
     }
 
     /// Returns a valid value with a later generation than `seen`, an error if closed, or `None` to keep waiting.
     pub fn newer_than(&self, seen: u64, now: Duration) -> Option<Result<Arc<KeptValue>>> {
         if self.is_closed {
-            return Some(Err(self.closed()));
+            return Some(Err(self.client_closed_error()));
         }
         self.valid_value(now).filter(|held| held.value.generation > seen).map(|held| Ok(held.value.clone()))
     }
@@ -233,7 +233,7 @@ impl Upkeep {
 
     /// Like [`Self::any_value`], but for an application that reported at `since` that its credential was rejected, for
     /// example by the database. Schedules a replacement, unless the current value is too new to be the rejected one.
-    pub fn replacement(&mut self, since: Duration, now: Duration) -> Option<Result<Arc<KeptValue>>> {
+    pub fn request_replacement(&mut self, since: Duration, now: Duration) -> Option<Result<Arc<KeptValue>>> {
         // If a job needs a control group's approval, further jobs are paused for up to an hour. The control group may
         // have been removed in the meantime, so the application's report ends the pause, within the rate limit.
         let was_paused = self.pending_approval_failure(now).is_some_and(|failure| failure.at < since);
@@ -257,7 +257,7 @@ impl Upkeep {
             // credentials endlessly.
             let allowance = if self.creates_credentials { self.replacement_budget.take(now) } else { Ok(()) };
             if let Err(wait) = allowance {
-                let error = Error::new(Code::RateLimited).about(self.name.clone()).after(Some(wait));
+                let error = Error::new(Code::RateLimited).about(self.name.clone()).with_retry_after(Some(wait));
                 return Some(Err(error.because("refresh has already replaced several credentials in a row")));
             }
             self.fetch_reason = Some(ChangeReason::Rejected);
@@ -280,7 +280,7 @@ impl Upkeep {
     }
 
     /// Returns the error for a caller whose deadline has passed.
-    pub fn timed_out(&self) -> Error {
+    pub fn wait_timeout_error(&self) -> Error {
         let timeout = || Error::new(Code::DeadlineExceeded).about(self.name.clone());
         self.failure.as_ref().map_or_else(timeout, |failure| failure.error.clone())
     }

@@ -68,7 +68,7 @@ impl Watchdog {
 
     /// Records that a caller has found overdue work. Returns the stall, if there is one, and a waker that the caller
     /// must wake after it has released the lock.
-    pub fn overdue(&mut self, now: Duration) -> (Option<Stall>, Option<Waker>) {
+    pub fn record_overdue_work(&mut self, now: Duration) -> (Option<Stall>, Option<Waker>) {
         match self.tasks {
             None => return (None, None),
             Some(0) => return (Some(Stall::Stopped), None),

@@ -16,7 +16,7 @@ impl Tokens {
 
     /// Adds a hint to a denial if the supplied token may be a wrapping token. The client can't check this: OpenBao's
     /// response doesn't reveal it, and the denied request spends the token.
-    pub fn explain(&self, error: Error) -> Error {
+    pub fn add_wrapping_token_hint(&self, error: Error) -> Error {
         let is_denial = matches!(error.code(), Code::PermissionDenied | Code::AuthenticationFailed);
         let is_supplied =
             matches!(self.login.method, Method::Token) && matches!(self.login.loader(), None | Some(Loader::File(_)));
@@ -36,15 +36,15 @@ impl Tokens {
     }
 
     /// Takes the credential that was loaded from a file or function, and returns the next login step.
-    pub fn loaded(&mut self, value: SecretString) -> Result<LoginStep> {
+    pub fn step_after_load(&mut self, value: SecretString) -> Result<LoginStep> {
         let Some(loader) = self.login.loader().cloned() else { return self.login.begin() };
-        self.backoff.loaded(&loader, value.expose_secret());
+        self.backoff.record_loaded_secret(&loader, value.expose_secret());
         let step = self.login.on_loaded(value)?;
         let rejected = self.rejected_token.take();
         match (step, rejected) {
             // The file or function hasn't been updated since the rejection, so sending its token again would only fail
             // again.
-            (LoginStep::Done(grant), Some(rejected)) if grant.proof.is(&rejected) => {
+            (LoginStep::Done(grant), Some(rejected)) if grant.proof.is_same_credential(&rejected) => {
                 let error = Error::new(Code::AuthenticationFailed).about(loader.name().to_owned());
                 Err(error.because("it still holds a token that the server rejects"))
             }
@@ -53,12 +53,12 @@ impl Tokens {
     }
 
     /// Returns the next login step if another call has unwrapped the secret ID in the meantime.
-    pub fn unwrapped(&self) -> Option<LoginStep> {
+    pub fn step_if_already_unwrapped(&self) -> Option<LoginStep> {
         self.login.begin().ok().filter(|_| matches!(self.login.source, Source::Value(_)))
     }
 
     /// Returns `true` if `spec` unwraps the secret ID, the only login step that can't be retried.
-    pub fn unwraps(&self, spec: &RequestSpec) -> bool {
+    pub fn is_unwrap_request(&self, spec: &RequestSpec) -> bool {
         matches!(self.login.source, Source::Wrapped { .. } | Source::WrappedInFile { .. })
             && spec.replay == Replay::Unsafe
     }

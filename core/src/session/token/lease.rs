@@ -43,7 +43,7 @@ impl Lease {
         if remaining.is_zero() {
             return None;
         }
-        let length = Duration::from_secs(grant.whole_lease);
+        let length = Duration::from_secs(grant.initial_lease_duration);
         // Count from the request, not the response: a slow response would make the token seem valid for too long.
         let expires_at = sent.saturating_add(remaining);
         // Stop using the token a little early, because it could expire while a request is in transit.

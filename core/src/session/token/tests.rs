@@ -9,7 +9,7 @@ fn grant(name: &str, seconds: u64) -> LeasedProof {
     LeasedProof {
         proof,
         lease_duration: seconds,
-        whole_lease: seconds,
+        initial_lease_duration: seconds,
         renewable: true,
         num_uses: None,
         accessor: None,
@@ -23,7 +23,7 @@ fn logged_in() -> Tokens {
     let Ok(TokenAction::Get(requester, ..)) = tokens.token_for_request(Duration::ZERO, Rules::default()) else {
         panic!("expected a login")
     };
-    tokens.obtained(&requester, grant("one", 300), Duration::ZERO);
+    tokens.complete_login(&requester, grant("one", 300), Duration::ZERO);
     tokens
 }
 
@@ -35,20 +35,20 @@ fn purpose(tokens: &mut Tokens, seconds: u32) -> Option<Purpose> {
     }
 }
 
-/// Starts a renewal and completes it with `renewed`.
-fn renew(tokens: &mut Tokens, seconds: u32, renewed: Renewed) {
+/// Starts a renewal and completes it with `outcome`.
+fn renew(tokens: &mut Tokens, seconds: u32, outcome: RenewalOutcome) {
     let Ok(TokenAction::Get(requester, _, Purpose::Renewal, Some((_, generation)))) =
         tokens.token_for_request(SECOND * seconds, Rules::default())
     else {
         panic!("expected a renewal")
     };
-    tokens.renewed(&requester, generation, renewed, SECOND * seconds);
+    tokens.complete_renewal(&requester, generation, outcome, SECOND * seconds);
 }
 
 #[test]
 fn renewed_lease_starts_at_request_time() {
     let mut tokens = logged_in();
-    renew(&mut tokens, 240, Renewed::Lease(grant("one", 300), 238 * SECOND));
+    renew(&mut tokens, 240, RenewalOutcome::Lease(grant("one", 300), 238 * SECOND));
     assert_eq!((purpose(&mut tokens, 238 + 239), purpose(&mut tokens, 238 + 240)), (None, Some(Purpose::Renewal)));
 }
 
@@ -56,7 +56,7 @@ fn renewed_lease_starts_at_request_time() {
 fn timed_out_renewal_is_retried_after_quarter_of_remaining_lease() {
     for (at, next) in [(250, 255), (269, 270)] {
         let mut tokens = logged_in();
-        renew(&mut tokens, at, Renewed::NoResponse);
+        renew(&mut tokens, at, RenewalOutcome::NoResponse);
         assert_eq!((purpose(&mut tokens, next - 1), purpose(&mut tokens, next).is_some()), (None, true));
     }
 }
@@ -73,7 +73,12 @@ fn late_renewal_does_not_restore_evicted_token() {
     let Ok(TokenAction::Wait(waiter, _)) = tokens.token_for_request(241 * SECOND, Rules::default()) else {
         panic!("expected to wait for the renewal")
     };
-    tokens.renewed(&requester, generation, Renewed::Lease(grant("one", 3000), 240 * SECOND), 242 * SECOND);
+    tokens.complete_renewal(
+        &requester,
+        generation,
+        RenewalOutcome::Lease(grant("one", 3000), 240 * SECOND),
+        242 * SECOND,
+    );
     assert!(waiter.result(SECOND).is_none());
     assert_eq!(purpose(&mut tokens, 242), Some(Purpose::Login), "the renewed token was evicted");
 }

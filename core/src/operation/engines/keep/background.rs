@@ -40,7 +40,7 @@ impl<H: Host + Clone> Task<H> {
     pub(super) fn wake_background(&self, now: Duration) -> Option<Stall> {
         let (stall, waker) = self.entry.with(|state| {
             state.upkeep.has_changed = true;
-            state.watchdog.overdue(now)
+            state.watchdog.record_overdue_work(now)
         });
         // Setting `has_changed` isn't enough, because the task doesn't listen for changes while it has a request in
         // flight. So use its waker too.

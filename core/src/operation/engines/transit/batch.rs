@@ -225,7 +225,7 @@ fn parse_batch_response(spec: &RequestSpec, response: ServerResponse) -> Result<
     let rejection = (!response.is_success()).then(|| from_json(response.response.body()).ok()).flatten();
     match rejection.filter(|document| document.expose().pointer("/data/batch_results").is_some()) {
         Some(document) => Ok(document),
-        None => ServerResponse::whole(spec, response),
+        None => ServerResponse::whole_body(spec, response),
     }
 }
 

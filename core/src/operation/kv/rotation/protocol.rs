@@ -110,7 +110,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
                     return self.rotate_without_record(error).await;
                 }
                 Ok(found) if is_first && found.supports_cas == Some(false) => {
-                    return self.rotate_without_record(self.cas_unsupported()).await;
+                    return self.rotate_without_record(self.cas_unsupported_error()).await;
                 }
                 found => found.map_err(|error| mark_indeterminate(error, in_doubt))?,
             };
@@ -149,7 +149,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
                     if is_cas_support_unknown && self.metadata().await.is_ok_and(|now| now.supports_cas == Some(false))
                     {
                         self.record_outcome(found, Record { phase: Phase::Abandoned, ..intent.record }).await;
-                        return self.rotate_without_record(self.cas_unsupported()).await;
+                        return self.rotate_without_record(self.cas_unsupported_error()).await;
                     }
                     if let Some(rotated) = self.complete(found, intent).await? {
                         return Ok(rotated);
@@ -213,7 +213,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         })
     }
 
-    fn cas_unsupported(&self) -> Error {
+    fn cas_unsupported_error(&self) -> Error {
         let reason = "the server doesn't version metadata, so two processes could rotate concurrently";
         Error::new(Code::NotSupported).about(self.at.metadata_path()).because(reason)
     }

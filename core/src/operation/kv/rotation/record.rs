@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::call::object::Object;
 use crate::error::{Code, Error, Result};
-use crate::hash::{EMPTY, fnv1a};
+use crate::hash::{FNV_OFFSET_BASIS, fnv1a};
 use crate::operation::Created;
 use crate::secret::{from_json, to_json};
 
@@ -190,13 +190,13 @@ impl Record {
 /// Returns a 16-bit hash of a generated value, which reveals at most 16 bits of it. Caller-supplied values may be
 /// guessable, so they are never marked.
 fn compute_mark(value: &Value) -> u16 {
-    let hash = hash_value(value, EMPTY);
+    let hash = hash_value(value, FNV_OFFSET_BASIS);
     (hash ^ (hash >> 16) ^ (hash >> 32) ^ (hash >> 48)) as u16
 }
 
 /// Returns the hash of the fragment, or 0 for the whole secret.
 pub(super) fn hash_fragment(fragment: Option<&str>) -> u64 {
-    fragment.map_or(0, |fragment| fnv1a(EMPTY, fragment.as_bytes()))
+    fragment.map_or(0, |fragment| fnv1a(FNV_OFFSET_BASIS, fragment.as_bytes()))
 }
 
 /// Hashes a JSON value. Numbers are hashed as `float64`, which is how OpenBao stores them.
@@ -209,7 +209,7 @@ fn hash_value(value: &Value, hash: u64) -> u64 {
         Value::Array(items) => items.iter().fold(fnv1a(hash, b"["), |hash, item| hash_value(item, hash)),
         // XOR makes the hash independent of the key order, which serde_json doesn't guarantee.
         Value::Object(map) => {
-            let each = |(name, value): (&String, &Value)| hash_value(value, fnv1a(EMPTY, name.as_bytes()));
+            let each = |(name, value): (&String, &Value)| hash_value(value, fnv1a(FNV_OFFSET_BASIS, name.as_bytes()));
             fnv1a(hash, b"{") ^ map.iter().map(each).fold(0, |all, one| all ^ one)
         }
     }
