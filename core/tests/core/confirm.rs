@@ -286,6 +286,27 @@ fn lost_write_that_arrives_after_a_snapshot_restore_is_not_a_conflict() {
 }
 
 #[test]
+fn lost_write_is_indeterminate_if_the_secret_is_recreated_while_the_conflict_is_confirmed() {
+    let mut writes = 0;
+    let mut is_recreated = false;
+    let world = World::wrapping(move |seen| {
+        if is_write(seen) {
+            writes += 1;
+            return if writes == 1 { Reply::Fail(FailureKind::AfterSend) } else { errors(400, MISMATCH) };
+        }
+        is_recreated |= reads_version(seen, 3);
+        if writes == 0 || reads_version(seen, 3) {
+            holding(3, "base", EPOCH)
+        } else {
+            holding(if is_recreated { 1 } else { 4 }, "theirs", LATER)
+        }
+    });
+    let client = world.client(World::settings(1));
+    let error = world.run(client.rotate(URI, "new")).unwrap_err();
+    assert_eq!((error.code(), world.writes()), (Code::Indeterminate, 2));
+}
+
+#[test]
 fn lost_write_response_is_resolved_from_leader_versions() {
     type Server = fn(&Seen) -> Reply;
     type Outcome = Result<u64, (Code, &'static str)>;

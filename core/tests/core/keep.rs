@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
+mod parent_token;
 mod stalled;
 
 use std::cell::{Cell, RefCell};

@@ -281,6 +281,22 @@ fn patch_without_read_permission_is_sent_once_without_cas() {
 }
 
 #[test]
+fn denied_patch_without_read_permission_is_indeterminate_only_after_a_lost_response() {
+    let patch = |world: World, cas| {
+        let (world, client) = world.and_client(1);
+        code(world.run(client.kv2_patch("secret", "app", &changes(), cas))).unwrap_err()
+    };
+    for cas in [None, Some(3)] {
+        assert_eq!(patch(World::wrapping(|_| permission_denied()), cas), Code::PermissionDenied);
+    }
+    let lossy = || losing(|seen| seen.method == Method::Patch, |_| permission_denied());
+    assert_eq!(patch(lossy(), Some(3)), Code::Indeterminate);
+
+    assert_eq!(change(&World::wrapping(|_| permission_denied()), Some(5), true), Err(Code::PermissionDenied));
+    assert_eq!(change(&lossy(), Some(5), true), Err(Code::Indeterminate));
+}
+
+#[test]
 fn not_found_on_patch_is_confirmed_by_leader_read() {
     let run = |strong: fn() -> Reply| {
         let world = World::wrapping(move |seen| match (seen.method, seen.node_index(), seen.is_wrapped()) {
@@ -349,6 +365,34 @@ fn metadata_mismatch_is_confirmed_by_leader_read() {
     }
     // A write replaces all keys, so an extra key means that another writer created this version.
     assert_eq!(mismatches(true, false, None, || metadata(6, "canary")), (Err(Code::Indeterminate), 2));
+}
+
+#[test]
+fn callers_metadata_cas_is_compared_with_the_leaders_version() {
+    for merges in [true, false] {
+        // A standby still has version 5.
+        let lagging = || {
+            World::wrapping(|seen| match seen.method {
+                Method::Get => metadata(if seen.is_wrapped() { 6 } else { 5 }, "theirs"),
+                _ => json(204, ""),
+            })
+        };
+        let world = lagging();
+        assert_eq!((change(&world, Some(6), merges), sent(&world).len()), (Ok(()), 1));
+        let world = lagging();
+        assert_eq!((change(&world, Some(4), merges), sent(&world).len()), (Err(Code::CasConflict), 0));
+    }
+}
+
+#[test]
+fn metadata_patch_does_not_recreate_a_missing_secret() {
+    let world =
+        World::wrapping(|seen| if seen.target.starts_with("/v1/secret/") { nothing() } else { json(200, "{}") });
+    assert_eq!((change(&world, None, true), sent(&world).len()), (Err(Code::SecretNotFound), 0));
+
+    // The secret is removed between the read and the patch.
+    assert_eq!(mismatches(false, true, None, nothing), (Err(Code::SecretNotFound), 1));
+    assert_eq!(mismatches(true, true, None, nothing), (Err(Code::Indeterminate), 2));
 }
 
 #[test]

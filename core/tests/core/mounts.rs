@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
+use baokit_core::http::Method;
 use baokit_core::sys::MountConfig;
 use baokit_core::{Client, Code, Error, Host, MetadataChange, ReadOptions, SecretValue};
 use baokit_core_testing::{World, run, scenario, server};
@@ -159,6 +160,23 @@ fn write_is_rejected_after_mount_is_recreated_as_kv1() {
         assert_eq!(names(&client, "secret").await, json!([]));
         Ok(())
     });
+}
+
+#[test]
+fn value_that_a_kv1_mount_has_stored_is_removed_or_reported() {
+    for (may_delete, outcome) in [(true, "was removed"), (false, "removing it failed (PERMISSION_DENIED)")] {
+        // The mount lookup still reports KVv2, but the write gets the empty response of KVv1.
+        let world = World::new(move |seen| match seen.method {
+            Method::Delete if !may_delete => scenario::permission_denied(),
+            _ => scenario::json(204, ""),
+        });
+        let client = world.client(World::settings(1));
+        let error = world.run(client.kv2_write("secret", "app", &data(), Some(0))).unwrap_err();
+        assert!(error.to_string().contains(outcome), "{error}");
+        assert_unsupported::<()>("write", Err(error));
+        let last = world.seen().pop().unwrap();
+        assert_eq!((last.method, last.target.as_str()), (Method::Delete, "/v1/secret/data/app"));
+    }
 }
 
 #[test]

@@ -6,9 +6,10 @@
 use crate::rotation::bao;
 use crate::scenario;
 
-use bao::{Action, Bao, Database, LEASE, PASSWORD, code, is_end, is_write};
+use bao::{Action, Bao, Database, LEASE, PASSWORD, after_each_step, code, is_end, is_write};
 use baokit_core::{Client, Code, Rotation};
 use scenario::{SECOND, World};
+use serde_json::json;
 
 #[test]
 fn failed_apply_or_test_is_undone_and_secret_is_unchanged() {
@@ -236,7 +237,7 @@ fn apply_is_undone_if_conflicting_version_was_pruned() {
             }
             baokit_core::Host::sleep(&bao.world, SECOND).await;
             for password in ["theirs", "old"] {
-                bao.write(&serde_json::json!({"user": "ada", "password": password}));
+                bao.write(&json!({"user": "ada", "password": password}));
             }
             Ok(())
         }
@@ -271,4 +272,168 @@ fn deleting_the_stage_causes_no_warning_in_the_next_rotation() {
         bao.run(client.rotate_applied(PASSWORD, &client.rotation(), &database)).unwrap();
     }
     assert_eq!(client.host().notices(), Vec::<String>::new());
+}
+
+#[test]
+fn rotation_can_be_resumed_after_an_outage_at_any_request() {
+    after_each_step(|step| {
+        let (bao, database, first) = Bao::with_database();
+        let rotation = first.rotation();
+        let (result, had_outage) = bao.run_with_outage(step, first.rotate_applied(PASSWORD, &rotation, &database));
+        assert_eq!((step, result.is_ok()), (step, bao.version() == 2));
+
+        let has_begun = bao.phase().is_some();
+        let second = bao.client();
+        let resumed = second.resume_rotation(rotation.operation_id());
+        let result = bao.run(second.rotate_applied(PASSWORD, &resumed, &database));
+        let expected = if has_begun { Ok(2) } else { Err(Code::RotationUnknown) };
+        assert_eq!((step, result.map(|done| done.new_version).map_err(|error| error.code())), (step, expected));
+        assert_eq!((step, database.password(), bao.has_stage()), (step, bao.password(), false));
+        !had_outage
+    });
+}
+
+/// Kills a rotation at its write, when the database already has the new password. Returns a new client, and the
+/// rotation to resume.
+fn killed_at_write(bao: &Bao, database: &Database) -> (Client<World>, Rotation) {
+    let (first, second) = (bao.client(), bao.client());
+    let rotation = first.rotation();
+    bao.kill_at(is_write, first.rotate_applied(PASSWORD, &rotation, database));
+    let resumed = second.resume_rotation(rotation.operation_id());
+    (second, resumed)
+}
+
+#[test]
+fn outage_during_resume_never_undoes_a_written_rotation() {
+    after_each_step(|step| {
+        let (bao, database, _) = Bao::with_database();
+        let (client, resumed) = killed_at_write(&bao, &database);
+        bao.execute_hung();
+        let (_, had_outage) = bao.run_with_outage(step, client.rotate_applied(PASSWORD, &resumed, &database));
+        assert_eq!((step, database.password()), (step, bao.password()));
+
+        let done = bao.run(client.rotate_applied(PASSWORD, &resumed, &database)).unwrap();
+        assert_eq!((step, done.new_version, bao.version(), bao.has_stage()), (step, 2, 2, false));
+        assert!(!database.log().contains(&"undo"), "{step}");
+        !had_outage
+    });
+}
+
+#[test]
+fn outage_during_resume_only_postpones_the_undo_after_a_conflict() {
+    after_each_step(|step| {
+        let (bao, database, _) = Bao::with_database();
+        let (client, resumed) = killed_at_write(&bao, &database);
+        bao.write(&json!({"user": "ada", "password": "old", "more": 1}));
+        let (result, had_outage) = bao.run_with_outage(step, client.rotate_applied(PASSWORD, &resumed, &database));
+        assert!(result.is_err() && (database.password() == "old" || bao.has_stage()), "{step}");
+
+        let result = bao.run(client.rotate_applied(PASSWORD, &resumed, &database));
+        assert_eq!((step, code(result), bao.version()), (step, Code::CasConflict, 2));
+        assert_eq!((step, database.password().as_str(), bao.has_stage()), (step, "old", false));
+        !had_outage
+    });
+}
+
+#[test]
+fn first_rotation_is_undone_if_another_writer_creates_the_secret() {
+    let bao = Bao::empty();
+    let database = Database::new(&bao);
+    let (client, resumed) = killed_at_write(&bao, &database);
+    bao.write(&json!({"password": "theirs"}));
+    assert_eq!(code(bao.run(client.rotate_applied(PASSWORD, &resumed, &database))), Code::CasConflict);
+    assert_eq!((database.password().as_str(), bao.password().as_str(), bao.has_stage()), ("", "theirs", false));
+}
+
+#[test]
+fn resume_does_not_apply_a_value_that_a_later_write_has_replaced() {
+    let (bao, database, _) = Bao::with_database();
+    let (client, resumed) = killed_at_write(&bao, &database);
+    bao.execute_hung();
+    bao.write(&json!({"user": "ada", "password": "theirs"}));
+    let steps = database.log();
+    let done = bao.run(client.rotate_applied(PASSWORD, &resumed, &database)).unwrap();
+    assert_eq!((done.new_version, bao.version(), database.log()), (2, 3, steps));
+}
+
+/// Returns how many requests an undisturbed rotation has sent when `is_reached` first returns `true`.
+fn requests_until(is_reached: fn(&Bao, &Database) -> bool) -> usize {
+    let (bao, database, client) = Bao::with_database();
+    let rotation = client.rotation();
+    let mut work = Box::pin(client.rotate_applied(PASSWORD, &rotation, &database));
+    bao.suspend_when(&mut work, || is_reached(&bao, &database));
+    bao.world.seen().len()
+}
+
+#[test]
+fn rotation_whose_lease_expires_before_apply_leaves_the_database_to_its_successor() {
+    let (bao, database, slow) = Bao::with_database();
+    let rotation = slow.rotation();
+    let mut suspended = Box::pin(slow.rotate_applied(PASSWORD, &rotation, &database));
+    let requests = requests_until(|_, database| !database.log().is_empty());
+    bao.suspend_when(&mut suspended, || bao.world.seen().len() == requests);
+    bao.wait(LEASE);
+    let quick = bao.client();
+    bao.run(quick.rotate_applied(PASSWORD, &quick.rotation(), &database)).unwrap();
+
+    assert_eq!(code(bao.run(suspended)), Code::RotationInProgress);
+    assert_eq!((bao.version(), database.password()), (3, bao.password()));
+}
+
+#[test]
+fn rotation_whose_lease_expires_during_apply_stays_resumable() {
+    let (bao, database, client) = Bao::with_database();
+    database.takes(LEASE);
+    let rotation = client.rotation();
+    assert_eq!(code(bao.run(client.rotate_applied(PASSWORD, &rotation, &database))), Code::RotationInProgress);
+    assert_eq!((bao.version(), database.log()), (1, vec!["apply", "test"]));
+
+    let applied = database.password();
+    database.takes(SECOND);
+    bao.run(client.rotate_applied(PASSWORD, &client.resume_rotation(rotation.operation_id()), &database)).unwrap();
+    assert_eq!((bao.version(), bao.password(), database.password()), (2, applied.clone(), applied));
+}
+
+#[test]
+fn overtaken_resume_does_not_apply_its_outdated_value() {
+    let (bao, database, slow, resumed) = written_after_undo();
+    let steps = database.log().len();
+    let mut suspended = Box::pin(slow.rotate_applied(PASSWORD, &resumed, &database));
+    bao.suspend_when(&mut suspended, || database.log().len() > steps);
+    let quick = bao.client();
+    bao.run(quick.rotate_applied(PASSWORD, &resumed, &database)).unwrap();
+    bao.run(quick.rotate_applied(PASSWORD, &quick.rotation(), &database)).unwrap();
+
+    assert_eq!(code(bao.run(suspended)), Code::RotationInProgress);
+    assert_eq!((bao.version(), database.password()), (3, bao.password()));
+}
+
+#[test]
+fn resume_returns_the_version_of_a_rotation_that_another_process_finishes_meanwhile() {
+    let (bao, database, quick) = Bao::with_database();
+    let (slow, resumed) = killed_at_write(&bao, &database);
+    bao.execute_hung();
+    bao.world.forget();
+    let mut suspended = Box::pin(slow.rotate_applied(PASSWORD, &resumed, &database));
+    bao.suspend_when(&mut suspended, || bao.world.targets().iter().any(|target| target.ends_with(".baokit-stage")));
+    let done = bao.run(quick.rotate_applied(PASSWORD, &resumed, &database)).unwrap();
+
+    assert_eq!(bao.run(suspended).unwrap(), done);
+    assert_eq!((bao.version(), database.password()), (2, bao.password()));
+}
+
+#[test]
+fn processes_that_stage_concurrently_apply_the_same_value() {
+    let (bao, database, slow) = Bao::with_database();
+    let rotation = slow.rotation();
+    let mut suspended = Box::pin(slow.rotate_applied(PASSWORD, &rotation, &database));
+    let before_staging = requests_until(|bao, _| bao.has_stage()) - 1;
+    bao.suspend_when(&mut suspended, || bao.world.seen().len() == before_staging);
+    let quick = bao.client();
+    bao.kill_at(is_write, quick.rotate_applied(PASSWORD, &quick.resume_rotation(rotation.operation_id()), &database));
+    let applied = database.password();
+
+    bao.run(suspended).unwrap();
+    bao.execute_hung();
+    assert_eq!((bao.version(), bao.password(), database.password()), (2, applied.clone(), applied));
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use baokit_core::config::{Consistency, Credential};
 use baokit_core::http::{FailureKind, Method};
 use baokit_core::{Client, Code, Host, MetadataChange, Result};
+use futures_util::future::join;
 use serde_json::{Value, json};
 
 use super::cluster::{Cluster, Server};
@@ -205,6 +206,96 @@ fn post_after_a_lost_and_a_denied_patch_writes_one_version() {
     }
 }
 
+/// Runs `change`, whose first `PATCH` is lost. Another client deletes the version before the `PATCH` is retried.
+fn delete_during_lost_patch<T>(cluster: &Cluster, change: impl Future<Output = T>) -> T {
+    let mut is_first = true;
+    cluster.proxy(move |seen, _| {
+        (is_patch(seen) && std::mem::take(&mut is_first)).then_some(Reply::Fail(FailureKind::AfterSend))
+    });
+    let delete = async {
+        while !cluster.world.seen().iter().any(is_patch) {
+            cluster.world.sleep(SECOND / 10_000).await;
+        }
+        cluster.change("DELETE", "secret/data/app", Value::Null);
+        cluster.replicate();
+    };
+    cluster.world.run(join(change, delete)).0
+}
+
+#[test]
+fn lost_patch_of_a_version_that_is_then_deleted_is_indeterminate() {
+    let (cluster, client) = warm(1, WITH_PATCH);
+    let error = delete_during_lost_patch(&cluster, client.patch(URI, json!({"b": "1"}))).unwrap_err();
+    // The lost request may still be applied if the version is undeleted.
+    assert_eq!((error.code(), cluster.stored()), (Code::Indeterminate, Value::Null));
+}
+
+#[test]
+fn key_write_after_a_lost_patch_does_not_restore_deleted_keys() {
+    let (cluster, client) = warm(1, WITH_PATCH);
+    let change = delete_during_lost_patch(&cluster, client.write(format!("{URI}#b"), "1")).unwrap();
+    assert_eq!((change.new_version, cluster.stored()), (2, json!({"b": "1"})));
+
+    let (cluster, client) = warm(1, r#"path "secret/*" { capabilities = ["read", "patch"] }"#);
+    let error = delete_during_lost_patch(&cluster, client.write(format!("{URI}#b"), "1")).unwrap_err();
+    assert_eq!((error.code(), cluster.stored()), (Code::Indeterminate, Value::Null));
+}
+
+/// Like [`warm`], but patches have grown the secret to version 3, which has too many strings for one request.
+fn warm_with_large_secret(policy: &str) -> (Cluster, Client<World>) {
+    let (cluster, client) = warm(1, policy);
+    let root = cluster.client(1, Consistency::Leader);
+    for keys in [0..300, 300..600] {
+        let changes: Value = keys.map(|key| (format!("key{key}"), "1")).collect();
+        cluster.world.run(root.patch(URI, changes)).unwrap();
+    }
+    cluster.replicate();
+    (cluster, client)
+}
+
+#[test]
+fn write_of_a_large_secret_stores_exactly_its_value() {
+    let (cluster, client) = warm_with_large_secret(WITH_PATCH);
+    let mut wanted = cluster.stored();
+    wanted.as_object_mut().unwrap().remove("a");
+    wanted["key0"] = json!({"nested": "2"});
+    wanted["added"] = json!("1");
+    let change = cluster.world.run(client.write(URI, wanted.clone())).unwrap();
+    assert_eq!((change.new_version, cluster.stored()), (4, wanted));
+}
+
+#[test]
+fn write_of_a_large_secret_is_rejected_if_a_patch_cannot_store_it() {
+    let (cluster, client) = warm_with_large_secret(WITH_PATCH);
+    let stored = cluster.stored();
+    // A patch would remove this key instead of storing the null.
+    assert_eq!(write(&cluster, &client, "a", Value::Null).unwrap_err().code(), Code::ValueTooLarge);
+    assert_eq!(cluster.stored(), stored);
+
+    cluster.change("DELETE", "secret/data/app", Value::Null);
+    cluster.replicate();
+    let error = cluster.world.run(client.write(URI, stored)).unwrap_err();
+    assert_eq!((error.code(), cluster.stored()), (Code::ValueTooLarge, Value::Null));
+}
+
+#[test]
+fn key_write_to_a_large_secret_names_the_missing_capability() {
+    let (cluster, client) = warm_with_large_secret(WITHOUT_PATCH);
+    let error = write(&cluster, &client, "a", json!("2")).unwrap_err();
+    assert_eq!((error.code(), version(&cluster, &client)), (Code::ValueTooLarge, 3));
+    assert!(error.to_string().contains("capability patch on secret/data/app"), "{error}");
+}
+
+#[test]
+fn lost_write_of_a_large_secret_is_indeterminate_if_its_retry_is_denied() {
+    let (cluster, client) = warm_with_large_secret(WITH_PATCH);
+    let mut wanted = cluster.stored();
+    wanted["a"] = json!("2");
+    fail_then_deny_patch(&cluster, true);
+    let error = cluster.world.run(client.write(URI, wanted.clone())).unwrap_err();
+    assert_eq!((error.code(), cluster.stored(), version(&cluster, &client)), (Code::Indeterminate, wanted, 4));
+}
+
 #[test]
 fn token_that_can_only_patch_outlasts_a_restart_of_the_load_balancer() {
     let (cluster, client) = warm(1, r#"path "secret/*" { capabilities = ["read", "patch"] }"#);
@@ -269,6 +360,22 @@ fn writes_that_wait_for_their_turn_hold_up_nothing_else() {
         [0, 99].map(|key| results[key].as_ref().unwrap_err().code()),
         [Code::Indeterminate, Code::DeadlineExceeded]
     );
+}
+
+#[test]
+fn write_that_waits_for_its_turn_times_out_without_a_request() {
+    let (cluster, client) = warm(1, WITH_PATCH);
+    let mut first = Box::pin(client.write(format!("{URI}#b"), "1"));
+    cluster.world.poll_once(&mut first);
+    cluster.world.forget();
+    let start = cluster.world.elapsed();
+    let error = write(&cluster, &client.timeout(SECOND), "c", json!("1")).unwrap_err();
+    assert_eq!((error.code(), cluster.world.elapsed() - start), (Code::DeadlineExceeded, SECOND));
+    assert_eq!(requests(&cluster), "");
+
+    cluster.world.run(first).unwrap();
+    write(&cluster, &client, "d", json!("1")).unwrap();
+    assert_eq!(cluster.stored(), json!({"a": "1", "b": "1", "d": "1"}));
 }
 
 #[test]

@@ -10,7 +10,7 @@ use baokit_core::{Code, Host, Kept, within};
 use futures_util::future::join;
 use serde_json::json;
 
-use super::{Network, ROLE, Server};
+use super::{CREATE, MAY_REVOKE, Network, ROLE, Server};
 use crate::scenario::{Reply, SECOND, World, secret};
 
 const SECRET: &str = "openbao+kv2://secret/app";
@@ -148,4 +148,35 @@ fn task_that_was_suspended_in_a_request_is_woken() {
     assert!(!woken.0.load(Ordering::Relaxed));
     kept.current().unwrap();
     assert!(woken.0.load(Ordering::Relaxed));
+}
+
+#[test]
+fn user_that_a_suspended_refresh_created_is_revoked_on_close() {
+    let server = Server::new(MAY_REVOKE);
+    let world = &server.world;
+    let kept = world.run(server.client().keep(ROLE)).unwrap();
+    world.pass(2);
+    let mut suspended = Box::pin(kept.refresh());
+    while server.count(CREATE) < 2 {
+        world.run(world.sleep(SECOND / 1000));
+        world.poll_once(&mut suspended);
+    }
+    world.pass(40);
+    world.run(kept.refresh()).unwrap();
+    world.run(suspended).unwrap();
+    assert_eq!((kept.current().unwrap().generation, server.users().len()), (2, 3));
+    world.run(kept.close());
+    assert_eq!(server.users().len(), 0);
+}
+
+#[test]
+fn background_task_revokes_the_lease_if_close_is_cancelled() {
+    let server = Server::new(MAY_REVOKE);
+    let kept = server.world.run(server.client().keep(ROLE)).unwrap();
+    let upkeep = kept.upkeep();
+    server.network.set(Network::Down);
+    server.world.poll_once(&mut Box::pin(kept.close()));
+    server.network.set(Network::Up);
+    server.world.run(upkeep);
+    assert_eq!(server.users().len(), 0);
 }

@@ -6,6 +6,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::future::{Future, poll_fn};
+use std::pin::Pin;
 use std::rc::Rc;
 use std::task::Poll;
 use std::time::Duration;
@@ -210,6 +211,25 @@ impl Bao {
             if self.inner.hung.borrow().is_empty() { Poll::Pending } else { Poll::Ready(()) }
         }));
         self.intercept(|_| Action::Respond);
+    }
+
+    /// Runs `work` until `is_reached` returns `true`. The test can continue it later, like a suspended process.
+    pub fn suspend_when<T>(&self, work: &mut Pin<Box<impl Future<Output = T>>>, is_reached: impl Fn() -> bool) {
+        self.world.run(poll_fn(|context| {
+            assert!(work.as_mut().poll(context).is_pending(), "the process finished first");
+            if is_reached() { Poll::Ready(()) } else { Poll::Pending }
+        }));
+    }
+
+    /// Runs `work` on a server that stops responding at its request number `first`, counted from 1. Returns the result,
+    /// and whether the outage began. Replaces any interceptor.
+    pub fn run_with_outage<T>(&self, first: usize, work: impl Future<Output = T>) -> (T, bool) {
+        let last_served = self.world.seen().len() + first - 1;
+        let world = self.world.clone();
+        self.intercept(move |_| if world.seen().len() > last_served { Action::Hang } else { Action::Respond });
+        let result = self.run(work);
+        self.intercept(|_| Action::Respond);
+        (result, self.world.seen().len() > last_served)
     }
 
     pub fn wait(&self, duration: Duration) {
