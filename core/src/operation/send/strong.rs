@@ -61,8 +61,8 @@ pub(crate) struct StrongRead<'a, H> {
     spec: &'a Arc<RequestSpec>,
     /// Whether two requests may reach different nodes, because the only address may be a load balancer.
     may_be_load_balancer: bool,
-    /// Whether a 404 must be confirmed even if all nodes that respond agree on it.
-    distrusts_not_found: bool,
+    /// Until this time, a 404 is confirmed even if all nodes that respond agree on it.
+    distrust_404_until: Option<Duration>,
     probes: ProbeSearch,
     /// The number of responses to wrapped reads that were truncated or not JSON.
     damaged_responses: u32,
@@ -103,7 +103,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             operation,
             spec,
             may_be_load_balancer,
-            distrusts_not_found: false,
+            distrust_404_until: None,
             probes,
             damaged_responses: 0,
             unwrap_limit: ATTEMPT_TIMEOUT,
@@ -114,7 +114,13 @@ impl<'a, H: Host> StrongRead<'a, H> {
     pub fn expect_secret(&mut self) {
         // If standbys forward reads, none of them can have sent the 404.
         let access = self.operation.session(|session| LeaderAccess::for_session(session));
-        self.distrusts_not_found = !matches!(access, LeaderAccess::Forwarded | LeaderAccess::AnyNode);
+        if matches!(access, LeaderAccess::Forwarded | LeaderAccess::AnyNode) {
+            return;
+        }
+        // The secret may really be gone. If confirmations used up the time, the client would never learn that.
+        let now = self.operation.now();
+        let remaining = self.operation.deadline.saturating_sub(now);
+        self.distrust_404_until = Some(now.saturating_add(remaining / 4));
     }
 
     /// Reads from the leader. Returns `None` if the only responses come from standbys that can't forward the request,
@@ -192,7 +198,8 @@ impl<'a, H: Host> StrongRead<'a, H> {
         // earlier search found the secret.
         let nodes_disagree = !is_missing || state.was_found;
         // The read after a probe may take another connection, and so reach a standby that lacks a new secret.
-        let contradicts_client = self.distrusts_not_found && state.confirmations < MAX_CONFIRMATIONS;
+        let is_404_distrusted = self.distrust_404_until.is_some_and(|until| self.operation.now() < until);
+        let contradicts_client = is_404_distrusted && state.confirmations < MAX_CONFIRMATIONS;
         nodes_disagree || reached_other_node || contradicts_client
     }
 

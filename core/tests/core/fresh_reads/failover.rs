@@ -252,6 +252,17 @@ fn secret_that_another_client_removed_is_confirmed_missing_only_once() {
     }
 }
 
+/// Found by the simulator's seed 81050479.
+#[test]
+fn confirmations_of_a_missing_secret_end_before_the_deadline() {
+    let (cluster, client) = seen_behind_one_address();
+    cluster.change("DELETE", "secret/metadata/app", json!({}));
+    cluster.replicate();
+    cluster.delay(|_| SECOND / 10);
+    let error = cluster.world.run(client.with_timeout(SECOND).unwrap().read(URI)).unwrap_err();
+    assert_eq!(error.code(), Code::SecretNotFound, "{error}");
+}
+
 /// Bodies that a proxy has cut short, with a matching `Content-Length`.
 const TRUNCATED: [&str; 2] = ["", r#"{"request_id":"#];
 
