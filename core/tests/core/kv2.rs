@@ -297,6 +297,13 @@ fn denied_patch_without_read_permission_is_indeterminate_only_after_a_lost_respo
 }
 
 #[test]
+fn patch_reports_a_stale_read_if_a_node_keeps_missing_the_secret() {
+    let (world, client) = served(1, |seen| if seen.method == Method::Patch { json(404, "") } else { secret(3) });
+    let error = world.run(client.kv2_patch("secret", "app", &changes(), None)).unwrap_err();
+    assert_eq!(error.code(), Code::StaleRead, "{error}");
+}
+
+#[test]
 fn not_found_on_patch_is_confirmed_by_leader_read() {
     let run = |strong: fn() -> Reply| {
         let world = World::wrapping(move |seen| match (seen.method, seen.node_index(), seen.is_wrapped()) {

@@ -83,11 +83,13 @@ impl<H: Host> Patch<'_, H> {
                 }
                 // The PATCH found no data, although the read did. Either the node is lagging or the secret was just
                 // deleted. A strong read will show which.
-                Err(error) if is_nothing_to_patch(&error) && self.rounds.try_start_next() => {
+                Err(error) if is_nothing_to_patch(&error) => {
                     guarantee = Guarantee::Strong;
                     operation.suspect_node_of(&error);
-                    if !operation.pause().await {
-                        return Err(error);
+                    let may_retry = self.rounds.try_start_next() && operation.pause().await;
+                    if !may_retry {
+                        let reason = "a node found nothing to patch, although the secret was just read";
+                        return Err(Error::new(Code::StaleRead).about(at.key()).because(reason));
                     }
                 }
                 // The POST was denied. PATCH was skipped because the mount had rejected one, but possibly for another
