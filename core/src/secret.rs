@@ -68,6 +68,9 @@ impl SecretValue {
     /// `write` replaces the whole secret: it drops the keys that your type lacks, and overwrites a concurrent change. To
     /// keep them, `patch` only the fields that you changed.
     ///
+    /// As with `json!`, a `None`, NaN or infinity becomes `null`, **which makes `patch` remove that key**. To leave a
+    /// key unchanged, skip its field with `#[serde(skip_serializing_if = "Option::is_none")]`.
+    ///
     /// Every `Redacted` that this thread serialises during the call is exposed, so a handwritten `Serialize` must not
     /// also log one.
     ///
@@ -100,8 +103,11 @@ impl SecretValue {
     /// # Errors
     /// [`Code::WrongType`] if the value has no such string.
     pub fn expose_field(&self, name: &str) -> Result<&str> {
-        let field = self.0.get(name).and_then(Value::as_str);
-        field.ok_or_else(|| Error::new(Code::WrongType).because(format!("the value has no string \"{name}\"")))
+        let error = || Error::new(Code::WrongType).because(format!("the value has no string \"{name}\""));
+        let Some(field) = self.0.get(name) else {
+            return Err(error().with_advice("check the field's name, and that the value is a whole secret"));
+        };
+        field.as_str().ok_or_else(error)
     }
 
     /// Deserializes the value into your own type, which may borrow strings instead of copying them.

@@ -75,7 +75,8 @@ def ring(part: Part) -> None:
     check = ["cargo", "check", "--locked"]
     alone = ["-p", "baokit", "-p", "baokit-features", "--no-default-features", "--features", "baokit/ring,baokit/service"]
     part.check("ring alone", [*check, *alone], env=built.LINTED)
-    # The tests enable more features of the dependencies than users have.
+    # The tests enable more features, of the client and of its dependencies, than users have.
+    part.check("the default features", [*check, "-p", "baokit"], env=built.LINTED, expect=built.findings)
     part.check("the bindings as users compile them", [*check, "-p", "baokit-uniffi", "-p", "baokit-python"])
 
 

@@ -71,6 +71,7 @@ pub struct Client(Arc<Shared>);
 struct Shared {
     core: Arc<baokit_core::Client<NativeHost>>,
     /// The task of `keep_token_alive`, which ends with the last clone.
+    #[cfg_attr(not(feature = "service"), expect(dead_code, reason = "dropping it stops the task"))]
     token_upkeep: Option<Arc<AbortOnDrop>>,
     allows_redacted_text: bool,
 }
@@ -97,6 +98,7 @@ impl Client {
         &self.0.core
     }
 
+    #[cfg(feature = "service")]
     pub(crate) fn token_upkeep(&self) -> Option<Arc<AbortOnDrop>> {
         self.0.token_upkeep.clone()
     }

@@ -36,9 +36,10 @@ impl Client {
 
     /// Writes a new version of a secret: the whole secret, or one key if the URI has a fragment.
     ///
-    /// The value can be a string, a map or JSON. Convert a struct with [`SecretValue::from_serialize`]. The string
-    /// `[redacted]` anywhere in the value fails with [`InvalidValue`](crate::Code::InvalidValue), because it is the
-    /// placeholder of a [`Redacted`](crate::Redacted) field. [`Client::allow_redacted_text`] turns that off.
+    /// The value can be a string, a map or JSON. Convert a struct with [`SecretValue::from_serialize`]. A string
+    /// that equals `[redacted]`, at any depth, fails with [`InvalidValue`](crate::Code::InvalidValue), because it is the
+    /// placeholder of a [`Redacted`](crate::Redacted) field. [`Client::allow_redacted_text`] turns that off. JSON that
+    /// you have serialised into a string isn't checked.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
