@@ -19,6 +19,7 @@ MOUNTS = ["secret", "openbao+transit:transit", "openbao+pki:pki", "openbao+datab
 FOLDER = "openbao+kv2://secret/app/"
 URI = f"{FOLDER}api"
 DESTINATION = "openbao+kv2://secret/new/api"
+KEY = "openbao+transit://transit/customers"
 DATABASE_TASK = "Get and revoke database credentials"
 
 # A capability and its path.
@@ -65,8 +66,14 @@ def watch(client: Client, _: Client) -> None:
 
 
 def encrypt(client: Client, _: Client) -> None:
-    key = client.transit("openbao+transit://transit/customers")
+    key = client.transit(KEY)
     key.decrypt(key.encrypt(b"value"))
+
+
+def sign(client: Client, root: Client) -> None:
+    root.request("POST", "transit/keys/releases", {"type": "ed25519"})
+    key = client.transit("openbao+transit://transit/releases")
+    require(key.verify(b"value", key.sign(b"value")))
 
 
 def issue(client: Client, _: Client) -> None:
@@ -107,6 +114,10 @@ TASKS: dict[str, Task] = {
     "Keep a secret up to date": keep,
     "Watch a secret": watch,
     "Encrypt and decrypt": encrypt,
+    "Compute an HMAC": lambda client, _: client.transit(KEY).hmac(b"value"),
+    "Sign, and verify a signature": sign,
+    "Get a data key": lambda client, _: client.transit(KEY).data_key(),
+    "Rewrap a ciphertext": lambda client, root: client.transit(KEY).rewrap(root.transit(KEY).encrypt(b"value")),
     "Rotate an encryption key": lambda client, _: client.request("POST", "transit/keys/customers/rotate"),
     "Issue or renew a certificate": issue,
     "Revoke a certificate": revoke_certificate,
