@@ -19,7 +19,7 @@ function wrapBetweenIdentifiers(element) {
   for (const node of nodes.filter(({ data }) => data.match(`-|${PUNCTUATION}`))) {
     const words = node.data.split(/(\s+)/);
     // In a block, highlighting splits a word into several nodes, so its length is unknown.
-    const mayWrap = (word) => word.length > SHORT_WORD || (isBlock && /^\W*[(.,>]\W*$/.test(word));
+    const mayWrap = (word) => word.length > SHORT_WORD || (isBlock && /,|^\W*[(.>]\W*$/.test(word));
     const pieces = words.flatMap((word) => (mayWrap(word) ? breakable(word) : [unbreakable(word)]));
     node.replaceWith(...pieces);
   }
