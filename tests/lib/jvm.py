@@ -4,6 +4,7 @@ import functools
 import os
 import re
 import shutil
+import threading
 from pathlib import Path
 
 import built
@@ -25,6 +26,7 @@ MAVEN = [
     "-Dstyle.color=never", "-Djansi.mode=strip", "--strict-checksums", REPOSITORY,
 ]
 DEPENDENCY_PLUGIN = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1"
+_INSTALLING = threading.Lock()
 
 
 def install_maven() -> None:
@@ -35,9 +37,14 @@ def install_maven() -> None:
         raise CannotRun(f"Maven needs Java {JAVA} or later: install a JDK such as openjdk-{JAVA}-jdk-headless, and set JAVA_HOME")
 
 
-@functools.cache
 def install_jar() -> None:
-    """Packs the jar around the debug library, and installs it in `REPOSITORY`."""
+    """Packs the jar around the debug library, and installs it in `REPOSITORY`, once in a run."""
+    with _INSTALLING:
+        _install_jar()
+
+
+@functools.cache
+def _install_jar() -> None:
     env = {"BAOKIT_BUILT": str(built.programs("baokit-bindgen")), "MAVEN_OPTS": " ".join([*OPTIONS, REPOSITORY])}
     if run([BINDING / "build", "kotlin"], timeout=built.LIMIT, env=env)[0] != 0:
         raise CannotRun("the jar could not be built")

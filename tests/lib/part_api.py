@@ -13,9 +13,14 @@ OPENAPI = ROOT / "tests" / "service" / "openapi"
 
 
 def identity(part: Part) -> None:
-    """the guide's calls with tokens from Keycloak and from the npm package oidc-provider"""
-    env = {"KEYCLOAK": str(tools.keycloak()), "OIDC_PROVIDER": str(tools.oidc_provider())}
-    built.test(part, "secrets-api".__eq__, "--ignored", "--skip=hydra", "identity_provider", env=env)
+    """the guide's calls with tokens from the npm package oidc-provider"""
+    env = {"OIDC_PROVIDER": str(tools.oidc_provider())}
+    built.test(part, "secrets-api".__eq__, "--ignored", "identity_provider_from_npm", env=env)
+
+
+def keycloak(part: Part) -> None:
+    """the guide's calls with tokens from Keycloak, on a real cluster"""
+    built.test(part, "secrets-api".__eq__, "--ignored", "keycloak", env={"KEYCLOAK": str(tools.keycloak())})
 
 
 def hydra(part: Part) -> None:

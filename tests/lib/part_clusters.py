@@ -32,8 +32,9 @@ def chaos(part: Part) -> None:
 
 
 def chaos_long(part: Part) -> None:
-    """30 leader pauses and 20 kills on both versions; reads after a rate limit, and beside a standby that is cut off"""
+    """like chaos, on 2.6; 30 leader pauses and 20 kills on both versions; a rate limit, and a standby that is cut off"""
     executable = built.programs("chaos", "secrets-api") / "chaos"
+    built.test(part, "chaos".__eq__, "--ignored", "--show-output")
     failures = ["pauses --pauses=30", "kills --kills=20"]
     for scenario in ["throttled", "partition", "shared", *failures, *(f"{it} --version=2.6.2" for it in failures)]:
         part.check(f"chaos {scenario}", [executable, *scenario.split()])

@@ -7,6 +7,7 @@ tests/.tools/python.
 
 import os
 import shutil
+import threading
 from pathlib import Path
 
 import built
@@ -19,6 +20,7 @@ VERSIONS = ("3.10", "3.11", "3.12", "3.13", "3.14")
 INSTALL_LIMIT = 300
 SUITE_LIMIT = 900
 OPERATIONS = [f"tests/test_{name}.py" for name in ("flow", "operations", "sys")]
+_ONE_AT_A_TIME, _installed = threading.Lock(), []
 
 
 def all_pythons(part):
@@ -54,7 +56,11 @@ def installed(part):
     version, interpreter = _interpreters().popitem()
     if "python" in part.finished:
         return _folder() / version / "bin" / "python"
-    return _environment(part, version, interpreter, _build(part), "full")
+    # Suites in two lanes share the environment, so only the first creates it.
+    with _ONE_AT_A_TIME:
+        if not _installed:
+            _installed.append(_environment(part, version, interpreter, _build(part), "full"))
+        return _installed[0]
 
 
 def stubs(part, *arguments):

@@ -41,7 +41,8 @@ def crate(name):
         # Compiling it well would take longer than it ever runs, whatever its own profile says.
         quick = ["--debug", "--config", 'profile.dev.package."*".opt-level=0']
         command = ["cargo", "install", "--locked", *quick, "--no-track", "--root", folder, f"{name}@{version}"]
-        retry(command, env={"CARGO_TARGET_DIR": str(target_folder())})
+        # In the workspace's build folder, it would hold the lock that the other suites need for minutes.
+        retry(command, env={"CARGO_TARGET_DIR": str(target_folder() / "tools")})
     return program
 
 

@@ -169,7 +169,7 @@ fn they_work_with_opa_owner_policy() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a real cluster and Keycloak: tests/run identity"]
+#[ignore = "needs a real cluster and Keycloak: tests/run keycloak"]
 async fn identity_provider_keycloak_authenticates_service_account() {
     let on_cluster = chaos::with_cluster(Version::V2_7_2, 3, async |cluster| {
         succeed_with_keycloak(&cluster.environment(Reach::Balancer)?);

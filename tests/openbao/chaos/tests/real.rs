@@ -63,6 +63,7 @@ async fn no_lost_stale_or_duplicate_versions_on_2_7_2() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes minutes: tests/run chaos-long"]
 async fn no_lost_stale_or_duplicate_versions_on_2_6_2() {
     run_scenarios(Version::V2_6_2).await;
 }
