@@ -259,7 +259,7 @@ fn confirmations_of_a_missing_secret_end_before_the_deadline() {
     cluster.change("DELETE", "secret/metadata/app", json!({}));
     cluster.replicate();
     cluster.delay(|_| SECOND / 10);
-    let error = cluster.world.run(client.with_timeout(SECOND).unwrap().read(URI)).unwrap_err();
+    let error = cluster.world.run(client.timeout(SECOND).unwrap().read(URI)).unwrap_err();
     assert_eq!(error.code(), Code::SecretNotFound, "{error}");
 }
 
