@@ -39,7 +39,7 @@ const MAX_BODY_BYTES: usize = 32 * 1024 * 1024;
 
 /// Whether a request is safe to send again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Replay {
+pub(crate) enum RetrySafety {
     /// Safe: the request is read-only, or its side effects don't matter.
     Harmless,
     /// Safe: the change is idempotent.
@@ -52,7 +52,7 @@ pub(crate) enum Replay {
 
 /// The kind of node that a request needs. Standbys still serve reads during an election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Needs {
+pub(crate) enum NodeRequirement {
     /// Any node that is up and unsealed.
     AnyNode,
     /// The leader, directly or through a standby.
@@ -80,7 +80,7 @@ pub(crate) struct RequestSpec {
     pub headers: Vec<Header>,
     pub body: Option<Body>,
     pub transfer: Option<Transfer>,
-    pub replay: Replay,
+    pub replay: RetrySafety,
     pub bearer: Bearer,
     /// Whether the client's namespace applies. Node and cluster endpoints have no namespace.
     pub namespaced: bool,
@@ -99,7 +99,7 @@ pub(crate) struct RequestSpec {
 }
 
 impl RequestSpec {
-    fn new(method: Method, target: String, replay: Replay) -> Self {
+    fn new(method: Method, target: String, replay: RetrySafety) -> Self {
         Self {
             method,
             target: target.into(),
@@ -140,16 +140,17 @@ impl RequestSpec {
 
     /// Returns `true` if the request only reads stored data. A `GET` that creates a credential doesn't count as a read.
     pub fn is_read(&self) -> bool {
-        self.method == Method::Get && self.replay == Replay::Harmless && self.depends_on_storage()
+        self.method == Method::Get && self.replay == RetrySafety::Harmless && self.depends_on_storage()
     }
 
     /// Returns `true` if the request may concern the node that receives it, as `sys/seal` and `sys/metrics` do. Such a
     /// request must not be diverted to the leader. This covers every endpoint below `sys/` that isn't known to be
     /// cluster-wide.
     pub fn is_about_node(&self) -> bool {
-        const CLUSTER_WIDE: [&str; 6] = ["auth", "internal/ui/mounts", "leases", "mounts", "namespaces", "polic"];
+        const CLUSTER_WIDE_PREFIXES: [&str; 6] =
+            ["auth", "internal/ui/mounts", "leases", "mounts", "namespaces", "polic"];
         let sys_path = self.target.strip_prefix("/v1/sys/");
-        sys_path.is_some_and(|path| !CLUSTER_WIDE.iter().any(|name| path.starts_with(name)))
+        sys_path.is_some_and(|path| !CLUSTER_WIDE_PREFIXES.iter().any(|name| path.starts_with(name)))
     }
 
     /// Returns `true` if the request only looks up the client's own token, or the mounts that the token can use.
@@ -160,25 +161,25 @@ impl RequestSpec {
     /// Returns `true` if a slow attempt may be abandoned to try another node. Reads are harmless to repeat, and only
     /// one attempt at a check-and-set write can succeed.
     pub fn may_time_out_early(&self) -> bool {
-        self.is_read() || self.replay == Replay::Guarded
+        self.is_read() || self.replay == RetrySafety::Guarded
     }
 
     /// Returns `true` if the request's latency is typical, so that it can be used to estimate timeouts. That excludes
     /// expensive requests, and those that are unsafe to retry.
     pub fn has_typical_latency(&self) -> bool {
-        !self.is_expensive && self.replay != Replay::Unsafe
+        !self.is_expensive && self.replay != RetrySafety::Unsafe
     }
 
     /// Returns `true` if it matters which of the client's tokens is used: the request is about the token itself, or may
     /// create a lease that expires with the token.
     pub fn is_tied_to_token(&self) -> bool {
-        self.replay == Replay::Unsafe || self.path().starts_with("auth/token/")
+        self.replay == RetrySafety::Unsafe || self.path().starts_with("auth/token/")
     }
 
     /// Returns the kind of node needed. Wrapping a response stores it, which only the leader can do.
-    pub fn needs(&self) -> Needs {
-        let only_reads = self.method.is_read() && self.replay == Replay::Harmless && self.wrap_ttl.is_none();
-        if only_reads { Needs::AnyNode } else { Needs::Leader }
+    pub fn needs(&self) -> NodeRequirement {
+        let only_reads = self.method.is_read() && self.replay == RetrySafety::Harmless && self.wrap_ttl.is_none();
+        if only_reads { NodeRequirement::AnyNode } else { NodeRequirement::Leader }
     }
 
     /// Returns a copy of the request with a response wrapping TTL of `seconds`.
@@ -220,16 +221,16 @@ fn target(path: &str) -> Result<String> {
 impl<T> Call<T> {
     /// Creates a `GET` call.
     pub fn get(path: &str, parser: Parser<T>) -> Result<Self> {
-        Ok(Self::new(Method::Get, target(path)?, Replay::Harmless, parser))
+        Ok(Self::new(Method::Get, target(path)?, RetrySafety::Harmless, parser))
     }
 
     /// Creates a `LIST` call.
     pub fn list(path: &str, parser: Parser<T>) -> Result<Self> {
-        Ok(Self::new(Method::Get, target(path)? + "?list=true", Replay::Harmless, parser))
+        Ok(Self::new(Method::Get, target(path)? + "?list=true", RetrySafety::Harmless, parser))
     }
 
     /// Creates a `POST` call. A null `body` is omitted.
-    pub fn post(path: &str, replay: Replay, body: impl Into<SecretValue>, parser: Parser<T>) -> Result<Self> {
+    pub fn post(path: &str, replay: RetrySafety, body: impl Into<SecretValue>, parser: Parser<T>) -> Result<Self> {
         let target = target(path)?;
         let body = body.into();
         if body.expose().is_null() {
@@ -247,14 +248,14 @@ impl<T> Call<T> {
         Ok(self)
     }
 
-    fn new(method: Method, target: String, replay: Replay, parser: Parser<T>) -> Self {
+    fn new(method: Method, target: String, replay: RetrySafety, parser: Parser<T>) -> Self {
         Self { spec: Arc::new(RequestSpec::new(method, target, replay)), parser }
     }
 
     pub fn with_body(
         method: Method,
         target: String,
-        replay: Replay,
+        replay: RetrySafety,
         body: &impl Serialize,
         parser: Parser<T>,
     ) -> Result<Self> {
@@ -279,7 +280,7 @@ impl<T> Call<T> {
 
     /// Requests a wrapped response that can be unwrapped within `ttl`.
     pub fn wrapped(self, ttl: Duration) -> Self {
-        self.with(|spec| spec.wrap_ttl = Some(whole_seconds(ttl)))
+        self.with(|spec| spec.wrap_ttl = Some(ceil_seconds(ttl)))
     }
 
     /// Omits the namespace, for calls about a node or the whole cluster.
@@ -325,7 +326,7 @@ impl<T> Call<T> {
         let is_success = response.is_success();
         (self.parser)(&self.spec, response).map_err(|error| {
             let is_unknown = in_doubt || (is_success && error.code() == Code::MalformedAnswer);
-            error.indeterminate_if(is_unknown && self.spec.replay != Replay::Harmless)
+            error.indeterminate_if(is_unknown && self.spec.replay != RetrySafety::Harmless)
         })
     }
 }
@@ -333,14 +334,14 @@ impl<T> Call<T> {
 impl Call<()> {
     /// Creates a `DELETE` call. It is never retried: a delayed duplicate could remove newer data.
     pub fn delete(path: &str) -> Result<Self> {
-        Ok(Self::new(Method::Delete, target(path)?, Replay::Unsafe, ServerResponse::discard_body))
+        Ok(Self::new(Method::Delete, target(path)?, RetrySafety::Unsafe, ServerResponse::discard_body))
     }
 }
 
 /// `GET sys/health`, with parameters that make every node return 200. The body reports the node's state.
 pub(crate) fn health<T>(parser: Parser<T>) -> Call<T> {
     let target = "/v1/sys/health?standbyok=true&perfstandbyok=true&sealedcode=200&uninitcode=200";
-    Call::new(Method::Get, target.to_owned(), Replay::Harmless, parser).for_node_status()
+    Call::new(Method::Get, target.to_owned(), RetrySafety::Harmless, parser).for_node_status()
 }
 
 /// Name-value pairs that are serialized as a JSON object, in the given order.
@@ -356,6 +357,6 @@ impl<T: Serialize> Serialize for Fields<'_, T> {
 pub(crate) const MAX_SECONDS: u64 = i64::MAX as u64 / 1_000_000_000;
 
 /// Converts `time` to whole seconds. Rounds up, because OpenBao often treats 0 as "never expires".
-pub(crate) fn whole_seconds(time: Duration) -> u64 {
+pub(crate) fn ceil_seconds(time: Duration) -> u64 {
     time.as_secs().saturating_add(u64::from(time.subsec_nanos() > 0))
 }

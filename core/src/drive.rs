@@ -15,11 +15,11 @@ use crate::call::ServerResponse;
 use crate::error::Result;
 use crate::host::{Host, Notice, Signal, within};
 use crate::http::{Failure, FailureKind};
-use crate::observe::{ActiveAttempt, ActiveOperation, Caller, Recorder};
-use crate::request_loop::{CallRun, Input, Step};
+use crate::observe::{ActiveAttempt, ActiveOperation, Initiator, Recorder};
+use crate::request_loop::{CallState, Input, Step};
 use crate::session::Session;
 use dpop::ClockSkew;
-use turn::Turn;
+use turn::QueueGuard;
 
 /// The session, protected by a mutex.
 #[derive(Debug)]
@@ -95,9 +95,9 @@ impl SharedSession {
 }
 
 /// Drives a call to completion, executing each step on the host and feeding back the result.
-pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut CallRun) -> Result<ServerResponse> {
+pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut CallState) -> Result<ServerResponse> {
     let mut input = Input::Start;
-    let mut turn = Turn::new(shared);
+    let mut turn = QueueGuard::new(shared);
     let mut login_span = None;
     loop {
         let now = host.now();
@@ -163,7 +163,7 @@ pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut C
 fn update_login_span<'a, H: Host>(
     host: &'a H,
     shared: &'a SharedSession,
-    run: &mut CallRun,
+    run: &mut CallState,
     span: &mut Option<Box<ActiveOperation<'a, H>>>,
 ) {
     if let Some(result) = run.login_result.take() {
@@ -175,7 +175,7 @@ fn update_login_span<'a, H: Host>(
     if span.is_none()
         && let Some(name) = run.login_span_name()
     {
-        *span = Some(Box::new(ActiveOperation::start(host, &shared.recorder, name, "", Caller::Operation)));
+        *span = Some(Box::new(ActiveOperation::start(host, &shared.recorder, name, "", Initiator::Operation)));
     }
 }
 

@@ -28,7 +28,7 @@ use crate::http::Failure;
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// The advice for a call that was making progress when its deadline passed.
-pub(crate) const RAISE_TIMEOUT: &str = "raise the timeout (timeout, OPENBAO_TIMEOUT)";
+pub(crate) const TIMEOUT_ADVICE: &str = "raise the timeout (timeout, OPENBAO_TIMEOUT)";
 
 /// The category of an error, by who can fix it.
 ///

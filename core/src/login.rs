@@ -23,9 +23,9 @@ use secrecy::SecretString;
 
 pub use self::check::MAX_CREDENTIAL;
 pub(crate) use self::check::{check_secret, check_token};
-pub(crate) use self::request::{INLINE_NAMESPACE, LoginStep};
+pub(crate) use self::request::{INLINE_NAMESPACE_HEADER, LoginStep};
 pub use self::source::TokenFunction;
-pub(crate) use self::source::{JWT_FUNCTION, LOGIN_FUNCTION, Loader, Source, TOKEN_FUNCTION};
+pub(crate) use self::source::{JWT_FUNCTION_NAME, LOGIN_FUNCTION_NAME, Loader, Source, TOKEN_FUNCTION_NAME};
 use crate::config::{Credential, JwtSource};
 use crate::uri::path::{ApiPath, Mount};
 
@@ -81,9 +81,9 @@ impl From<&Credential> for Login {
             Credential::Token(text) => token(value(text)),
             Credential::TokenFile(path, _) => token(file(path)),
             Credential::TokenFrom(function) => {
-                token(Source::Loaded(Loader::Function(function.clone(), TOKEN_FUNCTION)))
+                token(Source::Loaded(Loader::Function(function.clone(), TOKEN_FUNCTION_NAME)))
             }
-            Credential::HostToken => token(Source::Loaded(Loader::Host(TOKEN_FUNCTION))),
+            Credential::HostToken => token(Source::Loaded(Loader::Host(TOKEN_FUNCTION_NAME))),
             Credential::AppRole { mount, role_id, secret_id } => login_at(mount, app_role(role_id), value(secret_id)),
             Credential::AppRoleId { mount, role_id } => login_at(mount, app_role(role_id), Source::None),
             Credential::WrappedAppRole { mount, role_id, wrapping_token, role, .. } => login_at(
@@ -159,7 +159,7 @@ impl Login {
 
 impl Method {
     /// Returns the name of the login parameter that holds the secret. Errors use this name too.
-    fn parameter(&self) -> &'static str {
+    fn secret_parameter(&self) -> &'static str {
         match self {
             Self::AppRole { .. } => "secret_id",
             Self::Password { .. } => "password",

@@ -15,8 +15,8 @@
 //! |---|---|
 //! | `Call` | a call to an endpoint: the request and its response parser |
 //! | `RequestSpec` | a call's request, before a node and a token are chosen |
-//! | `CallRun` | a call in progress: login, attempts and response |
-//! | `RetriedRequest` | the attempts to send a call's request, with failover between nodes |
+//! | `CallState` | a call in progress: login, attempts and response |
+//! | `RetryingRequest` | the attempts to send a call's request, with failover between nodes |
 //! | [`Request`](crate::http::Request) | one attempt, as the host sends it |
 
 mod engines;
@@ -30,7 +30,7 @@ mod token;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::call::kv2::Address;
+use crate::call::kv2::SecretLocation;
 use crate::config::{DAY, Settings};
 use crate::drive::SharedSession;
 use crate::error::{Code, Error, Result};
@@ -49,7 +49,7 @@ pub use kv::{
 };
 
 /// How long an operation waits before it repeats a request.
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The longest that a background task sleeps at a time. Timers stop while the system is suspended, so the task wakes
 /// this often to check the clock.
@@ -181,7 +181,7 @@ impl<H: Host> Client<H> {
 
     /// Like [`Self::begin`], with an explicit deadline.
     fn begin_with_deadline(&self, deadline: Duration) -> Operation<'_, H> {
-        let slot = self.queue(&self.slots);
+        let slot = self.queue_for_slot(&self.slots);
         Operation { client: self, node: None, shared_read: ReadId::default(), deadline, attempt_limit: None, slot }
     }
 
@@ -189,7 +189,7 @@ impl<H: Host> Client<H> {
     ///
     /// Returns `None` on Cloudflare Workers, so no limit applies there. If an HTTP client disconnects from a Worker,
     /// the future that serves it is neither polled nor dropped, and would hold its slot forever.
-    fn queue(&self, slots: &Arc<Semaphore>) -> Option<Slot> {
+    fn queue_for_slot(&self, slots: &Arc<Semaphore>) -> Option<Slot> {
         self.host.wakes_across_tasks().then(|| slots.queue())
     }
 
@@ -339,17 +339,17 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Waits before the next attempt. Returns `false` if no time is left for one.
-    async fn pause(&self) -> bool {
-        self.pause_for(PAUSE).await
+    async fn wait_to_retry(&self) -> bool {
+        self.wait_to_retry_after(RETRY_DELAY).await
     }
 
-    /// Like [`Self::pause`], for `duration`.
-    async fn pause_for(&self, duration: Duration) -> bool {
+    /// Like [`Self::wait_to_retry`], for `duration`.
+    async fn wait_to_retry_after(&self, duration: Duration) -> bool {
         loop {
             let now = self.now();
             // An operation's own retries count against the retry budget, like those of the request loop. If the budget
             // is empty, sleep until it has refilled, and try again.
-            let taken = self.session(|session| session.retry_budget.take(now));
+            let taken = self.with_session(|session| session.retry_budget.take(now));
             let wait = taken.err().unwrap_or(duration);
             if now.saturating_add(wait) >= self.deadline {
                 return false;
@@ -362,12 +362,12 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Returns a guard that invalidates the cached secret at `at` when dropped. Hold it while changing the secret.
-    fn invalidate_on_drop(&self, at: Address<'_>) -> CacheInvalidation<'_> {
+    fn invalidate_on_drop(&self, at: SecretLocation<'_>) -> CacheInvalidation<'_> {
         CacheInvalidation { shared: &self.client.shared, key: Some(at.key()) }
     }
 
     /// Runs `access` under the session's lock.
-    fn session<T>(&self, access: impl FnOnce(&mut Session) -> T) -> T {
+    fn with_session<T>(&self, access: impl FnOnce(&mut Session) -> T) -> T {
         self.client.shared.with(access)
     }
 }

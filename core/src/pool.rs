@@ -38,7 +38,7 @@ use crate::rules::{Rule, Rules};
 pub use login::{Login, is_rejected_login};
 pub use ownership::OWNERSHIP_QUERY;
 use ownership::Schedule;
-use users::{Recovery, Users};
+use users::{Recovery, UserRollover};
 
 /// Returns the session's user in its first column. It fails if that user was dropped or disabled.
 pub const CHECK_QUERY: &str =
@@ -56,7 +56,7 @@ pub const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 pub const MAX_LOGINS: u32 = 30;
 
 /// The delay between login attempts while a new user may not have been replicated yet.
-const REPLICATION_PAUSE: Duration = Duration::from_millis(500);
+const REPLICATION_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Tracks which user of a [`Kept`] credential one connection pool logs in with. Threads may share it, but each pool
 /// needs its own: a user that one database accepts may not have been replicated to another.
@@ -66,7 +66,7 @@ const REPLICATION_PAUSE: Duration = Duration::from_millis(500);
 pub struct PoolCredential<H> {
     kept: Arc<Kept<H>>,
     rules: Rules,
-    users: Mutex<Users>,
+    users: Mutex<UserRollover>,
     ownership: Mutex<Schedule>,
     /// A counter that is incremented whenever `CHECK_QUERY` fails. Each connection stores the value from its last
     /// check, so an increment makes every connection due for another check.
@@ -127,11 +127,11 @@ impl<H: Host + Clone> PoolCredential<H> {
     /// `password`.
     pub fn new(kept: Arc<Kept<H>>) -> Self {
         let rules = kept.rules();
-        let users = Mutex::new(Users::new(rules));
+        let users = Mutex::new(UserRollover::new(rules));
         let pool = Self { kept, rules, users, ownership: Mutex::default(), epoch: AtomicUsize::new(1) };
         // Load the current user now, in case the credential expires before the first connection is opened. An error can
         // be ignored here, because the pool's first call returns it.
-        drop(pool.users());
+        drop(pool.lock_and_update_users());
         pool
     }
 
@@ -174,7 +174,7 @@ impl<H: Host + Clone> PoolCredential<H> {
         if let Some(login) = self.probe()? {
             return Ok(Some(login));
         }
-        let (users, now) = self.users()?;
+        let (users, now) = self.lock_and_update_users()?;
         users.serving_value(now).map(|value| Login::new(value, self.epoch())).transpose()
     }
 
@@ -185,19 +185,19 @@ impl<H: Host + Clone> PoolCredential<H> {
     /// # Errors
     /// Those of [`Kept::current`].
     pub fn probe(&self) -> Result<Option<Login>> {
-        let (mut users, now) = self.users()?;
+        let (mut users, now) = self.lock_and_update_users()?;
         Ok(users.probe(now).and_then(|value| Login::new(value, self.epoch()).ok()))
     }
 
     /// Records that a [probe](PoolCredential::probe) has failed or timed out. The pool keeps using the previous user.
     pub fn probe_failed(&self) {
         let now = self.kept.host().now().monotonic;
-        self.lock().end_probe(now);
+        self.lock_users().end_probe(now);
     }
 
     /// Records a successful login, which retires all earlier users.
     pub fn accept(&self, login: &Login) {
-        self.lock().accept(login.generation());
+        self.lock_users().accept(login.generation());
     }
 
     /// Waits until another login may succeed: either for a replica to catch up, or for [`Kept::refresh`]. `rejected` is
@@ -208,7 +208,7 @@ impl<H: Host + Clone> PoolCredential<H> {
     /// Those of [`Kept::refresh`]; [`Code::CredentialExpired`] if a new credential didn't help either.
     pub async fn recover(&self, attempts: &Attempts, rejected: Option<&Login>) -> Result<()> {
         let recovery = {
-            let (mut users, now) = self.users()?;
+            let (mut users, now) = self.lock_and_update_users()?;
             rejected.map_or(Recovery::Refresh, |login| users.reject(login.generation(), now))
         };
         let count = attempts.count.fetch_add(1, Ordering::Relaxed) + 1;
@@ -224,7 +224,7 @@ impl<H: Host + Clone> PoolCredential<H> {
         }
         match recovery {
             Recovery::Retry => {}
-            Recovery::Wait => self.kept.host().sleep(REPLICATION_PAUSE).await,
+            Recovery::Wait => self.kept.host().sleep(REPLICATION_RETRY_DELAY).await,
             Recovery::Refresh => drop(self.kept.refresh().await?),
         }
         Ok(())
@@ -235,7 +235,7 @@ impl<H: Host + Clone> PoolCredential<H> {
     /// # Errors
     /// Those of [`Kept::current`].
     pub fn check_out(&self, login: &Login) -> Result<Checkout> {
-        let (users, now) = self.users()?;
+        let (users, now) = self.lock_and_update_users()?;
         let is_retired = login.generation() < users.oldest_generation(now);
         if is_retired && self.rules.is_active(Rule::RetiredUsersAreClosed) {
             return Ok(Checkout::Close);
@@ -269,7 +269,7 @@ impl<H: Host + Clone> PoolCredential<H> {
     /// # Errors
     /// Those of [`Kept::current`].
     pub fn oldest_generation(&self) -> Result<u64> {
-        self.users().map(|(users, now)| users.oldest_generation(now))
+        self.lock_and_update_users().map(|(users, now)| users.oldest_generation(now))
     }
 
     /// Returns the current database user's login if an ownership check is due. Only leased users are checked.
@@ -280,9 +280,9 @@ impl<H: Host + Clone> PoolCredential<H> {
         if !self.kept.is_leased() {
             return None;
         }
-        let (users, now) = self.users().ok()?;
+        let (users, now) = self.lock_and_update_users().ok()?;
         let value = users.accepted_value(now)?;
-        let is_due = self.schedule().claim_check(value.generation, now);
+        let is_due = self.lock_schedule().claim_check(value.generation, now);
         Login::new(value, self.epoch()).ok().filter(|_| is_due)
     }
 
@@ -295,23 +295,23 @@ impl<H: Host + Clone> PoolCredential<H> {
         if objects == 0 || is_other_user {
             return;
         }
-        let is_first = self.schedule().take_warning();
+        let is_first = self.lock_schedule().take_warning();
         if is_first {
             self.kept.host().notice(&Notice::UserOwnsObjects { user: session_user, objects });
         }
     }
 
-    fn schedule(&self) -> MutexGuard<'_, Schedule> {
+    fn lock_schedule(&self) -> MutexGuard<'_, Schedule> {
         self.ownership.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Locks the users and updates them from the kept credential. Also returns the current time.
-    fn users(&self) -> Result<(MutexGuard<'_, Users>, Duration)> {
+    fn lock_and_update_users(&self) -> Result<(MutexGuard<'_, UserRollover>, Duration)> {
         let now = self.kept.host().now().monotonic;
         // Read the credential before locking. Reading it may log a warning, and a log handler that uses the pool would
         // deadlock.
         let current = self.kept.current_with_expiry(now);
-        let mut users = self.lock();
+        let mut users = self.lock_users();
         match current {
             Ok((value, use_until)) => users.update(value, use_until, now),
             // During a long outage, the last user may still work, so keep it instead of failing every connection.
@@ -321,7 +321,7 @@ impl<H: Host + Clone> PoolCredential<H> {
         Ok((users, now))
     }
 
-    fn lock(&self) -> MutexGuard<'_, Users> {
+    fn lock_users(&self) -> MutexGuard<'_, UserRollover> {
         self.users.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -17,7 +17,7 @@ mod mistake;
 pub use self::mistake::{Mistake, find_mistake};
 use crate::uri::{Engine, MAX_LENGTH};
 
-const OPTIONAL: &str = "optional:";
+const OPTIONAL_PREFIX: &str = "optional:";
 const BYTE_ORDER_MARK: char = '\u{feff}';
 const MAX_SCHEME_LEN: usize = "hashicorp+database".len();
 
@@ -84,7 +84,8 @@ impl<'a> Reference<'a> {
             !rest.starts_with('/') && !pairs.any(|pair| pair.contains(&b'#'))
         };
         // A transit URI isn't a reference, because a transit key can't be read from the server.
-        let is_other = || split_scheme(uri).is_some_and(is_mount) || starts_with(uri, Engine::Transit.scheme());
+        let is_other =
+            || split_scheme(uri).is_some_and(is_mount) || starts_with_ignore_case(uri, Engine::Transit.scheme());
         (has_provider(uri) && !is_other()).then_some(reference)
     }
 
@@ -92,7 +93,7 @@ impl<'a> Reference<'a> {
     #[must_use]
     pub fn split(text: &'a str) -> Self {
         let text = text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text);
-        let uri = text.strip_prefix(OPTIONAL);
+        let uri = text.strip_prefix(OPTIONAL_PREFIX);
         Self { uri: uri.unwrap_or(text), is_optional: uri.is_some() }
     }
 
@@ -109,10 +110,10 @@ impl<'a> Reference<'a> {
 /// Returns `true` if `text` starts like one of baokit's URIs.
 #[must_use]
 pub fn has_provider(text: &str) -> bool {
-    starts_with(text, "openbao+") || starts_with(text, "hashicorp+")
+    starts_with_ignore_case(text, "openbao+") || starts_with_ignore_case(text, "hashicorp+")
 }
 
-fn starts_with(text: &str, prefix: &str) -> bool {
+fn starts_with_ignore_case(text: &str, prefix: &str) -> bool {
     text.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix))
 }
 

@@ -29,8 +29,8 @@ use std::time::Duration;
 
 use secrecy::SecretString;
 
-use crate::call::auth::Proof;
-use crate::call::{Replay, RequestSpec, ServerResponse};
+use crate::call::auth::RequestAuth;
+use crate::call::{RequestSpec, RetrySafety, ServerResponse};
 use crate::error::{Code, Error, Result};
 use crate::host::Now;
 use crate::http::{Failure, Request, Response};
@@ -40,12 +40,12 @@ use crate::rules::Rule;
 use crate::session::Session;
 use crate::session::flights::Key;
 use crate::session::nodes::NodeId;
-use crate::session::token::{Generation, Purpose};
+use crate::session::token::{Generation, LoginPurpose};
 use crate::shared_request::{Requester, Waiter};
 use crate::timeouts::ATTEMPT_TIMEOUT;
-use login::LoginRun;
+use login::LoginState;
 use login_attempts::LoginAttempts;
-use retry::{Progress, RetriedRequest};
+use retry::{Progress, RetryingRequest};
 
 /// Returns the grace period for the calls that waited for a shared request, which timed out after `time`.
 ///
@@ -99,8 +99,8 @@ impl Step {
 
 /// A call in progress.
 #[derive(Debug)]
-pub(crate) struct CallRun {
-    pub request: RetriedRequest,
+pub(crate) struct CallState {
+    pub request: RetryingRequest,
     /// The generation of the token that the request uses.
     generation: Option<Generation>,
     /// The number of the last attempt that has reserved one of the token's limited uses. `None` if the token's uses are
@@ -145,16 +145,16 @@ enum Phase {
     Start,
     /// Waiting for another call's login.
     Waiting(Waiter),
-    GettingToken(Box<LoginRun>),
+    GettingToken(Box<LoginState>),
     Calling,
     Done,
 }
 
-impl CallRun {
+impl CallState {
     /// Creates a call with a `deadline` on the monotonic clock. If `node` is set, only that node is contacted. `seed`
     /// seeds the backoff jitter.
     pub fn new(spec: Arc<RequestSpec>, node: Option<NodeId>, deadline: Duration, seed: u64) -> Self {
-        let request = RetriedRequest::new(spec, node, deadline, seed);
+        let request = RetryingRequest::new(spec, node, deadline, seed);
         Self {
             request,
             generation: None,
@@ -169,7 +169,7 @@ impl CallRun {
     }
 
     pub fn summary(&self) -> CallSummary {
-        let RetriedRequest { node, attempts, is_current, position, in_doubt, routing, .. } = self.request;
+        let RetryingRequest { node, attempts, is_current, position, in_doubt, routing, .. } = self.request;
         let is_single_request = attempts == 1 && !self.has_managed_token;
         CallSummary {
             node,
@@ -210,7 +210,7 @@ impl CallRun {
     /// Returns the operation name of the login or token renewal in progress.
     pub fn login_span_name(&self) -> Option<&'static str> {
         let Phase::GettingToken(login) = &self.phase else { return None };
-        Some(if login.purpose == Purpose::Renewal { "token.renew" } else { "login" })
+        Some(if login.purpose == LoginPurpose::Renewal { "token.renew" } else { "login" })
     }
 
     /// Returns how many attempts of the same request came before the last [`Step::Send`].
@@ -224,7 +224,7 @@ impl CallRun {
     pub fn step(&mut self, session: &mut Session, now: Now, input: Input) -> Step {
         let now = now.monotonic;
         if session.closed {
-            return self.close(session, now, input);
+            return self.on_client_closed(session, now, input);
         }
         let phase = std::mem::replace(&mut self.phase, Phase::Done);
         match (phase, input) {
@@ -258,14 +258,14 @@ impl CallRun {
     /// Completes the call. If the request is a write and one of its attempts may have been applied, an error becomes
     /// `Indeterminate`.
     fn finish(&self, session: &Session, result: Result<ServerResponse>) -> Step {
-        let is_change =
-            self.request.spec.replay != Replay::Harmless && session.rules.is_active(Rule::UnknownOutcomeIsReported);
+        let is_change = self.request.spec.replay != RetrySafety::Harmless
+            && session.rules.is_active(Rule::UnknownOutcomeIsReported);
         let in_doubt = self.request.in_doubt && is_change;
         Step::Done(result.map_err(|error| error.indeterminate_if(in_doubt)))
     }
 
     /// Completes the call after the client was closed. Uses a response that has arrived, but sends nothing more.
-    fn close(&mut self, session: &mut Session, now: Duration, input: Input) -> Step {
+    fn on_client_closed(&mut self, session: &mut Session, now: Duration, input: Input) -> Step {
         self.login_result = Some(Err(Code::ClientClosed));
         let has_outcome =
             matches!(self.phase, Phase::Calling) && matches!(input, Input::Response(_) | Input::Failed(_));
@@ -295,7 +295,7 @@ impl CallRun {
 
     /// Advances the request. With inline authentication, each attempt is also a login.
     fn step_request(&mut self, session: &mut Session, now: Duration, input: Input) -> Progress {
-        let is_inline = matches!(self.request.proof, Some(Proof::Inline(..)));
+        let is_inline = matches!(self.request.proof, Some(RequestAuth::Inline(..)));
         let progress = if is_inline && session.tokens.is_current(self.generation) {
             self.inline_attempts.step(&mut self.request, session, now, input)
         } else {

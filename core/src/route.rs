@@ -42,8 +42,8 @@ mod routing;
 pub(crate) mod search;
 
 use crate::session::Session;
-use leader::Standbys;
-pub(crate) use routing::{Review, Routing};
+use leader::StandbyMode;
+pub(crate) use routing::{ReviewAction, Routing};
 
 /// The nodes that may serve a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -87,12 +87,12 @@ impl LeaderAccess {
             return Self::AnyNode;
         }
         match session.leader.standbys() {
-            Standbys::Absent | Standbys::Forward => Self::AnyNode,
-            Standbys::Unknown => Self::Unknown,
+            StandbyMode::Absent | StandbyMode::Forward => Self::AnyNode,
+            StandbyMode::Unknown => Self::Unknown,
             // The server may still turn out to support indexes, which would let the client make standbys forward.
-            Standbys::Serve if session.index.is_unknown() => Self::Unknown,
-            Standbys::Serve if session.nodes.len() > 1 => Self::Listed,
-            Standbys::Serve | Standbys::Hidden => Self::WrappedOnly,
+            StandbyMode::Serve if session.index.is_unknown() => Self::Unknown,
+            StandbyMode::Serve if session.nodes.len() > 1 => Self::Listed,
+            StandbyMode::Serve | StandbyMode::Hidden => Self::WrappedOnly,
         }
     }
 }

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Number, Value};
 use zeroize::Zeroize;
 
-pub(crate) use self::json::{JsonError, json_object, read_json, to_body};
+pub(crate) use self::json::{JsonError, json_object, parse_json, to_body};
 pub use self::json::{from_json, to_json};
 pub use self::redacted::Redacted;
 use crate::error::{Code, Error, Result};
@@ -78,7 +78,7 @@ impl SecretValue {
     /// [`Code::InvalidValue`] if the value can't be represented as JSON. The error doesn't quote the value.
     #[doc(alias("to_value", "from_struct"))]
     pub fn from_serialize<T: Serialize + ?Sized>(value: &T) -> Result<Self> {
-        let _exposure = redacted::Exposure::begin();
+        let _exposure = redacted::ExposeGuard::begin();
         serde_json::to_value(value).map(Self).map_err(|_| json::serialisation_error())
     }
 
@@ -93,9 +93,9 @@ impl SecretValue {
     /// # Errors
     /// [`Code::WrongType`] if it isn't a string.
     pub fn expose_str(&self) -> Result<&str> {
-        self.0
-            .as_str()
-            .ok_or_else(|| Error::new(Code::WrongType).because(format!("the value is {}, not a string", kind(&self.0))))
+        self.0.as_str().ok_or_else(|| {
+            Error::new(Code::WrongType).because(format!("the value is {}, not a string", json_type_name(&self.0)))
+        })
     }
 
     /// Returns a string field of an object, such as `password`.
@@ -157,8 +157,8 @@ impl SecretValue {
 pub const MAX_DEPTH: usize = 100;
 
 /// Rejects a value nested so deeply that it could be written but not read back.
-pub(crate) fn require_max_depth(value: &SecretValue, levels: usize) -> Result<()> {
-    if is_nested_within(&value.0, levels) {
+pub(crate) fn check_depth(value: &SecretValue, levels: usize) -> Result<()> {
+    if is_within_depth(&value.0, levels) {
         return Ok(());
     }
     let reason = format!("the value is nested deeper than {MAX_DEPTH} levels");
@@ -167,8 +167,8 @@ pub(crate) fn require_max_depth(value: &SecretValue, levels: usize) -> Result<()
 
 /// Rejects integers that wouldn't survive a round trip through KVv2. OpenBao stores numbers as `float64`, which is
 /// exact up to 2^53, and returns the fewest digits that identify the float.
-pub(crate) fn require_exact_integers(value: &SecretValue) -> Result<()> {
-    let is_inexact = |leaf: &Value| leaf.as_number().is_some_and(|number| !is_exact(number));
+pub(crate) fn check_exact_integers(value: &SecretValue) -> Result<()> {
+    let is_inexact = |leaf: &Value| leaf.as_number().is_some_and(|number| !survives_round_trip(number));
     let Some(pointer) = find_leaf(&value.0, is_inexact) else { return Ok(()) };
     let reason = format!(
         "OpenBao can't store the integer beyond 2^53 exactly at '{pointer}' of the value; write it as a string"
@@ -179,39 +179,42 @@ pub(crate) fn require_exact_integers(value: &SecretValue) -> Result<()> {
 /// Returns the JSON pointer of the first scalar that `matches` accepts.
 fn find_leaf(value: &Value, matches: fn(&Value) -> bool) -> Option<String> {
     match value {
-        Value::Array(items) => {
-            items.iter().enumerate().find_map(|(i, item)| Some(pointer_to(&i.to_string(), &find_leaf(item, matches)?)))
+        Value::Array(items) => items
+            .iter()
+            .enumerate()
+            .find_map(|(i, item)| Some(prepend_to_pointer(&i.to_string(), &find_leaf(item, matches)?))),
+        Value::Object(map) => {
+            map.iter().find_map(|(name, item)| Some(prepend_to_pointer(name, &find_leaf(item, matches)?)))
         }
-        Value::Object(map) => map.iter().find_map(|(name, item)| Some(pointer_to(name, &find_leaf(item, matches)?))),
         leaf => matches(leaf).then(String::new),
     }
 }
 
 /// Prefixes the JSON pointer `rest` with the field `name`.
-fn pointer_to(name: &str, rest: &str) -> String {
+fn prepend_to_pointer(name: &str, rest: &str) -> String {
     format!("/{}{rest}", name.replace('~', "~0").replace('/', "~1"))
 }
 
 /// Returns `true` if the number survives a round trip. OpenBao returns 2^60, for example, as 1152921504606847000.
-fn is_exact(number: &Number) -> bool {
+fn survives_round_trip(number: &Number) -> bool {
     let Some(integer) = number.as_u64().or_else(|| number.as_i64().map(i64::unsigned_abs)) else { return true };
     // Like Go, Rust formats a float with the fewest digits that identify it.
     integer <= 1 << 53 || (integer as f64).to_string() == integer.to_string()
 }
 
-fn is_nested_within(value: &Value, levels: usize) -> bool {
+fn is_within_depth(value: &Value, levels: usize) -> bool {
     let Some(inner_levels) = levels.checked_sub(1) else {
         return !(value.is_object() || value.is_array());
     };
     match value {
-        Value::Array(items) => items.iter().all(|item| is_nested_within(item, inner_levels)),
-        Value::Object(map) => map.values().all(|item| is_nested_within(item, inner_levels)),
+        Value::Array(items) => items.iter().all(|item| is_within_depth(item, inner_levels)),
+        Value::Object(map) => map.values().all(|item| is_within_depth(item, inner_levels)),
         _ => true,
     }
 }
 
 /// Names the type of a JSON value, for error messages.
-pub(crate) fn kind(value: &Value) -> &'static str {
+pub(crate) fn json_type_name(value: &Value) -> &'static str {
     match value {
         Value::Null => "null",
         Value::Bool(_) => "a boolean",
@@ -268,17 +271,17 @@ impl From<Map<String, Value>> for SecretValue {
 
 impl<K: Into<String>, V: Into<SecretValue>, S> From<HashMap<K, V, S>> for SecretValue {
     fn from(map: HashMap<K, V, S>) -> Self {
-        object_from(map)
+        object_from_fields(map)
     }
 }
 
 impl<K: Into<String>, V: Into<SecretValue>> From<BTreeMap<K, V>> for SecretValue {
     fn from(map: BTreeMap<K, V>) -> Self {
-        object_from(map)
+        object_from_fields(map)
     }
 }
 
-fn object_from<K: Into<String>, V: Into<SecretValue>>(fields: impl IntoIterator<Item = (K, V)>) -> SecretValue {
+fn object_from_fields<K: Into<String>, V: Into<SecretValue>>(fields: impl IntoIterator<Item = (K, V)>) -> SecretValue {
     json_object(fields.into_iter().map(|(name, value)| (name, value.into().take()))).into()
 }
 
@@ -488,18 +491,18 @@ mod tests {
             json!(1e300),
             json!({"a": [1, "9007199254740993"]}),
         ] {
-            assert!(require_exact_integers(&SecretValue::from(kept.clone())).is_ok(), "{kept}");
+            assert!(check_exact_integers(&SecretValue::from(kept.clone())).is_ok(), "{kept}");
         }
         for changed in [two_53 + 1, -two_53 - 1, 1 << 60, i64::MAX, i64::MIN] {
-            assert!(require_exact_integers(&SecretValue::from(json!(changed))).is_err(), "{changed}");
+            assert!(check_exact_integers(&SecretValue::from(json!(changed))).is_err(), "{changed}");
         }
-        assert!(require_exact_integers(&SecretValue::from(json!(u64::MAX))).is_err());
+        assert!(check_exact_integers(&SecretValue::from(json!(u64::MAX))).is_err());
     }
 
     #[test]
     fn inexact_integer_error_shows_pointer_not_value() {
         let value = json!({"a": 1, "b~/c": [0, {"d": 9_007_199_254_740_993_u64}]});
-        let error = require_exact_integers(&SecretValue::from(value)).unwrap_err();
+        let error = check_exact_integers(&SecretValue::from(value)).unwrap_err();
         assert_eq!(error.code(), Code::InvalidValue);
         let text = error.to_string();
         assert!(text.contains("'/b~0~1c/1/d'") && !text.contains("900719"), "{text}");

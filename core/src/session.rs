@@ -20,7 +20,7 @@ pub(crate) mod watches;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::call::{Needs, Observation};
+use crate::call::{NodeRequirement, Observation};
 use crate::config::{Credential, Settings};
 use crate::error::Error;
 use crate::http::Header;
@@ -191,8 +191,11 @@ impl Session {
         self.finished.extend(self.watches.clear());
     }
 
-    /// Records that a node served a request with these `needs`, which closes the matching circuit breakers.
-    pub fn close_circuits(&mut self, needs: Needs) {
+    /// Closes circuit breakers after a successful request. `needs` is the kind of node that the request required.
+    ///
+    /// Every success closes the circuit for requests that any node can serve. If the request required the leader, the
+    /// leader's circuit closes too.
+    pub fn close_circuits(&mut self, needs: NodeRequirement) {
         self.breaker.close_after_success(needs, &mut self.finished);
     }
 
@@ -201,7 +204,7 @@ impl Session {
         self.closed = true;
         self.finished.extend(self.tokens.forget());
         // Close both circuit breakers, so that the calls that wait for an outage to end wake up and fail.
-        self.close_circuits(Needs::Leader);
+        self.close_circuits(NodeRequirement::Leader);
         self.cache.clear();
         self.finished.extend(self.watches.clear());
     }

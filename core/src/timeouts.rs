@@ -15,7 +15,7 @@
 
 use std::time::Duration;
 
-use crate::call::{Needs, Replay, RequestSpec};
+use crate::call::{NodeRequirement, RequestSpec, RetrySafety};
 use crate::http::CONNECT_TIMEOUT;
 
 /// The default time limit of an attempt, before any timeout has raised it.
@@ -34,19 +34,19 @@ const LAST_ATTEMPT_RESERVE: Duration = Duration::from_secs(1);
 
 /// How many attempts may time out with a short limit before the limit is raised. If this many nodes hang, a cluster of
 /// five has no quorum.
-const SHORT_ATTEMPTS: usize = 3;
+const MAX_SHORT_ATTEMPTS: usize = 3;
 
 /// The connect limit after a connect timeout. It is longer than glibc's 5 s timeout for an unresponsive DNS server.
 const SLOW_CONNECT_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The initial time limit of optional work: renewing a valid token, or refreshing a cached secret.
-const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(2);
+const OPTIONAL_WORK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// If work times out even with an [`Extension`], no other extension is granted for this long.
 const EXTENSION_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The time in which a remembered latency halves, once responses are faster again.
-const HALF_LIFE: Duration = Duration::from_secs(60);
+const LATENCY_HALF_LIFE: Duration = Duration::from_secs(60);
 
 /// The largest request body that the server handles about as fast as a read: a batch of fewer than 100 items.
 const SMALL_BODY_BYTES: usize = 2048;
@@ -117,7 +117,7 @@ impl Growth {
         if limit < ATTEMPT_TIMEOUT {
             self.short_attempts = self.short_attempts.saturating_add(1);
             // One node that hangs doesn't mean that the link is slow, so try the others with the short limit first.
-            if usize::from(self.short_attempts) < nodes.min(SHORT_ATTEMPTS) {
+            if usize::from(self.short_attempts) < nodes.min(MAX_SHORT_ATTEMPTS) {
                 return false;
             }
         }
@@ -129,7 +129,7 @@ impl Growth {
         // A load balancer may pass one TLS handshake to a node that hangs, and the next to a healthy one. So a single
         // address gets as many short attempts as a list of nodes.
         let may_be_load_balancer = nodes == 1 && limit < CONNECT_TIMEOUT;
-        let attempts = if may_be_load_balancer { SHORT_ATTEMPTS } else { nodes.min(SHORT_ATTEMPTS) };
+        let attempts = if may_be_load_balancer { MAX_SHORT_ATTEMPTS } else { nodes.min(MAX_SHORT_ATTEMPTS) };
         if limit <= CONNECT_TIMEOUT {
             self.short_connects = self.short_connects.saturating_add(1);
             if usize::from(self.short_connects) < attempts {
@@ -159,9 +159,9 @@ pub(crate) enum RequestKind {
 impl RequestKind {
     fn for_request(spec: &RequestSpec) -> Self {
         match spec.needs() {
-            Needs::AnyNode => Self::Read,
-            Needs::Leader if spec.may_time_out_early() => Self::Write,
-            Needs::Leader => Self::Other,
+            NodeRequirement::AnyNode => Self::Read,
+            NodeRequirement::Leader if spec.may_time_out_early() => Self::Write,
+            NodeRequirement::Leader => Self::Other,
         }
     }
 }
@@ -169,8 +169,8 @@ impl RequestKind {
 /// How long one kind of request has recently taken.
 #[derive(Clone, Copy, Debug, Default)]
 struct Latency {
-    /// The highest recent latency. Each faster response lowers it by an eighth, and halves it for each [`HALF_LIFE`]
-    /// since the previous response.
+    /// The highest recent latency. Each faster response lowers it by an eighth, and halves it for each
+    /// [`LATENCY_HALF_LIFE`] since the previous response.
     peak: Duration,
     last: Duration,
     /// When the last response arrived.
@@ -181,7 +181,7 @@ impl Latency {
     fn record(&mut self, time: Duration, now: Duration) {
         if time < self.peak {
             let idle = now.saturating_sub(self.updated.unwrap_or(now));
-            let halvings = (idle.as_secs() / HALF_LIFE.as_secs()).min(16);
+            let halvings = (idle.as_secs() / LATENCY_HALF_LIFE.as_secs()).min(16);
             self.peak = self.peak.saturating_mul(7) / (8 << halvings);
         }
         self.peak = self.peak.max(time);
@@ -246,14 +246,14 @@ impl Timeouts {
         // Set no limit if cancelling the request would gain nothing: it can't be repeated, or the server would keep
         // working on it.
         let is_set_by_operation = matches!(first, InitialLimit::SetByOperation(_));
-        let is_unlimited = spec.is_expensive || (spec.replay == Replay::Unsafe && !is_set_by_operation);
+        let is_unlimited = spec.is_expensive || (spec.replay == RetrySafety::Unsafe && !is_set_by_operation);
         let attempt = if is_unlimited { Duration::MAX } else { attempt };
 
         let remembered = self.slow_connect_limit.min(if is_set_by_operation { attempt } else { allowance });
         let connect = self.raised_connect_limit(growth).min(before_last_attempt).max(remembered).max(CONNECT_TIMEOUT);
         // The connect timeout must fire before the attempt's limit and the deadline. Only a connect timeout proves that
         // a change was never sent; after any other timeout, its outcome must be reported as indeterminate.
-        let end = if spec.replay == Replay::Harmless { attempt } else { attempt.min(left) };
+        let end = if spec.replay == RetrySafety::Harmless { attempt } else { attempt.min(left) };
         Limits { attempt, connect: connect.min(end.saturating_sub(end / 10)) }
     }
 
@@ -312,7 +312,7 @@ impl Timeouts {
 
     /// Returns the time limit for optional work, such as a renewal, that consists of the given number of `requests`.
     pub fn optional_work_limit(&self, kind: RequestKind, requests: u32) -> Duration {
-        OPTIONAL_TIMEOUT.max(self.allowance(kind).saturating_mul(requests))
+        OPTIONAL_WORK_TIMEOUT.max(self.allowance(kind).saturating_mul(requests))
     }
 
     /// Returns the time limit of a change that can't be repeated. The rest of `left`, the time until the deadline, is

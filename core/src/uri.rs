@@ -165,13 +165,13 @@ impl SecretUri {
     }
 
     /// The percent-encoded mount and path, which the client uses as the key for per-secret state.
-    pub(crate) fn key(&self) -> &str {
+    pub(crate) fn mount_and_path(&self) -> &str {
         self.text.get(self.provider.prefix().len()..self.path_end.into()).unwrap_or_default()
     }
 
     /// Moves the boundary between mount and path, so that the mount is the first `length` bytes after `://`. The next
     /// byte must be a slash.
-    fn with_mount(mut self, length: usize) -> Self {
+    fn with_mount_length(mut self, length: usize) -> Self {
         self.mount_end = end_of_mount(self.provider, length);
         self
     }
@@ -200,7 +200,7 @@ impl SecretUri {
             text.push_str("?version=");
             text.push_str(&version.to_string());
         }
-        Ok(Self { text: grammar::box_checked(text)?, version, ..*self })
+        Ok(Self { text: grammar::finish_canonical_form(text)?, version, ..*self })
     }
 }
 
@@ -285,9 +285,9 @@ impl<'a> ParseOptions<'a> {
     /// The errors of [`SecretUri::parse`] and [`mount`](Self::mount).
     pub fn parse(&self, text: &str) -> Result<SecretUri> {
         let uri = grammar::parse_secret(text, self.accept_legacy)?;
-        self.reject_second_mount(after_provider(uri.provider, &uri.text))?;
-        Ok(match longest_mount_length(self.mounts, after_provider(uri.provider, &uri.text)) {
-            Some(length) => uri.with_mount(length),
+        self.reject_second_mount(strip_provider(uri.provider, &uri.text))?;
+        Ok(match longest_mount_length(self.mounts, strip_provider(uri.provider, &uri.text)) {
+            Some(length) => uri.with_mount_length(length),
             None => uri,
         })
     }
@@ -313,9 +313,9 @@ impl<'a> ParseOptions<'a> {
     /// The errors of [`SecretPrefix::parse`] and [`mount`](Self::mount).
     pub fn parse_prefix(&self, text: &str) -> Result<SecretPrefix> {
         let prefix = grammar::parse_prefix(text, self.accept_legacy, self.wildcard)?;
-        self.reject_second_mount(after_provider(prefix.provider, &prefix.text))?;
-        Ok(match longest_mount_length(self.mounts, after_provider(prefix.provider, &prefix.text)) {
-            Some(length) => prefix.with_mount(length),
+        self.reject_second_mount(strip_provider(prefix.provider, &prefix.text))?;
+        Ok(match longest_mount_length(self.mounts, strip_provider(prefix.provider, &prefix.text)) {
+            Some(length) => prefix.with_mount_length(length),
             None => prefix,
         })
     }
@@ -331,7 +331,7 @@ impl<'a> ParseOptions<'a> {
 }
 
 /// Returns the part of a canonical URI after `://`.
-fn after_provider(provider: Provider, text: &str) -> &str {
+fn strip_provider(provider: Provider, text: &str) -> &str {
     text.get(provider.prefix().len()..).unwrap_or_default()
 }
 

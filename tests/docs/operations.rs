@@ -264,19 +264,19 @@ impl Endpoint {
         format!("{right}{sudo}")
     }
 
-    /// Returns the retry behaviour after a lost response, from the first `Replay` after the endpoint in `calls`.
+    /// Returns the retry behaviour after a lost response, from the first `RetrySafety` after the endpoint in `calls`.
     fn retry_behaviour(&self, calls: &str) -> &'static str {
         if self.method == "DELETE" {
             return "once";
         }
         let name = format!("`{} {}`", self.method, self.path.trim_end_matches(".baokit-stage"));
-        let part = format!("(\"{}\", Replay::", self.path.split('/').nth(1).unwrap());
-        let replay = calls.split_once(&part).or_else(|| calls.split_once(&name)?.1.split_once("Replay::"));
+        let part = format!("(\"{}\", RetrySafety::", self.path.split('/').nth(1).unwrap());
+        let replay = calls.split_once(&part).or_else(|| calls.split_once(&name)?.1.split_once("RetrySafety::"));
         match replay.map(|(_, rest)| rest.split(|c: char| !c.is_alphabetic()).next().unwrap()) {
             Some("Harmless" | "Repeatable") => "again",
             Some("Guarded") => "CAS",
             Some("Unsafe") => "once",
-            _ => panic!("core/src/call has no Replay for {name}"),
+            _ => panic!("core/src/call has no RetrySafety for {name}"),
         }
     }
 }

@@ -6,11 +6,11 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use secrecy::SecretString;
 use zeroize::Zeroizing;
 
-use super::{Bearer, Call, Parser, Replay, RequestSpec, paths, size};
+use super::{Bearer, Call, Parser, RequestSpec, RetrySafety, paths, size};
 use crate::error::{Code, Error, Result};
 use crate::http::{Body, Header, Method};
 use crate::login::check_token;
-use crate::secret::{MAX_DEPTH, SecretValue, from_json, require_max_depth, to_body};
+use crate::secret::{MAX_DEPTH, SecretValue, check_depth, from_json, to_body};
 use crate::uri::path::ApiPath;
 
 /// Endpoints that report a node's state. Their response is a valid result even if it has an error status.
@@ -83,7 +83,7 @@ impl ApiRequest {
     /// Sets a JSON body.
     #[must_use]
     pub fn json(mut self, value: &SecretValue) -> Self {
-        self.body = Some(require_max_depth(value, MAX_DEPTH).and_then(|()| to_body(value)));
+        self.body = Some(check_depth(value, MAX_DEPTH).and_then(|()| to_body(value)));
         self
     }
 
@@ -158,7 +158,7 @@ impl ApiRequest {
         let has_flag = |name: &str| query.split('&').any(|pair| pair.split_once('=') == Some((name, "true")));
         let is_scan = has_flag("scan");
         let creates_credential = !is_scan && !has_flag("list") && paths::creates_credential(path.wire());
-        let replay = if method.is_read() && !creates_credential { Replay::Harmless } else { Replay::Unsafe };
+        let replay = if method.is_read() && !creates_credential { RetrySafety::Harmless } else { RetrySafety::Unsafe };
         let mut spec = RequestSpec::new(method, target, replay);
         if let Some(body) = self.body.clone() {
             let body = body?;
@@ -166,7 +166,7 @@ impl ApiRequest {
             if size::may_exceed_response_limit(body.as_ref().len())
                 && let Ok(document) = from_json(body.as_ref())
             {
-                size::require_readable(document.expose(), spec.path())?;
+                size::check_response_size(document.expose(), spec.path())?;
             }
         }
         if let Bearer::Token(token) = &self.bearer {

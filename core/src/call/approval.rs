@@ -9,7 +9,7 @@ use super::RequestSpec;
 use super::object::Object;
 use crate::error::{Code, Error, Result};
 use crate::http::Response;
-use crate::secret::read_json;
+use crate::secret::parse_json;
 use crate::sys::Wrapped;
 
 /// The prefix of every wrapped response. Checking for it avoids parsing other responses twice.
@@ -24,7 +24,7 @@ pub(crate) fn is_wrapped(response: &Response) -> bool {
 }
 
 /// Returns [`Code::ApprovalRequired`] if a successful response is a control group's wrapping token.
-pub(crate) fn deferral_error(spec: &RequestSpec, response: &Response) -> Option<Error> {
+pub(crate) fn approval_required_error(spec: &RequestSpec, response: &Response) -> Option<Error> {
     if !response.body().starts_with(WRAPPED_PREFIX) || WRAPPING_ENDPOINTS.iter().any(|it| spec.path().contains(it)) {
         return None;
     }
@@ -42,7 +42,7 @@ pub(crate) fn deferral_error(spec: &RequestSpec, response: &Response) -> Option<
 
 /// Fails if `document` shows that the request was dropped, which happens if its control group has no TTL. OpenBao then
 /// returns its JSON envelope with null in all content fields, whereas an executed change returns 204.
-pub(super) fn check_dropped(spec: &RequestSpec, document: &Value) -> Result<()> {
+pub(super) fn check_not_dropped(spec: &RequestSpec, document: &Value) -> Result<()> {
     let is_empty =
         ["data", "wrap_info", "warnings", "auth"].iter().all(|name| document.get(name) == Some(&Value::Null));
     // This check applies only to OpenBao, so skip Vault's responses, which have a `mount_type` field.
@@ -57,7 +57,7 @@ pub(crate) fn dropped_request_error(spec: &RequestSpec) -> Error {
 }
 
 fn parse_wrap_info(body: &[u8]) -> Option<Wrapped> {
-    Object::from_document(read_json(body).ok()?)?.get("wrap_info")
+    Object::from_document(parse_json(body).ok()?)?.get("wrap_info")
 }
 
 impl Error {

@@ -7,20 +7,20 @@ use secrecy::{ExposeSecret, SecretString};
 use serde::{Deserialize, Serialize};
 
 use super::object::null_as_default;
-use super::{Bearer, Call, Fields, Replay, RequestSpec, ServerResponse};
+use super::{Bearer, Call, Fields, RequestSpec, RetrySafety, ServerResponse};
 use crate::error::{Code, Error, Result};
 use crate::http::{Header, Method};
 
 /// The credential that authenticates a request.
 #[derive(Clone)]
-pub(crate) enum Proof {
+pub(crate) enum RequestAuth {
     /// A token.
     Token(Arc<SecretString>),
     /// Inline authentication headers. The server logs in for this request only and stores nothing.
     Inline(Arc<[Header]>),
 }
 
-impl Proof {
+impl RequestAuth {
     /// Returns the token. Returns `None` for inline authentication, and for an empty token, which means that an
     /// auto-auth agent adds its own.
     pub fn token(&self) -> Option<&Arc<SecretString>> {
@@ -42,13 +42,13 @@ impl Proof {
     }
 }
 
-impl From<Arc<SecretString>> for Proof {
+impl From<Arc<SecretString>> for RequestAuth {
     fn from(token: Arc<SecretString>) -> Self {
         Self::Token(token)
     }
 }
 
-impl fmt::Debug for Proof {
+impl fmt::Debug for RequestAuth {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if matches!(self, Self::Token(_)) { "Token([redacted])" } else { "Inline([redacted])" })
     }
@@ -56,8 +56,8 @@ impl fmt::Debug for Proof {
 
 /// A credential and its lease.
 #[derive(Clone, Debug)]
-pub(crate) struct LeasedProof {
-    pub proof: Proof,
+pub(crate) struct LeasedAuth {
+    pub proof: RequestAuth,
     /// The remaining TTL in seconds; 0 if it never expires or the expiry is unknown.
     pub lease_duration: u64,
     /// The initial TTL in seconds.
@@ -70,16 +70,16 @@ pub(crate) struct LeasedProof {
     pub accessor: Option<String>,
 }
 
-impl LeasedProof {
+impl LeasedAuth {
     /// Wraps a credential without a lease. It is used until a server rejects it.
-    pub fn without_lease(proof: Proof) -> Self {
+    pub fn without_lease(proof: RequestAuth) -> Self {
         Self { proof, lease_duration: 0, initial_lease_duration: 0, renewable: false, num_uses: None, accessor: None }
     }
 }
 
 /// The result of one login step.
 pub(crate) enum LoginResponse {
-    Proof(LeasedProof),
+    Proof(LeasedAuth),
     /// The `creation_path` of a wrapping token.
     CreationPath(String),
     /// The unwrapped secret ID.
@@ -96,7 +96,7 @@ impl RequestSpec {
     /// Returns `true` for the client's own login request.
     pub fn is_login(&self) -> bool {
         matches!(self.bearer, Bearer::None)
-            && (self.method, self.replay) == (Method::Post, Replay::Harmless)
+            && (self.method, self.replay) == (Method::Post, RetrySafety::Harmless)
             && self.path().starts_with("auth/")
     }
 }
@@ -205,7 +205,7 @@ struct TokenLease {
 
 /// `GET auth/token/lookup-self`. Consumes one use of a token with limited uses.
 pub(crate) fn lookup_self() -> Call<TokenInfo> {
-    Call::new(Method::Get, LOOKUP_SELF.to_owned(), Replay::Harmless, |spec, response| {
+    Call::new(Method::Get, LOOKUP_SELF.to_owned(), RetrySafety::Harmless, |spec, response| {
         response.data_as(spec, |data| {
             let TokenLease { ttl, creation_ttl, period, renewable, num_uses } = data.parse()?;
             Some(TokenInfo {
@@ -229,12 +229,12 @@ pub(crate) fn lookup_self() -> Call<TokenInfo> {
 /// `GET auth/token/lookup-self`, to find the lease of a token supplied by the application.
 ///
 /// A token with limited uses is treated as non-renewable, because each renewal would consume a use.
-pub(crate) fn look_up_lease(token: Arc<SecretString>) -> Call<LoginResponse> {
-    let call = Call::new(Method::Get, LOOKUP_SELF.to_owned(), Replay::Harmless, |spec, response| {
+pub(crate) fn lookup_token_lease(token: Arc<SecretString>) -> Call<LoginResponse> {
+    let call = Call::new(Method::Get, LOOKUP_SELF.to_owned(), RetrySafety::Harmless, |spec, response| {
         let lease: TokenLease = response.data_as(spec, |data| data.parse())?;
         let Bearer::Token(token) = &spec.bearer else { return Err(Error::new(Code::Internal)) };
-        let proof = Proof::Token(token.clone());
-        Ok(LoginResponse::Proof(LeasedProof {
+        let proof = RequestAuth::Token(token.clone());
+        Ok(LoginResponse::Proof(LeasedAuth {
             proof,
             lease_duration: lease.ttl,
             initial_lease_duration: lease.creation_ttl.max(lease.period),
@@ -278,10 +278,10 @@ impl Renewal {
     }
 
     /// Pairs `proof` with the renewed lease.
-    pub(crate) fn with_proof(&self, proof: Proof) -> LeasedProof {
+    pub(crate) fn with_auth(&self, proof: RequestAuth) -> LeasedAuth {
         let lease_duration = self.lease_duration;
         let renewable = self.renewable;
-        LeasedProof {
+        LeasedAuth {
             proof,
             lease_duration,
             initial_lease_duration: lease_duration,
@@ -298,7 +298,7 @@ impl Renewal {
 pub(crate) fn renew_self(increment: Option<u64>) -> Result<Call<Renewal>> {
     let increment = increment.map(|seconds| ("increment", format!("{seconds}s")));
     let body = Fields(increment.as_slice());
-    let call = Call::with_body(Method::Post, RENEW_SELF.to_owned(), Replay::Harmless, &body, parse_renewal)?;
+    let call = Call::with_body(Method::Post, RENEW_SELF.to_owned(), RetrySafety::Harmless, &body, parse_renewal)?;
     Ok(call.bypassing_cache())
 }
 
@@ -310,12 +310,12 @@ const LOOKUP_SELF: &str = "/v1/auth/token/lookup-self";
 const RENEW_SELF: &str = "/v1/auth/token/renew-self";
 
 /// `POST auth/token/renew-self` for the token's own period.
-pub(crate) fn renew_proof(token: Arc<SecretString>) -> Call<LoginResponse> {
-    let call = Call::new(Method::Post, RENEW_SELF.to_owned(), Replay::Harmless, |spec, response| {
+pub(crate) fn renew_token(token: Arc<SecretString>) -> Call<LoginResponse> {
+    let call = Call::new(Method::Post, RENEW_SELF.to_owned(), RetrySafety::Harmless, |spec, response| {
         // Take the token from the request, not the response. A proxy that substitutes its own token removes the token
         // from the response.
         let Bearer::Token(token) = &spec.bearer else { return Err(Error::new(Code::Internal)) };
-        Ok(LoginResponse::Proof(parse_renewal(spec, response)?.with_proof(Proof::Token(token.clone()))))
+        Ok(LoginResponse::Proof(parse_renewal(spec, response)?.with_auth(RequestAuth::Token(token.clone()))))
     });
     call.with_token(token).bypassing_cache()
 }
@@ -324,5 +324,5 @@ const REVOKE_SELF: &str = "/v1/auth/token/revoke-self";
 
 /// `POST auth/token/revoke-self`. Safe to retry: a second attempt finds the token already revoked.
 pub(crate) fn revoke_self() -> Call<()> {
-    Call::new(Method::Post, REVOKE_SELF.to_owned(), Replay::Harmless, ServerResponse::discard_body)
+    Call::new(Method::Post, REVOKE_SELF.to_owned(), RetrySafety::Harmless, ServerResponse::discard_body)
 }

@@ -4,7 +4,7 @@
 
 use serde_json::Value;
 
-use super::{Call, Parser, Replay, ServerResponse, secrets_api};
+use super::{Call, Parser, RetrySafety, ServerResponse, secrets_api};
 use crate::error::Result;
 use crate::http::Method;
 use crate::secret::{SecretValue, json_object};
@@ -69,7 +69,7 @@ impl EngineAction {
 
     /// The action's route in the Secrets API. For transit and PKI, it is also the endpoint in OpenBao's path, as in
     /// `mount/encrypt/key`.
-    pub(crate) const fn name(self) -> &'static str {
+    pub(crate) const fn route(self) -> &'static str {
         match self {
             Self::Lease => "lease",
             Self::RenewLease => "lease/renew",
@@ -110,26 +110,26 @@ impl EngineAction {
         matches!(self, Self::Encrypt | Self::Rewrap | Self::Sign | Self::Hmac | Self::DataKey | Self::WrappedDataKey)
     }
 
-    fn replay(self) -> Replay {
+    fn replay(self) -> RetrySafety {
         match self {
             // A retry would create a second credential.
-            Self::Lease | Self::Issue => Replay::Unsafe,
-            Self::RenewLease | Self::RevokeLease => Replay::Repeatable,
-            _ => Replay::Harmless,
+            Self::Lease | Self::Issue => RetrySafety::Unsafe,
+            Self::RenewLease | Self::RevokeLease => RetrySafety::Repeatable,
+            _ => RetrySafety::Harmless,
         }
     }
 
     /// Builds the request for OpenBao.
     pub(crate) fn call<T>(self, uri: &EngineUri, body: &SecretValue, parser: Parser<T>) -> Result<Call<T>> {
         let path = match self {
-            Self::Lease if uri.is_static_role() => return Call::get(&uri.path("static-creds"), parser),
+            Self::Lease if uri.is_static_role() => return Call::get(&uri.api_path("static-creds"), parser),
             Self::Lease => {
-                let call = Call::get(&uri.path("creds"), parser)?;
-                return Ok(call.with(|spec| spec.replay = Replay::Unsafe).expensive().bypassing_cache());
+                let call = Call::get(&uri.api_path("creds"), parser)?;
+                return Ok(call.with(|spec| spec.replay = RetrySafety::Unsafe).expensive().bypassing_cache());
             }
             Self::RenewLease => "sys/leases/renew".to_owned(),
             Self::RevokeLease => "sys/leases/revoke".to_owned(),
-            _ => uri.path(self.name()),
+            _ => uri.api_path(self.route()),
         };
         let call = Call::with_body(Method::Post, super::target(&path)?, self.replay(), body, parser)?;
         Ok(match self {
@@ -148,12 +148,12 @@ impl EngineAction {
         }
         let given = body.expose().as_object().into_iter().flatten().map(|(name, value)| (name.as_str(), value.clone()));
         let fields = given.chain([("uri", uri.to_string().into())]).collect();
-        Some(secrets_api::change(&format!("/{}", self.name()), self.replay(), fields, ServerResponse::whole_body))
+        Some(secrets_api::post_call(&format!("/{}", self.route()), self.replay(), fields, ServerResponse::whole_body))
     }
 
     /// Moves the fields that [`Self::response_fields`] lists from OpenBao's response into a flat object, and wipes the
     /// rest.
-    pub(crate) fn flatten(self, mut document: SecretValue) -> SecretValue {
+    pub(crate) fn flatten_response(self, mut document: SecretValue) -> SecretValue {
         let document = document.expose_mut();
         let mut take = |name: &str| {
             let field = if name == "value" { "/data".to_owned() } else { format!("/data/{name}") };

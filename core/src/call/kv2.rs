@@ -21,11 +21,11 @@ use serde_json::Value;
 
 use super::metadata::Metadata;
 use super::object::Object;
-use super::time::timestamp;
-use super::{Call, Fields, Observation, Parser, Replay, RequestSpec, ServerResponse};
+use super::time::deserialize_timestamp;
+use super::{Call, Fields, Observation, Parser, RequestSpec, RetrySafety, ServerResponse};
 use crate::error::{Code, Error, Reason, Result};
 use crate::http::Method;
-use crate::secret::{MAX_DEPTH, Secret, SecretValue, require_max_depth};
+use crate::secret::{MAX_DEPTH, Secret, SecretValue, check_depth};
 use crate::uri::SecretUri;
 use crate::uri::path::{Mount, SecretPath};
 pub(crate) use read::{read_call, subkeys_call};
@@ -33,12 +33,12 @@ pub use versions::{Version, Versions};
 
 /// Mount and path of one secret, validated and escaped for the request line.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Address<'a> {
+pub(crate) struct SecretLocation<'a> {
     mount: &'a str,
     path: &'a str,
 }
 
-impl<'a> Address<'a> {
+impl<'a> SecretLocation<'a> {
     pub fn new(mount: &'a Mount, path: &'a SecretPath) -> Self {
         Self { mount: mount.wire(), path: path.wire() }
     }
@@ -266,8 +266,8 @@ pub(crate) enum WriteResponse {
 }
 
 /// `POST mount/data/path`. With `cas`, a retry can't create a second version.
-pub(crate) fn write_call(at: Address<'_>, data: &SecretValue, cas: Option<u64>) -> Result<Call<WriteResponse>> {
-    change_data(Method::Post, at, data, cas, |spec, response| {
+pub(crate) fn write_call(at: SecretLocation<'_>, data: &SecretValue, cas: Option<u64>) -> Result<Call<WriteResponse>> {
+    write_or_patch_call(Method::Post, at, data, cas, |spec, response| {
         if response.response.status() == 204 {
             // Only KVv1 returns 204. It has stored the value under a literal `data/` prefix.
             return Err(wrong_engine_error(spec));
@@ -277,8 +277,12 @@ pub(crate) fn write_call(at: Address<'_>, data: &SecretValue, cas: Option<u64>) 
 }
 
 /// `PATCH mount/data/path`: merges `changes` into the latest version. With `cas`, a retry can't merge them twice.
-pub(crate) fn patch_call(at: Address<'_>, changes: &SecretValue, cas: Option<u64>) -> Result<Call<WriteResponse>> {
-    change_data(Method::Patch, at, changes, cas, |spec, response| {
+pub(crate) fn patch_call(
+    at: SecretLocation<'_>,
+    changes: &SecretValue,
+    cas: Option<u64>,
+) -> Result<Call<WriteResponse>> {
+    write_or_patch_call(Method::Patch, at, changes, cas, |spec, response| {
         // The secret doesn't exist, or its latest version is deleted.
         if response.is_not_found() || (response.is_deleted_version() && !response.is_blocked()) {
             let error = Error::new(Code::NotFound).about(spec.path().to_owned()).with_reason(Reason::NothingToPatch);
@@ -291,15 +295,15 @@ pub(crate) fn patch_call(at: Address<'_>, changes: &SecretValue, cas: Option<u64
     })
 }
 
-fn change_data(
+fn write_or_patch_call(
     method: Method,
-    at: Address<'_>,
+    at: SecretLocation<'_>,
     data: &SecretValue,
     cas: Option<u64>,
     parser: Parser<WriteResponse>,
 ) -> Result<Call<WriteResponse>> {
-    let replay = if cas.is_some() { Replay::Guarded } else { Replay::Unsafe };
-    require_max_depth(data, MAX_DEPTH)?;
+    let replay = if cas.is_some() { RetrySafety::Guarded } else { RetrySafety::Unsafe };
+    check_depth(data, MAX_DEPTH)?;
     let body = WriteBody { data: data.expose(), options: cas.map(|cas| WriteOptions { cas }) };
     Call::with_body(method, at.target("data"), replay, &body, parser)
 }
@@ -307,7 +311,7 @@ fn change_data(
 #[derive(Deserialize)]
 struct WrittenFields {
     version: u64,
-    #[serde(default, deserialize_with = "timestamp")]
+    #[serde(default, deserialize_with = "deserialize_timestamp")]
     created_time: String,
 }
 
@@ -321,8 +325,8 @@ fn parse_write(spec: &RequestSpec, response: ServerResponse) -> Result<WriteResp
 }
 
 /// `DELETE mount/data/path`: deletes the latest version. Not retried, because a duplicate could delete a newer one.
-pub(crate) fn delete_latest(at: Address<'_>) -> Call<()> {
-    Call::new(Method::Delete, at.target("data"), Replay::Unsafe, ServerResponse::discard_body)
+pub(crate) fn delete_latest(at: SecretLocation<'_>) -> Call<()> {
+    Call::new(Method::Delete, at.target("data"), RetrySafety::Unsafe, ServerResponse::discard_body)
 }
 
 /// An operation on specific versions.
@@ -337,11 +341,11 @@ pub(crate) enum VersionChange {
 }
 
 impl VersionChange {
-    fn endpoint(self) -> (&'static str, Replay) {
+    fn endpoint(self) -> (&'static str, RetrySafety) {
         match self {
-            Self::Delete => ("delete", Replay::Repeatable),
-            Self::Undelete => ("undelete", Replay::Unsafe),
-            Self::Destroy => ("destroy", Replay::Repeatable),
+            Self::Delete => ("delete", RetrySafety::Repeatable),
+            Self::Undelete => ("undelete", RetrySafety::Unsafe),
+            Self::Destroy => ("destroy", RetrySafety::Repeatable),
         }
     }
 
@@ -357,7 +361,7 @@ impl VersionChange {
 }
 
 /// `POST mount/delete/path`, `mount/undelete/path` or `mount/destroy/path`.
-pub(crate) fn change_versions(at: Address<'_>, change: VersionChange, versions: &[u64]) -> Result<Call<()>> {
+pub(crate) fn change_versions(at: SecretLocation<'_>, change: VersionChange, versions: &[u64]) -> Result<Call<()>> {
     let (endpoint, replay) = change.endpoint();
     Call::with_body(
         Method::Post,
@@ -370,12 +374,18 @@ pub(crate) fn change_versions(at: Address<'_>, change: VersionChange, versions: 
 
 /// `POST sys/capabilities-self`: returns `true` if the token has the capability `patch` for the secret's data.
 /// `namespace` is the secret's namespace, relative to the namespace that the request is sent to.
-pub(crate) fn may_patch_call(namespace: &str, at: Address<'_>) -> Result<Call<bool>> {
+pub(crate) fn may_patch_call(namespace: &str, at: SecretLocation<'_>) -> Result<Call<bool>> {
     let path = if namespace.is_empty() { at.data_path() } else { format!("{namespace}/{}", at.data_path()) };
     let path = percent_decode_str(&path).decode_utf8_lossy();
     let body = Fields(&[("paths", [&*path])]);
-    Call::with_body(Method::Post, "/v1/sys/capabilities-self".to_owned(), Replay::Harmless, &body, |spec, response| {
-        let capabilities: Vec<String> = response.field(spec, "capabilities")?;
-        Ok(capabilities.iter().any(|name| name == "patch" || name == "root"))
-    })
+    Call::with_body(
+        Method::Post,
+        "/v1/sys/capabilities-self".to_owned(),
+        RetrySafety::Harmless,
+        &body,
+        |spec, response| {
+            let capabilities: Vec<String> = response.field(spec, "capabilities")?;
+            Ok(capabilities.iter().any(|name| name == "patch" || name == "root"))
+        },
+    )
 }

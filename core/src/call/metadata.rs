@@ -7,10 +7,10 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use super::kv2::{Address, ReadResponse, Versions, parse_kv2};
+use super::kv2::{ReadResponse, SecretLocation, Versions, parse_kv2};
 use super::object::Object;
-use super::time::timestamp;
-use super::{Call, MAX_SECONDS, Replay, RequestSpec, ServerResponse, whole_seconds};
+use super::time::deserialize_timestamp;
+use super::{Call, MAX_SECONDS, RequestSpec, RetrySafety, ServerResponse, ceil_seconds};
 use crate::error::{Code, Error, Result};
 use crate::http::Method;
 use crate::secret::json_object;
@@ -42,8 +42,8 @@ fn parse_update(spec: &RequestSpec, response: ServerResponse) -> Result<Metadata
 }
 
 /// `DELETE mount/metadata/path`: removes all versions. Not retried: a duplicate could remove a recreated secret.
-pub(crate) fn delete(at: Address<'_>) -> Call<()> {
-    Call::new(Method::Delete, at.target("metadata"), Replay::Unsafe, ServerResponse::discard_body)
+pub(crate) fn delete(at: SecretLocation<'_>) -> Call<()> {
+    Call::new(Method::Delete, at.target("metadata"), RetrySafety::Unsafe, ServerResponse::discard_body)
 }
 
 /// A secret's metadata: its versions, its settings and its `custom_metadata`.
@@ -135,7 +135,7 @@ impl Metadata {
     /// an engine other than KVv2.
     pub(super) fn parse(data: Object) -> Option<Option<Self>> {
         let fields: MetadataFields = data.parse()?;
-        let delete_after = delete_version_after(&data)?;
+        let delete_after = parse_delete_version_after(&data)?;
         Some(Versions::parse(data)?.map(|versions| Self {
             versions,
             created_time: fields.created_time,
@@ -153,9 +153,9 @@ impl Metadata {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(super) struct MetadataFields {
-    #[serde(deserialize_with = "timestamp")]
+    #[serde(deserialize_with = "deserialize_timestamp")]
     created_time: String,
-    #[serde(deserialize_with = "timestamp")]
+    #[serde(deserialize_with = "deserialize_timestamp")]
     updated_time: String,
     oldest_version: u64,
     pub max_versions: u64,
@@ -164,7 +164,7 @@ pub(super) struct MetadataFields {
 }
 
 /// Parses `delete_version_after` into nanoseconds; 0 if it is missing.
-pub(super) fn delete_version_after(data: &Object) -> Option<i64> {
+pub(super) fn parse_delete_version_after(data: &Object) -> Option<i64> {
     data.get("delete_version_after").map_or(Some(0), parse_go_duration)
 }
 
@@ -179,8 +179,8 @@ impl fmt::Debug for Metadata {
 }
 
 /// `GET mount/metadata/path`. A missing secret isn't an error.
-pub(crate) fn read(at: Address<'_>) -> Call<ReadResponse> {
-    Call::new(Method::Get, at.target("metadata"), Replay::Harmless, |spec, response| {
+pub(crate) fn read(at: SecretLocation<'_>) -> Call<ReadResponse> {
+    Call::new(Method::Get, at.target("metadata"), RetrySafety::Harmless, |spec, response| {
         if response.is_not_found() {
             return Ok(ReadResponse::Metadata(None));
         }
@@ -245,7 +245,7 @@ pub struct MetadataChange {
 
 /// How a change affects the existing `custom_metadata`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum CustomMetadata {
+pub(crate) enum UpdateMode {
     /// Existing keys are discarded.
     Replace,
     /// Existing keys are kept, unless the change sets or removes them.
@@ -327,13 +327,13 @@ impl MetadataChange {
     }
 
     /// Validates the change against OpenBao's limits. `name` is the path to report in errors.
-    pub(crate) fn check(&self, how: CustomMetadata, name: String) -> Result<()> {
+    pub(crate) fn check(&self, how: UpdateMode, name: String) -> Result<()> {
         let refused = |reason: String| Err(Error::new(Code::RequestRejected).about(name.clone()).because(reason));
         let custom = self.custom.iter().flatten();
         if self.custom.as_ref().is_some_and(|custom| custom.len() > MAX_KEYS) {
             return refused(format!("custom_metadata has more than {MAX_KEYS} keys"));
         }
-        if self.delete_version_after.is_some_and(|time| whole_seconds(time) > MAX_SECONDS) {
+        if self.delete_version_after.is_some_and(|time| ceil_seconds(time) > MAX_SECONDS) {
             return refused("delete_version_after is longer than 292 years".to_owned());
         }
         for (position, (key, value)) in (1..).zip(custom) {
@@ -344,7 +344,7 @@ impl MetadataChange {
                 ));
             }
             match value {
-                Value::Null if how == CustomMetadata::Replace => {
+                Value::Null if how == UpdateMode::Replace => {
                     return refused("only a patch can remove a key of custom_metadata".to_owned());
                 }
                 Value::String(value) if !(1..=MAX_VALUE_BYTES).contains(&value.len()) => {
@@ -371,24 +371,24 @@ impl MetadataChange {
     }
 
     /// Returns `true` if the `stored` metadata already reflects this change.
-    pub(crate) fn is_applied_to(&self, stored: &Metadata, how: CustomMetadata) -> bool {
+    pub(crate) fn is_applied_to(&self, stored: &Metadata, how: UpdateMode) -> bool {
         let have = stored.custom_metadata();
         let custom = self.custom.as_ref().is_none_or(|custom| {
-            let is_complete = how == CustomMetadata::Merge || custom.len() == have.len();
+            let is_complete = how == UpdateMode::Merge || custom.len() == have.len();
             is_complete && custom.iter().all(|(key, value)| have.get(key).map(String::as_str) == value.as_str())
         });
         custom
             && self.max_versions.is_none_or(|versions| u64::from(versions) == stored.max_versions)
             && self.cas_required.is_none_or(|required| required == stored.cas_required)
             && self.metadata_cas_required.is_none_or(|required| required == stored.metadata_cas_required)
-            && self.delete_version_after.is_none_or(|time| whole_seconds(time) == stored.delete_version_after.as_secs())
+            && self.delete_version_after.is_none_or(|time| ceil_seconds(time) == stored.delete_version_after.as_secs())
     }
 
     /// `POST mount/metadata/path` or `PATCH mount/metadata/path`. With `cas`, it is safe to retry.
     pub(crate) fn call(
         &self,
-        at: Address<'_>,
-        how: CustomMetadata,
+        at: SecretLocation<'_>,
+        how: UpdateMode,
         cas: Option<u64>,
     ) -> Result<Call<MetadataResponse>> {
         #[derive(Serialize)]
@@ -411,11 +411,11 @@ impl MetadataChange {
             max_versions: self.max_versions,
             cas_required: self.cas_required,
             metadata_cas_required: self.metadata_cas_required,
-            delete_version_after: self.delete_version_after.map(|time| format!("{}s", whole_seconds(time))),
+            delete_version_after: self.delete_version_after.map(|time| format!("{}s", ceil_seconds(time))),
             custom_metadata: self.custom.as_ref(),
         };
-        let replay = if cas.is_some() { Replay::Guarded } else { Replay::Unsafe };
-        let method = if how == CustomMetadata::Merge { Method::Patch } else { Method::Post };
+        let replay = if cas.is_some() { RetrySafety::Guarded } else { RetrySafety::Unsafe };
+        let method = if how == UpdateMode::Merge { Method::Patch } else { Method::Post };
         Call::with_body(method, at.target("metadata"), replay, &body, |spec, response| {
             // Unlike a `POST`, a `PATCH` needs an existing secret. Its 404 means that the secret is missing, or that
             // the node hasn't replicated it yet.

@@ -12,9 +12,9 @@ use super::object::Object;
 use super::{Bearer, RequestSpec, approval};
 use crate::error::{Code, Error, Reason, Result};
 use crate::http::{Method, Response};
-use crate::secret::{JsonError, SecretValue, from_json, read_json};
+use crate::secret::{JsonError, SecretValue, from_json, parse_json};
 use phrases::{
-    BATCH_REJECTED, INLINE_FAILED, INLINE_MFA, INLINE_PREFIX, NO_SUCH_PATH, NO_TRANSACTION, PHRASES, Phrase,
+    BATCH_REJECTED, DATABASE_UNREACHABLE, INLINE_FAILED, INLINE_MFA, INLINE_PREFIX, NO_SUCH_PATH, PHRASES, Phrase,
 };
 
 /// A body larger than this isn't treated as an OpenBao error.
@@ -25,14 +25,14 @@ const MAX_ERROR_BYTES: usize = 64 * 1024;
 pub(crate) struct ServerResponse {
     pub response: Response,
     /// The classification of the response, unless it is a success.
-    pub error_response: Option<ErrorResponse>,
+    pub error_response: Option<ErrorClass>,
     /// Whether an earlier attempt of the same call may have been applied, or may still be.
     pub in_doubt: bool,
 }
 
 /// The classification of an unsuccessful response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ErrorResponse {
+pub(crate) enum ErrorClass {
     /// The token is unknown, expired or revoked.
     InvalidToken,
     /// The token is valid, but no policy allows the request.
@@ -54,7 +54,7 @@ pub(crate) enum ErrorResponse {
     Foreign,
 }
 
-impl ErrorResponse {
+impl ErrorClass {
     /// Classifies an unsuccessful response.
     pub fn parse(response: &Response) -> Self {
         let body = response.body();
@@ -65,7 +65,7 @@ impl ErrorResponse {
         if body.is_empty() && response.status() == 404 {
             return Self::NoMessage;
         }
-        let Some(document) = read_json(body).ok().and_then(Object::from_document) else {
+        let Some(document) = parse_json(body).ok().and_then(Object::from_document) else {
             return Self::Foreign;
         };
         // OpenBao's errors always have a list of strings under `errors`.
@@ -118,7 +118,8 @@ impl ErrorResponse {
     /// or an engine's database is down.
     pub fn is_final_refusal(self) -> bool {
         let is_final = |phrase: &Phrase| matches!(phrase.code, Code::RequestRejected | Code::NamespaceSealed);
-        matches!(self, Self::Phrase { phrase, .. } if is_final(phrase) || [INLINE_MFA, NO_TRANSACTION].contains(phrase))
+        matches!(self, Self::Phrase { phrase, .. }
+            if is_final(phrase) || [INLINE_MFA, DATABASE_UNREACHABLE].contains(phrase))
     }
 
     /// Returns `true` if the response reports an authentication failure.
@@ -239,13 +240,12 @@ impl ServerResponse {
 
     /// Returns `true` for OpenBao's plain 404: no such secret or version, or an empty list.
     pub fn is_not_found(&self) -> bool {
-        self.response.status() == 404 && self.error_response == Some(ErrorResponse::NoMessage)
+        self.response.status() == 404 && self.error_response == Some(ErrorClass::NoMessage)
     }
 
     /// Returns `true` if the response may describe a deleted or destroyed version: a 404 with a success body.
     pub fn is_deleted_version(&self) -> bool {
-        self.response.status() == 404
-            && matches!(self.error_response, Some(ErrorResponse::Document | ErrorResponse::Foreign))
+        self.response.status() == 404 && matches!(self.error_response, Some(ErrorClass::Document | ErrorClass::Foreign))
     }
 
     /// Returns `true` if the body should be JSON, but is cut short. Truncation is transient, so the client must not use
@@ -265,8 +265,7 @@ impl ServerResponse {
     pub fn is_blocked(&self) -> bool {
         // When a deleted version is unwrapped, the response has no JSON content type and is classified as `Foreign`.
         // Its `data` field distinguishes it from a proxy's page.
-        let is_foreign =
-            self.error_response == Some(ErrorResponse::Foreign) && !self.response.body_contains(r#""data""#);
+        let is_foreign = self.error_response == Some(ErrorClass::Foreign) && !self.response.body_contains(r#""data""#);
         is_foreign || self.response.status() == 403
     }
 
@@ -285,12 +284,12 @@ impl ServerResponse {
     pub fn is_wrappable(&self) -> bool {
         self.is_success()
             || self.is_deleted_version()
-            || matches!(self.error_response, Some(ErrorResponse::Phrase { phrase, .. }) if *phrase == NO_SUCH_PATH)
+            || matches!(self.error_response, Some(ErrorClass::Phrase { phrase, .. }) if *phrase == NO_SUCH_PATH)
     }
 
     /// Converts an unsuccessful response into an error.
     pub fn into_error(self, spec: &RequestSpec) -> Error {
-        let error = self.error_response.unwrap_or(ErrorResponse::Foreign).into_error(spec, self.response.status());
+        let error = self.error_response.unwrap_or(ErrorClass::Foreign).into_error(spec, self.response.status());
         error.with_response(self.response)
     }
 
@@ -299,8 +298,7 @@ impl ServerResponse {
     pub fn checked_raw_response(spec: &RequestSpec, reply: Self) -> Result<Response> {
         let status = reply.response.status();
         let response = &reply.response;
-        let is_document =
-            reply.error_response == Some(ErrorResponse::Document) && (status == 404 || spec.is_node_status);
+        let is_document = reply.error_response == Some(ErrorClass::Document) && (status == 404 || spec.is_node_status);
         if !reply.is_success() && !is_document {
             return Err(reply.into_error(spec));
         }
@@ -357,7 +355,7 @@ impl ServerResponse {
 
     /// Applies `parser` to the whole body, regardless of the status.
     pub fn parse<T>(&self, spec: &RequestSpec, parser: impl FnOnce(Object) -> Option<T>) -> Result<T> {
-        parse_object(spec, &self.response)?.and_then(parser).ok_or_else(|| unexpected_shape(spec, &self.response))
+        parse_object(spec, &self.response)?.and_then(parser).ok_or_else(|| unexpected_json_error(spec, &self.response))
     }
 
     /// Returns the whole body of a successful response, or null if it has no content.
@@ -371,7 +369,7 @@ impl ServerResponse {
 
     /// Checks for success and discards the body.
     pub fn discard_body(spec: &RequestSpec, response: Self) -> Result<()> {
-        approval::check_dropped(spec, Self::whole_body(spec, response)?.expose())
+        approval::check_not_dropped(spec, Self::whole_body(spec, response)?.expose())
     }
 }
 
@@ -380,24 +378,24 @@ pub(crate) fn parse<T: DeserializeOwned>(spec: &RequestSpec, response: &Response
     if !response.is_json() {
         return Err(malformed_response_error(spec, format!("the response ({}) isn't JSON", response.status())));
     }
-    read_json(response.body()).map_err(|error| {
-        let dropped = response.value().ok().and_then(|it| approval::check_dropped(spec, it.expose()).err());
-        dropped.unwrap_or_else(|| invalid_json(spec, response, error))
+    parse_json(response.body()).map_err(|error| {
+        let dropped = response.value().ok().and_then(|it| approval::check_not_dropped(spec, it.expose()).err());
+        dropped.unwrap_or_else(|| invalid_json_error(spec, response, error))
     })
 }
 
 /// Parses the body as an object. Returns `None` for other JSON values, and an error for invalid JSON.
 fn parse_object(spec: &RequestSpec, response: &Response) -> Result<Option<Object>> {
     let document: SecretValue = parse(spec, response)?;
-    approval::check_dropped(spec, document.expose()).map(|()| Object::from_document(document))
+    approval::check_not_dropped(spec, document.expose()).map(|()| Object::from_document(document))
 }
 
-fn unexpected_shape(spec: &RequestSpec, response: &Response) -> Error {
+fn unexpected_json_error(spec: &RequestSpec, response: &Response) -> Error {
     let reason = format!("the response ({}, {} bytes) has unexpected JSON", response.status(), response.body().len());
     malformed_response_error(spec, reason)
 }
 
-fn invalid_json(spec: &RequestSpec, response: &Response, JsonError { what, at }: JsonError) -> Error {
+fn invalid_json_error(spec: &RequestSpec, response: &Response, JsonError { what, at }: JsonError) -> Error {
     let status = response.status();
     let size = response.body().len();
     malformed_response_error(spec, format!("the response ({status}) {what}, at byte {at} of {size}"))
@@ -417,20 +415,20 @@ pub(crate) fn json(status: u16, body: &str) -> Response {
 mod tests {
     use super::*;
 
-    fn classify(body: &str) -> ErrorResponse {
-        ErrorResponse::parse(&json(400, body))
+    fn classify(body: &str) -> ErrorClass {
+        ErrorClass::parse(&json(400, body))
     }
 
     #[test]
     fn invalid_token_is_distinguished_from_missing_capability() {
-        assert_eq!(classify(r#"{"errors":["permission denied"]}"#), ErrorResponse::InvalidToken);
+        assert_eq!(classify(r#"{"errors":["permission denied"]}"#), ErrorClass::InvalidToken);
         assert_eq!(
             classify(r#"{"errors":["2 errors occurred:\n\t* permission denied\n\t* invalid token\n\n"]}"#),
-            ErrorResponse::InvalidToken
+            ErrorClass::InvalidToken
         );
         let denial = r#"{"errors":["1 error occurred:\n\t* permission denied\n\n"]}"#;
-        assert_eq!(ErrorResponse::parse(&json(403, denial)), ErrorResponse::MissingCapability);
-        assert_eq!(ErrorResponse::parse(&json(500, denial)), ErrorResponse::Unknown);
+        assert_eq!(ErrorClass::parse(&json(403, denial)), ErrorClass::MissingCapability);
+        assert_eq!(ErrorClass::parse(&json(500, denial)), ErrorClass::Unknown);
     }
 
     #[test]
@@ -445,21 +443,22 @@ mod tests {
 
     #[test]
     fn non_openbao_bodies_are_classified_as_foreign() {
-        assert_eq!(classify(r#"{"errors":[]}"#), ErrorResponse::NoMessage);
-        assert_eq!(classify(r#"{"errors":["something new"]}"#), ErrorResponse::Unknown);
-        assert_eq!(classify(r#"{"sealed":true}"#), ErrorResponse::Document);
+        assert_eq!(classify(r#"{"errors":[]}"#), ErrorClass::NoMessage);
+        assert_eq!(classify(r#"{"errors":["something new"]}"#), ErrorClass::Unknown);
+        assert_eq!(classify(r#"{"sealed":true}"#), ErrorClass::Document);
         for foreign in ["", "[]", r#"{"errors":"x"}"#, r#"{"errors":[1]}"#, r#"{"errors":["#, "<html>"] {
-            assert_eq!(classify(foreign), ErrorResponse::Foreign, "{foreign}");
+            assert_eq!(classify(foreign), ErrorClass::Foreign, "{foreign}");
         }
-        assert_eq!(ErrorResponse::parse(&json(404, "")), ErrorResponse::NoMessage);
+        assert_eq!(ErrorClass::parse(&json(404, "")), ErrorClass::NoMessage);
         let html = Response::new(404, zeroize::Zeroizing::new(br#"{"errors":[]}"#.to_vec()))
             .header("Content-Type", b"text/html");
-        assert_eq!(ErrorResponse::parse(&html), ErrorResponse::Foreign);
+        assert_eq!(ErrorClass::parse(&html), ErrorClass::Foreign);
     }
 
     #[test]
     fn error_omits_server_message() {
-        let spec = super::super::kv2::read_call(super::super::kv2::Address::for_test("secret", "app"), None).spec;
+        let spec =
+            super::super::kv2::read_call(super::super::kv2::SecretLocation::for_test("secret", "app"), None).spec;
         for body in [
             r#"{"errors":["canary"]}"#,
             r#"{"errors":["check-and-set parameter required for this call canary"]}"#,

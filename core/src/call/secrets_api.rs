@@ -10,10 +10,10 @@ use secrecy::ExposeSecret;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use super::auth::Proof;
+use super::auth::RequestAuth;
 use super::metadata::Metadata;
 use super::object::Object;
-use super::{Call, Parser, Replay, RequestSpec, ServerResponse};
+use super::{Call, Parser, RequestSpec, RetrySafety, ServerResponse};
 use crate::error::{Code, Error, Result};
 use crate::http::{Header, Method};
 use crate::secret::{Secret, SecretValue, json_object};
@@ -30,9 +30,9 @@ impl RequestSpec {
 
     /// Returns the headers for a Secrets API. OpenBao's headers are omitted: in a browser, CORS would have to allow
     /// each of them.
-    pub fn headers_for_secrets_api(&self, proof: Option<&Proof>) -> Vec<Header> {
+    pub fn headers_for_secrets_api(&self, proof: Option<&RequestAuth>) -> Vec<Header> {
         let mut headers = Vec::with_capacity(2);
-        if let Some(token) = proof.and_then(Proof::token) {
+        if let Some(token) = proof.and_then(RequestAuth::token) {
             let bearer = ["Bearer ", token.expose_secret()].concat();
             headers.push(Header::secret("authorization", Arc::new(bearer.into())));
         }
@@ -44,7 +44,13 @@ impl RequestSpec {
 }
 
 /// Creates a `GET` or `DELETE` call. Empty parameters are omitted.
-fn query<T>(method: Method, endpoint: &str, parameters: &[(&str, &str)], replay: Replay, parser: Parser<T>) -> Call<T> {
+fn query_call<T>(
+    method: Method,
+    endpoint: &str,
+    parameters: &[(&str, &str)],
+    replay: RetrySafety,
+    parser: Parser<T>,
+) -> Call<T> {
     let mut target = [PATH_PREFIX, endpoint].concat();
     for (name, value) in parameters.iter().filter(|(_, value)| !value.is_empty()) {
         target.push(if target.contains('?') { '&' } else { '?' });
@@ -56,9 +62,9 @@ fn query<T>(method: Method, endpoint: &str, parameters: &[(&str, &str)], replay:
 }
 
 /// Creates a `POST` call. The service may have to wait for an election, so one attempt may run until the deadline.
-pub(super) fn change<T>(
+pub(super) fn post_call<T>(
     endpoint: &str,
-    replay: Replay,
+    replay: RetrySafety,
     fields: Vec<(&str, Value)>,
     parser: Parser<T>,
 ) -> Result<Call<T>> {
@@ -81,7 +87,7 @@ fn parse_success(spec: &RequestSpec, response: ServerResponse) -> Result<()> {
 pub(crate) fn read(uri: &str, min_version: u64, strong: bool) -> Call<Secret> {
     let least = if min_version > 0 { min_version.to_string() } else { String::new() };
     let parameters = [("uri", uri), ("minVersion", &least), ("strong", if strong { "true" } else { "" })];
-    query(Method::Get, "/value", &parameters, Replay::Harmless, |spec, response| {
+    query_call(Method::Get, "/value", &parameters, RetrySafety::Harmless, |spec, response| {
         parse_body(spec, response, |mut response| {
             let version = response.get("version")?;
             // The response has no creation time; only the metadata endpoint reports it.
@@ -91,9 +97,9 @@ pub(crate) fn read(uri: &str, min_version: u64, strong: bool) -> Call<Secret> {
 }
 
 /// The version numbers before and after a change. The old version is 0 for a new secret.
-pub(crate) type Versions = (u64, u64);
+pub(crate) type OldAndNewVersion = (u64, u64);
 
-fn parse_versions(spec: &RequestSpec, response: ServerResponse) -> Result<Versions> {
+fn parse_versions(spec: &RequestSpec, response: ServerResponse) -> Result<OldAndNewVersion> {
     parse_body(spec, response, |response| {
         let old = if response.is_null("old_version") { 0 } else { response.get("old_version")? };
         Some((old, response.get("new_version")?))
@@ -101,42 +107,42 @@ fn parse_versions(spec: &RequestSpec, response: ServerResponse) -> Result<Versio
 }
 
 /// `POST /api/secrets` or a subpath: writes, merges or rotates a value. A retry could create a second version.
-pub(crate) fn write(endpoint: &str, uri: &str, value: Value) -> Result<Call<Versions>> {
-    change(endpoint, Replay::Unsafe, vec![("uri", uri.into()), ("value", value)], parse_versions)
+pub(crate) fn write(endpoint: &str, uri: &str, value: Value) -> Result<Call<OldAndNewVersion>> {
+    post_call(endpoint, RetrySafety::Unsafe, vec![("uri", uri.into()), ("value", value)], parse_versions)
 }
 
 /// `POST /api/secrets/copy` or `/api/secrets/move`.
-pub(crate) fn transfer(endpoint: &str, from: &str, to: &str, overwrite: bool) -> Result<Call<Versions>> {
+pub(crate) fn copy_or_move(endpoint: &str, from: &str, to: &str, overwrite: bool) -> Result<Call<OldAndNewVersion>> {
     let fields = vec![("fromUri", from.into()), ("toUri", to.into()), ("overwrite", overwrite.into())];
-    change(endpoint, Replay::Unsafe, fields, parse_versions)
+    post_call(endpoint, RetrySafety::Unsafe, fields, parse_versions)
 }
 
 /// `DELETE /api/secrets`: deletes the version that the URI names (`is_pinned`), or else the latest version. Only the
 /// deletion of a named version is safe to retry.
 pub(crate) fn delete(uri: &str, is_pinned: bool) -> Call<()> {
-    let replay = if is_pinned { Replay::Repeatable } else { Replay::Unsafe };
-    query(Method::Delete, "", &[("uri", uri)], replay, parse_success).expensive()
+    let replay = if is_pinned { RetrySafety::Repeatable } else { RetrySafety::Unsafe };
+    query_call(Method::Delete, "", &[("uri", uri)], replay, parse_success).expensive()
 }
 
 /// `POST /api/secrets/undelete`. Not retried: a delayed duplicate could restore a version that was deleted since.
 pub(crate) fn undelete(uri: &str, versions: &[u64]) -> Result<Call<()>> {
-    change("/undelete", Replay::Unsafe, vec![("uri", uri.into()), ("versions", versions.into())], parse_success)
+    post_call("/undelete", RetrySafety::Unsafe, vec![("uri", uri.into()), ("versions", versions.into())], parse_success)
 }
 
 /// `POST /api/secrets/destroy-versions`.
 pub(crate) fn destroy(uri: &str, versions: &[u64]) -> Result<Call<()>> {
     let fields = vec![("uri", uri.into()), ("versions", versions.into())];
-    change("/destroy-versions", Replay::Repeatable, fields, parse_success)
+    post_call("/destroy-versions", RetrySafety::Repeatable, fields, parse_success)
 }
 
 /// `POST /api/secrets/metadata/owner`. Not retried: a delayed duplicate could undo a newer change.
 pub(crate) fn set_owner(uri: &str, owner: &str) -> Result<Call<()>> {
-    change("/metadata/owner", Replay::Unsafe, vec![("uri", uri.into()), ("owner", owner.into())], parse_success)
+    post_call("/metadata/owner", RetrySafety::Unsafe, vec![("uri", uri.into()), ("owner", owner.into())], parse_success)
 }
 
 /// `GET /api/secrets/metadata/detail`.
 pub(crate) fn metadata(uri: &str) -> Call<Metadata> {
-    query(Method::Get, "/metadata/detail", &[("uri", uri)], Replay::Harmless, |spec, response| {
+    query_call(Method::Get, "/metadata/detail", &[("uri", uri)], RetrySafety::Harmless, |spec, response| {
         let parsed =
             ServerResponse::whole_body(spec, response).map(to_openbao_format)?.and_then(Metadata::parse).flatten();
         parsed.ok_or_else(|| Error::new(Code::MalformedAnswer).because("the metadata has unexpected JSON"))
@@ -179,13 +185,19 @@ struct Page {
 }
 
 /// `GET /api/secrets/metadata`: returns up to `limit` names after `after`, and whether this is the last page.
-pub(crate) fn names(prefix: &str, after: &str, limit: usize) -> Call<(Vec<String>, bool)> {
+pub(crate) fn list_names(prefix: &str, after: &str, limit: usize) -> Call<(Vec<String>, bool)> {
     let limit = limit.min(MAX_PAGE_SIZE).to_string();
     // Send `after` even if it is empty: an empty name sorts before all others, which selects the first page.
     let endpoint = append_encoded("/metadata?after=", after);
-    query(Method::Get, &endpoint, &[("prefix", prefix), ("limit", &limit)], Replay::Harmless, |spec, response| {
-        parse_body(spec, response, |response| response.parse().map(|Page { items, complete }| (items, complete)))
-    })
+    query_call(
+        Method::Get,
+        &endpoint,
+        &[("prefix", prefix), ("limit", &limit)],
+        RetrySafety::Harmless,
+        |spec, response| {
+            parse_body(spec, response, |response| response.parse().map(|Page { items, complete }| (items, complete)))
+        },
+    )
 }
 
 /// `GET /api/secrets/search`: returns the URIs from `offset` on, the total count, and whether this is the last page of
@@ -195,11 +207,17 @@ pub(crate) fn search(prefix: &str, text: &str, offset: usize) -> Call<(Vec<Strin
     let limit = MAX_PAGE_SIZE.to_string();
     let parameters = [("prefix", prefix), ("offset", &offset), ("limit", &limit)];
     // Send `q` even if it is empty: an empty string matches every name.
-    query(Method::Get, &append_encoded("/search?q=", text), &parameters, Replay::Harmless, |spec, response| {
-        parse_body(spec, response, |response| {
-            let Page { items, complete } = response.parse()?;
-            Some((items, response.get("total")?, complete))
-        })
-    })
+    query_call(
+        Method::Get,
+        &append_encoded("/search?q=", text),
+        &parameters,
+        RetrySafety::Harmless,
+        |spec, response| {
+            parse_body(spec, response, |response| {
+                let Page { items, complete } = response.parse()?;
+                Some((items, response.get("total")?, complete))
+            })
+        },
+    )
     .expensive()
 }

@@ -16,15 +16,15 @@ const MAX_VALUE_BYTES: usize = MAX_ANSWER_BYTES - ENVELOPE_BYTES;
 const ESCAPE_BYTES: usize = 6;
 
 /// The maximum length of a `float64` in OpenBao's JSON.
-const NUMBER_BYTES: usize = 25;
+const MAX_NUMBER_BYTES: usize = 25;
 
-/// Returns `true` if a request body of `length` bytes is large enough to need the [`require_readable`] check.
+/// Returns `true` if a request body of `length` bytes is large enough to need the [`check_response_size`] check.
 pub(super) fn may_exceed_response_limit(length: usize) -> bool {
     length > MAX_VALUE_BYTES / ESCAPE_BYTES
 }
 
 /// Checks that a response containing `value` stays within [`MAX_ANSWER_BYTES`].
-pub(crate) fn require_readable(value: &Value, path: &str) -> Result<()> {
+pub(crate) fn check_response_size(value: &Value, path: &str) -> Result<()> {
     let size = encoded_size(value);
     if size <= MAX_VALUE_BYTES {
         return Ok(());
@@ -40,7 +40,7 @@ pub(crate) fn require_readable(value: &Value, path: &str) -> Result<()> {
 fn encoded_size(value: &Value) -> usize {
     match value {
         Value::Null | Value::Bool(_) => "false".len(),
-        Value::Number(_) => NUMBER_BYTES,
+        Value::Number(_) => MAX_NUMBER_BYTES,
         Value::String(string) => string_size(string),
         Value::Array(items) => 2 + items.iter().map(|item| encoded_size(item) + 1).sum::<usize>(),
         Value::Object(map) => {

@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use super::{Call, Replay, ServerResponse};
+use super::{Call, RetrySafety, ServerResponse};
 use crate::http::Method;
 
 /// The fields of `sys/health` that describe a node's role.
@@ -48,19 +48,21 @@ impl NodeStatus {
 }
 
 /// `GET sys/health`, which is sent once, to a given node. Every OpenBao node returns 200 for it.
-pub(crate) fn for_node() -> Call<NodeStatus> {
+pub(crate) fn node_status_call() -> Call<NodeStatus> {
     let target = "/v1/sys/health?standbyok=true&sealedcode=200&uninitcode=200".to_owned();
-    Call::new(Method::Get, target, Replay::Harmless, ServerResponse::document).for_node_status()
+    Call::new(Method::Get, target, RetrySafety::Harmless, ServerResponse::document).for_node_status()
 }
 
-/// Like [`for_node`], but with the failover and retries of a read.
-pub(crate) fn for_any_node() -> Call<NodeStatus> {
-    for_node().with(|spec| spec.is_node_status = false)
+/// Like [`node_status_call`], but with the failover and retries of a read.
+pub(crate) fn any_node_status_call() -> Call<NodeStatus> {
+    node_status_call().with(|spec| spec.is_node_status = false)
 }
 
 /// `GET sys/internal/ui/mounts`, sent only to get the `X-Vault-Index` header of its response. The status endpoints
 /// don't return that header.
 pub(crate) fn cluster_index_call() -> Call<()> {
     let target = "/v1/sys/internal/ui/mounts".to_owned();
-    Call::new(Method::Get, target, Replay::Harmless, ServerResponse::discard_body).without_namespace().unauthenticated()
+    Call::new(Method::Get, target, RetrySafety::Harmless, ServerResponse::discard_body)
+        .without_namespace()
+        .unauthenticated()
 }

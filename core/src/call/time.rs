@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer};
 
 /// Deserializes an RFC 3339 timestamp or an empty string, checking only its length and characters. This keeps
 /// arbitrary server text out of errors and `Debug` output, which show timestamps.
-pub(super) fn timestamp<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+pub(super) fn deserialize_timestamp<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     let text = String::deserialize(deserializer)?;
     let is_legal = text.len() <= 35 && text.bytes().all(|byte| byte.is_ascii_digit() || b"-:.+TZ".contains(&byte));
     if is_legal { Ok(text) } else { Err(D::Error::custom("not a timestamp")) }
@@ -17,7 +17,7 @@ pub(super) fn timestamp<'de, D: Deserializer<'de>>(deserializer: D) -> Result<St
 /// as valid after its expiry.
 ///
 /// Returns `None` for any other format, an invalid date, or a time before the epoch.
-pub(super) fn since_epoch(text: &str) -> Option<Duration> {
+pub(super) fn parse_timestamp(text: &str) -> Option<Duration> {
     // Reject an offset, a second `Z` and a dot without a fraction, all of which humantime would accept.
     text.strip_suffix('Z').filter(|time| !time.contains(['+', 'Z']) && !time.ends_with('.'))?;
     let (year, rest) = text.split_at_checked(4)?;
@@ -52,7 +52,7 @@ mod tests {
             ("2100-03-01T00:00:00Z", 4_107_542_400),
             ("9999-12-31T23:59:59Z", 253_402_300_799),
         ] {
-            assert_eq!(since_epoch(text), Some(Duration::from_secs(seconds)), "{text}");
+            assert_eq!(parse_timestamp(text), Some(Duration::from_secs(seconds)), "{text}");
         }
     }
 
@@ -62,7 +62,7 @@ mod tests {
         for seconds in (0..253_402_300_800).step_by(97 * 86_400 + 1) {
             let time = Duration::from_secs(seconds);
             let text = humantime::format_rfc3339_seconds(UNIX_EPOCH + time).to_string();
-            assert_eq!(since_epoch(&text), Some(time), "{text}");
+            assert_eq!(parse_timestamp(&text), Some(time), "{text}");
         }
     }
 
@@ -94,7 +94,7 @@ mod tests {
             "1969-12-31T23:59:59Z",
             "äää6-01-01T00:00:00Z",
         ] {
-            assert_eq!(since_epoch(text), None, "{text}");
+            assert_eq!(parse_timestamp(text), None, "{text}");
         }
     }
 }

@@ -7,7 +7,7 @@ use secrecy::{ExposeSecret, SecretString};
 use serde_json::Value;
 
 use super::auth::LoginResponse;
-use super::{Call, Fields, Parser, Replay, RequestSpec, ServerResponse, health};
+use super::{Call, Fields, Parser, RequestSpec, RetrySafety, ServerResponse, health};
 use crate::error::Result;
 use crate::http::Method;
 use crate::login::{check_secret, check_token};
@@ -18,14 +18,14 @@ pub(crate) fn extract_token(spec: &RequestSpec, response: &ServerResponse) -> Re
     response.parse_part(spec, "wrap_info", |mut info| Some(info.take("token")))
 }
 
-fn post<T>(endpoint: &str, replay: Replay, body: &Fields<'_, &str>, parser: Parser<T>) -> Result<Call<T>> {
+fn post<T>(endpoint: &str, replay: RetrySafety, body: &Fields<'_, &str>, parser: Parser<T>) -> Result<Call<T>> {
     Call::with_body(Method::Post, ["/v1/sys/wrapping/", endpoint].concat(), replay, body, parser)
 }
 
 /// `POST sys/wrapping/wrap` with a dummy value, to test whether a node is the leader. Only the leader can store the
 /// value; a standby or a deposed leader returns 500.
 pub(crate) fn leader_probe_call(seconds: u64) -> Result<Call<()>> {
-    let call = post("wrap", Replay::Harmless, &Fields(&[("baokit", "who leads?")]), ServerResponse::discard_body)?;
+    let call = post("wrap", RetrySafety::Harmless, &Fields(&[("baokit", "who leads?")]), ServerResponse::discard_body)?;
     Ok(call.with(|spec| {
         spec.wrap_ttl = Some(seconds);
         spec.is_node_status = true;
@@ -43,19 +43,19 @@ pub(crate) fn unwrap(token: &SecretValue) -> Result<Call<SecretValue>> {
 }
 
 /// Like [`unwrap`], but sends the wrapping token in the body, and authenticates with the client's token.
-pub(crate) fn unwrap_in_body(token: &SecretValue) -> Result<Call<SecretValue>> {
-    post("unwrap", Replay::Unsafe, &Fields(&[("token", token.expose_str()?)]), ServerResponse::whole_body)
+pub(crate) fn unwrap_with_client_token(token: &SecretValue) -> Result<Call<SecretValue>> {
+    post("unwrap", RetrySafety::Unsafe, &Fields(&[("token", token.expose_str()?)]), ServerResponse::whole_body)
 }
 
 fn unwrap_as<T>(token: Arc<SecretString>, parser: Parser<T>) -> Result<Call<T>> {
     check_token("the wrapping token", &token)?;
-    Ok(post("unwrap", Replay::Unsafe, &Fields(&[]), parser)?.with_token(token))
+    Ok(post("unwrap", RetrySafety::Unsafe, &Fields(&[]), parser)?.with_token(token))
 }
 
 /// `POST sys/wrapping/lookup`: returns the path that created the wrapped response.
 pub(crate) fn lookup_creation_path(token: &SecretString) -> Result<Call<LoginResponse>> {
     let fields = [("token", token.expose_secret())];
-    let call = post("lookup", Replay::Harmless, &Fields(&fields), |spec, response| {
+    let call = post("lookup", RetrySafety::Harmless, &Fields(&fields), |spec, response| {
         response.data_as(spec, |data| data.get("creation_path").map(LoginResponse::CreationPath))
     })?;
     Ok(call.unauthenticated())

@@ -14,7 +14,7 @@ use super::LoginRequest;
 use super::draft::Draft;
 use super::{Consistency, Credential, DpopKey, Pem, Settings};
 use crate::error::Result;
-use crate::login::{JWT_FUNCTION, Loader, Login, TokenFunction};
+use crate::login::{JWT_FUNCTION_NAME, Loader, Login, TokenFunction};
 use crate::uri::Provider;
 
 /// A client that a [`Builder`] can create. Hosts implement this.
@@ -405,13 +405,13 @@ impl<T> Builder<T> {
         S: Into<SecretString>,
         E: Display,
     {
-        self.jwt_loader(Loader::Function(TokenFunction::new(function), JWT_FUNCTION))
+        self.jwt_loader(Loader::Function(TokenFunction::new(function), JWT_FUNCTION_NAME))
     }
 
     /// Like [`Self::jwt_from`], but the host owns the function, and calls it in [`Host::load`](crate::Host::load).
     #[cfg_attr(not(semver_checks), doc(hidden))]
     pub fn host_jwt(self) -> Self {
-        self.jwt_loader(Loader::Host(JWT_FUNCTION))
+        self.jwt_loader(Loader::Host(JWT_FUNCTION_NAME))
     }
 
     fn jwt_loader(mut self, source: Loader) -> Self {

@@ -6,7 +6,7 @@ mod precedence;
 use secrecy::SecretString;
 
 pub use self::precedence::precedence_table;
-use self::precedence::{CREDENTIAL, JWT_FUNCTION, ROWS, Row};
+use self::precedence::{CREDENTIAL_IN_CODE, JWT_FUNCTION, LOGIN_RULES, LoginRule};
 use super::draft::invalid;
 use super::lookup::RawSetting;
 use super::table::SETTINGS;
@@ -130,35 +130,35 @@ impl LoginSettings {
     pub fn resolve(&self, is_agent: bool) -> Result<Option<(Credential, Option<Warning>)>> {
         self.reject_unused_options()?;
         let method = self.method();
-        let mut rows = ROWS.iter().filter(|row| self.is_row_selected(row, &method));
-        let Some(row) = rows.next() else {
+        let mut rules = LOGIN_RULES.iter().filter(|rule| self.is_rule_selected(rule, &method));
+        let Some(rule) = rules.next() else {
             let credential = self.default_credential(&method, is_agent)?;
             return Ok(credential.map(|credential| (credential, None)));
         };
         // Some logins are exclusive: if another login is configured too, it is unclear which identity the user wants.
         // Fail instead of guessing.
-        if let Some(companions) = row.exclusive_except {
+        if let Some(companions) = rule.exclusive_except {
             let in_code = self.values.iter().filter(|(name, raw)| !raw.is_variable() && is_credential(name));
-            let in_code = in_code.map(|(name, _)| *name).chain(self.credential.as_ref().map(|_| CREDENTIAL));
+            let in_code = in_code.map(|(name, _)| *name).chain(self.credential.as_ref().map(|_| CREDENTIAL_IN_CODE));
             let mut others =
-                rows.filter(|other| other.exclusive_except.is_some()).map(|other| other.setting).chain(in_code);
-            let conflict = others.find(|name| *name != row.setting && !companions.contains(name));
+                rules.filter(|other| other.exclusive_except.is_some()).map(|other| other.setting).chain(in_code);
+            let conflict = others.find(|name| *name != rule.setting && !companions.contains(name));
             if let Some(other) = conflict {
-                let reason = format!("{} selects another login: remove one of them", self.key(other));
-                return Err(invalid(self.key(row.setting), reason));
+                let reason = format!("{} selects another login: remove one of them", self.source_name(other));
+                return Err(invalid(self.source_name(rule.setting), reason));
             }
         }
-        // Find the auth method: the configured one, or else the row's default. Its name is also its default mount.
-        let Some(mount) = row.methods.iter().find(|known| method.is_empty() || method == **known) else {
-            let reason = format!("it needs the auth method {}", row.methods.join(" or "));
-            return Err(invalid(self.key(row.setting), reason));
+        // Find the auth method: the configured one, or else the rule's default. Its name is also its default mount.
+        let Some(mount) = rule.methods.iter().find(|known| method.is_empty() || method == **known) else {
+            let reason = format!("it needs the auth method {}", rule.methods.join(" or "));
+            return Err(invalid(self.source_name(rule.setting), reason));
         };
-        let credential = (row.build)(self, mount)?;
+        let credential = (rule.build)(self, mount)?;
         let credential = self.apply_options(credential)?;
-        Ok(Some((credential, self.ignored_token_warning(row, &method))))
+        Ok(Some((credential, self.ignored_token_warning(rule, &method))))
     }
 
-    /// Handles the case that no row of the precedence table applies. Returns `AutoAuth` for an agent, `None` if no
+    /// Handles the case that no rule of the precedence table applies. Returns `AutoAuth` for an agent, `None` if no
     /// login is configured, or an error that says which setting is missing or invalid.
     fn default_credential(&self, method: &str, is_agent: bool) -> Result<Option<Credential>> {
         let Some(raw_method) = self.get("auth_method") else {
@@ -184,24 +184,24 @@ impl LoginSettings {
         })
     }
 
-    /// Returns `true` if the settings select the login in `row`. Some rows are selected even though they contradict the
-    /// auth method `method`, so that the mistake is reported instead of ignored.
-    fn is_row_selected(&self, row: &Row, method: &str) -> bool {
-        let suits_method = if method.is_empty() { row.is_inferred } else { row.methods.contains(&method) };
-        match (row.setting, self.get(row.setting)) {
-            (CREDENTIAL, _) => matches!(
+    /// Returns `true` if the settings select the login in `rule`. Some rules are selected even though they contradict
+    /// the auth method `method`, so that the mistake is reported instead of ignored.
+    fn is_rule_selected(&self, rule: &LoginRule, method: &str) -> bool {
+        let suits_method = if method.is_empty() { rule.is_inferred } else { rule.methods.contains(&method) };
+        match (rule.setting, self.get(rule.setting)) {
+            (CREDENTIAL_IN_CODE, _) => matches!(
                 (method, &self.credential),
                 ("", Some(_)) | ("token", Some(Credential::Token(_))) | ("approle", Some(Credential::AppRole { .. }))
             ),
             (JWT_FUNCTION, _) => self.jwt_function.is_some(),
             (_, None) => false,
-            // A secret ID without a role ID is an error, which the `secret_id` row reports. Select that row, unless a
+            // A secret ID without a role ID is an error, which the `secret_id` rule reports. Select that rule, unless a
             // token is set and `auth_method=token` chooses it.
             ("secret_id", Some(_)) if !self.has("role_id") => method != "token" || !self.has("token"),
             // `OPENBAO_USERNAME` only completes `password_file`, and selects no login by itself.
             ("username", Some(raw)) => !raw.is_variable(),
             // Another tool may have set a variable such as `VAULT_AUTH_METHOD=kubernetes`, which must not silently
-            // replace the `identity` login. Select this row anyway, so that `resolve` reports the conflict. Only the
+            // replace the `identity` login. Select this rule anyway, so that `resolve` reports the conflict. Only the
             // methods `token` and `none` turn `identity` off.
             ("identity", Some(raw))
                 if raw.is_variable() && self.get("auth_method").is_some_and(RawSetting::is_variable) =>
@@ -211,19 +211,21 @@ impl LoginSettings {
             (_, Some(raw)) => {
                 // If an exclusive login was set in code, select it even if it contradicts `method`, so that `resolve`
                 // reports the conflict.
-                let is_exclusive_in_code = row.is_inferred && row.exclusive_except.is_some() && !raw.is_variable();
+                let is_exclusive_in_code = rule.is_inferred && rule.exclusive_except.is_some() && !raw.is_variable();
                 suits_method || is_exclusive_in_code
             }
         }
     }
 
-    /// Returns a warning if the login in `row` is used instead of a token or secret ID from the environment. There is
-    /// no warning if `auth_method` chose the login explicitly, except in the rows `secret_id` and `secret_id_file`.
-    fn ignored_token_warning(&self, row: &Row, method: &str) -> Option<Warning> {
-        let (displaced, login) = match row.setting {
-            "secret_id" | "secret_id_file" => (self.get("token"), format!("the AppRole ({})", self.key("role_id"))),
-            setting if method.is_empty() && row.exclusive_except.is_some() => {
-                (self.get("token").or(self.get("secret_id")), self.key(setting).to_owned())
+    /// Returns a warning if the login in `rule` is used instead of a token or secret ID from the environment. There is
+    /// no warning if `auth_method` chose the login explicitly, except in the rules `secret_id` and `secret_id_file`.
+    fn ignored_token_warning(&self, rule: &LoginRule, method: &str) -> Option<Warning> {
+        let (displaced, login) = match rule.setting {
+            "secret_id" | "secret_id_file" => {
+                (self.get("token"), format!("the AppRole ({})", self.source_name("role_id")))
+            }
+            setting if method.is_empty() && rule.exclusive_except.is_some() => {
+                (self.get("token").or(self.get("secret_id")), self.source_name(setting).to_owned())
             }
             _ => return None,
         };
@@ -291,17 +293,17 @@ impl LoginSettings {
         self.get(name).is_some()
     }
 
-    fn text(&self, name: &str) -> Option<String> {
+    fn get_string(&self, name: &str) -> Option<String> {
         self.get(name).map(|raw| raw.value.to_string())
     }
 
     /// Returns `auth_method` in lowercase, or an empty string.
     fn method(&self) -> String {
-        self.text("auth_method").unwrap_or_default().to_ascii_lowercase()
+        self.get_string("auth_method").unwrap_or_default().to_ascii_lowercase()
     }
 
     /// Returns the name of the variable or option that supplied the setting `name`, or `name` itself if it is unset.
-    fn key<'a>(&'a self, name: &'a str) -> &'a str {
+    fn source_name<'a>(&'a self, name: &'a str) -> &'a str {
         self.get(name).map_or(name, |raw| &raw.key)
     }
 
@@ -319,14 +321,14 @@ impl LoginSettings {
             // Use the same prefix: if `VAULT_SECRET_ID` is set, report `VAULT_ROLE_ID` as missing.
             Some(raw) => Error::new(Code::MissingSetting)
                 .about(raw.sibling_key(&required_by.to_ascii_uppercase(), &name.to_ascii_uppercase())),
-            None => invalid(name, format!("{} is set without it", self.key(required_by))),
+            None => invalid(name, format!("{} is set without it", self.source_name(required_by))),
         })
     }
 
     /// Returns the required setting `name` as a secret, after validating it with `check`.
-    fn secret(&self, name: &str, check: fn(&str, &SecretString) -> Result<()>) -> Result<SecretString> {
+    fn require_secret(&self, name: &str, check: fn(&str, &SecretString) -> Result<()>) -> Result<SecretString> {
         let secret = self.require(name)?.secret();
-        check(self.key(name), &secret).map(|()| secret)
+        check(self.source_name(name), &secret).map(|()| secret)
     }
 }
 

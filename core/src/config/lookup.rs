@@ -85,20 +85,20 @@ impl Variables<'_> {
     /// An empty variable counts as unset, as in the official clients. There is one exception: for a numeric or boolean
     /// setting, the first of `names` (baokit's own name for it) is returned even if it is empty. Parsing the empty
     /// value then reports an error.
-    fn first(&self, names: &[&str], kind: Kind) -> Option<RawSetting> {
+    fn find_first(&self, names: &[&str], kind: Kind) -> Option<RawSetting> {
         names.iter().enumerate().find_map(|(index, name)| {
             let keeps_empty = index == 0 && matches!(kind, Kind::Bool | Kind::Count | Kind::Seconds);
             match name.strip_prefix("*_") {
-                Some(name) if keeps_empty => self.first_set(name),
-                Some(name) => self.first_non_empty(name),
+                Some(name) if keeps_empty => self.find_prefixed(name),
+                Some(name) => self.find_prefixed_non_empty(name),
                 None if keeps_empty => self.get((*name).to_owned()),
-                None => self.non_empty(name),
+                None => self.get_non_empty(name),
             }
         })
     }
 
     /// Looks up `<prefix>_<name>` for each prefix in order, and returns the first variable that is set and not empty.
-    fn first_non_empty(&self, name: &str) -> Option<RawSetting> {
+    fn find_prefixed_non_empty(&self, name: &str) -> Option<RawSetting> {
         // As in the official client, an empty `BAO_NAMESPACE` hides `VAULT_NAMESPACE`, so the setting stays unset.
         // Addresses and credentials are exempt. They are often empty by accident, because Docker Compose expands an
         // unset `${…}` to an empty string.
@@ -110,7 +110,7 @@ impl Variables<'_> {
             let mut found = variable.filter(|_| !is_empty);
             // The official clients call the address `BAO_ADDR` and `VAULT_ADDR`.
             if found.is_none() && name == "URL" && prefix != own {
-                found = self.non_empty(&format!("{prefix}_ADDR"));
+                found = self.get_non_empty(&format!("{prefix}_ADDR"));
             }
             let masks_other_product = can_mask && prefix == official && is_empty;
             if found.is_some() || masks_other_product {
@@ -121,12 +121,12 @@ impl Variables<'_> {
     }
 
     /// Returns the variable `key` if it is set and not empty.
-    fn non_empty(&self, key: &str) -> Option<RawSetting> {
+    fn get_non_empty(&self, key: &str) -> Option<RawSetting> {
         self.get(key.to_owned()).filter(|found| !found.value.is_empty())
     }
 
     /// Looks up `<prefix>_<name>` for each prefix in order, and returns the first variable that is set, even if empty.
-    fn first_set(&self, name: &str) -> Option<RawSetting> {
+    fn find_prefixed(&self, name: &str) -> Option<RawSetting> {
         let [own, official, other] = self.prefixes;
         // `OPENBAO` is listed explicitly so that a client for Vault also reads numbers and booleans from `OPENBAO_…`.
         [own, official, "OPENBAO", other].iter().find_map(|prefix| self.get(format!("{prefix}_{name}")))
@@ -139,8 +139,8 @@ impl Variables<'_> {
     }
 }
 
-pub(super) const CLIENT_CERT: &[&str] = &["*_CLIENT_CERT", "*_CLIENT_CERT_BYTES"];
-pub(super) const CLIENT_KEY: &[&str] = &["*_CLIENT_KEY", "*_CLIENT_KEY_BYTES"];
+pub(super) const CLIENT_CERT_VARIABLES: &[&str] = &["*_CLIENT_CERT", "*_CLIENT_CERT_BYTES"];
+pub(super) const CLIENT_KEY_VARIABLES: &[&str] = &["*_CLIENT_KEY", "*_CLIENT_KEY_BYTES"];
 
 /// Variables of the official clients that baokit ignores. Each name, without its prefix, is paired with the advice that
 /// the warning gives.
@@ -173,7 +173,9 @@ fn read_settings(draft: &mut Draft, lookup: Lookup<'_>) -> Result<()> {
         // A variable that turns its feature off needs no warning, since baokit lacks the feature anyway.
         // `MAX_RETRIES=0` does need one, because baokit still retries.
         let is_off = |value: &str| name != "MAX_RETRIES" && parse::go_boolean(value) == Ok(false);
-        if let Some(RawSetting { key, .. }) = variables.first_non_empty(name).filter(|found| !is_off(&found.value)) {
+        if let Some(RawSetting { key, .. }) =
+            variables.find_prefixed_non_empty(name).filter(|found| !is_off(&found.value))
+        {
             draft.warn_ignored(&key, instead);
         }
     }
@@ -182,9 +184,9 @@ fn read_settings(draft: &mut Draft, lookup: Lookup<'_>) -> Result<()> {
 
 /// Reads the first of the setting's variables that is set.
 pub(super) fn read_first(draft: &mut Draft, variables: &Variables<'_>, setting: &Setting) -> Result<()> {
-    let Some(found) = variables.first(setting.variables, setting.kind) else { return Ok(()) };
+    let Some(found) = variables.find_first(setting.variables, setting.kind) else { return Ok(()) };
     let own = variables.prefixes[0];
-    let is_set = |name| variables.non_empty(&format!("{own}_{name}")).is_some();
+    let is_set = |name| variables.get_non_empty(&format!("{own}_{name}")).is_some();
     let uses_token_or_app_role =
         || draft.login.has_token_or_app_role() && !is_set("IDENTITY") && !is_set("PASSWORD_FILE");
     // CI systems export `VAULT_AUTH_PATH` and `VAULT_AUTH_METHOD` for other tools, and those must not change how this
@@ -203,7 +205,7 @@ pub(super) fn read_first(draft: &mut Draft, variables: &Variables<'_>, setting: 
 /// `VAULT_PASSWORD_FILE` a different meaning.
 pub(super) fn read_own_prefix_only(draft: &mut Draft, variables: &Variables<'_>, setting: &Setting) -> Result<()> {
     let name = setting.variables.first().map(|name| name.replacen('*', variables.prefixes[0], 1));
-    let Some(found) = name.and_then(|name| variables.non_empty(&name)) else { return Ok(()) };
+    let Some(found) = name.and_then(|name| variables.get_non_empty(&name)) else { return Ok(()) };
     let is_secret_id_source = super::login::SECRET_ID_SOURCES.contains(&setting.name);
     // A secret ID in a variable takes precedence over a secret ID file or a wrapped secret ID. A container's entry
     // point may already have read or unwrapped those, and exported the result.
@@ -218,13 +220,13 @@ pub(super) fn read_own_prefix_only(draft: &mut Draft, variables: &Variables<'_>,
 /// Reads the `identity` setting, and the variables that a GitHub Actions job needs to request its identity token.
 pub(super) fn read_identity(draft: &mut Draft, variables: &Variables<'_>, setting: &Setting) -> Result<()> {
     // Read GitHub's variables even if `*_IDENTITY` is unset, because code may set the `identity` option later.
-    draft.login.github_url = variables.non_empty("ACTIONS_ID_TOKEN_REQUEST_URL");
-    draft.login.github_token = variables.non_empty("ACTIONS_ID_TOKEN_REQUEST_TOKEN");
+    draft.login.github_url = variables.get_non_empty("ACTIONS_ID_TOKEN_REQUEST_URL");
+    draft.login.github_token = variables.get_non_empty("ACTIONS_ID_TOKEN_REQUEST_TOKEN");
     read_own_prefix_only(draft, variables, setting)
 }
 
 pub(super) fn read_mounts(draft: &mut Draft, variables: &Variables<'_>, setting: &Setting) -> Result<()> {
-    if let Some(RawSetting { key, value }) = variables.first(setting.variables, setting.kind) {
+    if let Some(RawSetting { key, value }) = variables.find_first(setting.variables, setting.kind) {
         let mounts = parse::list(&value).map_err(|reason| invalid(&key, reason))?;
         draft.put_mounts(mounts.into_iter().map(str::to_owned).collect(), false);
     }
@@ -242,23 +244,23 @@ pub(super) fn read_urls(draft: &mut Draft, variables: &Variables<'_>, _: &Settin
 /// OpenBao agent.
 fn address_variable(draft: &mut Draft, variables: &Variables<'_>) -> Option<RawSetting> {
     let own = variables.prefixes[0];
-    let agent = variables.first_non_empty("AGENT_ADDR");
-    if let Some(url) = variables.non_empty(&format!("{own}_URL")) {
+    let agent = variables.find_prefixed_non_empty("AGENT_ADDR");
+    if let Some(url) = variables.get_non_empty(&format!("{own}_URL")) {
         if let Some(agent) = agent {
             draft.warn_ignored(&agent.key, &format!("{} is used instead", url.key));
         }
         return Some(url);
     }
-    let url = variables.first_non_empty("URL");
+    let url = variables.find_prefixed_non_empty("URL");
     let is_openbao = |found: &Option<RawSetting>| found.as_ref().is_some_and(|found| found.key.starts_with("BAO_"));
     let prefers_server = own == "HASHICORP" && is_openbao(&agent) && !is_openbao(&url);
     if prefers_server { url.or(agent) } else { agent.or(url) }
 }
 
 pub(super) fn read_client_certificate(draft: &mut Draft, variables: &Variables<'_>, _: &Setting) -> Result<()> {
-    let pem = |names| variables.first(names, Kind::Text).map(|found| (found.file_or_pem(), found));
+    let pem = |names| variables.find_first(names, Kind::Text).map(|found| (found.file_or_pem(), found));
     let missing = |key: String| Err(Error::new(Code::MissingSetting).about(key));
-    match (pem(CLIENT_CERT), pem(CLIENT_KEY)) {
+    match (pem(CLIENT_CERT_VARIABLES), pem(CLIENT_KEY_VARIABLES)) {
         (Some((certificate, certificate_variable)), Some((key, key_variable))) => {
             draft.put_client_certificate((&certificate_variable.key, &key_variable.key), certificate, key)
         }

@@ -174,14 +174,14 @@ impl Origin {
 
 /// Parses the origin at the start of `text`. The remainder is empty or starts with `/`, `?` or `#`.
 fn split_origin(text: &str) -> Result<(Origin, &str)> {
-    const SCHEMES: &str = "a URL must begin with https:// or http://, or with unix:// for a socket";
-    let (scheme, rest) = text.split_once("://").ok_or_else(|| invalid_url(SCHEMES))?;
+    const SCHEME_REASON: &str = "a URL must begin with https:// or http://, or with unix:// for a socket";
+    let (scheme, rest) = text.split_once("://").ok_or_else(|| invalid_url(SCHEME_REASON))?;
     let scheme = if scheme.eq_ignore_ascii_case("https") {
         Scheme::Https
     } else if scheme.eq_ignore_ascii_case("http") {
         Scheme::Http
     } else {
-        return Err(invalid_url(SCHEMES));
+        return Err(invalid_url(SCHEME_REASON));
     };
     let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
     let (authority, rest) = rest.split_at_checked(end).unwrap_or((rest, ""));

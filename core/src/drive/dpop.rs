@@ -13,7 +13,7 @@ use crate::http::{Failure, FailureKind, Header, Request, Response};
 
 /// The smallest clock skew that is corrected, in seconds. A smaller difference may be a measurement error, because the
 /// `Date` header has whole seconds and responses take time to arrive.
-const MIN_SKEW: u64 = 5;
+const MIN_SKEW_SECONDS: u64 = 5;
 
 /// How many seconds the server's clock is ahead of the host's. A Secrets API rejects a DPoP proof whose timestamp is a
 /// minute off.
@@ -36,7 +36,7 @@ impl ClockSkew {
             return false;
         }
         let Some(time) = parse_date_header(response) else { return false };
-        if time.abs_diff(expected) < MIN_SKEW {
+        if time.abs_diff(expected) < MIN_SKEW_SECONDS {
             return false;
         }
         let skew = i128::from(time) - i128::from(host.now().wall.as_secs());

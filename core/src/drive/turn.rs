@@ -7,15 +7,15 @@ use std::time::Duration;
 use super::{SharedSession, timeout_input};
 use crate::host::Host;
 use crate::http::Response;
-use crate::request_loop::{CallRun, Input, Step};
+use crate::request_loop::{CallState, Input, Step};
 use crate::rules::Rule;
 use crate::session::Session;
-use crate::session::flights::{JoinedFlight, Sender};
+use crate::session::flights::{FlightId, JoinedFlight};
 use crate::session::semaphore::Slot;
 
 /// A call's place among the concurrent requests for one secret: its slot in the queue, and the in-flight read
 /// ("flight") that it has joined or started. Both are released on drop.
-pub(super) struct Turn<'a> {
+pub(super) struct QueueGuard<'a> {
     shared: &'a SharedSession,
     /// The number of flights that had started before the call.
     earlier_flights: Option<u64>,
@@ -24,10 +24,10 @@ pub(super) struct Turn<'a> {
     /// Another read's flight, which this call waits for.
     joined: Option<JoinedFlight>,
     /// The call's own flight, which other reads may join.
-    sender: Option<Sender>,
+    sender: Option<FlightId>,
 }
 
-impl<'a> Turn<'a> {
+impl<'a> QueueGuard<'a> {
     pub fn new(shared: &'a SharedSession) -> Self {
         Self { shared, earlier_flights: None, slot: None, joined: None, sender: None }
     }
@@ -35,7 +35,7 @@ impl<'a> Turn<'a> {
     /// Decides whether the request in `step` can be sent now. The call joins an identical read that is in flight, or
     /// enters the secret's queue. Returns `true` if it must [wait](Self::wait) for either. Otherwise, a read is
     /// registered as a new flight that others can join.
-    pub fn claim(&mut self, session: &mut Session, run: &CallRun, step: &Step, now: Duration) -> bool {
+    pub fn claim(&mut self, session: &mut Session, run: &CallState, step: &Step, now: Duration) -> bool {
         // Record how many flights had started when this read began. It must not use the response of any of them,
         // because that could miss a change that has completed since.
         let flights_so_far = if session.rules.is_active(Rule::SharedReadIsFresh) { session.flights.count() } else { 0 };
@@ -63,7 +63,7 @@ impl<'a> Turn<'a> {
 
     /// Waits for the in-flight read that the call has joined, or for a slot in the queue. `now` is when the wait
     /// starts. Returns the next input for the request loop.
-    pub async fn wait(&mut self, host: &impl Host, run: &mut CallRun, now: Duration) -> Input {
+    pub async fn wait(&mut self, host: &impl Host, run: &mut CallState, now: Duration) -> Input {
         if let Some(JoinedFlight { waiter, limit, is_usable }) = self.joined.take() {
             self.leave_queue();
             waiter.wait(host, limit).await;
@@ -94,7 +94,7 @@ impl<'a> Turn<'a> {
     }
 }
 
-impl Drop for Turn<'_> {
+impl Drop for QueueGuard<'_> {
     fn drop(&mut self) {
         self.end_flight(None);
     }

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use zeroize::Zeroizing;
 
 use crate::error::{Code, Error, RawResponse, Result};
-use crate::secret::{SecretValue, from_json, read_json};
+use crate::secret::{SecretValue, from_json, parse_json};
 
 /// An HTTP response with any status.
 ///
@@ -126,7 +126,7 @@ impl Response {
 
     /// Deserializes a JSON body. serde's error is dropped, because it may quote a value.
     pub(crate) fn deserialize<T: DeserializeOwned>(&self) -> Option<T> {
-        if self.is_json() { read_json(&self.body).ok() } else { None }
+        if self.is_json() { parse_json(&self.body).ok() } else { None }
     }
 
     /// Returns the body as a value: parsed JSON, a string for other text such as PEM, or null if it is empty.

@@ -13,7 +13,7 @@ use crate::host::Host;
 use crate::http::{Failure, FailureKind};
 use crate::secret::{SecretValue, json_object, to_json};
 
-const BODY: &str = "Action=GetCallerIdentity&Version=2011-06-15";
+const STS_REQUEST_BODY: &str = "Action=GetCallerIdentity&Version=2011-06-15";
 const CONTENT_TYPE: &str = "application/x-www-form-urlencoded; charset=utf-8";
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 /// The start of the year 10000, which RFC 3339 can't express.
@@ -86,7 +86,7 @@ impl AwsLogin {
             [name, ":", value, "\n"].into_iter().for_each(|part| canonical.update(part));
         }
         let names = names.join(";");
-        canonical.update(format!("\n{names}\n{}", hex(&Sha256::digest(BODY))));
+        canonical.update(format!("\n{names}\n{}", hex(&Sha256::digest(STS_REQUEST_BODY))));
         let text = format!("{ALGORITHM}\n{time}\n{scope}\n{}", hex(&canonical.finalize()));
 
         let key = Zeroizing::new([b"AWS4", credentials.secret_access_key.expose_secret().as_bytes()].concat());
@@ -104,7 +104,7 @@ impl AwsLogin {
         let fields = [
             ("iam_http_request_method", "POST".to_owned()),
             ("iam_request_url", Base64::encode_string(format!("https://{host}/").as_bytes())),
-            ("iam_request_body", Base64::encode_string(BODY.as_bytes())),
+            ("iam_request_body", Base64::encode_string(STS_REQUEST_BODY.as_bytes())),
             ("iam_request_headers", Base64::encode_string(&to_json(headers.expose()).ok()?)),
         ];
         let body = SecretValue::from(json_object(fields.into_iter().chain(self.role.clone().map(|it| ("role", it)))));

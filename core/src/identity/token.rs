@@ -16,7 +16,8 @@ const METADATA_URL: &str = "http://169.254.169.254";
 
 const TIMEOUT: Duration = Duration::from_secs(8);
 
-const ADVICE: &str = "check that the application runs there with an identity, and identity_audience and identity_url";
+const DEFAULT_ADVICE: &str =
+    "check that the application runs there with an identity, and identity_audience and identity_url";
 
 /// A known error for a missing or ambiguous identity: the status, a phrase in the body, and the advice to show.
 type KnownError = (u16, &'static str, &'static str);
@@ -43,22 +44,22 @@ pub(crate) struct IdentityToken {
 
 impl IdentityToken {
     pub fn github(url: &str, bearer: &str, audience: &str) -> Self {
-        let url = format!("{url}{}audience={}", if url.contains('?') { '&' } else { '?' }, escape(audience));
+        let url = format!("{url}{}audience={}", if url.contains('?') { '&' } else { '?' }, percent_encode(audience));
         let request = IdentityRequest { url, header: ("authorization", ["Bearer ", bearer].concat().into()) };
         Self { name: "the identity token of GitHub Actions", request, field: Some("value"), known_errors: &[] }
     }
 
     pub fn google(url: Option<&str>, audience: &str) -> Self {
         let path = "computeMetadata/v1/instance/service-accounts/default/identity";
-        let url = format!("{}/{path}?audience={}&format=full", base_url(url), escape(audience));
+        let url = format!("{}/{path}?audience={}&format=full", base_url(url), percent_encode(audience));
         let request = IdentityRequest { url, header: ("metadata-flavor", "Google".into()) };
         Self { name: "the identity token of Google Cloud", request, field: None, known_errors: GOOGLE_ERRORS }
     }
 
     pub fn azure(url: Option<&str>, audience: &str, client_id: Option<&str>) -> Self {
-        let client = client_id.map(|id| format!("&client_id={}", escape(id))).unwrap_or_default();
+        let client = client_id.map(|id| format!("&client_id={}", percent_encode(id))).unwrap_or_default();
         let path = "metadata/identity/oauth2/token?api-version=2018-02-01";
-        let url = format!("{}/{path}&resource={}{client}", base_url(url), escape(audience));
+        let url = format!("{}/{path}&resource={}{client}", base_url(url), percent_encode(audience));
         let request = IdentityRequest { url, header: ("metadata", "true".into()) };
         Self { name: "Azure's managed identity", request, field: Some("access_token"), known_errors: AZURE_ERRORS }
     }
@@ -89,7 +90,7 @@ impl IdentityToken {
         };
         let address = self.request.url.split(['/', '?']).nth(2).unwrap_or_default();
         let kind = if is_outage { FailureKind::Connect } else { FailureKind::Caller };
-        Err(Failure::new(kind, format!("{address}: {reason}")).with_advice(advice.unwrap_or(ADVICE)))
+        Err(Failure::new(kind, format!("{address}: {reason}")).with_advice(advice.unwrap_or(DEFAULT_ADVICE)))
     }
 
     fn extract_jwt(&self, response: &Response) -> Option<SecretString> {
@@ -108,6 +109,6 @@ fn base_url(url: Option<&str>) -> &str {
     url.unwrap_or(METADATA_URL).trim_end_matches('/')
 }
 
-fn escape(text: &str) -> impl std::fmt::Display {
+fn percent_encode(text: &str) -> impl std::fmt::Display {
     utf8_percent_encode(text, NON_ALPHANUMERIC)
 }

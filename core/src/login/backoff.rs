@@ -12,14 +12,14 @@ use crate::error::{Code, Error};
 use crate::hash::{FNV_OFFSET_BASIS, fnv1a};
 
 /// The longest delay after a refusal that doesn't count towards a lockout, in seconds.
-const MAX_SHORT_DELAY: u64 = 30;
+const MAX_UNCOUNTED_DELAY_SECONDS: u64 = 30;
 
 /// How long requests may send an inline credential concurrently after the server has accepted it. After this period, a
 /// single request must test the credential again while the others wait.
 const INLINE_TRUST_PERIOD: Duration = Duration::from_secs(5);
 
 /// The result of a login attempt.
-pub(crate) enum LoginResult {
+pub(crate) enum LoginOutcome {
     Accepted,
     Refused(Refusal),
     /// The login was sent but got no response, so the server may have counted it as a failure.
@@ -128,9 +128,9 @@ impl LoginBackoff {
 
     /// Records the result of an attempt. `lost` is the number of earlier attempts of the same call that got no response
     /// and aren't counted yet. Returns the new value of `lost`.
-    pub fn finish(&mut self, now: Duration, attempt: Attempt, result: LoginResult, lost: u32) -> u32 {
+    pub fn finish(&mut self, now: Duration, attempt: Attempt, result: LoginOutcome, lost: u32) -> u32 {
         // The server may have counted a lost attempt, so keep the failure that `begin` counted in advance.
-        if attempt.is_counted && matches!(result, LoginResult::Lost) {
+        if attempt.is_counted && matches!(result, LoginOutcome::Lost) {
             return lost;
         }
         // Undo the failure that `begin` assumed, now that the result is known.
@@ -141,7 +141,7 @@ impl LoginBackoff {
         // nothing about whether the credential works now.
         let is_newest = attempt.due.is_some() || self.refusal.is_none();
         match result {
-            LoginResult::Accepted if is_newest => {
+            LoginOutcome::Accepted if is_newest => {
                 self.refusal = None;
                 self.counted_failures = 0;
                 self.uncounted_refusals = 0;
@@ -150,7 +150,7 @@ impl LoginBackoff {
                 lost
             }
             // The server counts every wrong password, so record a counted refusal even if its attempt is outdated.
-            LoginResult::Refused(refusal) if is_newest || refusal.is_counted => {
+            LoginOutcome::Refused(refusal) if is_newest || refusal.is_counted => {
                 if refusal.is_counted {
                     // The lost attempts sent the same wrong credential, so the server may have counted them too.
                     self.counted_failures = self.counted_failures.saturating_add(lost + 1);
@@ -164,8 +164,8 @@ impl LoginBackoff {
                 self.schedule_next_attempt(now);
                 0
             }
-            LoginResult::Lost => lost + 1,
-            LoginResult::Accepted | LoginResult::Refused(_) | LoginResult::Unchecked => lost,
+            LoginOutcome::Lost => lost + 1,
+            LoginOutcome::Accepted | LoginOutcome::Refused(_) | LoginOutcome::Unchecked => lost,
         }
     }
 
@@ -182,7 +182,7 @@ impl LoginBackoff {
         } else {
             // 1 s after the first refusal, doubling with each further one.
             let exponential = (1 << self.uncounted_refusals.min(6)) / 2;
-            MAX_SHORT_DELAY.min(exponential)
+            MAX_UNCOUNTED_DELAY_SECONDS.min(exponential)
         };
         self.next_attempt = now.saturating_add(Duration::from_secs(seconds));
     }

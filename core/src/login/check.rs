@@ -29,16 +29,16 @@ impl Login {
             check_secret("role_id", role_id)?;
         }
         match &self.source {
-            Source::Value(value) => self.check_value(self.method.parameter(), value),
+            Source::Value(value) => self.validate_secret(self.method.secret_parameter(), value),
             Source::Wrapped { token, .. } => check_token("wrapping_token", token),
             Source::WrappedInFile { file, .. } => check_path("wrapped_secret_id_file", file.name()),
-            Source::Loaded(Loader::File(path)) => check_path(&format!("{}_file", self.method.parameter()), path),
+            Source::Loaded(Loader::File(path)) => check_path(&format!("{}_file", self.method.secret_parameter()), path),
             Source::Loaded(_) | Source::None => Ok(()),
         }
     }
 
     /// Validates the login's secret as its auth method requires. `key` is the name of the setting, for error messages.
-    pub(super) fn check_value(&self, key: &str, value: &SecretString) -> Result<()> {
+    pub(super) fn validate_secret(&self, key: &str, value: &SecretString) -> Result<()> {
         match self.method {
             Method::Token => check_token(key, value),
             Method::Password { .. } => check_password(key, value),

@@ -4,7 +4,7 @@
 use self::Cause::{Counted, Outage, Rejected};
 use super::Method;
 use crate::call::RequestSpec;
-use crate::call::response::{BARE_LOGIN_DENIAL, ErrorResponse};
+use crate::call::response::{BARE_LOGIN_DENIAL, ErrorClass};
 use crate::error::{Code, Error, Reason};
 use crate::http::Response;
 
@@ -102,7 +102,7 @@ pub(crate) fn explain_bare_denial(method: &Method, error: Error) -> Error {
 pub(crate) fn from_login_response(
     spec: &RequestSpec,
     response: &Response,
-    failure: Option<ErrorResponse>,
+    failure: Option<ErrorClass>,
 ) -> Option<Refusal> {
     let refused = || Error::new(Code::AuthenticationFailed).about(spec.path().to_owned());
     let Some(failure) = failure else {

@@ -8,9 +8,9 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{Loader, Login, Method, Source, check_token, refusal};
-use crate::call::auth::{LeasedProof, LoginResponse, Proof, Renewal};
+use crate::call::auth::{LeasedAuth, LoginResponse, Renewal, RequestAuth};
 use crate::call::wrapping::{lookup_creation_path, unwrap_secret_id};
-use crate::call::{Call, Fields, Replay, RequestSpec, ServerResponse};
+use crate::call::{Call, Fields, RequestSpec, RetrySafety, ServerResponse};
 use crate::config::invalid;
 use crate::error::{Code, Error, Result};
 use crate::http::{self, Header};
@@ -19,25 +19,25 @@ use crate::uri::path::{ApiPath, Mount};
 
 /// The header names for inline login parameters. The suffixes are arbitrary but must differ. No login has more than two
 /// parameters.
-const INLINE_PARAMETERS: [&str; 2] = ["x-vault-inline-auth-parameter-1", "x-vault-inline-auth-parameter-2"];
+const INLINE_PARAMETER_HEADERS: [&str; 2] = ["x-vault-inline-auth-parameter-1", "x-vault-inline-auth-parameter-2"];
 
 /// The header for the login's namespace, which is independent of the request's namespace.
-pub(crate) const INLINE_NAMESPACE: &str = "x-vault-inline-auth-namespace";
+pub(crate) const INLINE_NAMESPACE_HEADER: &str = "x-vault-inline-auth-namespace";
 
 /// The next step towards a token.
 #[derive(Debug)]
 pub(crate) enum LoginStep {
     Load(Loader),
     Send(Call<LoginResponse>),
-    Done(LeasedProof),
+    Done(LeasedAuth),
 }
 
 impl Login {
     /// Returns the first step towards a new token.
     pub fn begin(&self) -> Result<LoginStep> {
         match &self.source {
-            Source::None => self.request(None),
-            Source::Value(value) => self.request(Some(value)),
+            Source::None => self.build_request(None),
+            Source::Value(value) => self.build_request(Some(value)),
             // Check which role the wrapping token was issued for before unwrapping it, in case someone has swapped it.
             Source::Wrapped { token, role: Some(_), .. } => lookup_creation_path(token).map(LoginStep::Send),
             Source::Wrapped { token, role: None, .. } => unwrap_secret_id(token.clone()).map(LoginStep::Send),
@@ -53,10 +53,10 @@ impl Login {
             self.source = Source::Wrapped { token: Arc::new(value), role: role.clone(), read_from };
             return self.begin();
         }
-        self.check_value(self.loader().map_or("", Loader::name), &value)?;
+        self.validate_secret(self.loader().map_or("", Loader::name), &value)?;
         match self.method {
-            Method::Token => Ok(LoginStep::Done(LeasedProof::without_lease(Proof::Token(Arc::new(value))))),
-            _ => self.request(Some(&value)),
+            Method::Token => Ok(LoginStep::Done(LeasedAuth::without_lease(RequestAuth::Token(Arc::new(value))))),
+            _ => self.build_request(Some(&value)),
         }
     }
 
@@ -94,7 +94,7 @@ impl Login {
 
     /// Builds a login request, or the headers for inline authentication. `value` is the secret from the credential's
     /// source, if any.
-    fn request(&self, value: Option<&SecretString>) -> Result<LoginStep> {
+    fn build_request(&self, value: Option<&SecretString>) -> Result<LoginStep> {
         let failed = |reason| Err(Error::new(Code::AuthenticationFailed).because(reason));
         let source = self.loader().map_or("", Loader::name);
         let value = value.map(ExposeSecret::expose_secret);
@@ -119,7 +119,7 @@ impl Login {
                 return post(path.wire(), &body);
             }
         };
-        let secret = value.map(|value| (self.method.parameter(), value));
+        let secret = value.map(|value| (self.method.secret_parameter(), value));
         let parameters: Vec<_> = identity.into_iter().chain(secret).collect();
         if self.is_inline { encode_inline(path, &parameters) } else { post(&path, &Fields(&parameters)) }
     }
@@ -138,18 +138,18 @@ fn split_request(mut request: SecretValue) -> Result<(ApiPath, SecretValue), &'s
 /// Posts `body` to a login endpoint. It is safe to retry: a second login only creates a second token, which expires
 /// with its lease. A single-use secret ID is consumed by the first attempt, so the retry is rejected.
 fn post(path: &str, body: &impl Serialize) -> Result<LoginStep> {
-    let call = Call::with_body(http::Method::Post, format!("/v1/{path}"), Replay::Harmless, body, parse_login)?;
+    let call = Call::with_body(http::Method::Post, format!("/v1/{path}"), RetrySafety::Harmless, body, parse_login)?;
     Ok(LoginStep::Send(call.unauthenticated().bypassing_cache()))
 }
 
 /// Encodes a login as the headers of inline authentication, which take the place of a token.
 fn encode_inline(path: String, parameters: &[(&str, &str)]) -> Result<LoginStep> {
     let mut headers = vec![Header::secret("x-vault-inline-auth-path", Arc::new(path.into()))];
-    for (name, (key, value)) in INLINE_PARAMETERS.into_iter().zip(parameters) {
+    for (name, (key, value)) in INLINE_PARAMETER_HEADERS.into_iter().zip(parameters) {
         let json = to_body(&Fields(&[("key", *key), ("value", *value)]))?;
         headers.push(Header::secret(name, Arc::new(Base64UrlUnpadded::encode_string(json.as_ref()).into())));
     }
-    Ok(LoginStep::Done(LeasedProof::without_lease(Proof::Inline(headers.into()))))
+    Ok(LoginStep::Done(LeasedAuth::without_lease(RequestAuth::Inline(headers.into()))))
 }
 
 /// Extracts the token and its lease from the response to a login.
@@ -174,7 +174,7 @@ fn parse_login(spec: &RequestSpec, response: ServerResponse) -> Result<LoginResp
     check_token("client_token", &token).map_err(|_| {
         Error::new(Code::MalformedAnswer).about(spec.path().to_owned()).because("the token contains illegal characters")
     })?;
-    Ok(LoginResponse::Proof(LeasedProof { num_uses, accessor, ..lease.with_proof(Proof::Token(Arc::new(token))) }))
+    Ok(LoginResponse::Proof(LeasedAuth { num_uses, accessor, ..lease.with_auth(RequestAuth::Token(Arc::new(token))) }))
 }
 
 /// Checks that a wrapping token's creation path is the role's `secret-id` endpoint. If not, the token may have been

@@ -15,13 +15,13 @@ use crate::identity::{AwsLogin, IdentityToken, is_outage};
 use crate::uri::path::Mount;
 
 /// How error messages refer to the application's callbacks.
-pub(crate) const TOKEN_FUNCTION: &str = "the function that returns the token";
-pub(crate) const JWT_FUNCTION: &str = "the function that returns the JWT";
-pub(crate) const LOGIN_FUNCTION: &str = "the login function";
+pub(crate) const TOKEN_FUNCTION_NAME: &str = "the function that returns the token";
+pub(crate) const JWT_FUNCTION_NAME: &str = "the function that returns the JWT";
+pub(crate) const LOGIN_FUNCTION_NAME: &str = "the login function";
 
 /// The bounds of the backoff for an unavailable identity service. The pause doubles with each failure.
-const MIN_PAUSE: Duration = Duration::from_millis(250);
-const MAX_PAUSE: Duration = Duration::from_secs(4);
+const MIN_BACKOFF: Duration = Duration::from_millis(250);
+const MAX_BACKOFF: Duration = Duration::from_secs(4);
 
 type TokenFuture = Pin<Box<dyn Future<Output = Result<SecretString, Failure>> + Send>>;
 
@@ -103,14 +103,14 @@ impl Loader {
     pub async fn load(&self, host: &impl Host, limit: Duration) -> Result<SecretString> {
         let mut last_outage = None;
         let attempts = async {
-            let mut pause = MIN_PAUSE;
+            let mut pause = MIN_BACKOFF;
             loop {
                 match self.load_once(host).await {
                     Err(failure) if self.is_identity_service() && is_outage(&failure) => last_outage = Some(failure),
                     result => return result,
                 }
                 host.sleep(pause).await;
-                pause = MAX_PAUSE.min(pause * 2);
+                pause = MAX_BACKOFF.min(pause * 2);
             }
         };
         let result = within(host, limit, attempts).await;
@@ -118,7 +118,7 @@ impl Loader {
         let timed_out = || Err(last_outage.unwrap_or_else(|| Failure::new(FailureKind::Timeout, "timed out")));
         match result.unwrap_or_else(timed_out) {
             Ok(value) => Ok(trim_bom_and_newline(&value)),
-            Err(failure) => Err(self.error(failure)),
+            Err(failure) => Err(self.map_failure(failure)),
         }
     }
 
@@ -135,7 +135,7 @@ impl Loader {
         matches!(self, Self::Identity(_) | Self::Aws(_))
     }
 
-    fn error(&self, failure: Failure) -> Error {
+    fn map_failure(&self, failure: Failure) -> Error {
         let code = if matches!(self, Self::File(_)) {
             Code::InvalidSetting
         } else if failure.kind() == FailureKind::Timeout {

@@ -13,7 +13,7 @@ use crate::host::Host;
 use crate::http::{Failure, FailureKind, Header, Request, Response};
 
 /// The ID of a span that started while the client had no observer.
-const UNOBSERVED: u64 = 0;
+const UNOBSERVED_SPAN_ID: u64 = 0;
 
 /// A client's counters and observer. Don't call its methods while holding the session lock, because an observer may
 /// call back into the client.
@@ -69,8 +69,8 @@ impl Recorder {
     }
 
     fn end(&self, span: &Span<'_>, outcome: &Outcome<'_>) {
-        self.counters().add(span, outcome);
-        if let Some(observer) = self.observer.get().filter(|_| span.id != UNOBSERVED) {
+        self.counters().record(span, outcome);
+        if let Some(observer) = self.observer.get().filter(|_| span.id != UNOBSERVED_SPAN_ID) {
             drop(catch_unwind(AssertUnwindSafe(|| observer.end(span, outcome))));
         }
     }
@@ -87,7 +87,7 @@ impl fmt::Debug for Recorder {
 }
 
 impl Counters {
-    fn add(&mut self, span: &Span<'_>, outcome: &Outcome<'_>) {
+    fn record(&mut self, span: &Span<'_>, outcome: &Outcome<'_>) {
         let Kind::Operation(operation) = span.kind else {
             self.attempts += 1;
             self.failovers += u64::from(outcome.is_failover);
@@ -110,7 +110,7 @@ impl Counters {
 
 /// What started an operation, which decides its span's parent.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Caller {
+pub(crate) enum Initiator {
     Application,
     /// Another operation, such as a read that needs a login.
     Operation,
@@ -129,13 +129,13 @@ pub(crate) struct ActiveOperation<'a, H: Host> {
 
 impl<'a, H: Host> ActiveOperation<'a, H> {
     /// Starts the operation `name`. `uri` may be empty.
-    pub fn start(host: &'a H, recorder: &'a Recorder, name: &'static str, uri: &'a str, caller: Caller) -> Self {
-        let parent = if caller == Caller::Operation { SCOPE.get().span } else { None };
+    pub fn start(host: &'a H, recorder: &'a Recorder, name: &'static str, uri: &'a str, caller: Initiator) -> Self {
+        let parent = if caller == Initiator::Operation { SCOPE.get().span } else { None };
         let kind = Kind::Operation(Operation { name, uri });
-        let is_background = caller == Caller::Background;
-        let mut span = Span { id: UNOBSERVED, parent, is_background, kind };
+        let is_background = caller == Initiator::Background;
+        let mut span = Span { id: UNOBSERVED_SPAN_ID, parent, is_background, kind };
         recorder.start(&mut span);
-        let scope = Scope { span: Some(span.id).filter(|id| *id != UNOBSERVED), ..Scope::NONE };
+        let scope = Scope { span: Some(span.id).filter(|id| *id != UNOBSERVED_SPAN_ID), ..Scope::NONE };
         Self { host, recorder, span, started: Some(host.now().monotonic), scope }
     }
 
@@ -185,7 +185,7 @@ impl<'a, H: Host> ActiveAttempt<'a, H> {
         let target = request.target.clone();
         let kind = Kind::Attempt(Attempt { method, node, resend_count, target });
         let parent = login.map_or_else(|| SCOPE.get().span, |login| login.scope.span);
-        let mut span = Span { id: UNOBSERVED, parent, is_background: false, kind };
+        let mut span = Span { id: UNOBSERVED_SPAN_ID, parent, is_background: false, kind };
         // Keep an existing `traceparent` header, which the caller of a raw request may have set.
         if let Some(trace_parent) = recorder.start(&mut span).or_else(|| TRACE_PARENT.get())
             && request.headers.iter().all(|header| header.name() != "traceparent")

@@ -95,7 +95,7 @@ use AttributeValue::Number;
 /// What OpenTelemetry's conventions put in place of a credential in a URL.
 const REDACTED: &str = "REDACTED";
 
-fn text(text: &str) -> AttributeValue<'_> {
+fn text_attribute(text: &str) -> AttributeValue<'_> {
     AttributeValue::Text(text.into())
 }
 
@@ -117,12 +117,15 @@ impl Span<'_> {
         let mut add = |name, value: Option<_>| attributes.extend(value.map(|value| (name, value)));
         match &self.kind {
             Kind::Operation(operation) => {
-                add(OPERATION, Some(text(operation.name)));
-                add("baokit.uri", operation.expose_uri().filter(|_| include_paths).map(text));
+                add(OPERATION, Some(text_attribute(operation.name)));
+                add("baokit.uri", operation.expose_uri().filter(|_| include_paths).map(text_attribute));
             }
             Kind::Attempt(Attempt { method, node, resend_count, target }) => {
-                add("http.request.method", Some(text(method.as_str())));
-                add("server.address", Some(text(node.socket().unwrap_or(node.host().trim_matches(['[', ']'])))));
+                add("http.request.method", Some(text_attribute(method.as_str())));
+                add(
+                    "server.address",
+                    Some(text_attribute(node.socket().unwrap_or(node.host().trim_matches(['[', ']'])))),
+                );
                 add("server.port", node.socket().is_none().then_some(Number(node.port().into())));
                 add("http.request.resend_count", (*resend_count > 0).then_some(Number(*resend_count)));
                 if include_paths {
@@ -216,7 +219,7 @@ impl Outcome<'_> {
         add(FALLBACK_READS.name, (self.fallback_reads > 0).then_some(Number(self.fallback_reads)));
         add(FAILOVERS.name, self.is_failover.then_some(Number(1)));
         add("http.response.status_code", self.status().map(|status| Number(status.into())));
-        add("openbao.request_id", self.request_id().map(text));
+        add("openbao.request_id", self.request_id().map(text_attribute));
         attributes
     }
 }

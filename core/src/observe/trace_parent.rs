@@ -5,7 +5,7 @@ use std::fmt;
 use super::Traced;
 
 /// The length of the header in version 00.
-const LENGTH: usize = 55;
+const HEADER_LENGTH: usize = 55;
 
 /// A valid `traceparent` header.
 ///
@@ -18,14 +18,14 @@ const LENGTH: usize = 55;
 /// assert_eq!(TraceParent::parse("00-00000000000000000000000000000000-b7ad6b7169203331-01"), None);
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub struct TraceParent([u8; LENGTH]);
+pub struct TraceParent([u8; HEADER_LENGTH]);
 
 impl TraceParent {
     /// Parses a header's value, or returns `None` if it is invalid. A header of a later version is converted to version
     /// 00.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
-        let (known, rest) = text.as_bytes().split_first_chunk::<LENGTH>()?;
+        let (known, rest) = text.as_bytes().split_first_chunk::<HEADER_LENGTH>()?;
         let is_well_formed = known.iter().enumerate().all(|(index, byte)| match index {
             2 | 35 | 52 => *byte == b'-',
             _ => matches!(byte, b'0'..=b'9' | b'a'..=b'f'),

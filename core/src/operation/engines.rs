@@ -6,11 +6,11 @@ mod parent_token;
 mod pki;
 mod transit;
 
-use super::kv::secrets_api::{ViaSecretsApi, not_offered_error};
+use super::kv::secrets_api::{SecretsApiBackend, unsupported_by_api_error};
 use super::{Client, Operation};
 use crate::call::engine::EngineAction;
 use crate::call::object::Object;
-use crate::call::{Call, Replay, ServerResponse};
+use crate::call::{Call, RetrySafety, ServerResponse};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::route::{Route, Routing, ServedBy};
@@ -39,7 +39,7 @@ impl<H: Host> Client<H> {
     /// roles of the database engine.
     pub(super) fn parse_lease_uri(&self, uri: &str) -> Result<EngineUri> {
         let is_other_engine =
-            matches!(Engine::split(uri), Some((Engine::Lease, _))) && !self.settings.is_via_secrets_api();
+            matches!(Engine::split_scheme(uri), Some((Engine::Lease, _))) && !self.settings.is_via_secrets_api();
         self.parse_engine_uri(if is_other_engine { Engine::Lease } else { Engine::Database }, uri)
     }
 }
@@ -48,20 +48,20 @@ impl<H: Host> Operation<'_, H> {
     async fn call_engine(self, uri: &EngineUri, action: EngineAction, body: &SecretValue) -> Result<SecretValue> {
         if self.client.settings.is_via_secrets_api() {
             let about = uri.to_string();
-            let call = action.secrets_api_call(uri, body).ok_or_else(|| not_offered_error(&about))??;
-            return ViaSecretsApi(self).send(&about, call).await;
+            let call = action.secrets_api_call(uri, body).ok_or_else(|| unsupported_by_api_error(&about))??;
+            return SecretsApiBackend(self).send(&about, call).await;
         }
         let call = action.call(uri, body, ServerResponse::whole_body)?;
         match action.engine() {
             Engine::Database | Engine::Lease => self.call_database(uri, action, body, call).await,
             Engine::Pki => self.call_pki(call).await,
-            Engine::Transit => Ok(action.flatten(self.run_on_engine(action, call).await?)),
+            Engine::Transit => Ok(action.flatten_response(self.send_engine_call(action, call).await?)),
         }
     }
 
     /// Sends the call of an engine action. Unlike with `run`, a `POST` doesn't clear the cache, because these engines
     /// change no KV secret.
-    async fn run_on_engine<T>(&self, action: EngineAction, call: Call<T>) -> Result<T> {
+    async fn send_engine_call<T>(&self, action: EngineAction, call: Call<T>) -> Result<T> {
         if call.spec.is_read() {
             return self.run(call).await;
         }
@@ -78,7 +78,7 @@ impl<H: Host> Operation<'_, H> {
         };
         // A standby may not know a new transit key or key version yet. If it rejects the request for that reason,
         // repeat the request at the leader.
-        if call.spec.replay == Replay::Harmless
+        if call.spec.replay == RetrySafety::Harmless
             && response.1.served_by < ServedBy::Leader
             && response.0.lacks_transit_key()
         {
@@ -89,7 +89,7 @@ impl<H: Host> Operation<'_, H> {
             Code::PermissionDenied => error.with_advice("grant the capability on this path"),
             _ => error,
         });
-        Ok(self.name_node_on_error(result, response.1)?.0)
+        Ok(self.annotate_result(result, response.1)?.0)
     }
 }
 

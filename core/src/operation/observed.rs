@@ -3,7 +3,7 @@
 use super::Client;
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
-use crate::observe::{ActiveOperation, Caller, Observer, Stats};
+use crate::observe::{ActiveOperation, Initiator, Observer, Stats};
 
 impl<H: Host> Client<H> {
     /// Reports this client's operations and attempts to `observer` from now on. See [`Observer`] for an example.
@@ -44,11 +44,16 @@ impl<H: Host> Client<H> {
     /// Each public method that sends requests starts exactly one span. So it must not call another method that starts a
     /// span.
     pub(super) fn span<'a>(&'a self, name: &'static str, uri: &'a str) -> ActiveOperation<'a, H> {
-        self.span_for(Caller::Application, name, uri)
+        self.span_for(Initiator::Application, name, uri)
     }
 
     /// Like [`Self::span`], but `caller` says who started the operation, such as a background task.
-    pub(super) fn span_for<'a>(&'a self, caller: Caller, name: &'static str, uri: &'a str) -> ActiveOperation<'a, H> {
+    pub(super) fn span_for<'a>(
+        &'a self,
+        caller: Initiator,
+        name: &'static str,
+        uri: &'a str,
+    ) -> ActiveOperation<'a, H> {
         ActiveOperation::start(&self.host, &self.shared.recorder, name, uri, caller)
     }
 }

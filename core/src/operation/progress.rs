@@ -5,13 +5,13 @@
 
 use std::time::Duration;
 
-use super::{Operation, PAUSE};
-use crate::error::{Code, Error, RAISE_TIMEOUT};
+use super::{Operation, RETRY_DELAY};
+use crate::error::{Code, Error, TIMEOUT_ADVICE};
 use crate::host::Host;
 
 /// The longest wait for a response that still counts as normal progress. It caps the limit that is derived from the
 /// slowest step, because that step may have been slowed down by a login.
-const MAX_SILENCE: Duration = Duration::from_secs(5);
+const STALL_THRESHOLD: Duration = Duration::from_secs(5);
 
 /// Tracks how long an operation's steps take.
 pub(super) struct Progress<'a, H> {
@@ -40,10 +40,10 @@ impl<'a, H: Host> Progress<'a, H> {
     /// usual. `done` says how far the operation got, as in "12 versions were read".
     pub fn explain(&self, error: Error, done: &str) -> Error {
         let now = self.operation.now();
-        // A host's timer may fire slightly early, so allow a margin of `PAUSE`.
-        let has_expired = now.saturating_add(PAUSE) >= self.operation.deadline;
+        // A host's timer may fire slightly early, so allow a margin of `RETRY_DELAY`.
+        let has_expired = now.saturating_add(RETRY_DELAY) >= self.operation.deadline;
         let silence = now.saturating_sub(self.last_finished);
-        let is_on_pace = self.slowest.is_some_and(|slowest| silence <= MAX_SILENCE.min(slowest * 2 + PAUSE));
+        let is_on_pace = self.slowest.is_some_and(|slowest| silence <= STALL_THRESHOLD.min(slowest * 2 + RETRY_DELAY));
         // A strong read reports a timeout as `StaleRead`, and a change as `Indeterminate`.
         let is_timeout = matches!(error.code(), Code::DeadlineExceeded | Code::StaleRead | Code::Indeterminate);
         if !(has_expired && is_on_pace && is_timeout) {
@@ -52,7 +52,7 @@ impl<'a, H: Host> Progress<'a, H> {
         let mut timeout = Error::new(Code::DeadlineExceeded)
             .about(error.subject().unwrap_or_default().to_owned())
             .because(format!("the timeout is too short: {done}, and the server was still responding"))
-            .with_advice(RAISE_TIMEOUT);
+            .with_advice(TIMEOUT_ADVICE);
         if let Some(node) = error.node() {
             timeout = timeout.at(node, error.tries());
         }

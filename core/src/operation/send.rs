@@ -9,13 +9,13 @@ pub(super) mod strong;
 
 use std::sync::Arc;
 
-use super::kv::secrets_api::not_offered_error;
+use super::kv::secrets_api::unsupported_by_api_error;
 use super::{CacheInvalidation, Client, Operation};
 use crate::call::{self, Call, RequestSpec, ServerResponse};
 use crate::drive::drive;
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
-use crate::request_loop::{CallRun, CallSummary};
+use crate::request_loop::{CallState, CallSummary};
 use crate::route::{Route, Routing};
 
 /// A response, and the details of the call that got it.
@@ -25,7 +25,7 @@ impl<H: Host> Client<H> {
     /// Fails if the client is configured for a Secrets API, but `spec` is a request to OpenBao's own API.
     pub(super) fn check_backend(&self, spec: &RequestSpec) -> Result<()> {
         if self.settings.is_via_secrets_api() && !spec.is_for_secrets_api() {
-            return Err(not_offered_error(spec.path()));
+            return Err(unsupported_by_api_error(spec.path()));
         }
         Ok(())
     }
@@ -35,7 +35,7 @@ impl<H: Host> Operation<'_, H> {
     /// Sends a call with [`Self::route_and_send`], and parses its response.
     pub(super) async fn run<T>(&self, call: Call<T>) -> Result<T> {
         let (response, run) = self.route_and_send(&call.spec).await?;
-        call.parse(response).map_err(|error| self.with_node(&run, error))
+        call.parse(response).map_err(|error| self.annotate_error(&run, error))
     }
 
     /// Chooses a route for a request, sends it, and returns the unparsed response.
@@ -60,7 +60,7 @@ impl<H: Host> Operation<'_, H> {
         let result = self.read_strong_if_stale(spec, result).await;
         if !spec.method.is_read() && spec.path().starts_with("sys/") {
             // A write below `sys/` may have changed the mounts, so forget the cached ones.
-            self.session(|session| session.mounts.clear());
+            self.with_session(|session| session.mounts.clear());
         }
         result
     }
@@ -93,7 +93,7 @@ impl<H: Host> Operation<'_, H> {
     pub(super) async fn send<T>(&self, call: &Call<T>, route: Route) -> Result<(T, CallSummary)> {
         let result = self.send_request(call.spec.clone(), Routing::new(route)).await;
         let (response, run) = self.read_strong_if_stale(&call.spec, result).await?;
-        self.name_node_on_error(call.parse(response), run)
+        self.annotate_result(call.parse(response), run)
     }
 
     /// Runs the request loop for one request, and returns the unparsed response.
@@ -101,7 +101,7 @@ impl<H: Host> Operation<'_, H> {
         self.acquire_slot().await?;
         let Client { host, shared, .. } = self.client;
         self.client.check_backend(&spec)?;
-        let mut run = CallRun::new(spec, self.node, self.deadline, shared.next_seed(host));
+        let mut run = CallState::new(spec, self.node, self.deadline, shared.next_seed(host));
         run.request.routing = routing;
         run.request.attempt_limit = self.attempt_limit;
         let response = drive(host, shared, &mut run).await?;
@@ -116,18 +116,18 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Adds the node and the number of attempts to an error detected after the call.
-    pub(super) fn with_node(&self, run: &CallSummary, error: Error) -> Error {
-        self.session(|session| {
+    pub(super) fn annotate_error(&self, run: &CallSummary, error: Error) -> Error {
+        self.with_session(|session| {
             let error = if run.generation.is_some() { session.tokens.add_wrapping_token_hint(error) } else { error };
             session.nodes.annotate_error(error, run.node, run.attempts)
         })
     }
 
     /// Pairs a parsed response with its call summary, or adds the node to the error.
-    pub(super) fn name_node_on_error<T>(&self, result: Result<T>, run: CallSummary) -> Result<(T, CallSummary)> {
+    pub(super) fn annotate_result<T>(&self, result: Result<T>, run: CallSummary) -> Result<(T, CallSummary)> {
         match result {
             Ok(value) => Ok((value, run)),
-            Err(error) => Err(self.with_node(&run, error)),
+            Err(error) => Err(self.annotate_error(&run, error)),
         }
     }
 }

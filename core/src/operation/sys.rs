@@ -112,14 +112,14 @@ impl<'a, H: Host> Sys<'a, H> {
     /// # Errors
     /// [`Code::InvalidNode`] if the client has no such node.
     pub fn at(self, node: &str) -> Result<Self> {
-        let origin = Origin::parse(node).map_err(|_| self.invalid_node("it isn't the address of a node"))?;
+        let origin = Origin::parse(node).map_err(|_| self.invalid_node_error("it isn't the address of a node"))?;
         let Some(node) = self.client.shared.with(|session| session.nodes.find(&origin)) else {
-            return Err(self.invalid_node("the client has no such node").about(origin.as_str().to_owned()));
+            return Err(self.invalid_node_error("the client has no such node").about(origin.as_str().to_owned()));
         };
         Ok(Self { node: Some(node), ..self })
     }
 
-    fn invalid_node(self, reason: &'static str) -> Error {
+    fn invalid_node_error(self, reason: &'static str) -> Error {
         Error::new(Code::InvalidNode).about("sys().at").because(reason)
     }
 
@@ -132,13 +132,13 @@ impl<'a, H: Host> Sys<'a, H> {
     }
 
     /// Runs the operation `name`, which consists of one call.
-    async fn call<T>(self, name: &'static str, call: Call<T>) -> Result<T> {
+    async fn run_traced<T>(self, name: &'static str, call: Call<T>) -> Result<T> {
         self.client.span(name, "").run(self.run(call)).await
     }
 
     /// Makes sure that one node is selected. Without a selection, it picks the client's only node, or fails if the
     /// client has several.
-    fn at_one_node(self) -> Result<Self> {
+    fn require_single_node(self) -> Result<Self> {
         match (self.node, self.client.settings.nodes()) {
             (Some(_), _) => Ok(self),
             (None, [only]) => self.at(only.as_str()),

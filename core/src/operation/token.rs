@@ -17,7 +17,7 @@ const MAX_FAILURE_AGE: Duration = Duration::from_secs(30);
 
 /// Why a token is revoked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Revocation {
+enum RevocationReason {
     /// The application called `revoke_self`. The request is sent without checking whether a proxy replaces the client's
     /// token with its own.
     Requested,
@@ -74,7 +74,7 @@ impl<H: Host> Client<H> {
             let call = self.in_login_namespace(call::auth::renew_self(increment)?);
             let operation = self.begin();
             let (response, run) = operation.route_and_send(&call.spec).await?;
-            let (renewal, run) = operation.name_node_on_error(call.parse(response), run)?;
+            let (renewal, run) = operation.annotate_result(call.parse(response), run)?;
             if let Some(generation) = run.generation {
                 self.shared.with(|session| session.tokens.record_renewal_by_caller(generation, renewal.clone(), sent));
             }
@@ -101,10 +101,10 @@ impl<H: Host> Client<H> {
     /// Network errors, and [`RequestRejected`](crate::Code::RequestRejected) for a batch token. The client is closed
     /// anyway, and the token stays valid until it expires.
     pub async fn revoke_self(&self) -> Result<()> {
-        self.revoke_and_close("revoke_self", Revocation::Requested).await
+        self.revoke_and_close("revoke_self", RevocationReason::Requested).await
     }
 
-    async fn revoke_and_close(&self, name: &'static str, kind: Revocation) -> Result<()> {
+    async fn revoke_and_close(&self, name: &'static str, kind: RevocationReason) -> Result<()> {
         let revocation = async {
             // Prevent further logins: their tokens would never be revoked.
             let Some(token) = self.shared.with(|session| session.tokens.retire()) else { return Ok(()) };
@@ -147,7 +147,7 @@ impl<H: Host> Client<H> {
     /// closed anyway, and the token stays valid until it expires.
     pub async fn log_out(&self) -> Result<()> {
         if self.shared.with(|session| session.tokens.logs_in()) {
-            return self.revoke_and_close("log_out", Revocation::OwnLogin).await;
+            return self.revoke_and_close("log_out", RevocationReason::OwnLogin).await;
         }
         self.close();
         Ok(())
@@ -167,10 +167,10 @@ impl<H: Host> Client<H> {
     #[doc(hidden)]
     pub async fn check_login(&self, limit: Duration) -> Result<()> {
         let operation = self.begin_without_slot().sub_operation(None, limit);
-        let failure = || operation.session(|session| session.tokens.failure.clone());
+        let failure = || operation.with_session(|session| session.tokens.failure.clone());
         // Fail until the background task has completed the first login. Otherwise a deployment with a wrong role would
         // pass its readiness check.
-        if self.settings.keeps_token_alive() && operation.session(|session| session.tokens.awaits_first_login()) {
+        if self.settings.keeps_token_alive() && operation.with_session(|session| session.tokens.awaits_first_login()) {
             let pending = || {
                 let error = Error::new(Code::AuthenticationFailed).because("the first login hasn't finished yet");
                 error.with_advice("try again in a moment")
@@ -180,7 +180,7 @@ impl<H: Host> Client<H> {
         let last_failure = failure();
         let now = operation.now();
         let Some((error, time)) = last_failure else { return Ok(()) };
-        let (is_backing_off, may_cancel) = operation.session(|session| {
+        let (is_backing_off, may_cancel) = operation.with_session(|session| {
             (session.tokens.backoff.blocking_error(now).is_some(), session.tokens.may_cancel_login())
         });
         // Trigger a login by sending a request. During the login backoff this is always safe, because the client then
@@ -189,7 +189,8 @@ impl<H: Host> Client<H> {
             drop(operation.run(self.in_login_namespace(call::auth::lookup_self())).await);
             let Some((newer, _)) = failure() else { return Ok(()) };
             // Restore the original failure time, so that this check's own attempts don't extend `MAX_FAILURE_AGE`.
-            operation.session(|session| session.tokens.failure.iter_mut().for_each(|it| *it = (error.clone(), time)));
+            operation
+                .with_session(|session| session.tokens.failure.iter_mut().for_each(|it| *it = (error.clone(), time)));
             // Ignore a timeout: a slow login may still succeed for a caller with a longer deadline.
             if newer.code() != Code::DeadlineExceeded {
                 return Err(newer);
@@ -200,12 +201,12 @@ impl<H: Host> Client<H> {
 }
 
 impl<H: Host> Operation<'_, H> {
-    async fn revoke_token(&self, token: Arc<SecretString>, kind: Revocation) -> Result<()> {
-        if kind == Revocation::OwnLogin {
+    async fn revoke_token(&self, token: Arc<SecretString>, kind: RevocationReason) -> Result<()> {
+        if kind == RevocationReason::OwnLogin {
             let lookup = self.client.in_login_namespace(call::auth::lookup_self()).with_token(token.clone());
             let seen = self.run(lookup).await?;
             let is_other_token =
-                self.session(|session| session.tokens.accessor().is_some_and(|own| own != seen.accessor()));
+                self.with_session(|session| session.tokens.accessor().is_some_and(|own| own != seen.accessor()));
             if seen.is_batch && !is_other_token {
                 return Ok(());
             }

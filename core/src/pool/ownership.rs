@@ -22,10 +22,10 @@ ELSE (SELECT identity IS NOT NULL AND coalesce(schema, '') !~ '^pg_temp' FROM pg
 END";
 
 /// The time between a user's first login and its first check.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const INITIAL_CHECK_DELAY: Duration = Duration::from_secs(1);
 
 /// The longest time between two checks.
-const MAX_PAUSE: Duration = Duration::from_secs(15 * 60);
+const MAX_CHECK_DELAY: Duration = Duration::from_secs(15 * 60);
 
 /// The schedule of a pool's ownership checks. Most objects are created at startup, so checks start early, and each
 /// pause is three times as long as the previous one.
@@ -43,11 +43,11 @@ impl Schedule {
     pub fn claim_check(&mut self, generation: u64, now: Duration) -> bool {
         if generation != self.generation {
             self.generation = generation;
-            self.schedule_after(FIRST_PAUSE, now);
+            self.schedule_after(INITIAL_CHECK_DELAY, now);
         }
         let is_due = now >= self.due && !self.has_warned;
         if is_due {
-            self.schedule_after(self.pause.saturating_mul(3).min(MAX_PAUSE), now);
+            self.schedule_after(self.pause.saturating_mul(3).min(MAX_CHECK_DELAY), now);
         }
         is_due
     }

@@ -8,7 +8,7 @@ use crate::rules::{Rule, Rules};
 use crate::session::kept::{ChangeReason, KeptValue};
 
 /// How long a new user may take to reach a replica.
-const REPLICATION_LIMIT: Duration = Duration::from_secs(5);
+const MAX_REPLICATION_LAG: Duration = Duration::from_secs(5);
 
 /// The minimum interval between login attempts with a new user while the previous user is still in use.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
@@ -33,7 +33,7 @@ struct User {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Users {
+pub(super) struct UserRollover {
     rules: Rules,
     latest: Option<User>,
     /// The last accepted user, until `latest` is accepted.
@@ -43,7 +43,7 @@ pub(super) struct Users {
     next_probe: Duration,
 }
 
-impl Users {
+impl UserRollover {
     pub fn new(rules: Rules) -> Self {
         Self { rules, ..Self::default() }
     }
@@ -71,7 +71,7 @@ impl Users {
         if was_accepted || self.usable_previous(now).is_none() {
             self.previous = replaced;
         }
-        self.replication_deadline = now.saturating_add(REPLICATION_LIMIT);
+        self.replication_deadline = now.saturating_add(MAX_REPLICATION_LAG);
         self.next_probe = now;
     }
 

@@ -1,11 +1,11 @@
 //! Finds text that was probably meant as a reference to a secret, but wouldn't be replaced by its value.
 
 use super::{
-    BYTE_ORDER_MARK, MAX_SCHEME_LEN, OPTIONAL, Reference, find_opening_braces, has_provider, is_scheme_char,
+    BYTE_ORDER_MARK, MAX_SCHEME_LEN, OPTIONAL_PREFIX, Reference, find_opening_braces, has_provider, is_scheme_char,
     split_scheme,
 };
 
-const FORM: &str = "openbao+kv2://MOUNT/PATH#KEY";
+const EXPECTED_FORMAT: &str = "openbao+kv2://MOUNT/PATH#KEY";
 const QUOTES: [char; 5] = ['"', '\'', '`', '“', '‘'];
 
 /// Text that was probably meant as a reference to a secret, but would reach the application unchanged.
@@ -55,8 +55,8 @@ fn check_word(text: &str) -> Option<String> {
         return Some(format!("write the reference without the quotes{advice}"));
     }
     let Reference { uri, is_optional } = Reference::split(unquoted);
-    if is_optional && is_short_path(uri) {
-        return Some(format!("write {OPTIONAL}{FORM}"));
+    if is_optional && starts_with_schemeless_path(uri) {
+        return Some(format!("write {OPTIONAL_PREFIX}{EXPECTED_FORMAT}"));
     }
     let (scheme, rest) = split_scheme(uri)?;
     let lower = scheme.to_ascii_lowercase();
@@ -65,11 +65,11 @@ fn check_word(text: &str) -> Option<String> {
         _ if has_provider(scheme) => None,
         // The reference syntax of 1Password and vals.
         ("op", "kv") | ("ref" | "secretref", "vault" | "openbao") if is_uri => {
-            Some(format!("write {FORM} instead of {scheme}://…"))
+            Some(format!("write {EXPECTED_FORMAT} instead of {scheme}://…"))
         }
         // The reference syntax of Bank-Vaults. Requiring a `#` rules out transit ciphertexts and `host:port`.
-        ("vault" | "bao", "kv") if is_short_path(rest) => {
-            Some(format!("write {FORM}, without data/, instead of {scheme}:…"))
+        ("vault" | "bao", "kv") if starts_with_schemeless_path(rest) => {
+            Some(format!("write {EXPECTED_FORMAT}, without data/, instead of {scheme}:…"))
         }
         ("openbao" | "bao" | "vault" | "hashicorp", engine @ ("kv" | "kv1" | "kv2" | "database" | "pki" | "lease"))
             if is_uri =>
@@ -93,14 +93,14 @@ fn check_placeholder(inside: &str) -> Option<String> {
             && (argument.starts_with(['"', '`', '$']) || argument == "printf")
     };
     if words().zip(words().skip(1)).any(is_call) {
-        return Some(format!("write {{{{ {FORM} }}}} instead of an Agent template"));
+        return Some(format!("write {{{{ {EXPECTED_FORMAT} }}}} instead of an Agent template"));
     }
-    let is_path = is_short_path(body) && !body.contains(char::is_whitespace);
-    check_word(body).or_else(|| is_path.then(|| format!("write {{{{ {FORM} }}}}")))
+    let is_path = starts_with_schemeless_path(body) && !body.contains(char::is_whitespace);
+    check_word(body).or_else(|| is_path.then(|| format!("write {{{{ {EXPECTED_FORMAT} }}}}")))
 }
 
 /// Returns `true` if `text` starts with a path and key without a scheme, such as `secret/db#password`.
-fn is_short_path(text: &str) -> bool {
+fn starts_with_schemeless_path(text: &str) -> bool {
     let word = text.split(|it: char| it == ':' || it.is_whitespace()).next().unwrap_or_default();
     let is_path = |path: &str| path.starts_with(char::is_alphanumeric) && path.contains('/');
     word.split_once('#').is_some_and(|(path, key)| is_path(path) && !key.is_empty())
@@ -111,7 +111,7 @@ fn check_bare_reference(text: &str, end: usize) -> Option<Mistake> {
     (end.saturating_sub(MAX_SCHEME_LEN)..end).find_map(|offset| {
         let (before, uri) = text.split_at_checked(offset)?;
         Reference::parse(Some(uri).filter(|uri| has_provider(uri))?)?;
-        let before = before.trim_end().trim_end_matches(OPTIONAL).trim_end();
+        let before = before.trim_end().trim_end_matches(OPTIONAL_PREFIX).trim_end();
         let advice = || "put the reference between {{ and }}".to_owned();
         (!before.ends_with("{{")).then(|| Mistake { offset, advice: advice(), is_bare: true })
     })

@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use super::Step;
-use super::retry::{Progress, RetriedRequest};
-use crate::call::Replay;
-use crate::call::auth::Proof;
+use super::retry::{Progress, RetryingRequest};
+use crate::call::RetrySafety;
+use crate::call::auth::RequestAuth;
 use crate::http::{Header, Method, Request};
-use crate::login::INLINE_NAMESPACE;
+use crate::login::INLINE_NAMESPACE_HEADER;
 use crate::session::Session;
 use crate::session::nodes::NodeId;
 
-impl RetriedRequest {
+impl RetryingRequest {
     /// Sends an attempt immediately. Redirects and circuit breaker probes call this directly, to bypass the retry
     /// budget.
     pub(super) fn send_attempt(&mut self, session: &mut Session, now: Duration, node: NodeId) -> Progress {
@@ -34,7 +34,7 @@ impl RetriedRequest {
             body: self.spec.body.clone(),
             transfer: self.spec.transfer.clone(),
             closes: self.spec.closes || seeks_other_node,
-            is_change: self.spec.replay != Replay::Harmless,
+            is_change: self.spec.replay != RetrySafety::Harmless,
             connect_timeout: Duration::ZERO,
         };
 
@@ -53,13 +53,13 @@ impl RetriedRequest {
         // OpenBao can be configured to require this header, to block requests forged by web pages.
         headers.push(Header::plain("x-vault-request", "true"));
         match &self.proof {
-            Some(proof @ Proof::Token(_)) => {
+            Some(proof @ RequestAuth::Token(_)) => {
                 headers.extend(proof.token().map(|token| Header::secret("x-vault-token", token.clone())));
             }
-            Some(Proof::Inline(login)) => {
+            Some(RequestAuth::Inline(login)) => {
                 headers.extend(login.iter().cloned());
                 if let Some(namespace) = &session.namespace {
-                    headers.push(Header::plain(INLINE_NAMESPACE, namespace.to_string()));
+                    headers.push(Header::plain(INLINE_NAMESPACE_HEADER, namespace.to_string()));
                 }
             }
             None => {}
@@ -110,7 +110,7 @@ impl RetriedRequest {
     /// Sends the attempt that `undo_attempt` cancelled, to the same node. Choosing a node again would advance the
     /// round-robin order, and skip this node.
     pub(super) fn resume(&mut self, session: &mut Session, now: Duration) -> Progress {
-        let Some(node) = self.node else { return self.next_node(session, now) };
+        let Some(node) = self.node else { return self.try_next_node(session, now) };
         let is_probe = self.is_probe;
         let progress = self.send_attempt(session, now, node);
         self.is_probe = is_probe;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-const BASE: Duration = Duration::from_millis(50);
-const CAP: Duration = Duration::from_secs(1);
+const BASE_DELAY: Duration = Duration::from_millis(50);
+const MAX_DELAY: Duration = Duration::from_secs(1);
 /// The initial backoff for a throttled request without `Retry-After`.
-const THROTTLED_BASE: Duration = Duration::from_secs(1);
-const THROTTLED_CAP: Duration = Duration::from_secs(10);
+const THROTTLED_BASE_DELAY: Duration = Duration::from_secs(1);
+const THROTTLED_MAX_DELAY: Duration = Duration::from_secs(10);
 
 /// The backoff state of one request.
 #[derive(Debug)]
@@ -23,15 +23,15 @@ impl Backoff {
 
     /// Returns the delay after a round in which every node failed.
     pub fn delay_after_failure(&mut self) -> Duration {
-        self.next_delay(BASE, CAP)
+        self.next_delay(BASE_DELAY, MAX_DELAY)
     }
 
     /// Returns the delay after a node throttled the request. Honours `retry_after`, and adds jitter so that clients
     /// that were throttled together don't retry together.
     pub fn delay_after_throttling(&mut self, retry_after: Option<Duration>) -> Duration {
         match retry_after {
-            Some(retry_after) => retry_after.saturating_add(self.next_delay(BASE, CAP)),
-            None => self.next_delay(THROTTLED_BASE, THROTTLED_CAP),
+            Some(retry_after) => retry_after.saturating_add(self.next_delay(BASE_DELAY, MAX_DELAY)),
+            None => self.next_delay(THROTTLED_BASE_DELAY, THROTTLED_MAX_DELAY),
         }
     }
 
@@ -72,7 +72,7 @@ mod tests {
             }
         }
         for (i, (longest, shortest)) in longest.into_iter().zip(shortest).enumerate() {
-            let limit = Duration::from_millis(50 << i).min(CAP);
+            let limit = Duration::from_millis(50 << i).min(MAX_DELAY);
             assert!(longest <= limit && longest > limit.mul_f64(0.98), "round {i}: {longest:?} of {limit:?}");
             assert!(shortest < limit.mul_f64(0.02), "round {i}: {shortest:?}");
         }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use super::retry::{Progress, RetriedRequest};
-use super::verdict::{AttemptError, Executed, Scope};
-use crate::call::Replay;
+use super::retry::{Progress, RetryingRequest};
+use super::verdict::{AttemptError, Executed, FailureScope};
+use crate::call::RetrySafety;
 use crate::error::{Code, Error, Reason};
 use crate::route::Routing;
 use crate::rules::Rule;
@@ -12,13 +12,13 @@ use crate::session::Session;
 use crate::timeouts::{ATTEMPT_TIMEOUT, ExpiredLimit, LONG_TIMEOUT};
 
 /// A timeout opens the circuit breaker only if the attempt ran for at least this long.
-const MIN_CONCLUSIVE_WAIT: Duration = Duration::from_secs(1);
+const MIN_WAIT_TO_OPEN_CIRCUIT: Duration = Duration::from_secs(1);
 
 /// How many attempts of a `PATCH` may be lost before the request gives up. A proxy may be dropping every `PATCH`, so
 /// the operation then sends a `POST` instead.
 const MAX_LOST_PATCHES: u8 = 3;
 
-impl RetriedRequest {
+impl RetryingRequest {
     /// Handles an attempt that the node couldn't serve or didn't respond to.
     pub(super) fn on_attempt_error(&mut self, session: &mut Session, now: Duration, failed: AttemptError) -> Progress {
         if let Some(progress) = self.on_missing_leader(session, now, &failed) {
@@ -40,7 +40,7 @@ impl RetriedRequest {
         if self.must_give_up(session, now, scope, code) {
             return self.give_up(session);
         }
-        if scope == Scope::Throttled {
+        if scope == FailureScope::Throttled {
             let longest = self.throttled.flatten().max(retry_after);
             self.throttled = Some(longest);
         }
@@ -52,7 +52,7 @@ impl RetriedRequest {
                 self.tried.clear();
             }
         }
-        self.next_node(session, now)
+        self.try_next_node(session, now)
     }
 
     /// Handles a read that failed for lack of a leader. Such a failure must not open the circuit breaker, because
@@ -72,7 +72,7 @@ impl RetriedRequest {
             _ => failed.error.code(),
         };
         let timed_out = code == Code::DeadlineExceeded;
-        if failed.scope == Scope::Throttled {
+        if failed.scope == FailureScope::Throttled {
             // Waiting for a rate limit doesn't count as time spent waiting for the leader.
             self.routing.restart_timer();
             if leader == Some(node) && !is_forwarded {
@@ -81,7 +81,7 @@ impl RetriedRequest {
                 self.tried = session.nodes.in_order();
             }
         }
-        let is_unrelated = self.refusal.is_some() || failed.scope == Scope::AllNodes;
+        let is_unrelated = self.refusal.is_some() || failed.scope == FailureScope::AllNodes;
         // An expensive read, such as a scan, may time out even at a healthy leader, so its timeout doesn't show that
         // the leader is missing.
         if is_unrelated || (timed_out && self.spec.is_expensive) {
@@ -116,25 +116,25 @@ impl RetriedRequest {
         if !timed_out || leader == Some(node) {
             session.nodes.mark_failed(node);
         }
-        Some(self.next_node(session, now))
+        Some(self.try_next_node(session, now))
     }
 
     /// Counts consecutive TLS and CORS failures that point to a wrong configuration. Returns `error`, marked as an
     /// outage if it is a TLS failure that is probably temporary.
-    fn count_handshake_failure(&mut self, session: &Session, scope: Scope, mut error: Error) -> Error {
+    fn count_handshake_failure(&mut self, session: &Session, scope: FailureScope, mut error: Error) -> Error {
         let was_verified = self.node.is_some_and(|node| session.nodes.was_verified(node));
         let is_handshake_failure = match error.code() {
             // This address has had a valid certificate before, so treat the failure as temporary. A load balancer that
             // restarts may serve its default certificate for a moment.
-            Code::TlsFailed if scope == Scope::Node && was_verified => {
+            Code::TlsFailed if scope == FailureScope::Node && was_verified => {
                 let reason = Reason::Outage(error.reason().unwrap_or_default().to_owned().into());
                 error = error.with_reason(reason);
                 false
             }
-            Code::TlsFailed => scope == Scope::Node,
+            Code::TlsFailed => scope == FailureScope::Node,
             // Count a CORS failure only if no node has ever responded. After a response, an apparent CORS failure may
             // just be a proxy's error page.
-            Code::CorsRefused => scope == Scope::Node && session.nodes.never_responded,
+            Code::CorsRefused => scope == FailureScope::Node && session.nodes.never_responded,
             _ => false,
         };
         self.handshake_failures = if is_handshake_failure { self.handshake_failures + 1 } else { 0 };
@@ -158,14 +158,14 @@ impl RetriedRequest {
     }
 
     /// Marks the node as failed, and opens the circuit breaker if the failure affects other requests too.
-    fn record_node_failure(&self, session: &mut Session, now: Duration, scope: Scope, code: Code) {
+    fn record_node_failure(&self, session: &mut Session, now: Duration, scope: FailureScope, code: Code) {
         let Some(node) = self.node.filter(|_| self.affects_node_health()) else { return };
         session.nodes.mark_failed(node);
-        let is_hanging = code == Code::DeadlineExceeded && now.saturating_sub(self.sent) >= MIN_CONCLUSIVE_WAIT;
-        if scope == Scope::Node || is_hanging {
+        let is_hanging = code == Code::DeadlineExceeded && now.saturating_sub(self.sent) >= MIN_WAIT_TO_OPEN_CIRCUIT;
+        if scope == FailureScope::Node || is_hanging {
             let reported_code = self.last_error.as_ref().map_or(Code::NoLeader, Error::code);
             session.breaker.open_after_failure(
-                self.needs(session),
+                self.node_requirement(session),
                 now,
                 session.nodes.len(),
                 (reported_code, Some(node)),
@@ -174,17 +174,17 @@ impl RetriedRequest {
     }
 
     /// Returns `true` if another attempt after a failure with `code` would be useless or unsafe.
-    fn must_give_up(&self, session: &Session, now: Duration, scope: Scope, code: Code) -> bool {
+    fn must_give_up(&self, session: &Session, now: Duration, scope: FailureScope, code: Code) -> bool {
         // A certificate or CORS problem at every node is a wrong configuration, which waiting won't fix.
         let all_handshakes_failed = self.handshake_failures > 0 && self.handshake_failures >= self.node_count(session);
 
         // The lost attempt may still be executed, so a retry could apply the change twice.
         let may_apply_twice =
-            self.in_doubt && self.spec.replay == Replay::Unsafe && session.rules.is_active(Rule::NoBlindRetry);
+            self.in_doubt && self.spec.replay == RetrySafety::Unsafe && session.rules.is_active(Rule::NoBlindRetry);
 
         // Standbys before OpenBao 2.6.2 return a server error for a wrapped read instead of forwarding it.
         let is_wrapped_read = self.spec.method.is_read() && self.spec.wrap_ttl.is_some();
-        let failed_to_wrap = is_wrapped_read && code == Code::ServerError && scope == Scope::Request;
+        let failed_to_wrap = is_wrapped_read && code == Code::ServerError && scope == FailureScope::Request;
         let no_node_wraps = failed_to_wrap && session.nodes.choose(&self.tried).is_none();
 
         // Don't retry an expensive read that a proxy gave up on: the server is probably still executing it.
@@ -198,7 +198,7 @@ impl RetriedRequest {
         let is_patch_dropped =
             self.spec.has_fallback && (self.lost_attempts >= MAX_LOST_PATCHES || long_attempt_timed_out);
 
-        scope == Scope::AllNodes
+        scope == FailureScope::AllNodes
             || all_handshakes_failed
             || may_apply_twice
             || no_node_wraps

@@ -7,15 +7,15 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use super::login_attempts::LoginAttempts;
-use super::retry::{Progress, RetriedRequest};
+use super::retry::{Progress, RetryingRequest};
 use super::{Input, Step};
-use crate::call::auth::{LeasedProof, LoginResponse};
+use crate::call::auth::{LeasedAuth, LoginResponse};
 use crate::call::{Bearer, Call, status};
 use crate::error::{Code, Error, Result};
 use crate::login::{Loader, LoginStep, Method};
 use crate::route::{LeaderAccess, Route, Routing};
 use crate::session::Session;
-use crate::session::token::Purpose;
+use crate::session::token::LoginPurpose;
 use crate::shared_request::Requester;
 use crate::timeouts::{Growth, SHORT_TIMEOUT};
 
@@ -23,13 +23,13 @@ use crate::timeouts::{Growth, SHORT_TIMEOUT};
 const FILE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Either the host's next step, or the login's result: the token and the time at which it was requested.
-pub(super) type LoginProgress = ControlFlow<Result<(LeasedProof, Duration)>, Step>;
+pub(super) type LoginProgress = ControlFlow<Result<(LeasedAuth, Duration)>, Step>;
 
 /// A login, renewal or replacement of the token in progress.
 #[derive(Debug)]
-pub(super) struct LoginRun {
+pub(super) struct LoginState {
     pub requester: Requester,
-    pub purpose: Purpose,
+    pub purpose: LoginPurpose,
     pub began: Duration,
     deadline: Duration,
     /// When the last request was sent.
@@ -44,13 +44,13 @@ enum Stage {
     Loading,
     /// Fetching the cluster index with the request in the second field. The login in the first field is sent
     /// afterwards.
-    FetchingIndex(Call<LoginResponse>, Box<RetriedRequest>),
+    FetchingIndex(Call<LoginResponse>, Box<RetryingRequest>),
     /// Waiting for a request to complete.
-    Requesting(Call<LoginResponse>, Box<RetriedRequest>),
+    Requesting(Call<LoginResponse>, Box<RetryingRequest>),
 }
 
-impl LoginRun {
-    pub fn new(requester: Requester, purpose: Purpose, began: Duration, deadline: Duration) -> Self {
+impl LoginState {
+    pub fn new(requester: Requester, purpose: LoginPurpose, began: Duration, deadline: Duration) -> Self {
         Self {
             requester,
             purpose,
@@ -67,7 +67,7 @@ impl LoginRun {
         &mut self,
         session: &mut Session,
         now: Duration,
-        parent: &mut RetriedRequest,
+        parent: &mut RetryingRequest,
         next: Result<LoginStep>,
     ) -> LoginProgress {
         match next {
@@ -102,7 +102,7 @@ impl LoginRun {
         &mut self,
         session: &mut Session,
         now: Duration,
-        parent: &mut RetriedRequest,
+        parent: &mut RetryingRequest,
         call: Call<LoginResponse>,
         growth: Growth,
     ) -> LoginProgress {
@@ -127,11 +127,11 @@ impl LoginRun {
 
     /// Advances the request for the cluster index, which gets at most one attempt per node. Then sends the login,
     /// whether or not that request succeeded.
-    fn fetch_index(
+    fn step_index_request(
         &mut self,
         session: &mut Session,
         now: Duration,
-        parent: &mut RetriedRequest,
+        parent: &mut RetryingRequest,
         input: Input,
     ) -> LoginProgress {
         let Stage::FetchingIndex(call, mut request) = std::mem::replace(&mut self.stage, Stage::Loading) else {
@@ -141,7 +141,7 @@ impl LoginRun {
         if let (Input::Failed(_), Some(node)) = (&input, request.node) {
             session.nodes.mark_failed(node);
             // Try another node only after a quick failure. After a timeout, the login itself needs the remaining time.
-            may_send = request.elapsed(now) < SHORT_TIMEOUT && request.tried.len() < session.nodes.len();
+            may_send = request.attempt_duration(now) < SHORT_TIMEOUT && request.tried.len() < session.nodes.len();
         }
         match request.step(session, now, input) {
             Progress::Next(step) if may_send => {
@@ -163,13 +163,13 @@ impl LoginRun {
         &mut self,
         session: &mut Session,
         now: Duration,
-        parent: &mut RetriedRequest,
+        parent: &mut RetryingRequest,
         input: Input,
     ) -> LoginProgress {
         let next = match (&mut self.stage, input) {
             (Stage::Loading, Input::Loaded(loaded)) => loaded.and_then(|value| session.tokens.step_after_load(value)),
             (Stage::Loading, _) => Err(unexpected_input()),
-            (Stage::FetchingIndex(..), input) => return self.fetch_index(session, now, parent, input),
+            (Stage::FetchingIndex(..), input) => return self.step_index_request(session, now, parent, input),
             (Stage::Requesting(call, request), input) => {
                 let progress = if request.carries_credential() {
                     self.attempts.step(request, session, now, input)

@@ -3,13 +3,13 @@
 
 use std::time::Duration;
 
-use super::retry::{Progress, RetriedRequest};
+use super::retry::{Progress, RetryingRequest};
 use super::verdict::{self, Verdict};
 use super::{Input, Step};
-use crate::call::auth::Proof;
-use crate::call::response::ErrorResponse;
+use crate::call::auth::RequestAuth;
+use crate::call::response::ErrorClass;
 use crate::http::{FailureKind, Response};
-use crate::login::backoff::{Attempt, LoginResult};
+use crate::login::backoff::{Attempt, LoginOutcome};
 use crate::login::refusal;
 use crate::session::Session;
 
@@ -23,11 +23,11 @@ pub(super) struct LoginAttempts {
 }
 
 impl LoginAttempts {
-    /// Like [`RetriedRequest::step`], but records each attempt in the login backoff. Returns
+    /// Like [`RetryingRequest::step`], but records each attempt in the login backoff. Returns
     /// [`Progress::TokenRejected`] if the backoff doesn't allow the credential to be sent yet.
     pub fn step(
         &mut self,
-        request: &mut RetriedRequest,
+        request: &mut RetryingRequest,
         session: &mut Session,
         now: Duration,
         input: Input,
@@ -36,10 +36,10 @@ impl LoginAttempts {
             let outcome = match &input {
                 Input::Response(response) => login_result(request, response),
                 Input::Failed(failure) => match failure.kind() {
-                    FailureKind::AfterSend | FailureKind::Body | FailureKind::Timeout => LoginResult::Lost,
-                    _ => LoginResult::Unchecked,
+                    FailureKind::AfterSend | FailureKind::Body | FailureKind::Timeout => LoginOutcome::Lost,
+                    _ => LoginOutcome::Unchecked,
                 },
-                _ => LoginResult::Unchecked,
+                _ => LoginOutcome::Unchecked,
             };
             self.lost = session.tokens.backoff.finish(now, attempt, outcome, self.lost);
         }
@@ -64,30 +64,30 @@ impl LoginAttempts {
     }
 }
 
-impl RetriedRequest {
+impl RetryingRequest {
     /// Returns `true` if the request is a login, or has inline authentication.
     pub(super) fn carries_credential(&self) -> bool {
         match &self.proof {
-            Some(proof) => matches!(proof, Proof::Inline(..)),
+            Some(proof) => matches!(proof, RequestAuth::Inline(..)),
             None => self.spec.is_login(),
         }
     }
 }
 
 /// Returns what a response says about the credential.
-fn login_result(request: &RetriedRequest, response: &Response) -> LoginResult {
+fn login_result(request: &RetryingRequest, response: &Response) -> LoginOutcome {
     let spec = &request.spec;
     let is_inline = request.proof.is_some();
-    let refused = |failure| refusal::from_login_response(spec, response, failure).map(LoginResult::Refused);
+    let refused = |failure| refusal::from_login_response(spec, response, failure).map(LoginOutcome::Refused);
     match verdict::classify_response(spec, response) {
-        Verdict::Success if is_inline => LoginResult::Accepted,
-        Verdict::Success => refused(None).unwrap_or(LoginResult::Accepted),
-        Verdict::Refused(ErrorResponse::Foreign) => LoginResult::Unchecked,
+        Verdict::Success if is_inline => LoginOutcome::Accepted,
+        Verdict::Success => refused(None).unwrap_or(LoginOutcome::Accepted),
+        Verdict::Refused(ErrorClass::Foreign) => LoginOutcome::Unchecked,
         // The inline login succeeded, and the request itself failed.
-        Verdict::Refused(failure) if is_inline && !failure.rejects_login() => LoginResult::Accepted,
-        Verdict::Refused(failure) => refused(Some(failure)).unwrap_or(LoginResult::Unchecked),
+        Verdict::Refused(failure) if is_inline && !failure.rejects_login() => LoginOutcome::Accepted,
+        Verdict::Refused(failure) => refused(Some(failure)).unwrap_or(LoginOutcome::Unchecked),
         // Other responses say nothing about the credential. That includes a plain 403 for an inline request, which some
         // endpoints return even if the credential is valid.
-        _ => LoginResult::Unchecked,
+        _ => LoginOutcome::Unchecked,
     }
 }

@@ -11,11 +11,11 @@ use std::time::Duration;
 
 use secrecy::ExposeSecret;
 
-use super::retry::{Progress, RetriedRequest};
-use super::verdict::{AttemptError, Executed, Scope};
+use super::retry::{Progress, RetryingRequest};
+use super::verdict::{AttemptError, Executed, FailureScope};
 use super::{Input, Step};
-use crate::call::Replay;
-use crate::call::auth::Proof;
+use crate::call::RetrySafety;
+use crate::call::auth::RequestAuth;
 use crate::config::Origin;
 use crate::error::Code;
 use crate::http::{Method, Request, Response};
@@ -25,9 +25,9 @@ use crate::session::nodes::NodeId;
 use crate::timeouts::next_attempt_limit;
 
 /// The reason given in `NoLeader` errors after a redirect.
-pub(super) const LEADER_UNREACHABLE: &str = "a node redirected to the leader, which can't be reached";
+pub(super) const LEADER_UNREACHABLE_REASON: &str = "a node redirected to the leader, which can't be reached";
 
-impl RetriedRequest {
+impl RetryingRequest {
     pub(super) fn on_redirect(&mut self, session: &mut Session, now: Duration, response: &Response) -> Progress {
         match self.redirect_target(session, response) {
             Ok(node) => {
@@ -35,7 +35,7 @@ impl RetriedRequest {
                 self.in_doubt = true;
                 session.breaker.postpone_next_probe();
                 // Report this error if the redirect target doesn't respond either.
-                self.last_error = Some(self.error(Code::NoLeader, LEADER_UNREACHABLE));
+                self.last_error = Some(self.error(Code::NoLeader, LEADER_UNREACHABLE_REASON));
                 self.send_attempt(session, now, node)
             }
             Err(failed) if failed.error.code() == Code::RedirectRefused => self.query_leader(session, now, failed),
@@ -72,8 +72,8 @@ impl RetriedRequest {
         input: Input,
     ) -> Progress {
         if matches!(&input, Input::Response(response) if lacks_leader(response)) {
-            refused.scope = Scope::Node;
-            refused.error = self.error(Code::NoLeader, LEADER_UNREACHABLE);
+            refused.scope = FailureScope::Node;
+            refused.error = self.error(Code::NoLeader, LEADER_UNREACHABLE_REASON);
         }
         self.on_attempt_error(session, now, refused)
     }
@@ -111,7 +111,7 @@ impl RetriedRequest {
             // The node redirects to itself, so it wrongly believes that it is the leader.
             session.nodes.mark_suspect(node);
         }
-        if self.spec.replay == Replay::Unsafe && session.rules.is_active(Rule::NoRedirectForPlainWrites) {
+        if self.spec.replay == RetrySafety::Unsafe && session.rules.is_active(Rule::NoRedirectForPlainWrites) {
             let reason = "a redirect; this change can't be repeated safely, so it wasn't followed";
             return refused(Code::NoLeader, reason);
         }
@@ -125,10 +125,10 @@ impl RetriedRequest {
     /// This is assumed for any request with a body, because any part of a body could be secret.
     fn may_echo_secret(&self, address: &str) -> bool {
         match &self.proof {
-            Some(Proof::Token(token)) => {
+            Some(RequestAuth::Token(token)) => {
                 self.spec.body.is_some() || contains_secret(address, token.expose_secret().as_bytes())
             }
-            Some(Proof::Inline(..)) => true,
+            Some(RequestAuth::Inline(..)) => true,
             None => self.spec.body.is_some(),
         }
     }

@@ -5,22 +5,22 @@
 
 use std::time::Duration;
 
-use super::retry::{Progress, RetriedRequest};
+use super::retry::{Progress, RetryingRequest};
 use crate::call::ServerResponse;
-use crate::call::response::ErrorResponse;
+use crate::call::response::ErrorClass;
 use crate::error::Error;
 use crate::http::Response;
 use crate::session::Session;
 
 /// A rejection that a second node has yet to confirm. It is returned to the caller if no other node is available.
 #[derive(Debug)]
-pub(super) enum Refusal {
+pub(super) enum PendingRefusal {
     /// An error response, such as a missing permission or mount.
-    Response(Response, Option<ErrorResponse>),
+    Response(Response, Option<ErrorClass>),
     TokenRejected(Error),
 }
 
-impl RetriedRequest {
+impl RetryingRequest {
     /// Returns `true` if a second node should confirm a rejection. It must be the request's first rejection, and there
     /// must be an untried node that isn't suspected of being stale. Returns `false` if sending the credential again
     /// could cause a lockout.
@@ -33,16 +33,21 @@ impl RetriedRequest {
     }
 
     /// Keeps `refusal`, and sends the request to another node to confirm it.
-    pub(super) fn confirm_refusal(&mut self, session: &mut Session, now: Duration, refusal: Refusal) -> Progress {
+    pub(super) fn confirm_refusal(
+        &mut self,
+        session: &mut Session,
+        now: Duration,
+        refusal: PendingRefusal,
+    ) -> Progress {
         self.refusal = Some(Box::new(refusal));
-        self.next_node(session, now)
+        self.try_next_node(session, now)
     }
 
     /// Ends the request with a rejection that no other node could confirm.
-    pub(super) fn return_refusal(&self, session: &Session, refusal: Refusal) -> Progress {
+    pub(super) fn return_refusal(&self, session: &Session, refusal: PendingRefusal) -> Progress {
         match refusal {
-            Refusal::TokenRejected(error) => Progress::TokenRejected(self.with_node(session, error)),
-            Refusal::Response(response, error_response) => {
+            PendingRefusal::TokenRejected(error) => Progress::TokenRejected(self.with_node(session, error)),
+            PendingRefusal::Response(response, error_response) => {
                 Progress::Done(Ok(ServerResponse { response, error_response, in_doubt: self.in_doubt }))
             }
         }

@@ -5,26 +5,26 @@
 
 use std::time::Duration;
 
-use super::redirect::LEADER_UNREACHABLE;
-use super::refusal::Refusal;
-use super::retry::{Progress, RetriedRequest};
+use super::redirect::LEADER_UNREACHABLE_REASON;
+use super::refusal::PendingRefusal;
+use super::retry::{Progress, RetryingRequest};
 use super::verdict::{self, AttemptError, Executed, Verdict};
-use crate::call::auth::Proof;
-use crate::call::response::ErrorResponse;
-use crate::call::{Needs, Replay, ServerResponse};
+use crate::call::auth::RequestAuth;
+use crate::call::response::ErrorClass;
+use crate::call::{NodeRequirement, RetrySafety, ServerResponse};
 use crate::error::{Code, Error};
 use crate::http::Response;
 use crate::rules::Rule;
 use crate::session::Session;
 use crate::session::index::{Freshness, IndexRequirement};
 
-impl RetriedRequest {
+impl RetryingRequest {
     pub(super) fn on_response(&mut self, session: &mut Session, now: Duration, response: Response) -> Progress {
         self.record_any_response(session, now);
         match verdict::classify_response(&self.spec, &response) {
             // Treat a rejected inline login like a rejected token.
             Verdict::Refused(error_response)
-                if matches!(self.proof, Some(Proof::Inline(..))) && error_response.rejects_login() =>
+                if matches!(self.proof, Some(RequestAuth::Inline(..))) && error_response.rejects_login() =>
             {
                 let error = error_response.into_error(&self.spec, response.status());
                 self.on_token_rejected(session, now, error.with_response(response))
@@ -33,13 +33,13 @@ impl RetriedRequest {
             Verdict::Refused(error_response) => self.on_server_response(session, now, response, Some(error_response)),
             Verdict::TokenRejected(error) => self.on_token_rejected(session, now, error.with_response(response)),
             Verdict::Deferred(error) => {
-                self.close_circuit(session, Needs::Leader);
+                self.close_circuit(session, NodeRequirement::Leader);
                 Progress::Done(Err(self.with_node(session, error.with_response(response))))
             }
             // A standby redirects if it can't reach the leader. If this read may fall back to a standby's data, treat
             // the redirect as "no leader" instead of following it.
             Verdict::Redirect if response.status() == 307 && self.routing.may_fall_back() => {
-                let error = self.error(Code::NoLeader, LEADER_UNREACHABLE);
+                let error = self.error(Code::NoLeader, LEADER_UNREACHABLE_REASON);
                 self.on_attempt_error(session, now, AttemptError::at_node(Executed::No, error))
             }
             Verdict::Redirect => self.on_redirect(session, now, &response),
@@ -51,14 +51,14 @@ impl RetriedRequest {
     }
 
     fn on_token_rejected(&mut self, session: &mut Session, now: Duration, error: Error) -> Progress {
-        self.close_circuit(session, Needs::AnyNode);
+        self.close_circuit(session, NodeRequirement::AnyNode);
         let error = self.with_node(session, error);
         // A lagging node rejects a token that it hasn't replicated yet. Logging in again is the fastest fix. If the
         // client can't log in, or has already done so for this request, have another node confirm the rejection.
         // Reloading a token file doesn't count as being able to log in, because the file may still hold the same token.
         let is_final = !session.tokens.logs_in() || self.has_new_token;
         if is_final && self.needs_confirmation(session) {
-            return self.confirm_refusal(session, now, Refusal::TokenRejected(error));
+            return self.confirm_refusal(session, now, PendingRefusal::TokenRejected(error));
         }
         Progress::TokenRejected(error)
     }
@@ -69,10 +69,10 @@ impl RetriedRequest {
         session: &mut Session,
         now: Duration,
         response: Response,
-        error_response: Option<ErrorResponse>,
+        error_response: Option<ErrorClass>,
     ) -> Progress {
         let is_success = error_response.is_none();
-        session.timeouts.record_latency(&self.spec, self.elapsed(now), now);
+        session.timeouts.record_latency(&self.spec, self.attempt_duration(now), now);
         let freshness = self.record_index(session, &response, is_success);
         self.routing.record_response(session, now, &self.spec, self.node, freshness, is_success);
         self.is_current = freshness == Some(Freshness::Fresh);
@@ -88,14 +88,14 @@ impl RetriedRequest {
             session.retry_budget.put_back();
         }
         // A standby can reject a request from its local state, so an error doesn't prove that there is a leader.
-        let proven = if is_success { self.needs(session) } else { Needs::AnyNode };
+        let proven = if is_success { self.node_requirement(session) } else { NodeRequirement::AnyNode };
         self.close_circuit(session, proven);
-        if error_response.is_some_and(ErrorResponse::may_be_replication_lag) && self.needs_confirmation(session) {
-            return self.confirm_refusal(session, now, Refusal::Response(response, error_response));
+        if error_response.is_some_and(ErrorClass::may_be_replication_lag) && self.needs_confirmation(session) {
+            return self.confirm_refusal(session, now, PendingRefusal::Response(response, error_response));
         }
         if let Some(node) = self.node.filter(|_| self.affects_node_health()) {
             // Only a check-and-set write proves that a node is current: a stale node accepts other writes too.
-            if is_success && self.spec.replay == Replay::Guarded {
+            if is_success && self.spec.replay == RetrySafety::Guarded {
                 session.nodes.record_acknowledged_write(node);
             } else {
                 session.nodes.record_valid_response(node);
@@ -132,7 +132,7 @@ impl RetriedRequest {
     }
 
     /// Closes the circuit breaker for requests with these `needs`.
-    fn close_circuit(&self, session: &mut Session, needs: Needs) {
+    fn close_circuit(&self, session: &mut Session, needs: NodeRequirement) {
         if self.affects_node_health() {
             session.close_circuits(needs);
         }

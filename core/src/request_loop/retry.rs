@@ -17,11 +17,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::backoff::Backoff;
-use super::refusal::Refusal;
+use super::refusal::PendingRefusal;
 use super::verdict::AttemptError;
 use super::{Input, Step};
-use crate::call::auth::Proof;
-use crate::call::{Needs, RequestSpec, ServerResponse};
+use crate::call::auth::RequestAuth;
+use crate::call::{NodeRequirement, RequestSpec, ServerResponse};
 use crate::error::{Code, Error, Reason, Result};
 use crate::route::Routing;
 use crate::session::Session;
@@ -35,20 +35,20 @@ use crate::timeouts::{ATTEMPT_TIMEOUT, Growth, Limits};
 pub(super) enum Progress {
     /// The host must run this step next.
     Next(Step),
-    /// The server rejected the token. [`RetriedRequest::step`] can be restarted with a new one.
+    /// The server rejected the token. [`RetryingRequest::step`] can be restarted with a new one.
     TokenRejected(Error),
     Done(Result<ServerResponse>),
 }
 
 /// A request and its retry state.
 #[derive(Debug)]
-pub(crate) struct RetriedRequest {
+pub(crate) struct RetryingRequest {
     pub(super) spec: Arc<RequestSpec>,
     /// The only node to use, if the caller chose one.
     pub(super) pinned_node: Option<NodeId>,
     pub routing: Routing,
     /// The token or inline credential that authenticates the request.
-    pub(super) proof: Option<Proof>,
+    pub(super) proof: Option<RequestAuth>,
     pub deadline: Duration,
     backoff: Backoff,
     /// A number that distinguishes this request from all others, including those of other clients.
@@ -89,7 +89,7 @@ pub(crate) struct RetriedRequest {
     /// The number of attempts that ended in a broken connection, a server error or a CORS failure.
     pub(super) lost_attempts: u8,
     /// A rejection that another node has yet to confirm.
-    pub(super) refusal: Option<Box<Refusal>>,
+    pub(super) refusal: Option<Box<PendingRefusal>>,
     /// Whether the token was replaced after a rejection.
     pub(super) has_new_token: bool,
     /// Whether the request waited for an outage to end. Its next attempt then isn't charged to the retry budget.
@@ -101,7 +101,7 @@ pub(crate) struct RetriedRequest {
     pub(super) refused_redirect: Option<AttemptError>,
 }
 
-impl RetriedRequest {
+impl RetryingRequest {
     pub fn new(spec: Arc<RequestSpec>, pinned_node: Option<NodeId>, deadline: Duration, seed: u64) -> Self {
         Self {
             spec,
@@ -144,7 +144,7 @@ impl RetriedRequest {
     }
 
     /// Authenticates later attempts with `proof`.
-    pub fn set_proof(&mut self, proof: impl Into<Proof>) {
+    pub fn set_proof(&mut self, proof: impl Into<RequestAuth>) {
         self.proof = Some(proof.into());
     }
 
@@ -172,17 +172,17 @@ impl RetriedRequest {
                 self.tried.clear();
                 self.refusal = None;
                 self.routing.restart_timer();
-                self.next_node(session, now)
+                self.try_next_node(session, now)
             }
             Input::Elapsed => {
                 // Keep the list of tried nodes while a rejection is pending, so that a different node confirms it.
                 if self.refusal.is_none() {
                     self.tried.clear();
                 }
-                self.next_node(session, now)
+                self.try_next_node(session, now)
             }
             Input::Response(response) => self.on_response(session, now, response),
-            Input::Failed(failure) => self.on_failure(session, now, failure),
+            Input::Failed(failure) => self.on_transport_failure(session, now, failure),
             Input::Loaded(_) => {
                 Progress::Done(Err(Error::new(Code::Internal).because("a request received an unexpected input")))
             }
@@ -190,7 +190,7 @@ impl RetriedRequest {
     }
 
     /// Sends to the next untried node, or backs off if all have been tried.
-    pub(super) fn next_node(&mut self, session: &mut Session, now: Duration) -> Progress {
+    pub(super) fn try_next_node(&mut self, session: &mut Session, now: Duration) -> Progress {
         if now >= self.deadline {
             self.has_expired = true;
             return self.give_up(session);
@@ -214,7 +214,7 @@ impl RetriedRequest {
                 None => self.give_up(session),
             };
         }
-        match session.breaker.admit(self.needs(session), now) {
+        match session.breaker.admit(self.node_requirement(session), now) {
             Admission::Send => {
                 let Some(node) = self.routing.choose(session, now, &self.tried, self.nonce) else {
                     return self.back_off(session, now);
@@ -290,7 +290,7 @@ impl RetriedRequest {
     }
 
     /// Returns the kind of node that the request needs.
-    pub(super) fn needs(&self, session: &Session) -> Needs {
+    pub(super) fn node_requirement(&self, session: &Session) -> NodeRequirement {
         self.routing.needs(session, &self.spec)
     }
 
@@ -311,7 +311,8 @@ impl RetriedRequest {
     /// Returns the error for a request that was never sent. If the request was waiting for an outage to end, the error
     /// has the code of the outage's last failure.
     fn never_sent_error(&self, session: &Session) -> Error {
-        let Some((code, node)) = session.breaker.outage_cause(self.needs(session)).filter(|_| self.waited_for_outage)
+        let Some((code, node)) =
+            session.breaker.outage_cause(self.node_requirement(session)).filter(|_| self.waited_for_outage)
         else {
             return self.error(Code::DeadlineExceeded, "the deadline passed before it was sent");
         };

@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use super::retry::{Progress, RetriedRequest};
+use super::retry::{Progress, RetryingRequest};
 use super::verdict;
-use crate::call::Needs;
+use crate::call::NodeRequirement;
 use crate::http::{Failure, FailureKind};
 use crate::session::Session;
 use crate::timeouts::{ATTEMPT_TIMEOUT, ExpiredLimit, InitialLimit, Limits};
 
-const SLOW_CONNECTION_ADVICE: &str =
+const CONNECT_TIMEOUT_ADVICE: &str =
     "check the address, DNS, and any firewall or proxy; on a slow link, raise the timeout (timeout, OPENBAO_TIMEOUT)";
 
-impl RetriedRequest {
+impl RetryingRequest {
     /// Returns the time limits of the attempt that is being sent. If the attempt is a read that waits for the leader,
     /// this also starts the timer after which the read falls back to a standby.
     pub(super) fn next_limits(&mut self, session: &Session, now: Duration) -> Limits {
@@ -43,7 +43,7 @@ impl RetriedRequest {
 
     /// Returns how long the last attempt took. The result is capped at the attempt's limit, because a process that was
     /// suspended may see its response much later.
-    pub(super) fn elapsed(&self, now: Duration) -> Duration {
+    pub(super) fn attempt_duration(&self, now: Duration) -> Duration {
         now.saturating_sub(self.sent).min(self.limits.attempt)
     }
 
@@ -51,7 +51,7 @@ impl RetriedRequest {
     pub(super) fn record_any_response(&mut self, session: &mut Session, now: Duration) {
         self.may_be_slow = false;
         self.has_unanswered_attempt = false;
-        let elapsed = self.elapsed(now);
+        let elapsed = self.attempt_duration(now);
         let was_connected = self.node.is_none_or(|node| session.nodes.is_connected(node));
         let opened_connection = !was_connected || self.growth.is_connecting_slowly();
         if opened_connection && self.spec.has_typical_latency() {
@@ -62,7 +62,12 @@ impl RetriedRequest {
     }
 
     /// Handles an attempt that got no response.
-    pub(super) fn on_failure(&mut self, session: &mut Session, now: Duration, mut failure: Failure) -> Progress {
+    pub(super) fn on_transport_failure(
+        &mut self,
+        session: &mut Session,
+        now: Duration,
+        mut failure: Failure,
+    ) -> Progress {
         let expired = self.expired_limit(failure.kind(), now);
         // A NAT may have dropped this connection. If so, it has probably dropped the node's idle connections too, so
         // close them.
@@ -76,7 +81,8 @@ impl RetriedRequest {
         // Blame a timeout on a slow link only if a hung leader can't be the cause. After a sign of a slow link, the
         // next read spends its whole timeout on one attempt. If a hung leader made a write time out, that read would
         // wait for the same leader instead of falling back to a standby.
-        let any_node_could_serve = self.affects_node_health() && self.needs(session) == Needs::AnyNode;
+        let any_node_could_serve =
+            self.affects_node_health() && self.node_requirement(session) == NodeRequirement::AnyNode;
         let is_unexplained = failure.kind() == FailureKind::Timeout && !self.routing.may_fall_back();
         let suggests_slow_link = any_node_could_serve && (is_unexplained || expired == Some(ExpiredLimit::Connect));
         // Don't record the timeout if this attempt already had the read's whole timeout. A long attempt didn't help, so
@@ -86,7 +92,7 @@ impl RetriedRequest {
         }
 
         if expired == Some(ExpiredLimit::Connect) {
-            failure.advice.get_or_insert(SLOW_CONNECTION_ADVICE);
+            failure.advice.get_or_insert(CONNECT_TIMEOUT_ADVICE);
         }
         let mut failed = verdict::classify_failure(&self.spec, failure);
         failed.expired = expired;

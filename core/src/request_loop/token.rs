@@ -1,20 +1,21 @@
-//! Gets the token for a call: uses the session's, waits for another call's login, or runs a [`LoginRun`] for all calls.
+//! Gets the token for a call: uses the session's, waits for another call's login, or runs a [`LoginState`] for all
+//! calls.
 
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use super::login::{LoginProgress, LoginRun};
+use super::login::{LoginProgress, LoginState};
 use super::retry::Progress;
-use super::{CallRun, Phase, Step, grace_period};
-use crate::call::auth::{LeasedProof, Proof};
+use super::{CallState, Phase, Step, grace_period};
+use crate::call::auth::{LeasedAuth, RequestAuth};
 use crate::call::{Bearer, ServerResponse};
 use crate::error::{Code, Error, Result};
 use crate::login::LoginStep;
 use crate::session::Session;
-use crate::session::token::{Generation, Purpose, RenewalOutcome, TokenAction};
+use crate::session::token::{Generation, LoginPurpose, RenewalOutcome, TokenAction};
 use crate::timeouts::RequestKind;
 
-impl CallRun {
+impl CallState {
     /// Gets a token if the call needs one, then sends the request.
     pub(super) fn get_token_then_send(&mut self, session: &mut Session, now: Duration) -> Step {
         match &self.request.spec.bearer {
@@ -35,7 +36,7 @@ impl CallRun {
                         self.use_token(session, proof, generation);
                         deadline = now.saturating_add(self.renewal_limit(session, now));
                     }
-                    let login = Box::new(LoginRun::new(requester, purpose, now, deadline));
+                    let login = Box::new(LoginState::new(requester, purpose, now, deadline));
                     return self.begin_login(session, now, login, step);
                 }
                 Ok(TokenAction::Wait(waiter, limit)) => {
@@ -70,12 +71,18 @@ impl CallRun {
         if is_extended { half } else { usual }
     }
 
-    fn begin_login(&mut self, session: &mut Session, now: Duration, mut login: Box<LoginRun>, step: LoginStep) -> Step {
+    fn begin_login(
+        &mut self,
+        session: &mut Session,
+        now: Duration,
+        mut login: Box<LoginState>,
+        step: LoginStep,
+    ) -> Step {
         let progress = login.begin(session, now, &mut self.request, Ok(step));
         self.on_login_progress(session, now, login, progress)
     }
 
-    fn use_token(&mut self, session: &Session, proof: Proof, generation: Generation) {
+    fn use_token(&mut self, session: &Session, proof: RequestAuth, generation: Generation) {
         self.generation = Some(generation);
         self.reserved_attempt = session.tokens.has_limited_uses().then(|| self.request.attempts.saturating_add(1));
         self.request.set_proof(proof);
@@ -111,7 +118,7 @@ impl CallRun {
         &mut self,
         session: &mut Session,
         now: Duration,
-        login: Box<LoginRun>,
+        login: Box<LoginState>,
         progress: LoginProgress,
     ) -> Step {
         self.has_managed_token = true;
@@ -124,22 +131,22 @@ impl CallRun {
             ControlFlow::Break(result) => result,
         };
         self.login_result.get_or_insert(result.as_ref().map(drop).map_err(Error::code));
-        if login.purpose != Purpose::Login {
+        if login.purpose != LoginPurpose::Login {
             session.tokens.record_renewal_end(result.as_ref().err().map(Error::code));
         }
         // After a login, the call goes back to the session to pick up the new token. After a renewal or replacement, it
         // already has a token that it can use.
         let must_recheck_token = match (login.purpose, result) {
-            (Purpose::Login, Ok((grant, sent))) => {
+            (LoginPurpose::Login, Ok((grant, sent))) => {
                 session.tokens.complete_login(&login.requester, grant, sent);
                 true
             }
-            (Purpose::Login, Err(error)) => {
+            (LoginPurpose::Login, Err(error)) => {
                 let error = self.record_login_failure(session, now, &login, error);
                 session.finished.push(login.requester);
                 return self.finish(session, Err(error));
             }
-            (Purpose::Replacement, Ok((grant, sent))) => {
+            (LoginPurpose::Replacement, Ok((grant, sent))) => {
                 session.tokens.complete_login(&login.requester, grant, sent);
                 // The old token is still valid, so most requests can use it. Requests that are tied to their token
                 // need the new one: a lease, for example, would expire with the old token.
@@ -159,7 +166,7 @@ impl CallRun {
 
     /// Shares the failure of a login with the calls that wait for it. Returns the error, with likely causes and the
     /// backoff delay added.
-    fn record_login_failure(&self, session: &mut Session, now: Duration, login: &LoginRun, error: Error) -> Error {
+    fn record_login_failure(&self, session: &mut Session, now: Duration, login: &LoginState, error: Error) -> Error {
         let error = crate::login::refusal::explain_bare_denial(&session.tokens.login.method, error);
         let error = session.tokens.backoff.explain(now, error);
         // A rejection applies to all waiters. A timeout doesn't: a waiter with a later deadline may still succeed.
@@ -179,12 +186,14 @@ impl CallRun {
         &self,
         session: &mut Session,
         now: Duration,
-        login: &LoginRun,
-        result: Result<(LeasedProof, Duration)>,
+        login: &LoginState,
+        result: Result<(LeasedAuth, Duration)>,
     ) -> bool {
         let outcome = match result {
             Ok((grant, sent)) => RenewalOutcome::Lease(grant, sent),
-            Err(error) if error.is_retryable() || login.purpose == Purpose::Replacement => RenewalOutcome::NoResponse,
+            Err(error) if error.is_retryable() || login.purpose == LoginPurpose::Replacement => {
+                RenewalOutcome::NoResponse
+            }
             // The application's own code or a proxy failed, which says nothing about the token.
             Err(error) if error.code() == Code::LocalIo || error.was_not_sent() => RenewalOutcome::NoResponse,
             Err(_) => RenewalOutcome::Refused,

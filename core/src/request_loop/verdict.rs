@@ -3,13 +3,13 @@
 
 use std::time::Duration;
 
-use crate::call::response::{ErrorResponse, is_outage};
+use crate::call::response::{ErrorClass, is_outage};
 use crate::call::{Bearer, RequestSpec, approval, secrets_api};
-use crate::error::{Code, Error, RAISE_TIMEOUT, Reason};
+use crate::error::{Code, Error, Reason, TIMEOUT_ADVICE};
 use crate::http::{Failure, FailureKind, Method, Response, Transfer};
 use crate::timeouts::ExpiredLimit;
 
-const SHORT_WILDCARD_ADVICE: &str = "a wildcard is only valid before two or more labels: issue a certificate that \
+const TLD_WILDCARD_ADVICE: &str = "a wildcard is only valid before two or more labels: issue a certificate that \
                                      lists the host, or set OPENBAO_TLS_SERVER_NAME to another name in this one";
 
 /// The responses of OpenBao, nginx and Apache to a plain HTTP request on a TLS port.
@@ -32,7 +32,7 @@ pub(super) enum Verdict {
     /// The request was served.
     Success,
     /// OpenBao returned this error response. The call's own parser decides what it means.
-    Refused(ErrorResponse),
+    Refused(ErrorClass),
     /// The token is invalid, and the request wasn't executed.
     TokenRejected(Error),
     /// The request awaits approval, and wasn't executed.
@@ -47,7 +47,7 @@ pub(super) enum Verdict {
 #[derive(Debug)]
 pub(super) struct AttemptError {
     pub executed: Executed,
-    pub scope: Scope,
+    pub scope: FailureScope,
     pub error: Error,
     /// The time limit that ended the attempt, if any.
     pub expired: Option<ExpiredLimit>,
@@ -55,7 +55,7 @@ pub(super) struct AttemptError {
 
 /// What a failure affects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Scope {
+pub(super) enum FailureScope {
     /// Only this request, though it may fail on other nodes too. For example, a 500 may be specific to one secret.
     Request,
     /// All requests on this node, because the node or its leader has failed.
@@ -67,7 +67,7 @@ pub(super) enum Scope {
 }
 
 impl AttemptError {
-    fn new(executed: Executed, scope: Scope, error: Error) -> Self {
+    fn new(executed: Executed, scope: FailureScope, error: Error) -> Self {
         Self { executed, scope, error, expired: None }
     }
 
@@ -83,12 +83,12 @@ impl AttemptError {
                 | Code::RedirectRefused
                 | Code::CorsRefused
         );
-        Self::new(executed, if is_down { Scope::Node } else { Scope::Request }, error)
+        Self::new(executed, if is_down { FailureScope::Node } else { FailureScope::Request }, error)
     }
 
     /// Creates a failure that a retry can't fix.
     pub fn at_all_nodes(executed: Executed, error: Error) -> Self {
-        Self::new(executed, Scope::AllNodes, error)
+        Self::new(executed, FailureScope::AllNodes, error)
     }
 }
 
@@ -98,7 +98,7 @@ pub(super) fn classify_response(spec: &RequestSpec, response: &Response) -> Verd
     // With this header, the response is about a rejected inline login, not about the request itself.
     let inline_auth_failed = status < 500 && response.header_value("x-vault-inline-auth-failed").is_some();
     if (200..300).contains(&status) && !inline_auth_failed {
-        return approval::deferral_error(spec, response).map_or(Verdict::Success, Verdict::Deferred);
+        return approval::approval_required_error(spec, response).map_or(Verdict::Success, Verdict::Deferred);
     }
     if matches!(status, 301 | 302 | 303 | 307 | 308) {
         return Verdict::Redirect;
@@ -113,16 +113,16 @@ pub(super) fn classify_response(spec: &RequestSpec, response: &Response) -> Verd
     {
         // OpenBao can't reach the identity provider. Back off as for a rate limit: the node itself is healthy, and
         // quick retries would only add to the provider's load.
-        return Verdict::AttemptError(AttemptError::new(Executed::No, Scope::Throttled, error));
+        return Verdict::AttemptError(AttemptError::new(Executed::No, FailureScope::Throttled, error));
     }
     // A response to HEAD has no body to parse.
     let error_response = match spec.method {
-        Method::Head if spec.is_node_status => ErrorResponse::Document,
-        Method::Head => ErrorResponse::Unknown,
-        _ => ErrorResponse::parse(response),
+        Method::Head if spec.is_node_status => ErrorClass::Document,
+        Method::Head => ErrorClass::Unknown,
+        _ => ErrorClass::parse(response),
     };
     let error_response = if inline_auth_failed { error_response.for_inline_login() } else { error_response };
-    if spec.is_node_status && error_response == ErrorResponse::Document {
+    if spec.is_node_status && error_response == ErrorClass::Document {
         // A node status endpoint reports its state in the status code, so let the call parse the response.
         return Verdict::Refused(error_response);
     }
@@ -131,7 +131,7 @@ pub(super) fn classify_response(spec: &RequestSpec, response: &Response) -> Verd
         let error = Error::new(Code::TlsFailed).about(spec.path().to_owned()).because(reason);
         return Verdict::AttemptError(AttemptError::at_node(Executed::No, error));
     }
-    if error_response == ErrorResponse::InvalidToken && status == 403 && matches!(spec.bearer, Bearer::Client) {
+    if error_response == ErrorClass::InvalidToken && status == 403 && matches!(spec.bearer, Bearer::Client) {
         return Verdict::TokenRejected(error_response.into_error(spec, status));
     }
     let executed = if error_response.proves_not_executed(status) { Executed::No } else { Executed::Maybe };
@@ -148,10 +148,10 @@ pub(super) fn classify_response(spec: &RequestSpec, response: &Response) -> Verd
             AttemptError::at_node(executed, Error::new(Code::NoLeader).about(spec.path().to_owned()).because(reason))
         }
         (429 | 503, _) if status == 429 || retry_after.is_some() => {
-            AttemptError::new(executed, Scope::Throttled, error.with_retry_after(retry_after))
+            AttemptError::new(executed, FailureScope::Throttled, error.with_retry_after(retry_after))
         }
         (407, _) => AttemptError::at_all_nodes(Executed::No, proxy_denied_error()),
-        _ if is_outage(status) => AttemptError::new(executed, Scope::Node, error),
+        _ if is_outage(status) => AttemptError::new(executed, FailureScope::Node, error),
         // A 412 comes from a performance standby of Vault Enterprise that lags behind the requested index.
         (412 | 500, _) => AttemptError::at_node(executed, error),
         (400..=499, _) if executed == Executed::No => AttemptError::at_node(executed, error),
@@ -174,9 +174,9 @@ fn classify_secrets_api_error(spec: &RequestSpec, response: &Response) -> Option
     let executed = if code == Code::Indeterminate { Executed::Maybe } else { Executed::No };
     let scope = match error.retry_after() {
         // Don't retry `StaleRead`: the Secrets API returns it only after it has tried the leader itself.
-        _ if !code.is_retryable() || code == Code::StaleRead => Scope::AllNodes,
-        Some(_) => Scope::Throttled,
-        None => Scope::Request,
+        _ if !code.is_retryable() || code == Code::StaleRead => FailureScope::AllNodes,
+        Some(_) => FailureScope::Throttled,
+        None => FailureScope::Request,
     };
     Some(Verdict::AttemptError(AttemptError::new(executed, scope, error)))
 }
@@ -204,8 +204,8 @@ pub(super) fn classify_failure(spec: &RequestSpec, failure: Failure) -> AttemptE
     };
     let is_unfinished_transfer = spec.transfer.is_some() && failure.kind() == FailureKind::Timeout;
     let advice = match failure.kind() {
-        _ if is_unfinished_transfer => Some(RAISE_TIMEOUT),
-        FailureKind::Tls if mentions_tld_wildcard(failure.reason()) => Some(SHORT_WILDCARD_ADVICE),
+        _ if is_unfinished_transfer => Some(TIMEOUT_ADVICE),
+        FailureKind::Tls if mentions_tld_wildcard(failure.reason()) => Some(TLD_WILDCARD_ADVICE),
         _ => failure.advice,
     };
     let to_reason = if failure.kind() == FailureKind::NotSigned { Reason::NotSent } else { Reason::Message };

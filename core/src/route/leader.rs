@@ -11,7 +11,7 @@ use crate::timeouts::SHORT_TIMEOUT;
 use crate::uri::Provider;
 
 /// How long a request waits for one node that may be the leader or forward to it, unless the link is slow.
-pub(crate) const LEADER_WAIT: Duration = SHORT_TIMEOUT;
+pub(crate) const LEADER_TIMEOUT: Duration = SHORT_TIMEOUT;
 
 /// After a read has given up on the leader, how long all reads go to standbys before one tries the leader again.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -26,7 +26,7 @@ const DISCOVERY_DELAY: Duration = Duration::from_secs(30);
 
 /// How the cluster's standbys handle a plain read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Standbys {
+pub(crate) enum StandbyMode {
     /// The client hasn't needed to know yet.
     Unknown,
     /// The storage has no high availability, so there are no standbys and no leader can be deposed.
@@ -43,7 +43,7 @@ pub(crate) enum Standbys {
 #[derive(Debug)]
 pub(crate) struct Leader {
     consistency: Consistency,
-    standbys: Standbys,
+    standbys: StandbyMode,
     /// The OpenBao version that `sys/health` last reported.
     version: Option<[u32; 3]>,
     pub(super) search: HealthSearch,
@@ -77,7 +77,11 @@ impl Leader {
     pub fn new(settings: &Settings) -> Self {
         Self {
             consistency: settings.consistency(),
-            standbys: if settings.provider() == Provider::HashiCorp { Standbys::Forward } else { Standbys::Unknown },
+            standbys: if settings.provider() == Provider::HashiCorp {
+                StandbyMode::Forward
+            } else {
+                StandbyMode::Unknown
+            },
             version: None,
             search: HealthSearch::default(),
             discovery_due: None,
@@ -97,7 +101,7 @@ impl Leader {
         self.consistency
     }
 
-    pub fn standbys(&self) -> Standbys {
+    pub fn standbys(&self) -> StandbyMode {
         self.standbys
     }
 
@@ -105,7 +109,7 @@ impl Leader {
         self.version
     }
 
-    pub(super) fn last_response(&self) -> Duration {
+    pub(super) fn last_response_at(&self) -> Duration {
         self.last_response
     }
 
@@ -158,7 +162,7 @@ impl Leader {
         if probed < self.reconnecting_until {
             return false;
         }
-        self.reconnecting_until = now.saturating_add(LEADER_WAIT);
+        self.reconnecting_until = now.saturating_add(LEADER_TIMEOUT);
         true
     }
 
@@ -169,10 +173,10 @@ impl Leader {
     /// Records a response of `sys/health`, which is `None` if it was unusable.
     pub fn record_status(&mut self, status: Option<&NodeStatus>) {
         self.standbys = match status {
-            Some(status) if status.standbys_may_serve_reads() => Standbys::Serve,
-            Some(status) if status.may_have_standbys() => Standbys::Forward,
-            Some(_) => Standbys::Absent,
-            None if self.standbys == Standbys::Unknown => Standbys::Hidden,
+            Some(status) if status.standbys_may_serve_reads() => StandbyMode::Serve,
+            Some(status) if status.may_have_standbys() => StandbyMode::Forward,
+            Some(_) => StandbyMode::Absent,
+            None if self.standbys == StandbyMode::Unknown => StandbyMode::Hidden,
             None => self.standbys,
         };
         self.version = status.map_or(self.version, NodeStatus::version);
@@ -209,7 +213,7 @@ impl Leader {
     }
 
     #[cfg(test)]
-    pub(super) fn set_standbys(&mut self, standbys: Standbys) {
+    pub(super) fn set_standby_mode(&mut self, standbys: StandbyMode) {
         self.standbys = standbys;
     }
 

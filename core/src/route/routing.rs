@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::leader::{LEADER_WAIT, Standbys};
+use super::leader::{LEADER_TIMEOUT, StandbyMode};
 use super::{LeaderAccess, Route, ServedBy};
-use crate::call::{Needs, RequestSpec, ServerResponse};
+use crate::call::{NodeRequirement, RequestSpec, ServerResponse};
 use crate::config::Consistency;
 use crate::error::Code;
 use crate::rules::Rule;
@@ -24,7 +24,7 @@ struct LeaderBudget {
 
 /// The budget if several nodes are configured. It allows a second attempt, because the first may have failed only
 /// because of the node that it was sent to.
-const NODE_LIST_BUDGET: LeaderBudget = LeaderBudget { time: LEADER_WAIT, attempts: 2 };
+const NODE_LIST_BUDGET: LeaderBudget = LeaderBudget { time: LEADER_TIMEOUT, attempts: 2 };
 
 /// The budget for a single address, which may be a load balancer. It is larger, because each attempt may happen to
 /// reach a standby that is cut off from the leader.
@@ -45,8 +45,8 @@ pub(crate) struct Routing {
     /// Whether the last attempt made standbys forward it to the leader, by requiring a cluster index that no node can
     /// reach.
     pub is_forwarded: bool,
-    /// The latest [`Review`] step taken so far, which keeps steps from repeating.
-    last_review: Review,
+    /// The latest [`ReviewAction`] step taken so far, which keeps steps from repeating.
+    last_review: ReviewAction,
     pub served_by: ServedBy,
     /// The cache partition of the read. Only concurrent reads in the same partition may share the request. `None` if it
     /// must not be shared.
@@ -74,7 +74,7 @@ enum Phase {
 
 /// What to do with the response to a read. Each step is taken at most once, in this order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Review {
+pub(crate) enum ReviewAction {
     #[default]
     Accept,
     /// Search for the leader, and then review the response again. An outage may have prevented the search before the
@@ -146,10 +146,10 @@ impl Routing {
     }
 
     /// Returns the kind of node that the request needs. A read that can fall back to a standby doesn't need the leader.
-    pub fn needs(&self, session: &Session, spec: &RequestSpec) -> Needs {
+    pub fn needs(&self, session: &Session, spec: &RequestSpec) -> NodeRequirement {
         let must_be_forwarded = matches!(self.phase, Phase::LeaderRequired)
             && LeaderAccess::for_session(session) == LeaderAccess::Forwarded;
-        if must_be_forwarded { Needs::Leader } else { spec.needs() }
+        if must_be_forwarded { NodeRequirement::Leader } else { spec.needs() }
     }
 
     /// Returns the node for the next attempt, or `None` if all nodes are in `tried`. With the consistency `session`,
@@ -204,7 +204,7 @@ impl Routing {
             // A read that is close to its deadline can time out even at a healthy leader. Mark such a short wait as
             // inconclusive, so that its timeout doesn't send all other reads to standbys.
             let expected = session.timeouts.expected_latency(RequestKind::Read);
-            let conclusive_wait = (expected + expected / 2).max(wanted.min(LEADER_WAIT) / 2);
+            let conclusive_wait = (expected + expected / 2).max(wanted.min(LEADER_TIMEOUT) / 2);
             let until = now.saturating_add(granted);
             self.phase = Phase::AwaitingLeader { budget: wanted, until, is_inconclusive: granted < conclusive_wait };
             until
@@ -214,11 +214,11 @@ impl Routing {
         // leave time to reach another node.
         let splits_budget = leader_budget(session) == LOAD_BALANCER_BUDGET && !session.leader.is_unavailable(now);
         let share = if !splits_budget {
-            LEADER_WAIT
+            LEADER_TIMEOUT
         } else if self.leader_misses == 0 {
-            LEADER_WAIT.min(granted / 2)
+            LEADER_TIMEOUT.min(granted / 2)
         } else {
-            LEADER_WAIT / 2
+            LEADER_TIMEOUT / 2
         };
         let left = until.saturating_sub(now);
         Some(left.min(share.max(needed)))
@@ -234,7 +234,7 @@ impl Routing {
         let Phase::AwaitingLeader { budget, until, .. } = &mut self.phase else { return };
         let budget = time_for_leader(session, now, deadline).min(*budget);
         // A leader that responds to other requests is available, so each such response restarts the timer.
-        *until = (*until).max(session.leader.last_response().saturating_add(budget));
+        *until = (*until).max(session.leader.last_response_at().saturating_add(budget));
         if now >= *until {
             self.fall_back(session, now);
         }
@@ -349,13 +349,13 @@ impl Routing {
         now: Duration,
         spec: &RequestSpec,
         reply: &ServerResponse,
-    ) -> Review {
+    ) -> ReviewAction {
         let is_missing = reply.response.status() == 404 && !reply.is_deleted_version();
         // Only data and "not found" have to come from the leader. A denial is accepted from any node.
         let needs_leader = if is_missing { self.route != Route::LeaderIfFound } else { reply.is_wrappable() };
         let may_be_from_standby = self.wants_leader() && self.served_by == ServedBy::Unknown;
         if !may_be_from_standby || !needs_leader || spec.is_about_client() {
-            return Review::Accept;
+            return ReviewAction::Accept;
         }
         let review = self.next_review(session, now, reply);
         self.last_review = self.last_review.max(review);
@@ -363,16 +363,16 @@ impl Routing {
     }
 
     /// Returns the next step for a request that wanted the leader, and that a standby may have served.
-    fn next_review(&mut self, session: &mut Session, now: Duration, reply: &ServerResponse) -> Review {
+    fn next_review(&mut self, session: &mut Session, now: Duration, reply: &ServerResponse) -> ReviewAction {
         let is_read = self.route == Route::Read;
-        let may_search = is_read && session.nodes.len() > 1 && self.last_review < Review::Search;
-        let may_discover = self.last_review < Review::Discover;
-        let may_repeat = self.last_review < Review::Repeat;
+        let may_search = is_read && session.nodes.len() > 1 && self.last_review < ReviewAction::Search;
+        let may_discover = self.last_review < ReviewAction::Discover;
+        let may_repeat = self.last_review < ReviewAction::Repeat;
         // Repeating the read is useless if the node returned data without an index: such a node would also ignore the
         // index header that tells it to forward the read.
         let ignores_index = reply.is_success() && reply.response.header_value("x-vault-index").is_none();
         match LeaderAccess::for_session(session) {
-            LeaderAccess::Listed | LeaderAccess::Unknown if may_search => return Review::Search,
+            LeaderAccess::Listed | LeaderAccess::Unknown if may_search => return ReviewAction::Search,
             LeaderAccess::Unknown if may_discover => {
                 let due = session.leader.schedule_discovery(now);
                 // A 404 has no index, so it doesn't reveal whether standbys can forward reads.
@@ -381,17 +381,17 @@ impl Routing {
                 // because the write must be based on the leader's state.
                 if !is_read || now >= due || hides_index {
                     session.leader.begin_discovery();
-                    return Review::Discover;
+                    return ReviewAction::Discover;
                 }
             }
-            LeaderAccess::Forwarded if may_repeat && !ignores_index => return Review::Repeat,
+            LeaderAccess::Forwarded if may_repeat && !ignores_index => return ReviewAction::Repeat,
             LeaderAccess::Forwarded if is_read => session.leader.record_bypass(),
-            LeaderAccess::WrappedOnly if is_read && session.leader.standbys() == Standbys::Serve => {
+            LeaderAccess::WrappedOnly if is_read && session.leader.standbys() == StandbyMode::Serve => {
                 session.leader.record_bypass()
             }
             LeaderAccess::Listed if is_read && self.leader.is_some() && may_repeat => {
-                self.phase = Phase::LeaderPreferred { budget: LEADER_WAIT };
-                return Review::Repeat;
+                self.phase = Phase::LeaderPreferred { budget: LEADER_TIMEOUT };
+                return ReviewAction::Repeat;
             }
             // The search found no leader, or the repeated read didn't reach it.
             LeaderAccess::Listed if is_read => self.fall_back(session, now),
@@ -400,6 +400,6 @@ impl Routing {
             LeaderAccess::AnyNode => self.served_by = ServedBy::Leader,
             LeaderAccess::Forwarded | LeaderAccess::WrappedOnly | LeaderAccess::Listed | LeaderAccess::Unknown => {}
         }
-        Review::Accept
+        ReviewAction::Accept
     }
 }

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use super::LeaderAccess;
-use super::leader::{LEADER_WAIT, RETRY_INTERVAL, Standbys};
+use super::leader::{LEADER_TIMEOUT, RETRY_INTERVAL, StandbyMode};
 use crate::call::status::NodeStatus;
 use crate::error::{Code, Error, Result};
 use crate::session::Session;
@@ -76,13 +76,13 @@ impl HealthSearch {
     /// Returns `true` if the search is required or is expected to be quick. On a slow link, an optional search takes
     /// longer than letting a standby forward the read.
     pub fn is_worthwhile(session: &Session, reason: SearchReason) -> bool {
-        Self::is_required(session, reason) || Self::allowance(session, reason, None) <= LEADER_WAIT
+        Self::is_required(session, reason) || Self::allowance(session, reason, None) <= LEADER_TIMEOUT
     }
 
     /// Returns the nodes to query, in order, and the number of queries to run concurrently.
     pub fn plan(session: &Session, reason: SearchReason) -> (Vec<NodeId>, usize) {
         let mut nodes = session.nodes.in_order();
-        if Self::allowance(session, reason, None) <= LEADER_WAIT {
+        if Self::allowance(session, reason, None) <= LEADER_TIMEOUT {
             return (nodes, 1);
         }
         // A slow link leaves no time to query the nodes in turn. So query them all concurrently. The exception is if
@@ -96,7 +96,7 @@ impl HealthSearch {
     }
 
     /// Returns how long reads may reuse the `last` result instead of searching again.
-    fn validity(session: &Session, last: SearchResult, now: Duration) -> Duration {
+    fn result_ttl(session: &Session, last: SearchResult, now: Duration) -> Duration {
         match LeaderAccess::for_session(session) {
             LeaderAccess::Forwarded if !session.leader.is_unavailable(now) => SEARCH_INTERVAL,
             // Search again eventually: a proxy may have blocked `sys/health` only while it restarted.
@@ -122,7 +122,7 @@ impl HealthSearch {
         if let Some(last) = session.leader.search.last {
             // Measure the result's age at the start of the read, not at `now`. A read only has to see the writes that
             // finished before it started.
-            let is_recent = began < last.sent.saturating_add(Self::validity(session, last, now));
+            let is_recent = began < last.sent.saturating_add(Self::result_ttl(session, last, now));
             if is_recent && last.leader.is_none_or(|leader| session.nodes.is_healthy(leader)) {
                 return SearchStep::Done(last.leader);
             }
@@ -178,7 +178,7 @@ impl HealthSearch {
         sent: Duration,
         node: Option<NodeId>,
     ) -> Option<NodeId> {
-        let leader = node.filter(|_| session.leader.standbys() == Standbys::Serve);
+        let leader = node.filter(|_| session.leader.standbys() == StandbyMode::Serve);
         session.leader.search.last = Some(SearchResult { sent, leader });
         session.leader.search.request.finish(requester, None);
         leader
@@ -251,7 +251,7 @@ impl ProbeSearch {
         self.pause = ROUND_PAUSE;
 
         // Keep probes short, so that a hanging node leaves time for the others.
-        let limit = if nodes > 1 { ATTEMPT_TIMEOUT.min(LEADER_WAIT * self.rounds) } else { ATTEMPT_TIMEOUT };
+        let limit = if nodes > 1 { ATTEMPT_TIMEOUT.min(LEADER_TIMEOUT * self.rounds) } else { ATTEMPT_TIMEOUT };
         limit.max(allowance)
     }
 

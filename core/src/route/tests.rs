@@ -1,6 +1,6 @@
 //! The table of [`LeaderAccess::for_session`].
 
-use super::leader::Standbys::{Absent, Forward, Hidden, Serve, Unknown};
+use super::leader::StandbyMode::{Absent, Forward, Hidden, Serve, Unknown};
 use super::*;
 use crate::config::{Credential, Settings};
 use crate::session::index::IndexRequirement;
@@ -16,11 +16,11 @@ enum Index {
     Opaque,
 }
 
-fn access(standbys: Standbys, index: Index, nodes: usize) -> LeaderAccess {
+fn access(standbys: StandbyMode, index: Index, nodes: usize) -> LeaderAccess {
     let urls = (1..=nodes).map(|port| format!("http://127.0.0.1:{port}"));
     let settings = Settings::builder(Provider::OpenBao).urls(urls).credential(Credential::token("t")).build().unwrap();
     let mut session = Session::new(&settings, None);
-    session.leader.set_standbys(standbys);
+    session.leader.set_standby_mode(standbys);
     match index {
         Index::NotYet => {}
         Index::Missing => session.index.record_missing_index(),
@@ -41,7 +41,7 @@ fn access(standbys: Standbys, index: Index, nodes: usize) -> LeaderAccess {
 #[test]
 fn leader_access_follows_from_standbys_index_and_addresses() {
     let any_index = &[Index::NotYet, Index::Missing, Index::Opaque][..];
-    let table: [(&[Standbys], &[Index], [LeaderAccess; 2]); 6] = [
+    let table: [(&[StandbyMode], &[Index], [LeaderAccess; 2]); 6] = [
         // Standbys, index, and the access with one address and with a list.
         (&[Unknown, Absent, Forward, Serve, Hidden], &[Index::OpenBao], [LeaderAccess::Forwarded; 2]),
         (&[Absent, Forward], any_index, [LeaderAccess::AnyNode; 2]),

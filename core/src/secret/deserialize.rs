@@ -11,11 +11,11 @@ use serde::de::{
 use serde::forward_to_deserialize_any;
 use serde_json::Value;
 
-use super::pointer_to;
+use super::prepend_to_pointer;
 use crate::error::{Code, Error, Result};
 
 pub(super) fn deserialize<'a, T: Deserialize<'a>>(value: &'a Value) -> Result<T> {
-    T::deserialize(Reader(value)).map_err(|Mismatch { pointer, reason, .. }| {
+    T::deserialize(ValueDeserializer(value)).map_err(|Mismatch { pointer, reason, .. }| {
         let location = if pointer.is_empty() { pointer } else { format!(" at '{pointer}'") };
         Error::new(Code::WrongType)
             .because(format!("the value{location} does not fit: {reason}"))
@@ -47,7 +47,7 @@ impl Mismatch {
     }
 
     fn in_field(self, name: &str) -> Self {
-        Self { pointer: pointer_to(name, &self.pointer), ..self }
+        Self { pointer: prepend_to_pointer(name, &self.pointer), ..self }
     }
 
     fn in_key(self, name: &str) -> Self {
@@ -99,7 +99,7 @@ macro_rules! parse_scalars {
     };
     ($($method:ident $visit:ident),+) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Mismatch> {
-            match self.text().map(serde_json::from_str) {
+            match self.as_str().map(serde_json::from_str) {
                 Some(Ok(scalar)) => visitor.$visit(scalar),
                 Some(Err(_)) => Err(Mismatch::expected(&visitor)),
                 None => self.deserialize_any(visitor),
@@ -109,15 +109,15 @@ macro_rules! parse_scalars {
 }
 
 /// The deserializer for a JSON value.
-struct Reader<'a>(&'a Value);
+struct ValueDeserializer<'a>(&'a Value);
 
-impl Reader<'_> {
-    fn text(&self) -> Option<&str> {
+impl ValueDeserializer<'_> {
+    fn as_str(&self) -> Option<&str> {
         self.0.as_str()
     }
 }
 
-impl<'de> Deserializer<'de> for Reader<'de> {
+impl<'de> Deserializer<'de> for ValueDeserializer<'de> {
     type Error = Mismatch;
 
     parse_scalars!();
@@ -133,14 +133,14 @@ impl<'de> Deserializer<'de> for Reader<'de> {
             },
             Value::String(text) => visitor.visit_borrowed_str(text),
             Value::Array(items) => {
-                let mut rest = Items(items.iter().enumerate());
+                let mut rest = SeqDeserializer(items.iter().enumerate());
                 let value = visitor.visit_seq(&mut rest)?;
                 match rest.0.next() {
                     Some((length, _)) => Err(Mismatch::new(format!("an array of length {length} is expected"))),
                     None => Ok(value),
                 }
             }
-            Value::Object(map) => visitor.visit_map(Fields { rest: map.iter(), next: None }),
+            Value::Object(map) => visitor.visit_map(MapDeserializer { rest: map.iter(), next: None }),
         }
     }
 
@@ -166,7 +166,7 @@ impl<'de> Deserializer<'de> for Reader<'de> {
             Value::String(text) => visitor.visit_enum(BorrowedStrDeserializer::new(text)),
             Value::Object(map) if map.len() != 1 => Err(Mismatch::expected(&"an object with one key")),
             Value::Object(map) => {
-                visitor.visit_enum(MapAccessDeserializer::new(Fields { rest: map.iter(), next: None }))
+                visitor.visit_enum(MapAccessDeserializer::new(MapDeserializer { rest: map.iter(), next: None }))
             }
             _ => self.deserialize_any(visitor),
         }
@@ -178,15 +178,15 @@ impl<'de> Deserializer<'de> for Reader<'de> {
 }
 
 /// The deserializer for a key of a JSON object.
-struct Key<'a>(&'a str);
+struct KeyDeserializer<'a>(&'a str);
 
-impl Key<'_> {
-    fn text(&self) -> Option<&str> {
+impl KeyDeserializer<'_> {
+    fn as_str(&self) -> Option<&str> {
         Some(self.0)
     }
 }
 
-impl<'de> Deserializer<'de> for Key<'de> {
+impl<'de> Deserializer<'de> for KeyDeserializer<'de> {
     type Error = Mismatch;
 
     parse_scalars!();
@@ -217,33 +217,33 @@ impl<'de> Deserializer<'de> for Key<'de> {
     }
 }
 
-struct Items<'a>(Enumerate<slice::Iter<'a, Value>>);
+struct SeqDeserializer<'a>(Enumerate<slice::Iter<'a, Value>>);
 
-impl<'de> SeqAccess<'de> for Items<'de> {
+impl<'de> SeqAccess<'de> for SeqDeserializer<'de> {
     type Error = Mismatch;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Mismatch> {
         let Some((i, item)) = self.0.next() else { return Ok(None) };
-        seed.deserialize(Reader(item)).map(Some).map_err(|mismatch| mismatch.in_field(&i.to_string()))
+        seed.deserialize(ValueDeserializer(item)).map(Some).map_err(|mismatch| mismatch.in_field(&i.to_string()))
     }
 }
 
-struct Fields<'a> {
+struct MapDeserializer<'a> {
     rest: serde_json::map::Iter<'a>,
     next: Option<(&'a String, &'a Value)>,
 }
 
-impl<'de> MapAccess<'de> for Fields<'de> {
+impl<'de> MapAccess<'de> for MapDeserializer<'de> {
     type Error = Mismatch;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Mismatch> {
         self.next = self.rest.next();
         let Some((name, _)) = self.next else { return Ok(None) };
-        seed.deserialize(Key(name)).map(Some).map_err(|mismatch| mismatch.in_key(name))
+        seed.deserialize(KeyDeserializer(name)).map(Some).map_err(|mismatch| mismatch.in_key(name))
     }
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, Mismatch> {
         let (name, value) = self.next.take().ok_or_else(Mismatch::rejected)?;
-        seed.deserialize(Reader(value)).map_err(|mismatch| mismatch.in_field(name))
+        seed.deserialize(ValueDeserializer(value)).map_err(|mismatch| mismatch.in_field(name))
     }
 }

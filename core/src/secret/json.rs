@@ -42,7 +42,7 @@ impl From<Utf8Error> for JsonError {
 }
 
 /// Parses a JSON document.
-pub(crate) fn read_json<T: DeserializeOwned>(json: &[u8]) -> Result<T, JsonError> {
+pub(crate) fn parse_json<T: DeserializeOwned>(json: &[u8]) -> Result<T, JsonError> {
     // Validating UTF-8 once is faster than serde_json's validation of each string.
     Ok(serde_json::from_str(std::str::from_utf8(json)?)?)
 }
@@ -52,7 +52,7 @@ pub(crate) fn read_json<T: DeserializeOwned>(json: &[u8]) -> Result<T, JsonError
 /// # Errors
 /// [`Code::InvalidValue`] if it is invalid or nested deeper than 127 levels. The error doesn't quote the input.
 pub fn from_json(json: &[u8]) -> Result<SecretValue> {
-    read_json(json).map_err(|error| Error::new(Code::InvalidValue).because(format!("the value {}", error.what)))
+    parse_json(json).map_err(|error| Error::new(Code::InvalidValue).because(format!("the value {}", error.what)))
 }
 
 /// Serialises `value` into a request body.
@@ -72,7 +72,7 @@ pub(crate) fn to_body(value: &impl Serialize) -> Result<Body> {
 /// # Errors
 /// [`Code::InvalidValue`] if the value can't be represented as JSON. The error doesn't quote the value.
 pub fn to_json(value: &impl Serialize) -> Result<Zeroizing<Vec<u8>>> {
-    let mut writer = SizedWriter::default();
+    let mut writer = CountingWriter::default();
     serde_json::to_writer(&mut writer, value).map_err(|_| serialisation_error())?;
     writer.bytes.reserve_exact(std::mem::take(&mut writer.size));
     serde_json::to_writer(&mut writer, value).map_err(|_| serialisation_error())?;
@@ -87,12 +87,12 @@ pub(super) fn serialisation_error() -> Error {
 /// A writer that counts all bytes but stores only those that fit its capacity. `to_json` writes twice: first to measure
 /// the size, and then into a buffer of that size. A buffer that grew would leave unwiped copies behind.
 #[derive(Default)]
-struct SizedWriter {
+struct CountingWriter {
     size: usize,
     bytes: Zeroizing<Vec<u8>>,
 }
 
-impl Write for SizedWriter {
+impl Write for CountingWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.size = self.size.saturating_add(bytes.len());
         if self.size <= self.bytes.capacity() {

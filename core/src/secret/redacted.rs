@@ -5,14 +5,14 @@ use std::ops::Deref;
 
 use serde::{Deserialize, Serialize, Serializer};
 
-use super::{MAX_DEPTH, SecretValue, find_leaf, is_nested_within};
+use super::{MAX_DEPTH, SecretValue, find_leaf, is_within_depth};
 use crate::error::{Code, Error, Result};
 
 const PLACEHOLDER: &str = "[redacted]";
 
 thread_local! {
-    /// Whether an [`Exposure`] exists on this thread. This is a thread-local because serde has no way to pass an option
-    /// to a field's `Serialize`.
+    /// Whether an [`ExposeGuard`] exists on this thread. This is a thread-local because serde has no way to pass an
+    /// option to a field's `Serialize`.
     static IS_EXPOSED: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -77,17 +77,17 @@ impl From<&Redacted> for SecretValue {
 }
 
 /// A guard that makes [`Redacted`] serialise its real value on this thread until the guard is dropped.
-pub(super) struct Exposure {
+pub(super) struct ExposeGuard {
     was_exposed: bool,
 }
 
-impl Exposure {
+impl ExposeGuard {
     pub fn begin() -> Self {
         Self { was_exposed: IS_EXPOSED.replace(true) }
     }
 }
 
-impl Drop for Exposure {
+impl Drop for ExposeGuard {
     fn drop(&mut self) {
         IS_EXPOSED.set(self.was_exposed);
     }
@@ -99,7 +99,7 @@ impl SecretValue {
     #[doc(hidden)]
     pub fn reject_placeholder(&self) -> Result<()> {
         // Searching a very deep value could overflow the stack, and every write rejects it anyway.
-        if !is_nested_within(self.expose(), MAX_DEPTH) {
+        if !is_within_depth(self.expose(), MAX_DEPTH) {
             return Ok(());
         }
         let Some(pointer) = find_leaf(self.expose(), |leaf| leaf == PLACEHOLDER) else { return Ok(()) };

@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use super::nodes::NodeId;
-use crate::call::Needs;
+use crate::call::NodeRequirement;
 use crate::error::Code;
 use crate::shared_request::{Requester, SharedRequest, Waiter};
 
@@ -44,19 +44,19 @@ pub(crate) struct CircuitBreaker {
     /// When the next probe is due.
     next_probe: Duration,
     /// Which of the two circuits sent the last probe.
-    last_probe: Option<Needs>,
+    last_probe: Option<NodeRequirement>,
 }
 
 impl CircuitBreaker {
-    fn outage_mut(&mut self, needs: Needs) -> &mut Option<Outage> {
+    fn outage_mut(&mut self, needs: NodeRequirement) -> &mut Option<Outage> {
         match needs {
-            Needs::AnyNode => &mut self.any_node,
-            Needs::Leader => &mut self.leader,
+            NodeRequirement::AnyNode => &mut self.any_node,
+            NodeRequirement::Leader => &mut self.leader,
         }
     }
 
     /// Decides whether a request may be sent now.
-    pub fn admit(&mut self, needs: Needs, now: Duration) -> Admission {
+    pub fn admit(&mut self, needs: NodeRequirement, now: Duration) -> Admission {
         let are_both_open = self.any_node.is_some() && self.leader.is_some();
         // If both circuits are open, alternate their probes, so that neither starves.
         let pause = if are_both_open && self.last_probe == Some(needs) { PROBE_INTERVAL } else { Duration::ZERO };
@@ -78,7 +78,7 @@ impl CircuitBreaker {
     /// nodes.
     pub fn open_after_failure(
         &mut self,
-        needs: Needs,
+        needs: NodeRequirement,
         now: Duration,
         nodes: usize,
         last_failure: (Code, Option<NodeId>),
@@ -113,17 +113,17 @@ impl CircuitBreaker {
     }
 
     /// Returns the failure that keeps the circuit open, and its node.
-    pub fn outage_cause(&self, needs: Needs) -> Option<(Code, Option<NodeId>)> {
-        let outage = if needs == Needs::Leader { &self.leader } else { &self.any_node };
+    pub fn outage_cause(&self, needs: NodeRequirement) -> Option<(Code, Option<NodeId>)> {
+        let outage = if needs == NodeRequirement::Leader { &self.leader } else { &self.any_node };
         outage.as_ref().map(|outage| outage.last_failure)
     }
 
     /// Closes the circuit after a success. A request that needed the leader closes both circuits.
-    pub fn close_after_success(&mut self, needs: Needs, finished: &mut Vec<Requester>) {
+    pub fn close_after_success(&mut self, needs: NodeRequirement, finished: &mut Vec<Requester>) {
         if self.any_node.is_none() && self.leader.is_none() {
             return;
         }
-        let leader = if needs == Needs::Leader { self.leader.take() } else { None };
+        let leader = if needs == NodeRequirement::Leader { self.leader.take() } else { None };
         let any_node = self.any_node.take();
         if any_node.is_some() {
             // Nodes are responding again, so probe for the leader immediately.
@@ -142,7 +142,7 @@ mod tests {
     const SEALED: (Code, Option<NodeId>) = (Code::ServerSealed, None);
 
     /// Counts the probes of each kind over 1000 calls in 50 s.
-    fn probes(breaker: &mut CircuitBreaker, start: Duration, kinds: &[Needs]) -> Vec<usize> {
+    fn probes(breaker: &mut CircuitBreaker, start: Duration, kinds: &[NodeRequirement]) -> Vec<usize> {
         let mut count = vec![0; kinds.len()];
         for tick in 0..1000 {
             for (count, needs) in count.iter_mut().zip(kinds) {
@@ -156,35 +156,39 @@ mod tests {
     #[test]
     fn read_and_write_probes_share_one_rate_limit() {
         let mut breaker = CircuitBreaker::default();
-        breaker.open_after_failure(Needs::AnyNode, SECOND, 1, SEALED);
-        breaker.open_after_failure(Needs::Leader, SECOND, 1, SEALED);
-        assert_eq!(probes(&mut breaker, SECOND, &[Needs::AnyNode, Needs::Leader]), [51, 50], "one is immediate");
-        breaker.close_after_success(Needs::AnyNode, &mut Vec::new());
-        assert_eq!(probes(&mut breaker, 60 * SECOND, &[Needs::Leader]), [100], "one kind gets the full rate");
+        breaker.open_after_failure(NodeRequirement::AnyNode, SECOND, 1, SEALED);
+        breaker.open_after_failure(NodeRequirement::Leader, SECOND, 1, SEALED);
+        assert_eq!(
+            probes(&mut breaker, SECOND, &[NodeRequirement::AnyNode, NodeRequirement::Leader]),
+            [51, 50],
+            "one is immediate"
+        );
+        breaker.close_after_success(NodeRequirement::AnyNode, &mut Vec::new());
+        assert_eq!(probes(&mut breaker, 60 * SECOND, &[NodeRequirement::Leader]), [100], "one kind gets the full rate");
     }
 
     #[test]
     fn leader_is_probed_as_soon_as_nodes_respond() {
         let mut breaker = CircuitBreaker::default();
-        breaker.open_after_failure(Needs::Leader, SECOND, 1, SEALED);
-        breaker.open_after_failure(Needs::AnyNode, SECOND, 1, SEALED);
-        probes(&mut breaker, SECOND, &[Needs::Leader, Needs::AnyNode]);
+        breaker.open_after_failure(NodeRequirement::Leader, SECOND, 1, SEALED);
+        breaker.open_after_failure(NodeRequirement::AnyNode, SECOND, 1, SEALED);
+        probes(&mut breaker, SECOND, &[NodeRequirement::Leader, NodeRequirement::AnyNode]);
         let now = 60 * SECOND;
-        assert!(matches!(breaker.admit(Needs::AnyNode, now), Admission::SendAsProbe));
-        assert!(matches!(breaker.admit(Needs::Leader, now), Admission::Wait(..)));
-        breaker.close_after_success(Needs::AnyNode, &mut Vec::new());
-        assert!(matches!(breaker.admit(Needs::Leader, now), Admission::SendAsProbe));
+        assert!(matches!(breaker.admit(NodeRequirement::AnyNode, now), Admission::SendAsProbe));
+        assert!(matches!(breaker.admit(NodeRequirement::Leader, now), Admission::Wait(..)));
+        breaker.close_after_success(NodeRequirement::AnyNode, &mut Vec::new());
+        assert!(matches!(breaker.admit(NodeRequirement::Leader, now), Admission::SendAsProbe));
     }
 
     #[test]
     fn intermittent_read_failures_do_not_delay_leader_probe() {
         let mut breaker = CircuitBreaker::default();
-        breaker.open_after_failure(Needs::Leader, SECOND, 1, SEALED);
-        assert!(matches!(breaker.admit(Needs::Leader, SECOND), Admission::SendAsProbe));
+        breaker.open_after_failure(NodeRequirement::Leader, SECOND, 1, SEALED);
+        assert!(matches!(breaker.admit(NodeRequirement::Leader, SECOND), Admission::SendAsProbe));
         for step in 1..50 {
-            breaker.open_after_failure(Needs::AnyNode, SECOND + step * Duration::from_millis(10), 3, SEALED);
-            breaker.close_after_success(Needs::AnyNode, &mut Vec::new());
+            breaker.open_after_failure(NodeRequirement::AnyNode, SECOND + step * Duration::from_millis(10), 3, SEALED);
+            breaker.close_after_success(NodeRequirement::AnyNode, &mut Vec::new());
         }
-        assert!(matches!(breaker.admit(Needs::Leader, SECOND + PROBE_INTERVAL), Admission::SendAsProbe));
+        assert!(matches!(breaker.admit(NodeRequirement::Leader, SECOND + PROBE_INTERVAL), Admission::SendAsProbe));
     }
 }

@@ -69,14 +69,14 @@ pub(crate) enum Lookup {
     /// Use the cached secret.
     Hit(Hit),
     /// Wait for an in-flight read, at most for the given duration.
-    Wait(Waiter<Arc<CachedSecret>>, Duration, SharedOutcomes),
+    Wait(Waiter<Arc<CachedSecret>>, Duration, SharePolicy),
     /// Fetch the secret on behalf of all readers of this key.
     Read(SharedRead),
 }
 
 /// Which outcomes of an in-flight read apply to a reader that waits for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SharedOutcomes {
+pub(crate) enum SharePolicy {
     /// The read in flight started at least a TTL before the waiter's call, so its result is too old. The waiter looks
     /// the secret up again.
     Nothing,
@@ -199,11 +199,11 @@ impl Cache {
         {
             self.metrics.joined += 1;
             let shared = if head_start >= ttl {
-                SharedOutcomes::Nothing
+                SharePolicy::Nothing
             } else if query.min_version == record.min_version {
-                SharedOutcomes::SecretOrError
+                SharePolicy::SecretOrError
             } else {
-                SharedOutcomes::Secret
+                SharePolicy::Secret
             };
             return Some(Lookup::Wait(waiter, left, shared));
         }

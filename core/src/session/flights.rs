@@ -18,7 +18,7 @@ use crate::http::Response;
 use crate::shared_request::{LEASE, Requester, SharedRequest, Waiter};
 
 /// The longest time that a read waits for a request that was sent before the read began.
-const MAX_DELAY: Duration = Duration::from_millis(250);
+const MAX_STALE_FLIGHT_WAIT: Duration = Duration::from_millis(250);
 
 /// Identifies a read request. Two reads can share a request only if their keys are equal.
 #[derive(Debug, PartialEq, Eq)]
@@ -50,7 +50,7 @@ struct Flight {
 
 /// Identifies a flight. The read that sends the request holds it, and passes it to [`Flights::end`].
 #[derive(Debug)]
-pub(crate) struct Sender {
+pub(crate) struct FlightId {
     hash: u64,
     number: u64,
 }
@@ -96,7 +96,7 @@ impl Flights {
         } else {
             // This read can't use the response in flight, and waits only to share the next request. Limit the wait,
             // because the request in flight may be stuck.
-            let wait_until = flight.sent.saturating_add(MAX_DELAY.min(limit / 4));
+            let wait_until = flight.sent.saturating_add(MAX_STALE_FLIGHT_WAIT.min(limit / 4));
             wait_until.saturating_sub(now)
         };
         if limit.is_zero() {
@@ -106,17 +106,17 @@ impl Flights {
     }
 
     /// Records that a read sends its request now.
-    pub fn start(&mut self, key: Key, now: Duration) -> Sender {
+    pub fn start(&mut self, key: Key, now: Duration) -> FlightId {
         self.count += 1;
         let hash = key.hash();
         let number = self.count;
         let flight = Flight { key, hash, number, sent: now, request: SharedRequest::default() };
         self.table.insert_unique(hash, flight, |flight| flight.hash);
-        Sender { hash, number }
+        FlightId { hash, number }
     }
 
     /// Ends a flight, and passes its response to the waiting reads. Dropping the returned requester wakes them.
-    pub fn end(&mut self, sender: &Sender, response: Option<&Response>) -> Option<Requester<Response>> {
+    pub fn end(&mut self, sender: &FlightId, response: Option<&Response>) -> Option<Requester<Response>> {
         let entry = self.table.find_entry(sender.hash, |flight| flight.number == sender.number).ok()?;
         let (Flight { mut request, sent, .. }, _) = entry.remove();
         // Most flights have no waiter. Don't copy the response for them.

@@ -24,9 +24,9 @@ pub(crate) struct IndexTracker {
     /// The newest index of any response. If a node responds as the leader but with an older index, it is no longer the
     /// leader.
     newest: Option<Arc<ClusterIndex>>,
-    /// The minimum index that a standby must have reached to serve this client. Reads at the leader don't raise it. If
-    /// they did and the leader died, no standby could serve any secret until the election ends, because standbys apply
-    /// the leader's last log entries only then.
+    /// The minimum index that a standby must have reached to serve this client. Reads from the leader don't raise it,
+    /// because standbys don't apply a dead leader's last log entries until the election ends. Requiring those entries
+    /// would block all standby reads in the meantime.
     min_standby_index: Option<Arc<ClusterIndex>>,
     /// An index so high that no node ever reaches it, so that standbys forward a request that requires it. It belongs
     /// to the same cluster as `newest`, and is only set if `newest` is in OpenBao's format.
@@ -107,7 +107,7 @@ impl Index {
     }
 
     /// Compares two indexes. The result is `Unknown` if they belong to different clusters.
-    fn compared_with(&self, other: &Self) -> Freshness {
+    fn freshness_relative_to(&self, other: &Self) -> Freshness {
         if self.cluster != other.cluster {
             Freshness::Unknown
         } else if self.value < other.value {
@@ -153,7 +153,7 @@ impl IndexTracker {
             None => Arc::new(ClusterIndex { text: text.into(), index: Index::decode(text) }),
         };
         let compare = |old: Option<&ClusterIndex>| match (&new.index, old.and_then(|old| old.index.as_ref())) {
-            (Some(new), Some(old)) => new.compared_with(old),
+            (Some(new), Some(old)) => new.freshness_relative_to(old),
             _ => Freshness::Unknown,
         };
         let freshness = compare(required);

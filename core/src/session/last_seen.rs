@@ -138,7 +138,7 @@ impl LastSeen {
     }
 
     /// Returns `true` if the observation adds nothing to this state.
-    fn includes(&self, observed: &Observation) -> bool {
+    fn subsumes(&self, observed: &Observation) -> bool {
         let same_state =
             observed.gone.is_none_or(|gone| gone == self.deletion_state(observed.version).unwrap_or_default());
         self.version > observed.version
@@ -175,19 +175,19 @@ impl SeenVersions {
         let adds_nothing = |last: &LastSeen| {
             let has_changed_meanwhile = last.revision > revision;
             let is_outdated = has_changed_meanwhile && observed.version <= last.version;
-            last.includes(observed) || is_outdated || last.may_predate_recreation(observed, revision)
+            last.subsumes(observed) || is_outdated || last.may_predate_recreation(observed, revision)
         };
         if self.get(key).is_some_and(adds_nothing) {
             // Mark the entry as recently used anyway, so that a secret that is read often but never changes isn't
             // evicted.
-            self.touch(key);
+            self.touch_or_insert(key);
             return;
         }
         // Version 0 means "not found", which has nothing to record.
         if observed.version == 0 {
             return;
         }
-        if let Some(last) = self.modify(key) {
+        if let Some(last) = self.entry_for_update(key) {
             last.merge(observed);
         }
     }
@@ -195,21 +195,21 @@ impl SeenVersions {
     /// Records the `position` in the cluster's log at which a node returned `version`. Does nothing unless `version` is
     /// the newest version seen.
     pub fn record_position(&mut self, key: &str, version: u64, position: u64) {
-        if let Some(last) = self.touch(key).filter(|last| last.version == version) {
+        if let Some(last) = self.touch_or_insert(key).filter(|last| last.version == version) {
             last.position = position;
         }
     }
 
     /// Records that `versions` were deleted or destroyed (`gone`), or undeleted.
     pub fn record_deletion_states(&mut self, key: &str, versions: &[u64], gone: bool) {
-        if let Some(last) = self.modify(key) {
+        if let Some(last) = self.entry_for_update(key) {
             versions.iter().for_each(|version| last.set_deletion_state(*version, gone));
         }
     }
 
     /// Records whether this client is deleting the whole secret, or may have done so.
     pub fn expect_deletion(&mut self, key: &str, is_expected: bool) {
-        if let Some(last) = self.touch(key) {
+        if let Some(last) = self.touch_or_insert(key) {
             last.version_at_deletion = if is_expected { last.version } else { 0 };
         }
     }
@@ -241,14 +241,14 @@ impl SeenVersions {
         let has_changed_meanwhile = last.revision > revision;
         if has_changed_meanwhile {
             self.record_observation(key, observed, revision);
-            let may_predate_recreation = last.may_predate_recreation(observed, revision) && !last.includes(observed);
+            let may_predate_recreation = last.may_predate_recreation(observed, revision) && !last.subsumes(observed);
             // A lower version is no sign of a recreation if the higher one was written while this read was in flight.
             let shows_recreation = last.version_revision <= revision && last.is_recreation_proven_by(observed, pin);
             // The secret may have been recreated, and it is unclear whether this result or the state recorded meanwhile
             // describes the current one. Mark the entry as uncertain, so that every response is treated as stale until
             // another strong read resolves it.
             let is_ambiguous = may_predate_recreation || shows_recreation;
-            let entry = if is_ambiguous { self.modify(key) } else { None };
+            let entry = if is_ambiguous { self.entry_for_update(key) } else { None };
             if let Some(last) = entry {
                 last.uncertain_version = last.uncertain_version.max(Some(observed.version));
             }
@@ -281,7 +281,7 @@ impl SeenVersions {
             // so that a stale response about the old version is rejected.
             new.set_deletion_state(version, gone);
         }
-        if let Some(last) = self.modify(key) {
+        if let Some(last) = self.entry_for_update(key) {
             let revision = last.revision;
             let recreation_revision = if is_recreated { revision } else { new.recreation_revision };
             let version_revision = if is_new_version { revision } else { new.version_revision };
@@ -296,10 +296,10 @@ impl SeenVersions {
     }
 
     /// Returns the entry for `key` for modification, and bumps the revision.
-    fn modify(&mut self, key: &str) -> Option<&mut LastSeen> {
+    fn entry_for_update(&mut self, key: &str) -> Option<&mut LastSeen> {
         self.revision += 1;
         let revision = self.revision;
-        let last = self.touch(key)?;
+        let last = self.touch_or_insert(key)?;
         last.revision = revision;
         Some(last)
     }
@@ -312,7 +312,7 @@ impl SeenVersions {
     }
 
     /// Returns the entry for `key`, inserting it if needed, and marks it as most recently used.
-    fn touch(&mut self, key: &str) -> Option<&mut LastSeen> {
+    fn touch_or_insert(&mut self, key: &str) -> Option<&mut LastSeen> {
         if self.rows.is_empty() {
             self.rows.resize_with(ROWS, Vec::new);
         }

@@ -59,7 +59,7 @@ impl ParentToken {
 
     /// Returns the time at which this token's leases expire with it. `None` if the token never expires, or if it is a
     /// batch token, whose leases OpenBao already caps.
-    fn lease_cap(&self) -> Option<Duration> {
+    fn lease_deadline(&self) -> Option<Duration> {
         self.expires_at.filter(|_| !self.is_batch)
     }
 }
@@ -123,7 +123,7 @@ impl Leases {
             // Another process created the lease, presumably with the same kind of token as ours. If that kind of token
             // caps its leases, the unknown parent could expire at any moment. Return `None` in that case, which reports
             // a duration of 0.
-            None => token.lease_cap().is_none().then_some(token),
+            None => token.lease_deadline().is_none().then_some(token),
         });
     }
 
@@ -144,7 +144,7 @@ impl Leases {
         let leases = &mut self.by_id;
         let recorded_parent = leases.remove(&id).map(|lease| lease.parent);
         let parent = find_parent(recorded_parent);
-        let duration = match parent.as_ref().map(ParentToken::lease_cap) {
+        let duration = match parent.as_ref().map(ParentToken::lease_deadline) {
             Some(Some(expires_at)) => granted.min(expires_at.saturating_sub(now).as_secs()),
             Some(None) => granted,
             None => 0,
@@ -160,7 +160,7 @@ impl Leases {
         let has_room = leases.len() < MAX_LEASES;
         // Record the lease only if its parent token limits its lifetime. Other leases need no correction.
         if let Some(parent) = parent
-            && parent.lease_cap().is_some()
+            && parent.lease_deadline().is_some()
             && has_room
         {
             leases.insert(id, Lease { parent, expires_at: now.saturating_add(Duration::from_secs(granted)) });

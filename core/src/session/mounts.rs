@@ -6,7 +6,7 @@ use std::time::Duration;
 const KV1_TTL: Duration = Duration::from_secs(5);
 
 /// How long a rejected `PATCH` is remembered. It expires because a policy may grant the capability at any time.
-const REJECTION_TTL: Duration = Duration::from_secs(300);
+const PATCH_REJECTION_TTL: Duration = Duration::from_secs(300);
 
 /// The capacity of the cache. Most clients use one or two mounts.
 const MAX_MOUNTS: usize = 64;
@@ -78,7 +78,7 @@ impl PatchSupport {
     pub fn is_allowed(&self, mount: &str, now: Duration) -> Option<bool> {
         match self.0.iter().find(|(known, _)| **known == *mount)?.1 {
             None => Some(true),
-            Some(rejected) => (now < rejected.saturating_add(REJECTION_TTL)).then_some(false),
+            Some(rejected) => (now < rejected.saturating_add(PATCH_REJECTION_TTL)).then_some(false),
         }
     }
 

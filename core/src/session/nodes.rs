@@ -10,7 +10,7 @@ use crate::error::Error;
 pub(crate) struct NodeId(usize);
 
 /// The worst rank, for a node that has both failed and returned stale data. See [`Nodes::rank`].
-const MAX_RANK: u8 = 3;
+const WORST_RANK: u8 = 3;
 
 /// How long reads avoid the client's preferred node after it has failed. See [`Nodes::home_node`].
 const HOME_RETRY_DELAY: Duration = Duration::from_secs(30);
@@ -143,7 +143,7 @@ impl Nodes {
     /// Returns all nodes in the order in which they would be tried.
     pub fn in_order(&self) -> Vec<NodeId> {
         let ranked = |rank| self.order.iter().copied().filter(move |id| self.rank(*id) == rank);
-        (0..=MAX_RANK).flat_map(ranked).collect()
+        (0..=WORST_RANK).flat_map(ranked).collect()
     }
 
     /// Returns `true` if the node isn't suspect, and its last attempt didn't fail.
@@ -181,7 +181,7 @@ impl Nodes {
     /// Returns 0 for a healthy node, 1 for a suspect one, 2 for a failed one and 3 for both. Lower ranks are tried
     /// first.
     fn rank(&self, id: NodeId) -> u8 {
-        self.list.get(id.0).map_or(MAX_RANK, |node| 2 * u8::from(node.has_failed) + u8::from(node.is_suspect))
+        self.list.get(id.0).map_or(WORST_RANK, |node| 2 * u8::from(node.has_failed) + u8::from(node.is_suspect))
     }
 
     pub fn len(&self) -> usize {

@@ -88,9 +88,9 @@ impl Semaphore {
 
 /// The maximum number of concurrent reads of one secret. One more read may bypass the queue, so a client sends up to 9.
 /// Seven clients then send at most 63, which is below OpenBao's limit of 64 open transactions.
-const MAX_READS: usize = 8;
+const MAX_READS_PER_SECRET: usize = 8;
 
-/// Per-secret queues for KVv2 requests: one write and [`MAX_READS`] reads at a time.
+/// Per-secret queues for KVv2 requests: one write and [`MAX_READS_PER_SECRET`] reads at a time.
 ///
 /// Without this limit, OpenBao's Raft storage can deadlock. It allows 64 open transactions. A read opens a transaction
 /// and then waits for the secret's lock, while a write holds that lock and waits for a free transaction.
@@ -116,7 +116,7 @@ impl Queues {
 
     /// Takes a slot for `request`, or joins the queue. Returns `None` if the request needs no slot.
     pub fn queue(&mut self, request: &Request) -> Option<Slot> {
-        let count = if request.method.is_read() { MAX_READS } else { 1 };
+        let count = if request.method.is_read() { MAX_READS_PER_SECRET } else { 1 };
         // No queue is needed if the client's overall concurrency limit is at least as strict.
         if self.max_concurrent <= count {
             return None;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use secrecy::SecretString;
 
 use self::lease::{Lease, LookupSchedule};
-use crate::call::auth::{LeasedProof, Proof, Renewal, look_up_lease, renew_proof};
+use crate::call::auth::{LeasedAuth, Renewal, RequestAuth, lookup_token_lease, renew_token};
 use crate::config::Credential;
 use crate::error::{Code, Error, Result};
 use crate::login::backoff::LoginBackoff;
@@ -20,7 +20,7 @@ use crate::timeouts::Extension;
 
 /// A token that the application supplied may have a use limit that the client can't see. After this many requests, the
 /// client assumes that it has none.
-const USES_TO_ASSUME_UNLIMITED: u32 = 20;
+const ASSUME_UNLIMITED_AFTER_USES: u32 = 20;
 
 /// A token's sequence number. If the server rejects a token, only that generation is evicted, never a later token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,7 +28,7 @@ pub(crate) struct Generation(u64);
 
 #[derive(Clone, Debug)]
 struct Token {
-    proof: Proof,
+    proof: RequestAuth,
     /// The token's accessor, if the login response had one.
     accessor: Option<String>,
     generation: Generation,
@@ -48,20 +48,20 @@ struct Token {
 /// What a call must do to get a token.
 pub(crate) enum TokenAction {
     /// Use this token.
-    Use(Proof, Generation),
+    Use(RequestAuth, Generation),
     /// Obtain a token for all callers, starting with this step. The last field is the current token, if it is still
     /// usable.
-    Get(Requester, LoginStep, Purpose, Option<(Proof, Generation)>),
+    Get(Requester, LoginStep, LoginPurpose, Option<(RequestAuth, Generation)>),
     /// Send this inline credential (one that is sent with each request instead of a token) as a trial. Other calls wait
     /// to learn whether the server accepts it.
-    Trial(Requester, Proof, Generation),
+    Trial(Requester, RequestAuth, Generation),
     /// Wait for another call to obtain a token, at most for the given duration.
     Wait(Waiter, Duration),
 }
 
 /// Why a call requests a token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Purpose {
+pub(crate) enum LoginPurpose {
     /// There is no usable token.
     Login,
     /// The token is renewed because it expires soon, or looked up because its lease is unknown. The token itself
@@ -72,7 +72,7 @@ pub(crate) enum Purpose {
 }
 
 /// The result of [`Tokens::request_refresh`].
-pub(crate) enum Refresh {
+pub(crate) enum RefreshStatus {
     /// The next request renews or replaces the token.
     Requested,
     /// Another call is already renewing or replacing the token. Wait for that call, at most for the given duration.
@@ -84,7 +84,7 @@ pub(crate) enum Refresh {
 /// The outcome of a renewal.
 pub(crate) enum RenewalOutcome {
     /// The new lease, and the time at which it was requested.
-    Lease(LeasedProof, Duration),
+    Lease(LeasedAuth, Duration),
     Refused,
     NoResponse,
 }
@@ -109,7 +109,7 @@ pub(crate) struct Tokens {
     lookup: Option<LookupSchedule>,
     /// The last token from a file or function that a server rejected. If the next load returns the same token, that
     /// load fails without sending it. This happens only once: later loads may send it again.
-    rejected_token: Option<Proof>,
+    rejected_token: Option<RequestAuth>,
     /// The number of unwrap requests that got no response. If nonzero, this client may have spent its wrapping token
     /// itself, so a spent token doesn't imply theft.
     pub lost_unwraps: u32,
@@ -147,13 +147,13 @@ impl Tokens {
             failure: None,
         };
         if let Some(token) = initial_token {
-            tokens.set_token(LeasedProof::without_lease(Proof::Token(token)), None);
+            tokens.set_token(LeasedAuth::without_lease(RequestAuth::Token(token)), None);
         }
         tokens
     }
 
     /// Makes `grant` the current token, with the next generation.
-    fn set_token(&mut self, grant: LeasedProof, lease: Option<Lease>) {
+    fn set_token(&mut self, grant: LeasedAuth, lease: Option<Lease>) {
         self.generations += 1;
         self.token = Some(Token {
             proof: grant.proof,
@@ -186,7 +186,7 @@ impl Tokens {
     /// Decides whether a request uses the current token immediately, or renews or replaces it first.
     fn use_or_refresh(
         &mut self,
-        proof: Proof,
+        proof: RequestAuth,
         generation: Generation,
         lease: Option<Lease>,
         now: Duration,
@@ -219,12 +219,12 @@ impl Tokens {
         let may_renew = !self.has_limited_uses();
         let (step, purpose) = match (proof.token(), lease) {
             // The client never renews a token from a file or function. It loads the token again instead.
-            (_, None) if self.is_from_file_or_function() => (self.login.begin()?, Purpose::Replacement),
-            (Some(token), None) => (LoginStep::Send(look_up_lease(token.clone())), Purpose::Renewal),
+            (_, None) if self.has_token_loader() => (self.login.begin()?, LoginPurpose::Replacement),
+            (Some(token), None) => (LoginStep::Send(lookup_token_lease(token.clone())), LoginPurpose::Renewal),
             (Some(token), Some(lease)) if lease.renewable && may_renew => {
-                (LoginStep::Send(renew_proof(token.clone())), Purpose::Renewal)
+                (LoginStep::Send(renew_token(token.clone())), LoginPurpose::Renewal)
             }
-            (_, Some(_)) if self.logs_in() => (self.login.begin()?, Purpose::Replacement),
+            (_, Some(_)) if self.logs_in() => (self.login.begin()?, LoginPurpose::Replacement),
             _ => return Ok(TokenAction::Use(proof, generation)),
         };
         let requester = self.request.begin(now, LEASE);
@@ -242,24 +242,24 @@ impl Tokens {
         }
         let step = self.login.begin()?;
         let requester = self.request.begin(now, LEASE);
-        Ok(TokenAction::Get(requester, step, Purpose::Login, None))
+        Ok(TokenAction::Get(requester, step, LoginPurpose::Login, None))
     }
 
     /// Makes the next request renew the token, or replace it if it can't be renewed.
-    pub fn request_refresh(&mut self, now: Duration) -> Refresh {
+    pub fn request_refresh(&mut self, now: Duration) -> RefreshStatus {
         if let Some((waiter, limit)) = self.request.in_flight(now) {
-            return Refresh::InFlight(waiter, limit);
+            return RefreshStatus::InFlight(waiter, limit);
         }
-        let is_replaceable = self.logs_in() || self.is_from_file_or_function();
+        let is_replaceable = self.logs_in() || self.has_token_loader();
         // A supplied token that wasn't looked up yet may turn out to be renewable.
         let awaits_lookup = self.lookup.is_some();
-        let Some(token) = &mut self.token else { return Refresh::Impossible };
+        let Some(token) = &mut self.token else { return RefreshStatus::Impossible };
         let is_renewable = token.lease.is_some_and(|lease| lease.renewable);
         if is_replaceable || awaits_lookup || is_renewable {
             token.is_refresh_requested = true;
-            Refresh::Requested
+            RefreshStatus::Requested
         } else {
-            Refresh::Impossible
+            RefreshStatus::Impossible
         }
     }
 
@@ -305,7 +305,7 @@ impl Tokens {
     }
 
     /// Returns the current token and reserves one of its uses. `None` if there is no token or no use left.
-    pub fn reserve_use(&mut self) -> Option<(Proof, Generation)> {
+    pub fn reserve_use(&mut self) -> Option<(RequestAuth, Generation)> {
         let token = self.token.as_mut()?;
         if let Some(uses) = &mut token.uses_left {
             *uses = uses.checked_sub(1)?;
@@ -323,7 +323,7 @@ impl Tokens {
         // Only a login response reports the token's use limit. Assume that a token from elsewhere has a limit, until it
         // has served many requests.
         let may_hide_limit = matches!(self.login.method, Method::Token);
-        let has_survived_many_uses = self.token.as_ref().is_some_and(|token| token.uses > USES_TO_ASSUME_UNLIMITED);
+        let has_survived_many_uses = self.token.as_ref().is_some_and(|token| token.uses > ASSUME_UNLIMITED_AFTER_USES);
         !may_hide_limit || has_survived_many_uses
     }
 
@@ -339,7 +339,7 @@ impl Tokens {
     }
 
     /// Completes a login or replacement with a token that was requested at `sent`.
-    pub fn complete_login(&mut self, requester: &Requester, grant: LeasedProof, sent: Duration) {
+    pub fn complete_login(&mut self, requester: &Requester, grant: LeasedAuth, sent: Duration) {
         let is_owner = self.request.finish(requester, None);
         // If this login stalled and another call took over, keep that call's token and discard this one.
         if is_owner {
@@ -403,7 +403,7 @@ impl Tokens {
         // that it must leave alone, such as one from a file.
         let is_lease_tracked = token.lease.is_some() || self.lookup.is_some();
         if is_lease_tracked {
-            let lease = self.compute_lease(&renewal.with_proof(token.proof.clone()), sent);
+            let lease = self.compute_lease(&renewal.with_auth(token.proof.clone()), sent);
             self.set_lease(lease);
         }
     }
@@ -417,7 +417,7 @@ impl Tokens {
     }
 
     /// Computes the lease of a token that was requested at `sent`. Returns `None` if it doesn't expire.
-    fn compute_lease(&self, grant: &LeasedProof, sent: Duration) -> Option<Lease> {
+    fn compute_lease(&self, grant: &LeasedAuth, sent: Duration) -> Option<Lease> {
         let length = Duration::from_secs(grant.initial_lease_duration);
         let refresh_window = if self.is_supplied() {
             // A token that the application supplied can't be replaced, so renew it halfway through its lease. With a
@@ -434,7 +434,7 @@ impl Tokens {
     /// Drops the rejected token `generation` if it can be replaced. Returns `true` if a new token can be obtained by a
     /// login or a reload.
     pub fn evict(&mut self, generation: Generation, rules: Rules) -> bool {
-        let is_replaceable = self.is_from_file_or_function() || self.logs_in();
+        let is_replaceable = self.has_token_loader() || self.logs_in();
         // Concurrent requests with the same token are rejected one after another. A late rejection must not evict the
         // replacement token, or each rejection would cause another login.
         let is_rejected =

@@ -15,15 +15,15 @@ use crate::shared_request::{Requester, SharedRequest, Waiter};
 const STALE_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The number of poll intervals for which a secret without watchers is kept.
-const IDLE_POLLS: u32 = 8;
+const MAX_IDLE_INTERVALS: u32 = 8;
 
 /// The newest version of a secret, or `None` if the secret doesn't exist.
-pub(crate) type Newest = Option<Version>;
+pub(crate) type NewestVersion = Option<Version>;
 
 #[derive(Debug, Default)]
 struct WatchedSecret {
     /// The sequence number and result of the last poll. `None` if there is none yet, or if it failed transiently.
-    result: Option<(u64, Result<Newest>)>,
+    result: Option<(u64, Result<NewestVersion>)>,
     /// When the last poll finished.
     last_poll: Duration,
     /// When the next poll is due.
@@ -52,7 +52,7 @@ pub(crate) struct Watcher {
 #[derive(Debug)]
 pub(crate) enum WatchAction {
     /// Use the result of the poll with this number, then wait for the next one.
-    Report(u64, Result<Newest>),
+    Report(u64, Result<NewestVersion>),
     /// Perform the poll with this number on behalf of all watchers, then use its result.
     Poll(u64, Requester),
     /// Wait for the poll with this number, at most for the given duration, after which a poll may be due.
@@ -78,7 +78,7 @@ impl Watches {
         let Watcher { first_unseen_poll, seen, interval, limit } = watcher;
         self.sweep(now);
         let watched = self.secrets.entry(key.clone()).or_default();
-        let keep_until = now.saturating_add(limit).saturating_add(interval * IDLE_POLLS);
+        let keep_until = now.saturating_add(limit).saturating_add(interval * MAX_IDLE_INTERVALS);
         watched.keep_until = watched.keep_until.max(keep_until);
 
         // A watcher with a longer interval may have scheduled the next poll. Wait at most two of this watcher's
@@ -131,7 +131,7 @@ impl Watches {
         &mut self,
         key: &str,
         requester: &Requester,
-        result: Option<Result<Newest>>,
+        result: Option<Result<NewestVersion>>,
         now: Duration,
         next: Duration,
     ) {
@@ -159,7 +159,7 @@ impl Watches {
 }
 
 /// Returns `true` if a poll's result is older than the version `seen`.
-fn is_stale(result: &Result<Newest>, seen: u64) -> bool {
+fn is_stale(result: &Result<NewestVersion>, seen: u64) -> bool {
     result.as_ref().is_ok_and(|newest| newest.as_ref().map_or(0, Version::version) < seen)
 }
 

@@ -42,7 +42,7 @@ impl Engine {
     }
 
     /// Splits a URI into its engine and what follows `://`. Returns `None` for any other scheme.
-    pub(crate) fn split(text: &str) -> Option<(Self, &str)> {
+    pub(crate) fn split_scheme(text: &str) -> Option<(Self, &str)> {
         let (scheme, rest) = text.split_once("://")?;
         Some((Self::ALL.into_iter().find(|engine| is_same_scheme(scheme, engine.scheme()))?, rest))
     }
@@ -70,7 +70,7 @@ impl EngineUri {
     }
 
     /// Returns the API path of an action, such as `transit/encrypt/orders` for `encrypt`.
-    pub(crate) fn path(&self, action: &str) -> String {
+    pub(crate) fn api_path(&self, action: &str) -> String {
         format!("{}/{action}/{}", self.mount, self.name)
     }
 }
@@ -91,13 +91,13 @@ impl TenantGuard {
     /// URI syntax errors; [`Code::UnsupportedEngine`] for another scheme; [`Code::FragmentNotAllowed`] and
     /// [`Code::VersionNotAllowed`]; [`Code::TenantMountMismatch`].
     pub fn admit_engine(&self, engine: Engine, text: &str) -> Result<EngineUri> {
-        let Some((_, rest)) = Engine::split(text).filter(|(given, _)| *given == engine) else {
+        let Some((_, rest)) = Engine::split_scheme(text).filter(|(given, _)| *given == engine) else {
             let reason = format!("this operation requires a URI that starts with {}://", engine.scheme());
             return Err(Error::new(Code::UnsupportedEngine).because(reason));
         };
         // The parser needs a provider, so prepend `yaml://` as a placeholder.
         let parsed = grammar::parse_secret(&[Provider::Yaml.prefix(), rest].concat(), false)?;
-        let (mount, name) = parsed.key().rsplit_once('/').unwrap_or_default();
+        let (mount, name) = parsed.mount_and_path().rsplit_once('/').unwrap_or_default();
         // The mount must equal an allowed mount, not just start with one. Otherwise, allowing `pki` would admit
         // `pki/issuer/default/web`, a second URI for the role `pki/web`.
         let entry = |mount| format!("{}:{mount}", engine.scheme());
@@ -106,8 +106,8 @@ impl TenantGuard {
         let is_static_role = parent.is_some();
         let mount = parent.unwrap_or(mount);
         if !is_listed(mount) {
-            if grammar::has_password(parsed.key()) {
-                return Err(grammar::password_error());
+            if grammar::has_password(parsed.mount_and_path()) {
+                return Err(grammar::embedded_password_error());
             }
             if !self.is_left_to_server() {
                 // In `token@database/app`, the part before the mount may be a credential, so don't quote it.

@@ -17,7 +17,7 @@ const VERSION_QUERY: &str = "?version=";
 /// Parses the URI of one secret.
 pub(super) fn parse_secret(text: &str, legacy: bool) -> Result<SecretUri> {
     let parts = Parts::split(text, legacy)?;
-    secret_from_parts(&parts, text.len()).map_err(|error| hide_password(text, error))
+    secret_from_parts(&parts, text.len()).map_err(|error| redact_error(text, error))
 }
 
 fn secret_from_parts(parts: &Parts<'_>, length: usize) -> Result<SecretUri> {
@@ -26,7 +26,7 @@ fn secret_from_parts(parts: &Parts<'_>, length: usize) -> Result<SecretUri> {
         None => (&*parts.names, false),
     };
     let mut out = parts.start_canonical_form(length);
-    let mount_end = parts.push_names(names, &mut out)?;
+    let mount_end = parts.push_mount_and_path(names, &mut out)?;
     let path_end = end_offset(&out);
     if slash {
         return Err(Error::new(Code::TrailingSlash));
@@ -48,20 +48,27 @@ fn secret_from_parts(parts: &Parts<'_>, length: usize) -> Result<SecretUri> {
         out.push_str(digits);
     }
     let version = version.map(|(_, number)| number);
-    Ok(SecretUri { text: box_checked(out)?, mount_end, path_end, fragment_end, provider: parts.provider, version })
+    Ok(SecretUri {
+        text: finish_canonical_form(out)?,
+        mount_end,
+        path_end,
+        fragment_end,
+        provider: parts.provider,
+        version,
+    })
 }
 
 /// Parses a prefix. Its canonical form ends in a slash or, if allowed, a wildcard.
 pub(super) fn parse_prefix(text: &str, legacy: bool, allow_wildcard: bool) -> Result<SecretPrefix> {
     let parts = Parts::split(text, legacy)?;
-    prefix_from_parts(&parts, text.len(), allow_wildcard).map_err(|error| hide_password(text, error))
+    prefix_from_parts(&parts, text.len(), allow_wildcard).map_err(|error| redact_error(text, error))
 }
 
 fn prefix_from_parts(parts: &Parts<'_>, length: usize, allow_wildcard: bool) -> Result<SecretPrefix> {
     let starless = if allow_wildcard { parts.names.strip_suffix("/*") } else { None };
     let names = starless.or_else(|| parts.names.strip_suffix('/')).unwrap_or(&parts.names);
     let mut out = parts.start_canonical_form(length + 1);
-    let mount_end = parts.push_names(names, &mut out)?;
+    let mount_end = parts.push_mount_and_path(names, &mut out)?;
     let path_end = end_offset(&out);
     if parts.fragment.is_some() {
         return Err(Error::new(Code::FragmentNotAllowed).because("a prefix names secrets, not a key in one"));
@@ -72,14 +79,14 @@ fn prefix_from_parts(parts: &Parts<'_>, length: usize, allow_wildcard: bool) -> 
     }
     let wildcard = starless.is_some();
     out.push_str(if wildcard { "/*" } else { "/" });
-    Ok(SecretPrefix { text: box_checked(out)?, mount_end, path_end, provider: parts.provider, wildcard })
+    Ok(SecretPrefix { text: finish_canonical_form(out)?, mount_end, path_end, provider: parts.provider, wildcard })
 }
 
 /// Returns `error`, unless `text` has `user:password@` before the mount, like a database URL. In that case `error`
 /// might quote the password, so an error that quotes nothing is returned instead.
-fn hide_password(text: &str, error: Error) -> Error {
+fn redact_error(text: &str, error: Error) -> Error {
     let names = text.split_once("://").map_or("", |(_, names)| names);
-    if has_password(names) { password_error() } else { error }
+    if has_password(names) { embedded_password_error() } else { error }
 }
 
 /// Returns `true` if `names` looks like `user:password@mount/path`. The password may contain any character.
@@ -95,7 +102,7 @@ pub(crate) fn is_safe_to_show(text: &str) -> bool {
         && text.split_once("://").is_some_and(|(scheme, names)| is_ours(scheme) && !has_password(names))
 }
 
-pub(super) fn password_error() -> Error {
+pub(super) fn embedded_password_error() -> Error {
     let reason = "it contains a user and a password; the client's settings hold the credential, not the URI";
     Error::new(Code::InvalidUri).because(reason)
 }
@@ -105,11 +112,18 @@ pub(super) fn assemble(provider: Provider, mount: &str, path: &str) -> Result<Se
     let text = format!("{}{mount}/{path}", provider.prefix());
     let path_end = end_offset(&text);
     let mount_end = end_of_mount(provider, mount.len());
-    Ok(SecretUri { text: box_checked(text)?, mount_end, path_end, fragment_end: path_end, provider, version: None })
+    Ok(SecretUri {
+        text: finish_canonical_form(text)?,
+        mount_end,
+        path_end,
+        fragment_end: path_end,
+        provider,
+        version: None,
+    })
 }
 
 /// Boxes a finished canonical form. Fails if it exceeds [`MAX_LENGTH`], because it could not be parsed again.
-pub(super) fn box_checked(text: String) -> Result<Box<str>> {
+pub(super) fn finish_canonical_form(text: String) -> Result<Box<str>> {
     check_length(text.len())?;
     Ok(text.into_boxed_str())
 }
@@ -125,7 +139,8 @@ pub(super) fn check_length(length: usize) -> Result<()> {
 }
 
 /// Returns the length of `text` as a `u16` offset. It always fits, because the input has at most [`MAX_LENGTH`] bytes
-/// and escaping at most triples that. [`box_checked`] later rejects a canonical form that exceeds [`MAX_LENGTH`].
+/// and escaping at most triples that. [`finish_canonical_form`] later rejects a canonical form that exceeds
+/// [`MAX_LENGTH`].
 fn end_offset(text: &str) -> u16 {
     u16::try_from(text.len()).unwrap_or(u16::MAX)
 }
@@ -143,7 +158,7 @@ impl<'a> Parts<'a> {
     fn split(text: &'a str, legacy: bool) -> Result<Self> {
         check_length(text.len())?;
         let text = if legacy { text.trim_ascii() } else { text };
-        let (provider, rest) = Provider::split(text)?;
+        let (provider, rest) = Provider::split_scheme(text)?;
         let end = memchr2(b'#', b'?', rest.as_bytes());
         let (names, tail) = end.and_then(|end| rest.split_at_checked(end)).unwrap_or((rest, ""));
         let (fragment, query) = if let Some(tail) = tail.strip_prefix('#') {
@@ -169,7 +184,7 @@ impl<'a> Parts<'a> {
     /// Validates `names` (the mount and path) and appends their canonical form to `out`. Returns the offset at which
     /// the first segment ends. That segment is the mount, unless `ParseOptions::mounts` or the tenant guard lists a
     /// multi-segment mount.
-    fn push_names(&self, names: &str, out: &mut String) -> Result<u16> {
+    fn push_mount_and_path(&self, names: &str, out: &mut String) -> Result<u16> {
         if self.names.is_empty() {
             return Err(Error::new(Code::InvalidUri).because("the mount is missing"));
         }
@@ -182,7 +197,7 @@ impl<'a> Parts<'a> {
         });
         let end = mount.map_or(out.len(), |length| start + length);
         if has_at && has_password(out.get(start..end).unwrap_or_default()) {
-            return Err(password_error());
+            return Err(embedded_password_error());
         }
         Ok(u16::try_from(end).unwrap_or(u16::MAX))
     }

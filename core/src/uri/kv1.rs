@@ -43,7 +43,7 @@ impl TenantGuard {
     pub(crate) fn admit_kv1(&self, provider: Provider, rest: &str) -> Result<(Kv1Uri, Option<String>)> {
         // The parser needs a provider, so prepend `yaml://` as a placeholder.
         let parsed = grammar::parse_secret(&[Provider::Yaml.prefix(), rest].concat(), false)?;
-        let uri = self.locate_kv1(provider, parsed.key())?;
+        let uri = self.resolve_kv1_mount(provider, parsed.mount_and_path())?;
         if uri.path.is_empty() {
             return Err(Error::new(Code::InvalidUri)
                 .about(uri.to_string())
@@ -58,12 +58,12 @@ impl TenantGuard {
     /// Parses `rest`, the part of a URI after `://`, as a folder, and checks that its mount is allowed.
     pub(crate) fn admit_kv1_folder(&self, provider: Provider, rest: &str) -> Result<Kv1Uri> {
         let parsed = grammar::parse_prefix(&[Provider::Yaml.prefix(), rest].concat(), false, false)?;
-        self.locate_kv1(provider, [parsed.mount_wire(), "/", parsed.path_wire()].concat().trim_end_matches('/'))
+        self.resolve_kv1_mount(provider, [parsed.mount_wire(), "/", parsed.path_wire()].concat().trim_end_matches('/'))
     }
 
     /// Splits `names` into the longest allowed KVv1 mount and the path in it. The allowed mounts must list it with the
     /// scheme, as in `openbao+kv1:legacy`, so that allowing a KVv2 mount doesn't also allow KVv1 access.
-    fn locate_kv1(&self, provider: Provider, names: &str) -> Result<Kv1Uri> {
+    fn resolve_kv1_mount(&self, provider: Provider, names: &str) -> Result<Kv1Uri> {
         let scheme = scheme(provider);
         let mounts = self.mounts().iter().filter_map(|entry| entry.wire().strip_prefix(scheme)?.strip_prefix(':'));
         let below = |mount| match names.strip_prefix(mount)? {
@@ -74,7 +74,7 @@ impl TenantGuard {
             return Ok(Kv1Uri { scheme, mount: mount.to_owned(), path: path.to_owned() });
         }
         if grammar::has_password(names) {
-            return Err(grammar::password_error());
+            return Err(grammar::embedded_password_error());
         }
         // In `token@legacy/app`, the part before the mount may be a credential, so don't quote it.
         let first = names.split('/').next().and_then(|first| first.rsplit('@').next()).unwrap_or_default();

@@ -15,7 +15,7 @@ use super::characters;
 use crate::error::{Code, Error, Result};
 
 /// The maximum number of characters of a malformed name that an error quotes.
-const MAX_EXCERPT: usize = 48;
+const MAX_EXCERPT_CHARS: usize = 48;
 
 /// Why a name is rejected.
 #[derive(Clone, Copy)]
@@ -78,23 +78,23 @@ pub(super) fn append_canonical(raw: &str, context: Context, out: &mut String) ->
             break;
         }
         rest = append_char(other, context, out).map_err(|cause| invalid_character_error(raw, other, context, cause))?;
-        has_backslash |= out.ends_with(BACKSLASH);
+        has_backslash |= out.ends_with(ESCAPED_BACKSLASH);
     }
     let names = out.get(start..).unwrap_or_default();
     let checked = reject_dots_and_empty(names)
-        .and_then(|()| if has_backslash { reject_dots_at_backslashes(names) } else { Ok(()) });
+        .and_then(|()| if has_backslash { reject_backslash_traversal(names) } else { Ok(()) });
     checked.map_err(|reason| name_error(Code::IllegalSegment, context, raw).because(reason))
 }
 
 const DOTS_REASON: &str = "a name may not be . or ..";
 
 /// A backslash in canonical form. Some proxies treat it as a slash.
-const BACKSLASH: &str = "%5C";
+const ESCAPED_BACKSLASH: &str = "%5C";
 
 /// Rejects `.` and `..` that backslashes delimit, as in `a\..\b`. A proxy that treats a backslash as a slash would
 /// resolve them and change the path.
-fn reject_dots_at_backslashes(names: &str) -> Result<(), &'static str> {
-    let has_dots = names.replace(BACKSLASH, "/").split('/').any(|name| matches!(name, "." | ".."));
+fn reject_backslash_traversal(names: &str) -> Result<(), &'static str> {
+    let has_dots = names.replace(ESCAPED_BACKSLASH, "/").split('/').any(|name| matches!(name, "." | ".."));
     if has_dots { Err(DOTS_REASON) } else { Ok(()) }
 }
 
@@ -120,7 +120,7 @@ fn reject_dots_and_empty(names: &str) -> Result<(), &'static str> {
 /// Appends the first character of `text`, which may be raw or escaped, and returns the rest.
 fn append_char<'a>(text: &'a str, context: Context, out: &mut String) -> Result<&'a str, NameError> {
     let in_uri = matches!(context, Context::Uri | Context::Fragment);
-    let (character, rest) = if text.starts_with('%') && (in_uri || is_escape(text)) {
+    let (character, rest) = if text.starts_with('%') && (in_uri || starts_with_escape(text)) {
         let (character, rest) = unescape_char(text)?;
         if matches!(character, '/' | '.') {
             return Err(NameError::illegal("an escaped slash or dot"));
@@ -157,7 +157,7 @@ fn append_char<'a>(text: &'a str, context: Context, out: &mut String) -> Result<
 }
 
 /// Returns `true` if `text` starts with `%` and two hexadecimal digits.
-fn is_escape(text: &str) -> bool {
+fn starts_with_escape(text: &str) -> bool {
     matches!(text.as_bytes(), [b'%', high, low, ..] if high.is_ascii_hexdigit() && low.is_ascii_hexdigit())
 }
 
@@ -182,7 +182,7 @@ pub fn escape(name: &str) -> Cow<'_, str> {
     let mut text = String::with_capacity(name.len() + 2);
     for (at, character) in name.char_indices() {
         text.push(character);
-        if character == '%' && name.get(at..).is_some_and(is_escape) {
+        if character == '%' && name.get(at..).is_some_and(starts_with_escape) {
             text.push_str("25");
         }
     }
@@ -273,8 +273,8 @@ fn name_error(code: Code, context: Context, text: &str) -> Error {
 
 /// Prepares user input for an error message: truncates it, and escapes control and non-ASCII characters.
 pub(crate) fn excerpt(text: &str) -> String {
-    let mut excerpt: String = text.chars().take(MAX_EXCERPT).flat_map(char::escape_default).collect();
-    if text.chars().nth(MAX_EXCERPT).is_some() {
+    let mut excerpt: String = text.chars().take(MAX_EXCERPT_CHARS).flat_map(char::escape_default).collect();
+    if text.chars().nth(MAX_EXCERPT_CHARS).is_some() {
         excerpt.push_str("...");
     }
     excerpt

@@ -28,7 +28,7 @@ macro_rules! wire_path_type {
             /// # Errors
             /// [`Code::IllegalSegment`], [`Code::UriTooLong`], [`Code::TrailingSlash`].
             pub fn parse(text: &str) -> Result<Self> {
-                parse(text, Context::$context).map(Self)
+                canonicalize(text, Context::$context).map(Self)
             }
 
             /// The percent-encoded ASCII form for the request line, without leading or trailing slashes.
@@ -108,7 +108,7 @@ impl Mount {
     }
 }
 
-fn parse(text: &str, context: Context) -> Result<Box<str>> {
+fn canonicalize(text: &str, context: Context) -> Result<Box<str>> {
     grammar::check_length(text.len())?;
     let (path, slash) = match text.strip_suffix('/') {
         Some(path) if !path.is_empty() => (path, true),
@@ -120,7 +120,7 @@ fn parse(text: &str, context: Context) -> Result<Box<str>> {
     if slash && context != Context::Mount {
         return Err(Error::new(Code::TrailingSlash));
     }
-    grammar::box_checked(out)
+    grammar::finish_canonical_form(out)
 }
 
 /// The KVv2 endpoints that address a secret.

@@ -8,11 +8,11 @@ use super::{ParseOptions, SecretUri, excerpt};
 use crate::error::{Code, Error, Result};
 
 /// The maximum length of a store or name in bytes, matching file system limits.
-const MAX_NAME: usize = 255;
+const MAX_NAME_LEN: usize = 255;
 
-const FILE: &str = "file:";
-const DB: &str = "db:";
-const CREDENTIALS: &str = "credentials:";
+const FILE_PREFIX: &str = "file:";
+const DB_PREFIX: &str = "db:";
+const CREDENTIALS_PREFIX: &str = "credentials:";
 
 /// The store used if a file pointer doesn't name one.
 pub const DEFAULT_STORE: &str = "primary";
@@ -61,17 +61,19 @@ impl SecretPointer {
     /// # Errors
     /// [`Code::InvalidPointer`].
     pub fn parse(text: &str) -> Result<Self> {
-        if let Some(rest) = strip_prefix_ignore_case(text, FILE) {
+        if let Some(rest) = strip_prefix_ignore_case(text, FILE_PREFIX) {
             let (store, name) = rest.split_once(':').unwrap_or((DEFAULT_STORE, rest));
             if is_valid_name(store) && is_valid_name(name) {
-                return Ok(Self(format!("{FILE}{store}:{name}").into()));
+                return Ok(Self(format!("{FILE_PREFIX}{store}:{name}").into()));
             }
             let reason = "store and name must be one segment of letters, digits, dots, _ and -, without a leading dot";
             return Err(invalid_pointer_error(text, reason));
         }
-        if let Some(id) = strip_prefix_ignore_case(text, DB).and_then(|rest| rest.strip_prefix(CREDENTIALS)) {
+        if let Some(id) =
+            strip_prefix_ignore_case(text, DB_PREFIX).and_then(|rest| rest.strip_prefix(CREDENTIALS_PREFIX))
+        {
             if is_uuid(id) {
-                return Ok(Self(format!("{DB}{CREDENTIALS}{}", id.to_ascii_lowercase()).into()));
+                return Ok(Self(format!("{DB_PREFIX}{CREDENTIALS_PREFIX}{}", id.to_ascii_lowercase()).into()));
             }
             return Err(invalid_pointer_error(text, "the text after db:credentials: isn't a UUID"));
         }
@@ -87,7 +89,7 @@ impl SecretPointer {
     /// The file or row that it points to.
     #[must_use]
     pub fn target(&self) -> PointerTarget<'_> {
-        let file = self.0.strip_prefix(FILE).and_then(|rest| rest.split_once(':'));
+        let file = self.0.strip_prefix(FILE_PREFIX).and_then(|rest| rest.split_once(':'));
         match file {
             Some((store, name)) => PointerTarget::File { store, name },
             None => PointerTarget::DbCredentials { id: self.0.rsplit(':').next().unwrap_or_default() },
@@ -137,7 +139,7 @@ impl SecretRef {
 
 /// Parses `text` if it starts with `file:` or `db:` but not `file://` or `db://`. Returns `None` otherwise.
 pub(super) fn parse_if_pointer(text: &str) -> Option<Result<SecretPointer>> {
-    let rest = strip_prefix_ignore_case(text, FILE).or_else(|| strip_prefix_ignore_case(text, DB))?;
+    let rest = strip_prefix_ignore_case(text, FILE_PREFIX).or_else(|| strip_prefix_ignore_case(text, DB_PREFIX))?;
     if rest.starts_with("//") { None } else { Some(SecretPointer::parse(text)) }
 }
 
@@ -149,7 +151,7 @@ fn strip_prefix_ignore_case<'a>(text: &'a str, word: &str) -> Option<&'a str> {
 
 fn is_valid_name(name: &str) -> bool {
     let legal = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
-    (1..=MAX_NAME).contains(&name.len()) && !name.starts_with('.') && name.bytes().all(legal)
+    (1..=MAX_NAME_LEN).contains(&name.len()) && !name.starts_with('.') && name.bytes().all(legal)
 }
 
 fn is_uuid(id: &str) -> bool {

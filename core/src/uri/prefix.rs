@@ -80,7 +80,7 @@ impl SecretPrefix {
 
     /// Moves the boundary between mount and path, so that the mount is the first `length` bytes after `://`. The next
     /// byte must be a slash.
-    pub(super) fn with_mount(mut self, length: usize) -> Self {
+    pub(super) fn with_mount_length(mut self, length: usize) -> Self {
         self.mount_end = end_of_mount(self.provider, length);
         self
     }

@@ -47,7 +47,7 @@ impl Provider {
     }
 
     /// Splits off the provider and returns what follows `://`.
-    pub(super) fn split(text: &str) -> Result<(Self, &str)> {
+    pub(super) fn split_scheme(text: &str) -> Result<(Self, &str)> {
         let exact = |provider: &Self| text.strip_prefix(provider.prefix()).map(|rest| (*provider, rest));
         if let Some(canonical) = Self::ALL.iter().find_map(exact) {
             return Ok(canonical);

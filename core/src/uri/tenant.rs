@@ -8,7 +8,7 @@ use std::fmt;
 use std::ops::Deref;
 
 use super::path::Mount;
-use super::{SecretPrefix, SecretUri, after_provider, excerpt, grammar, longest_mount_length};
+use super::{SecretPrefix, SecretUri, excerpt, grammar, longest_mount_length, strip_provider};
 use crate::error::{Code, Error, Result};
 
 /// The maximum length of a tenant ID, in bytes.
@@ -119,15 +119,15 @@ impl TenantGuard {
     /// # Errors
     /// [`Code::TenantMountMismatch`], which names the mount and the tenant.
     pub fn admit(&self, uri: SecretUri) -> Result<TenantUri> {
-        let length = self.allowed_mount_length(after_provider(uri.provider, &uri.text))?;
-        Ok(TenantUri(uri.with_mount(length)))
+        let length = self.allowed_mount_length(strip_provider(uri.provider, &uri.text))?;
+        Ok(TenantUri(uri.with_mount_length(length)))
     }
 
     /// Like [`admit`](Self::admit), but borrows the URI.
     pub(crate) fn admit_borrowed<'a>(&self, uri: &'a SecretUri) -> Result<TenantUriRef<'a>> {
-        let length = self.allowed_mount_length(after_provider(uri.provider, &uri.text))?;
+        let length = self.allowed_mount_length(strip_provider(uri.provider, &uri.text))?;
         let is_same = length == uri.mount_wire().len();
-        Ok(TenantUriRef(if is_same { Cow::Borrowed(uri) } else { Cow::Owned(uri.clone().with_mount(length)) }))
+        Ok(TenantUriRef(if is_same { Cow::Borrowed(uri) } else { Cow::Owned(uri.clone().with_mount_length(length)) }))
     }
 
     /// Admits a prefix if its mount is allowed.
@@ -135,8 +135,8 @@ impl TenantGuard {
     /// # Errors
     /// [`Code::TenantMountMismatch`], which names the mount and the tenant.
     pub fn admit_prefix(&self, prefix: SecretPrefix) -> Result<TenantPrefix> {
-        let length = self.allowed_mount_length(after_provider(prefix.provider, &prefix.text))?;
-        Ok(TenantPrefix(prefix.with_mount(length)))
+        let length = self.allowed_mount_length(strip_provider(prefix.provider, &prefix.text))?;
+        Ok(TenantPrefix(prefix.with_mount_length(length)))
     }
 
     /// Checks a standalone mount.
@@ -177,7 +177,7 @@ impl TenantGuard {
             // In `token@secret/app`, the part before the mount may be a credential, so don't quote it.
             let rest = mount.rfind('@').and_then(|at| names.get(at + 1..)).unwrap_or_default();
             if grammar::has_password(names) || longest_mount_length(&self.mounts, rest).is_some() {
-                return grammar::password_error();
+                return grammar::embedded_password_error();
             }
             self.mount_not_allowed_error(mount)
         })
@@ -241,7 +241,7 @@ impl TenantUri {
         &self.0
     }
 
-    pub(crate) fn borrowed(&self) -> TenantUriRef<'_> {
+    pub(crate) fn as_borrowed(&self) -> TenantUriRef<'_> {
         TenantUriRef(Cow::Borrowed(&self.0))
     }
 

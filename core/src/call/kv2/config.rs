@@ -4,9 +4,9 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::parse_kv2;
-use crate::call::metadata::{MetadataFields, delete_version_after};
+use crate::call::metadata::{MetadataFields, parse_delete_version_after};
 use crate::call::object::Object;
-use crate::call::{Call, Replay, ServerResponse};
+use crate::call::{Call, RetrySafety, ServerResponse};
 use crate::error::Result;
 use crate::http::Method;
 use crate::uri::path::Mount;
@@ -44,7 +44,9 @@ fn target(mount: &Mount) -> String {
 
 /// `GET mount/config`.
 pub(crate) fn read(mount: &Mount) -> Call<Kv2Config> {
-    Call::new(Method::Get, target(mount), Replay::Harmless, |spec, response| parse_kv2(spec, response, parse_config))
+    Call::new(Method::Get, target(mount), RetrySafety::Harmless, |spec, response| {
+        parse_kv2(spec, response, parse_config)
+    })
 }
 
 /// Parses the settings. Returns `None` if they are malformed, and `Some(None)` if the mount isn't KVv2.
@@ -53,7 +55,7 @@ fn parse_config(data: Object) -> Option<Option<Kv2Config>> {
         return Some(None);
     }
     let MetadataFields { max_versions, cas_required, metadata_cas_required, .. } = data.parse()?;
-    let delete_version_after = delete_version_after(&data)? / 1_000_000_000;
+    let delete_version_after = parse_delete_version_after(&data)? / 1_000_000_000;
     Some(Some(Kv2Config { max_versions, cas_required, metadata_cas_required, delete_version_after }))
 }
 
@@ -65,6 +67,6 @@ pub(crate) fn write(mount: &Mount, config: &Kv2Config) -> Result<Call<()>> {
         "metadata_cas_required": config.metadata_cas_required,
         "delete_version_after": format!("{}s", config.delete_version_after),
     });
-    let call = Call::with_body(Method::Post, target(mount), Replay::Unsafe, &body, ServerResponse::discard_body)?;
+    let call = Call::with_body(Method::Post, target(mount), RetrySafety::Unsafe, &body, ServerResponse::discard_body)?;
     call.check_duration("delete_version_after", config.delete_version_after.unsigned_abs())
 }

@@ -3,11 +3,11 @@
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 
-use super::Address;
+use super::SecretLocation;
 use crate::call::metadata::Metadata;
 use crate::call::object::Object;
 use crate::call::response::Envelope;
-use crate::call::{Call, Parser, Replay, RequestSpec, ServerResponse};
+use crate::call::{Call, Parser, RequestSpec, RetrySafety, ServerResponse};
 use crate::error::Result;
 use crate::http::Method;
 use crate::uri::path::{Mount, SecretPath, is_ambiguous};
@@ -15,7 +15,7 @@ use crate::uri::{Kv1Uri, SecretPrefix, escape};
 
 /// The level of detail of a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Part {
+pub(crate) enum ListDetail {
     /// Only the names.
     Names,
     /// The names, and the metadata of each secret.
@@ -72,8 +72,8 @@ impl Folder {
 
     /// Returns a stand-in secret address in this folder's mount. It is used to check the mount's engine, and whether
     /// another mount could serve the list request.
-    pub fn mount_check_address(&self) -> Address<'_> {
-        Address { mount: &self.mount, path: "metadata/" }
+    pub fn mount_check_address(&self) -> SecretLocation<'_> {
+        SecretLocation { mount: &self.mount, path: "metadata/" }
     }
 
     /// Returns `true` if the request could list a folder in another mount; see [`is_ambiguous`].
@@ -81,12 +81,12 @@ impl Folder {
         is_ambiguous(&self.mount, &[&self.path, "/"].concat())
     }
 
-    fn target(&self, part: Part, query: &str) -> String {
+    fn target(&self, part: ListDetail, query: &str) -> String {
         if self.is_kv1 {
             // Omit `query`: KVv1 has no pagination, and would warn about the unknown parameters.
             return ["/v1/", &self.mount, "/", &self.path, "?list=true"].concat();
         }
-        let part = if part == Part::Names { "metadata" } else { "detailed-metadata" };
+        let part = if part == ListDetail::Names { "metadata" } else { "detailed-metadata" };
         let slash = if self.path.is_empty() { "" } else { "/" };
         ["/v1/", &self.mount, "/", part, slash, &self.path, query].concat()
     }
@@ -120,12 +120,12 @@ impl Item {
 /// The items of a list, or `None` for a 404: the folder is empty, or the token can't see any of its entries.
 pub(crate) type Items = Option<Vec<Item>>;
 
-fn call(folder: &Folder, part: Part, query: &str) -> Call<Items> {
+fn list_call(folder: &Folder, part: ListDetail, query: &str) -> Call<Items> {
     let parser: Parser<Items> = match part {
-        Part::Names => parse_names,
-        Part::Detailed => |spec, response| parse(spec, response, extract_detailed),
+        ListDetail::Names => parse_names,
+        ListDetail::Detailed => |spec, response| parse(spec, response, extract_detailed),
     };
-    Call::new(Method::Get, folder.target(part, query), Replay::Harmless, parser)
+    Call::new(Method::Get, folder.target(part, query), RetrySafety::Harmless, parser)
 }
 
 fn parse(spec: &RequestSpec, response: ServerResponse, items: fn(Object) -> Option<Vec<Item>>) -> Result<Items> {
@@ -181,7 +181,7 @@ pub(crate) enum PageSize {
 }
 
 /// `GET mount/metadata/path?list=true`: the names that follow `after`.
-pub(crate) fn list(folder: &Folder, part: Part, after: Option<&str>, size: PageSize) -> Call<Items> {
+pub(crate) fn list(folder: &Folder, part: ListDetail, after: Option<&str>, size: PageSize) -> Call<Items> {
     let mut query = match size {
         PageSize::Limit(names) => format!("?list=true&limit={names}"),
         PageSize::All => "?list=true&limit=2147483647".to_owned(),
@@ -194,11 +194,11 @@ pub(crate) fn list(folder: &Folder, part: Part, after: Option<&str>, size: PageS
         query.push_str("&after=");
         query.extend(utf8_percent_encode(after, NON_ALPHANUMERIC));
     }
-    let call = call(folder, part, &query);
-    if part == Part::Detailed && !matches!(size, PageSize::Limit(_)) { call.expensive() } else { call }
+    let call = list_call(folder, part, &query);
+    if part == ListDetail::Detailed && !matches!(size, PageSize::Limit(_)) { call.expensive() } else { call }
 }
 
 /// `GET mount/metadata/path?scan=true`: all secrets below the folder.
-pub(crate) fn scan(folder: &Folder, part: Part) -> Call<Items> {
-    call(folder, part, "?scan=true").expensive()
+pub(crate) fn scan(folder: &Folder, part: ListDetail) -> Call<Items> {
+    list_call(folder, part, "?scan=true").expensive()
 }

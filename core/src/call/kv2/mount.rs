@@ -2,8 +2,8 @@
 
 use percent_encoding::percent_decode_str;
 
-use super::Address;
-use crate::call::{Call, Replay};
+use super::SecretLocation;
+use crate::call::{Call, RetrySafety};
 use crate::error::{Code, Error};
 use crate::http::Method;
 
@@ -34,7 +34,7 @@ impl MountInfo {
 /// `GET sys/internal/ui/mounts/path`.
 pub(crate) fn find(path: &str) -> Call<MountInfo> {
     let target = ["/v1/sys/internal/ui/mounts/", path].concat();
-    Call::new(Method::Get, target, Replay::Harmless, |spec, response| {
+    Call::new(Method::Get, target, RetrySafety::Harmless, |spec, response| {
         response.data_as(spec, |mut data| {
             let path = data.get("path")?;
             let is_kv = matches!(data.get("type"), Some("kv" | "generic"));
@@ -49,8 +49,8 @@ pub(crate) fn find(path: &str) -> Call<MountInfo> {
 
 /// `GET mount/delete/path`: returns `true` if the mount is KVv2. KVv2 rejects a `GET` of this endpoint, while KVv1
 /// treats the path as a secret's name.
-pub(crate) fn probe(at: Address<'_>) -> Call<bool> {
-    Call::new(Method::Get, at.target("delete"), Replay::Harmless, |spec, response| {
+pub(crate) fn probe_kv2(at: SecretLocation<'_>) -> Call<bool> {
+    Call::new(Method::Get, at.target("delete"), RetrySafety::Harmless, |spec, response| {
         if response.is_success() || response.is_not_found() {
             return Ok(false);
         }
@@ -62,7 +62,7 @@ pub(crate) fn probe(at: Address<'_>) -> Call<bool> {
 }
 
 /// Returns the error for a change that wasn't sent because the mount isn't KVv2.
-pub(crate) fn wrong_engine_error(at: Address<'_>) -> Error {
+pub(crate) fn wrong_engine_error(at: SecretLocation<'_>) -> Error {
     let (mount, _) = at.parts();
     let reason = format!("{mount} is a KVv1 mount or another engine; nothing was changed");
     Error::new(Code::UnsupportedEngine).about(at.data_path()).because(reason)

@@ -9,40 +9,42 @@ use std::time::Duration;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 
-use super::{Address, ReadResponse, VersionState, parse_kv2};
+use super::{ReadResponse, SecretLocation, VersionState, parse_kv2};
 use crate::call::object::null_as_default;
-use crate::call::time::{since_epoch, timestamp};
-use crate::call::{Call, Replay, RequestSpec, ServerResponse};
+use crate::call::time::{deserialize_timestamp, parse_timestamp};
+use crate::call::{Call, RequestSpec, RetrySafety, ServerResponse};
 use crate::error::Result;
 use crate::http::Method;
 use crate::secret::{Secret, SecretValue};
 
 /// `GET mount/data/path`: reads `version`, or the latest version.
-pub(crate) fn read_call(at: Address<'_>, version: Option<u64>) -> Call<ReadResponse> {
+pub(crate) fn read_call(at: SecretLocation<'_>, version: Option<u64>) -> Call<ReadResponse> {
     let mut target = at.target("data");
     if let Some(version) = version {
         target.push_str("?version=");
         target.push_str(&version.to_string());
     }
-    Call::new(Method::Get, target, Replay::Harmless, |spec, server_response| parse(spec, server_response, Part::Data))
+    Call::new(Method::Get, target, RetrySafety::Harmless, |spec, server_response| {
+        parse(spec, server_response, PayloadField::Data)
+    })
 }
 
 /// `GET mount/subkeys/path`: reads only the key names, `depth` levels deep (0 for all).
-pub(crate) fn subkeys_call(at: Address<'_>, version: Option<u64>, depth: u64) -> Call<ReadResponse> {
+pub(crate) fn subkeys_call(at: SecretLocation<'_>, version: Option<u64>, depth: u64) -> Call<ReadResponse> {
     let target = format!("{}?version={}&depth={depth}", at.target("subkeys"), version.unwrap_or_default());
-    Call::new(Method::Get, target, Replay::Harmless, |spec, server_response| {
-        parse(spec, server_response, Part::Subkeys)
+    Call::new(Method::Get, target, RetrySafety::Harmless, |spec, server_response| {
+        parse(spec, server_response, PayloadField::Subkeys)
     })
 }
 
 /// The field of the response that holds the result.
 #[derive(Clone, Copy)]
-enum Part {
+enum PayloadField {
     Data,
     Subkeys,
 }
 
-fn parse(spec: &RequestSpec, server_response: ServerResponse, part: Part) -> Result<ReadResponse> {
+fn parse(spec: &RequestSpec, server_response: ServerResponse, part: PayloadField) -> Result<ReadResponse> {
     if server_response.is_not_found() {
         return Ok(ReadResponse::Version(VersionState::Nothing));
     }
@@ -52,8 +54,8 @@ fn parse(spec: &RequestSpec, server_response: ServerResponse, part: Part) -> Res
             server_response.response.deserialize()
     {
         let value = match part {
-            Part::Data => data,
-            Part::Subkeys => subkeys,
+            PayloadField::Data => data,
+            PayloadField::Subkeys => subkeys,
         };
         return Ok(ReadResponse::Version(metadata.into_state(value, is_found)));
     }
@@ -92,9 +94,9 @@ fn is_present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool, D::Err
 #[derive(Deserialize)]
 struct VersionMetadata {
     version: u64,
-    #[serde(default, deserialize_with = "timestamp")]
+    #[serde(default, deserialize_with = "deserialize_timestamp")]
     created_time: String,
-    #[serde(default, deserialize_with = "timestamp")]
+    #[serde(default, deserialize_with = "deserialize_timestamp")]
     deletion_time: String,
     #[serde(default, deserialize_with = "null_as_default")]
     destroyed: bool,
@@ -120,7 +122,7 @@ impl VersionMetadata {
 /// Returns when a version expires, or `Duration::MAX` if it doesn't. An unparseable time is treated as already past, so
 /// that the version isn't cached.
 fn expires_at(deletion_time: &str) -> Duration {
-    if deletion_time.is_empty() { Duration::MAX } else { since_epoch(deletion_time).unwrap_or_default() }
+    if deletion_time.is_empty() { Duration::MAX } else { parse_timestamp(deletion_time).unwrap_or_default() }
 }
 
 #[cfg(test)]
@@ -131,7 +133,9 @@ mod tests {
 
     fn read(body: &str) -> Result<VersionState> {
         let server_response = ServerResponse { response: json(200, body), error_response: None, in_doubt: false };
-        read_call(Address::for_test("secret", "app"), None).parse(server_response).map(ReadResponse::version_state)
+        read_call(SecretLocation::for_test("secret", "app"), None)
+            .parse(server_response)
+            .map(ReadResponse::version_state)
     }
 
     #[test]
@@ -146,8 +150,10 @@ mod tests {
     fn subkeys_never_returns_values() {
         let response = json(200, r#"{"data":{"data":{"a":"value"},"metadata":{"version":1}}}"#);
         let server_response = ServerResponse { response, error_response: None, in_doubt: false };
-        let state =
-            subkeys_call(Address::for_test("secret", "app"), None, 0).parse(server_response).unwrap().version_state();
+        let state = subkeys_call(SecretLocation::for_test("secret", "app"), None, 0)
+            .parse(server_response)
+            .unwrap()
+            .version_state();
         assert!(matches!(state, VersionState::Data(secret) if secret.expose().is_null()));
     }
 

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::Address;
+use super::SecretLocation;
 use crate::call::Observation;
 use crate::call::object::{Object, null_as_default};
-use crate::call::time::{since_epoch, timestamp};
+use crate::call::time::{deserialize_timestamp, parse_timestamp};
 use crate::error::{Code, Error, Result};
 
 /// One version of a secret, without its data. See [`Versions`].
@@ -24,9 +24,9 @@ pub struct Version {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct VersionFields {
-    #[serde(deserialize_with = "timestamp")]
+    #[serde(deserialize_with = "deserialize_timestamp")]
     created_time: String,
-    #[serde(deserialize_with = "timestamp")]
+    #[serde(deserialize_with = "deserialize_timestamp")]
     deletion_time: String,
     #[serde(deserialize_with = "null_as_default")]
     destroyed: bool,
@@ -58,8 +58,8 @@ impl Version {
     }
 
     /// Returns `true` if the version is destroyed, or deleted as of `now`. The deletion time may be in the future.
-    pub(crate) fn is_gone(&self, now: Duration) -> bool {
-        self.destroyed || self.deletion_time().and_then(since_epoch).is_some_and(|time| time <= now)
+    pub(crate) fn is_deleted_or_destroyed(&self, now: Duration) -> bool {
+        self.destroyed || self.deletion_time().and_then(parse_timestamp).is_some_and(|time| time <= now)
     }
 }
 
@@ -103,7 +103,7 @@ impl Versions {
     }
 
     /// Returns the `metadata_cas` value for an update, or an error if the server doesn't version metadata.
-    pub(crate) fn metadata_cas(&self, at: Address<'_>) -> Result<u64> {
+    pub(crate) fn metadata_cas(&self, at: SecretLocation<'_>) -> Result<u64> {
         self.metadata_version.ok_or_else(|| {
             let reason = "the server doesn't version metadata, so another writer's change could be lost; \
                  MetadataChange::allow_unguarded allows that";
@@ -118,14 +118,14 @@ impl Versions {
     }
 
     /// The latest version, or `None` if only metadata has been written.
-    pub(crate) fn newest(&self) -> Option<&Version> {
+    pub(crate) fn latest(&self) -> Option<&Version> {
         self.versions.iter().rev().find(|version| version.version == self.current_version)
     }
 
     /// Summarises the latest version for staleness checks. A soft deletion is reported as unknown, because the deletion
     /// time may still be in the future by the server's clock.
     pub(crate) fn observation(&self) -> Observation {
-        match self.newest() {
+        match self.latest() {
             Some(newest) => Observation::new(newest.version, &newest.created_time, newest.destroyed.then_some(true)),
             None => Observation { version: self.current_version, ..Observation::default() },
         }

@@ -40,10 +40,10 @@ pub(super) const INLINE_PREFIX: &str = "failed to perform inline authentication"
 pub(super) static INLINE_FAILED: Phrase = phrase(INLINE_PREFIX, Code::AuthenticationFailed);
 
 /// The database engine couldn't reach its database, so it created no user.
-pub(super) const NO_TRANSACTION: Phrase =
-    phrase_with_reason("unable to start transaction", Code::ServerError, NO_DATABASE);
+pub(super) const DATABASE_UNREACHABLE: Phrase =
+    phrase_with_reason("unable to start transaction", Code::ServerError, DATABASE_UNREACHABLE_REASON);
 
-const NO_DATABASE: &str = "OpenBao can't connect to the database";
+const DATABASE_UNREACHABLE_REASON: &str = "OpenBao can't connect to the database";
 
 const SQL_REJECTED: &str =
     "the database rejected the role's SQL: check its statements, and the privileges of OpenBao's database user";
@@ -84,8 +84,8 @@ pub(super) static PHRASES: &[Phrase] = &[
         Code::RequestRejected,
         "the database rejected the password of OpenBao's own user",
     ),
-    NO_TRANSACTION,
-    phrase_with_reason("failed to connect to `", Code::ServerError, NO_DATABASE),
+    DATABASE_UNREACHABLE,
+    phrase_with_reason("failed to connect to `", Code::ServerError, DATABASE_UNREACHABLE_REASON),
     // OpenBao returns these two with status 400 if an election interrupts a lease renewal or revocation. Both
     // operations are safe to repeat, so they are treated as not executed.
     phrase_before_execution("failed to persist lease entry", Code::ServerError),

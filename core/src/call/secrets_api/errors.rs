@@ -1,7 +1,7 @@
 //! Converts a Secrets API's error responses.
 
 use crate::call::object::Object;
-use crate::call::{Replay, RequestSpec};
+use crate::call::{RequestSpec, RetrySafety};
 use crate::error::{Code, Error};
 use crate::http::Response;
 use crate::secret::from_json;
@@ -73,7 +73,7 @@ fn code_from_status(spec: &RequestSpec, status: u16) -> Code {
         400..=499 => Code::RequestRejected,
         // The change may have been applied, as after a gateway timeout or a move that copied but didn't delete. Only a
         // 503 guarantees that the service changed nothing.
-        500.. if status != 503 && spec.replay != Replay::Harmless => Code::Indeterminate,
+        500.. if status != 503 && spec.replay != RetrySafety::Harmless => Code::Indeterminate,
         _ => Code::ServerError,
     }
 }

@@ -9,7 +9,7 @@ use super::Credential;
 #[cfg(doc)]
 use crate::error::Code;
 use crate::error::Result;
-use crate::login::{JWT_FUNCTION, LOGIN_FUNCTION, Loader, Method, Source, TokenFunction};
+use crate::login::{JWT_FUNCTION_NAME, LOGIN_FUNCTION_NAME, Loader, Method, Source, TokenFunction};
 use crate::secret::{SecretValue, json_object, to_json};
 use crate::uri::path::ApiPath;
 
@@ -79,7 +79,7 @@ impl Credential {
             let request = function();
             async { request.await.map_err(|error| error.to_string())?.into_json().map_err(|error| error.to_string()) }
         });
-        Self::from_loader("login", Method::Request, Loader::Function(function, LOGIN_FUNCTION))
+        Self::from_loader("login", Method::Request, Loader::Function(function, LOGIN_FUNCTION_NAME))
     }
 
     /// Like [`Credential::login_from`], but the host owns the function, and calls it in
@@ -89,7 +89,7 @@ impl Credential {
     /// Never fails in practice.
     #[cfg_attr(not(semver_checks), doc(hidden))]
     pub fn host_login() -> Result<Self> {
-        Self::from_loader("login", Method::Request, Loader::Host(LOGIN_FUNCTION))
+        Self::from_loader("login", Method::Request, Loader::Host(LOGIN_FUNCTION_NAME))
     }
 
     /// Logs in with the JWT that `function` returns for each login. Its failures are reported as for
@@ -103,7 +103,7 @@ impl Credential {
         T: Into<SecretString>,
         E: fmt::Display,
     {
-        let loader = Loader::Function(TokenFunction::new(function), JWT_FUNCTION);
+        let loader = Loader::Function(TokenFunction::new(function), JWT_FUNCTION_NAME);
         Self::from_loader("jwt", Method::Jwt { role: Some(role.into()) }, loader)
     }
 }

@@ -13,13 +13,13 @@ use crate::uri::path::Mount;
 /// Stand-in setting names for the two inputs that have no string value: a JWT callback and a `Credential`. They appear
 /// in errors and in the manual.
 pub(super) const JWT_FUNCTION: &str = "the JWT function";
-pub(super) const CREDENTIAL: &str = "another credential in code";
+pub(super) const CREDENTIAL_IN_CODE: &str = "another credential in code";
 
 /// Builds a credential, given the name of its auth method.
 type BuildFn = fn(&LoginSettings, &str) -> Result<Credential>;
 
 /// One login that the settings can select.
-pub(super) struct Row {
+pub(super) struct LoginRule {
     /// The setting that selects the login.
     pub setting: &'static str,
     /// The values of `auth_method` that this login works with. The first is the default.
@@ -33,49 +33,53 @@ pub(super) struct Row {
     pub build: BuildFn,
 }
 
-pub(super) const ROWS: &[Row] = &[
-    row("secret_id_file", &["approle"], "AppRole, with `role_id`", build_secret_id_file).exclusive(&["role_id"]),
-    row("password_file", &["userpass", "ldap"], "A password, with `username`", build_password_file)
+pub(super) const LOGIN_RULES: &[LoginRule] = &[
+    rule("secret_id_file", &["approle"], "AppRole, with `role_id`", build_secret_id_file).exclusive(&["role_id"]),
+    rule("password_file", &["userpass", "ldap"], "A password, with `username`", build_password_file)
         .exclusive(&["username"]),
-    row("identity", &["jwt"], "A cloud's identity token", build_identity).exclusive(&[]),
-    row(JWT_FUNCTION, &["jwt", "kubernetes"], "Its JWT", build_jwt_function).exclusive(&[]),
-    row("auth_method", &["aws"], "AWS IAM", build_aws).needs_method().exclusive(&[]),
-    row("wrapped_secret_id", &["approle"], "AppRole, with `role_id`", build_wrapped_secret_id).exclusive(&["role_id"]),
-    row("wrapped_secret_id_file", &["approle"], "AppRole, with `role_id`", build_wrapped_secret_id_file)
+    rule("identity", &["jwt"], "A cloud's identity token", build_identity).exclusive(&[]),
+    rule(JWT_FUNCTION, &["jwt", "kubernetes"], "Its JWT", build_jwt_function).exclusive(&[]),
+    rule("auth_method", &["aws"], "AWS IAM", build_aws).needs_method().exclusive(&[]),
+    rule("wrapped_secret_id", &["approle"], "AppRole, with `role_id`", build_wrapped_secret_id).exclusive(&["role_id"]),
+    rule("wrapped_secret_id_file", &["approle"], "AppRole, with `role_id`", build_wrapped_secret_id_file)
         .exclusive(&["role_id"]),
-    row("username", &["userpass", "ldap"], "In code: with `password`", build_password)
+    rule("username", &["userpass", "ldap"], "In code: with `password`", build_password)
         .exclusive(&["password", "role_id"]),
-    row("password", &["userpass", "ldap"], "An error without `username`", build_password).exclusive(&[]),
-    row(CREDENTIAL, &["token", "approle"], "That credential", clone_credential),
-    row("secret_id", &["approle"], "AppRole, with `role_id`", build_secret_id),
-    row("role_id", &["approle"], "AppRole without a secret ID; an error unless the method is named", build_role_id),
-    row("token", &["token"], "The token", |it, _| it.secret("token", check_token).map(Credential::Token)),
-    row("token_file", &["token"], "The token in the file", |it, _| path(it, "token_file").map(Credential::token_file)),
-    row("token_file", &["jwt", "kubernetes"], "The JWT in the file", build_jwt_file).needs_method(),
-    row("id_token", &["jwt"], "The JWT", |it, _| Credential::jwt(require_role(it)?, it.require("id_token")?.secret())),
-    row("auth_method", &["kubernetes"], "The pod's service account token", build_jwt_file).needs_method(),
-    row("auth_method", &["cert"], "The client certificate", |it, _| Credential::certificate(it.text("auth_role")))
-        .needs_method(),
-    row("auth_method", &["none"], "An agent's own token", |_, _| Ok(Credential::AutoAuth)).needs_method(),
+    rule("password", &["userpass", "ldap"], "An error without `username`", build_password).exclusive(&[]),
+    rule(CREDENTIAL_IN_CODE, &["token", "approle"], "That credential", clone_credential),
+    rule("secret_id", &["approle"], "AppRole, with `role_id`", build_secret_id),
+    rule("role_id", &["approle"], "AppRole without a secret ID; an error unless the method is named", build_role_id),
+    rule("token", &["token"], "The token", |it, _| it.require_secret("token", check_token).map(Credential::Token)),
+    rule("token_file", &["token"], "The token in the file", |it, _| {
+        require_path(it, "token_file").map(Credential::token_file)
+    }),
+    rule("token_file", &["jwt", "kubernetes"], "The JWT in the file", build_jwt_file).needs_method(),
+    rule("id_token", &["jwt"], "The JWT", |it, _| Credential::jwt(require_role(it)?, it.require("id_token")?.secret())),
+    rule("auth_method", &["kubernetes"], "The pod's service account token", build_jwt_file).needs_method(),
+    rule("auth_method", &["cert"], "The client certificate", |it, _| {
+        Credential::certificate(it.get_string("auth_role"))
+    })
+    .needs_method(),
+    rule("auth_method", &["none"], "An agent's own token", |_, _| Ok(Credential::AutoAuth)).needs_method(),
 ];
 
-const fn row(
+const fn rule(
     setting: &'static str,
     methods: &'static [&'static str],
     description: &'static str,
     build: BuildFn,
-) -> Row {
-    Row { setting, methods, is_inferred: true, exclusive_except: None, description, build }
+) -> LoginRule {
+    LoginRule { setting, methods, is_inferred: true, exclusive_except: None, description, build }
 }
 
-impl Row {
-    /// Makes the row apply only if `auth_method` names one of its methods.
+impl LoginRule {
+    /// Makes the rule apply only if `auth_method` names one of its methods.
     const fn needs_method(self) -> Self {
         Self { is_inferred: false, ..self }
     }
 
     /// Makes it an error to combine this login with another, except for the settings in `companions`. See
-    /// [`Row::exclusive_except`].
+    /// [`LoginRule::exclusive_except`].
     const fn exclusive(self, companions: &'static [&'static str]) -> Self {
         Self { exclusive_except: Some(companions), ..self }
     }
@@ -85,13 +89,13 @@ impl Row {
 #[must_use]
 pub fn precedence_table() -> String {
     let mut table = "| setting | `auth_method` | login | exclusive |\n|---|---|---|---|\n".to_owned();
-    for row in ROWS {
+    for rule in LOGIN_RULES {
         // A name with a space, such as "the JWT function", is a description and not a setting.
-        let setting = if row.setting.contains(' ') { row.setting.to_owned() } else { format!("`{}`", row.setting) };
-        let unset = if row.is_inferred { "unset, " } else { "" };
-        let exclusive = if row.exclusive_except.is_some() { "yes" } else { "no" };
-        let methods = row.methods.join("`, `");
-        table += &format!("| {setting} | {unset}`{methods}` | {} | {exclusive} |\n", row.description);
+        let setting = if rule.setting.contains(' ') { rule.setting.to_owned() } else { format!("`{}`", rule.setting) };
+        let unset = if rule.is_inferred { "unset, " } else { "" };
+        let exclusive = if rule.exclusive_except.is_some() { "yes" } else { "no" };
+        let methods = rule.methods.join("`, `");
+        table += &format!("| {setting} | {unset}`{methods}` | {} | {exclusive} |\n", rule.description);
     }
     table
 }
@@ -100,7 +104,7 @@ fn require_role(settings: &LoginSettings) -> Result<&str> {
     Ok(&settings.require("auth_role")?.value)
 }
 
-fn path(settings: &LoginSettings, name: &str) -> Result<Arc<str>> {
+fn require_path(settings: &LoginSettings, name: &str) -> Result<Arc<str>> {
     Ok(settings.require(name)?.value.as_str().into())
 }
 
@@ -110,7 +114,10 @@ fn clone_credential(settings: &LoginSettings, _: &str) -> Result<Credential> {
 
 fn build_secret_id(settings: &LoginSettings, _: &str) -> Result<Credential> {
     settings.require_for("role_id", "secret_id")?;
-    Credential::app_role(settings.secret("role_id", check_secret)?, settings.secret("secret_id", check_secret)?)
+    Credential::app_role(
+        settings.require_secret("role_id", check_secret)?,
+        settings.require_secret("secret_id", check_secret)?,
+    )
 }
 
 fn build_role_id(settings: &LoginSettings, _: &str) -> Result<Credential> {
@@ -130,18 +137,18 @@ fn build_role_id(settings: &LoginSettings, _: &str) -> Result<Credential> {
 
 fn build_secret_id_file(settings: &LoginSettings, mount: &str) -> Result<Credential> {
     let method = Method::AppRole { role_id: settings.require("role_id")?.secret() };
-    Credential::from_loader(mount, method, Loader::File(path(settings, "secret_id_file")?))
+    Credential::from_loader(mount, method, Loader::File(require_path(settings, "secret_id_file")?))
 }
 
 fn build_wrapped_secret_id(settings: &LoginSettings, _: &str) -> Result<Credential> {
     let role_id = settings.require_for("role_id", "wrapped_secret_id")?.secret();
-    let wrapping_token = settings.secret("wrapped_secret_id", check_token)?;
+    let wrapping_token = settings.require_secret("wrapped_secret_id", check_token)?;
     Credential::wrapped_app_role(role_id, wrapping_token, require_role(settings).ok())
 }
 
 fn build_wrapped_secret_id_file(settings: &LoginSettings, mount: &str) -> Result<Credential> {
     let method = Method::AppRole { role_id: settings.require_for("role_id", "wrapped_secret_id_file")?.secret() };
-    let file = Loader::File(path(settings, "wrapped_secret_id_file")?);
+    let file = Loader::File(require_path(settings, "wrapped_secret_id_file")?);
     let role = require_role(settings).ok().map(Mount::one_name).transpose()?;
     Credential::from_source(mount, method, Source::WrappedInFile { file, role })
 }
@@ -160,7 +167,7 @@ fn build_password(settings: &LoginSettings, mount: &str) -> Result<Credential> {
 
 fn build_password_file(settings: &LoginSettings, mount: &str) -> Result<Credential> {
     let method = Method::Password { name: parse_username(settings)? };
-    Credential::from_loader(mount, method, Loader::File(path(settings, "password_file")?))
+    Credential::from_loader(mount, method, Loader::File(require_path(settings, "password_file")?))
 }
 
 fn build_jwt_file(settings: &LoginSettings, mount: &str) -> Result<Credential> {
@@ -174,13 +181,15 @@ fn build_jwt_function(settings: &LoginSettings, mount: &str) -> Result<Credentia
 }
 
 fn build_identity(settings: &LoginSettings, mount: &str) -> Result<Credential> {
-    let audience = settings.text("identity_audience").filter(|audience| !audience.is_empty());
+    let audience = settings.get_string("identity_audience").filter(|audience| !audience.is_empty());
     let audience = audience.as_deref().ok_or_else(|| settings.missing_error("identity_audience"));
     let identity = settings.require("identity")?;
-    let url = settings.text("identity_url");
+    let url = settings.get_string("identity_url");
     let token = match identity.value.to_ascii_lowercase().as_str() {
         "gcp" => IdentityToken::google(url.as_deref(), audience?),
-        "azure" => IdentityToken::azure(url.as_deref(), audience?, settings.text("identity_client_id").as_deref()),
+        "azure" => {
+            IdentityToken::azure(url.as_deref(), audience?, settings.get_string("identity_client_id").as_deref())
+        }
         "github" => {
             let url = settings.get("identity_url").or(settings.github_url.as_ref());
             let Some((url, token)) = url.zip(settings.github_token.as_ref()) else {
@@ -198,10 +207,10 @@ fn build_identity(settings: &LoginSettings, mount: &str) -> Result<Credential> {
 
 fn build_aws(settings: &LoginSettings, mount: &str) -> Result<Credential> {
     let login = AwsLogin {
-        role: settings.text("auth_role"),
-        region: settings.text("aws_region"),
-        server_id: settings.text("aws_server_id"),
-        metadata_url: settings.text("identity_url"),
+        role: settings.get_string("auth_role"),
+        region: settings.get_string("aws_region"),
+        server_id: settings.get_string("aws_server_id"),
+        metadata_url: settings.get_string("identity_url"),
     };
     Credential::from_loader(mount, Method::Aws, Loader::Aws(Arc::new(login)))
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::parse_fields;
 use crate::call::engine::EngineAction;
-use crate::call::{Call, Replay, ServerResponse, whole_seconds};
+use crate::call::{Call, RetrySafety, ServerResponse, ceil_seconds};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::operation::sys::Lease;
@@ -44,7 +44,7 @@ impl<H: Host> Client<H> {
     /// exist until its lease expires.
     pub async fn lease(&self, uri: impl AsRef<str>) -> Result<Leased> {
         let uri = uri.as_ref();
-        self.span("lease", uri).run(async { self.begin().lease(&self.parse_lease_uri(uri)?).await }).await
+        self.span("lease", uri).run(async { self.begin().create_lease(&self.parse_lease_uri(uri)?).await }).await
     }
 
     /// Renews a lease of the role `uri` for `increment` from now, by default the role's TTL.
@@ -87,7 +87,7 @@ impl<H: Host> Client<H> {
 }
 
 impl<H: Host> Operation<'_, H> {
-    pub(in crate::operation) async fn lease(self, uri: &EngineUri) -> Result<Leased> {
+    pub(in crate::operation) async fn create_lease(self, uri: &EngineUri) -> Result<Leased> {
         parse_fields(uri, self.call_engine(uri, EngineAction::Lease, &SecretValue::default()).await?, |mut fields| {
             let value = Some(fields.take("value")).filter(|value| value.expose().is_object())?;
             let Lease { lease_id, lease_duration, renewable } = fields.parse()?;
@@ -113,7 +113,7 @@ impl<H: Host> Operation<'_, H> {
                 let reason = "it must be positive: omit it for the role's TTL";
                 return Err(Error::new(Code::InvalidValue).about("increment").because(reason));
             }
-            Some(time) => json!({"lease_id": lease_id, "increment": format!("{}s", whole_seconds(time))}),
+            Some(time) => json!({"lease_id": lease_id, "increment": format!("{}s", ceil_seconds(time))}),
             None => json!({"lease_id": lease_id}),
         };
         parse_fields(uri, self.call_engine(uri, EngineAction::RenewLease, &body.into()).await?, |fields| fields.parse())
@@ -135,16 +135,19 @@ impl<H: Host> Operation<'_, H> {
         if let Some(lease_id) = body.expose().get("lease_id").and_then(Value::as_str) {
             uri.check_lease(lease_id)?;
             if action == EngineAction::RevokeLease {
-                return self.revoke(lease_id, call).await.map(|()| action.flatten(SecretValue::default()));
+                return self
+                    .send_revocation(lease_id, call)
+                    .await
+                    .map(|()| action.flatten_response(SecretValue::default()));
             }
         }
         if uri.is_static_role() {
-            return Ok(action.flatten(self.run_on_engine(action, call).await?));
+            return Ok(action.flatten_response(self.send_engine_call(action, call).await?));
         }
         let token = self.ensure_fresh_token().await?;
-        let mut fields = action.flatten(self.run_on_engine(action, call).await?);
+        let mut fields = action.flatten_response(self.send_engine_call(action, call).await?);
         let now = self.client.host.now().monotonic;
-        self.session(|session| match action {
+        self.with_session(|session| match action {
             _ if !session.rules.is_active(Rule::LeaseExpiresWithToken) => {}
             EngineAction::Lease => session.leases.record_created_lease(&mut fields, token, now),
             _ => session.leases.record_renewed_lease(&mut fields, token, now),
@@ -152,14 +155,14 @@ impl<H: Host> Operation<'_, H> {
         Ok(fields)
     }
 
-    async fn revoke(&self, lease_id: &str, call: Call<SecretValue>) -> Result<()> {
-        match self.run_on_engine(EngineAction::RevokeLease, call).await {
+    async fn send_revocation(&self, lease_id: &str, call: Call<SecretValue>) -> Result<()> {
+        match self.send_engine_call(EngineAction::RevokeLease, call).await {
             // Retry with the ID in the path: a policy that limits revocation to one role allows only that form.
             Err(denial) if denial.code() == Code::PermissionDenied => {
                 let path =
                     lease_id.split('/').map(escape).fold("sys/leases/revoke".to_owned(), |path, it| path + "/" + &it);
-                let call = Call::post(&path, Replay::Repeatable, Value::Null, ServerResponse::discard_body)?;
-                self.run_on_engine(EngineAction::RevokeLease, call).await
+                let call = Call::post(&path, RetrySafety::Repeatable, Value::Null, ServerResponse::discard_body)?;
+                self.send_engine_call(EngineAction::RevokeLease, call).await
             }
             result => result.map(drop),
         }
@@ -179,7 +182,7 @@ impl EngineUri {
         // the last segment is `ID.NAMESPACE_ID`.
         let (path, id) = lease_id.rsplit_once('/').unwrap_or_default();
         let is_namespace = |start: &&str| start.ends_with('/') && id.contains('.') && path.contains("/creds/");
-        let creds = self.path("creds");
+        let creds = self.api_path("creds");
         match unescape(&creds).strip_suffix(path).filter(|start| start.is_empty() || is_namespace(start)) {
             Some(start) if !matches!(id, "" | "." | "..") && !self.is_static_role() => Ok(start.to_owned()),
             _ => Err(Error::new(Code::NotFound).about(self.to_string()).because("the lease belongs to another URI")),

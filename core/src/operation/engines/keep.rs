@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::CertificateRequest;
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, SIGNAL_POLL_INTERVAL, within};
-use crate::observe::Caller;
+use crate::observe::Initiator;
 use crate::operation::{Client, MAX_SLEEP};
 use crate::rules::Rules;
 use crate::session::kept::upkeep::{Step, Upkeep};
@@ -42,14 +42,14 @@ impl<H: Host + Clone> Client<H> {
     pub async fn keep(&self, uri: impl AsRef<str>) -> Result<Kept<H>> {
         let uri = uri.as_ref();
         let work = async {
-            let source = match Engine::split(uri) {
+            let source = match Engine::split_scheme(uri) {
                 None => Source::Secret(self.parse_uri(uri)?.uri().clone()),
                 Some((Engine::Pki, _)) => {
                     return Err(Error::new(Code::InvalidValue).because("a certificate needs a common name"));
                 }
                 Some(_) => Source::Database(self.parse_lease_uri(uri)?),
             };
-            self.keep_from(source).await
+            self.keep_source(source).await
         };
         self.span("keep", uri).run(work).await
     }
@@ -62,12 +62,12 @@ impl<H: Host + Clone> Client<H> {
     pub async fn keep_certificate(&self, uri: impl AsRef<str>, request: &CertificateRequest) -> Result<Kept<H>> {
         let uri = uri.as_ref();
         let work = async {
-            self.keep_from(Source::Certificate(self.parse_engine_uri(Engine::Pki, uri)?, request.body()?)).await
+            self.keep_source(Source::Certificate(self.parse_engine_uri(Engine::Pki, uri)?, request.body()?)).await
         };
         self.span("keep", uri).run(work).await
     }
 
-    async fn keep_from(&self, source: Source) -> Result<Kept<H>> {
+    async fn keep_source(&self, source: Source) -> Result<Kept<H>> {
         let now = self.host.now().monotonic;
         let entry = self.shared.with(|session| match session.closed {
             true => Err(Error::new(Code::ClientClosed).about(source.uri())),
@@ -100,16 +100,16 @@ impl<H: Host + Clone> Kept<H> {
     /// If the [`Kept::upkeep`] future was dropped or is no longer polled, the `CredentialExpired` error says so. In
     /// that case, even a KVv2 secret fails with `CredentialExpired` once its next read is overdue.
     pub fn current(&self) -> Result<Arc<KeptValue>> {
-        self.current_with(self.task.now(), |value, _| value)
+        self.map_current(self.task.now(), |value, _| value)
     }
 
     /// Like [`Kept::current`], but also returns when the value stops being valid unless it is renewed.
     pub(crate) fn current_with_expiry(&self, now: Duration) -> Result<(Arc<KeptValue>, Duration)> {
-        self.current_with(now, |value, upkeep| (value, now.saturating_add(upkeep.ttl(now).unwrap_or(Duration::MAX))))
+        self.map_current(now, |value, upkeep| (value, now.saturating_add(upkeep.ttl(now).unwrap_or(Duration::MAX))))
     }
 
     /// Like [`Kept::current`], but passes the value and the upkeep state through `map`, under the same lock.
-    fn current_with<T>(&self, now: Duration, map: impl Fn(Arc<KeptValue>, &Upkeep) -> T) -> Result<T> {
+    fn map_current<T>(&self, now: Duration, map: impl Fn(Arc<KeptValue>, &Upkeep) -> T) -> Result<T> {
         let value = |upkeep: &Upkeep, stall| {
             self.error_if_closed(upkeep).unwrap_or_else(|| upkeep.current(now, stall)).map(|value| map(value, upkeep))
         };
@@ -152,7 +152,7 @@ impl<H: Host + Clone> Kept<H> {
     /// # Errors
     /// [`ClientClosed`](Code::ClientClosed) once the handle or the client is closed.
     pub async fn next_change(&self, seen: u64) -> Result<Arc<KeptValue>> {
-        self.wait(Role::Caller, Duration::MAX, |upkeep, now| upkeep.newer_than(seen, now)).await
+        self.run_until(TaskRole::Caller, Duration::MAX, |upkeep, now| upkeep.newer_than(seen, now)).await
     }
 
     /// Reports that the value was rejected, for example by the database, and waits for a new one. If there is no valid
@@ -166,8 +166,8 @@ impl<H: Host + Clone> Kept<H> {
     /// Otherwise those of [`Client::keep`].
     pub async fn refresh(&self) -> Result<Arc<KeptValue>> {
         let since = self.task.now();
-        let replacement =
-            self.wait(Role::Caller, self.task.deadline(), |upkeep, now| upkeep.request_replacement(since, now));
+        let replacement = self
+            .run_until(TaskRole::Caller, self.task.deadline(), |upkeep, now| upkeep.request_replacement(since, now));
         self.task.client.span("keep.refresh", &self.task.entry.source.uri()).run(replacement).await
     }
 
@@ -183,7 +183,7 @@ impl<H: Host + Clone> Kept<H> {
             Some(Ok(_)) if !has_runner && upkeep.has_work(now) && now < deadline => None,
             result => result,
         };
-        self.wait(Role::CatchUp, deadline, value).await
+        self.run_until(TaskRole::CatchUp, deadline, value).await
     }
 
     /// Closes the handle. Closing the last handle for a URI stops the upkeep and revokes the leases. This waits at most
@@ -203,16 +203,16 @@ impl<H: Host + Clone> Kept<H> {
             return;
         }
         let is_finished = |upkeep: &mut Upkeep, now| upkeep.is_finished(now).then_some(Ok(()));
-        let result = self.task.run_until(Role::Caller, self.task.now().saturating_add(timeout), is_finished).await;
+        let result = self.task.run_until(TaskRole::Caller, self.task.now().saturating_add(timeout), is_finished).await;
         if result.is_err() && self.task.entry.with(|state| state.upkeep.has_unrevoked()) {
             self.task.warn_not_revoked(&format!("OpenBao didn't confirm the revocation within {timeout:?}"));
         }
     }
 
     /// Like [`Task::run_until`], but also fails once this handle is closed.
-    async fn wait<T>(
+    async fn run_until<T>(
         &self,
-        role: Role,
+        role: TaskRole,
         deadline: Duration,
         mut result: impl FnMut(&mut Upkeep, Duration) -> Option<Result<T>>,
     ) -> Result<T> {
@@ -269,7 +269,7 @@ struct Task<H> {
 
 /// Who drives a [`Task`]. This decides whether the task may run jobs, and for how long.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Role {
+enum TaskRole {
     /// The background task, which normally runs all jobs.
     Runner,
     /// An application call. It runs jobs only if there is no background task, because cancelling the call in the middle
@@ -292,13 +292,13 @@ impl<H: Host + Clone> Task<H> {
     /// Runs or waits for the jobs of the [`Upkeep`] state machine, until `result` returns `Some` or `deadline` passes.
     async fn run_until<T>(
         &self,
-        role: Role,
+        role: TaskRole,
         deadline: Duration,
         mut result: impl FnMut(&mut Upkeep, Duration) -> Option<Result<T>>,
     ) -> Result<T> {
         let host = &self.client.host;
-        let caller = if role == Role::Runner { Caller::Background } else { Caller::Operation };
-        let limit = if role == Role::CatchUp { CATCH_UP_LIMIT } else { Duration::MAX };
+        let caller = if role == TaskRole::Runner { Initiator::Background } else { Initiator::Operation };
+        let limit = if role == TaskRole::CatchUp { CATCH_UP_LIMIT } else { Duration::MAX };
         loop {
             let changed = host.wakes_across_tasks().then(|| self.entry.listen());
             let now = self.now();
@@ -306,7 +306,7 @@ impl<H: Host + Clone> Task<H> {
             let step = self.entry.with(|state| match result(&mut state.upkeep, now) {
                 Some(result) => Err(result),
                 None if now >= deadline => Err(Err(state.upkeep.wait_timeout_error())),
-                None if role != Role::Runner && state.has_runner => Ok(Step::WaitUntil(deadline)),
+                None if role != TaskRole::Runner && state.has_runner => Ok(Step::WaitUntil(deadline)),
                 None => Ok(state.upkeep.next_step(now, job_deadline, limit)),
             });
             match (step, changed) {
@@ -314,7 +314,7 @@ impl<H: Host + Clone> Task<H> {
                 (Ok(Step::Run { job, number, deadline }), _) => {
                     let _abandon_if_cancelled = OnDrop(|| self.entry.with(|state| state.upkeep.abandon(number)));
                     // Boxed, so that a job's large future doesn't enlarge the many tasks that only wait.
-                    Box::pin(self.run(job, number, deadline, caller)).await;
+                    Box::pin(self.run_job(job, number, deadline, caller)).await;
                 }
                 (Ok(Step::WaitUntil(time)), Some(changed)) => {
                     within(host, time.min(deadline).saturating_sub(now).min(MAX_SLEEP), changed).await;

@@ -5,25 +5,25 @@ use std::time::Duration;
 use crate::call::auth::{lookup_self, renew_self};
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
-use crate::observe::Caller;
+use crate::observe::Initiator;
 use crate::operation::{Client, Operation};
 use crate::session::leases::ParentToken;
-use crate::session::token::{Generation, Refresh};
+use crate::session::token::{Generation, RefreshStatus};
 
 /// How many times in a row the token is refreshed. Two may be needed: if `max_ttl` cuts the renewal short, the second
 /// refresh logs in again.
 const MAX_REFRESHES: usize = 2;
 
 /// The minimum and maximum time between two checks of an idle client's token.
-const MIN_PAUSE: Duration = Duration::from_millis(500);
-const MAX_PAUSE: Duration = Duration::from_secs(3600);
+const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// The time until the token is checked again after a retryable failure, as in an outage.
-const RETRY_PAUSE: Duration = Duration::from_secs(2);
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The longest time until the token is checked again after a failure that isn't retryable. Frequent checks can't lock
 /// the account out, because the session's login backoff limits how often a rejected login is sent again.
-const ERROR_PAUSE: Duration = Duration::from_secs(30);
+const MAX_ERROR_INTERVAL: Duration = Duration::from_secs(30);
 
 impl<H: Host> Client<H> {
     /// Logs in, and then renews or replaces the token halfway through its TTL, even if the client is idle. Hosts run it
@@ -38,7 +38,7 @@ impl<H: Host> Client<H> {
         while self.sleep_until(due).await {
             let operation = self.begin_without_slot();
             let result =
-                self.span_for(Caller::Background, "keep_token_alive", "").run(operation.ensure_fresh_token()).await;
+                self.span_for(Initiator::Background, "keep_token_alive", "").run(operation.ensure_fresh_token()).await;
             let now = self.host.now().monotonic;
             let pause = match result {
                 Ok(token) => {
@@ -46,7 +46,7 @@ impl<H: Host> Client<H> {
                     let remaining = token.remaining(now);
                     let expiry = remaining.map(|remaining| now.saturating_add(remaining));
                     self.shared.with(|session| session.tokens.record_expiry(expiry));
-                    remaining.map_or(MAX_PAUSE, |remaining| remaining / 2)
+                    remaining.map_or(MAX_CHECK_INTERVAL, |remaining| remaining / 2)
                 }
                 Err(error) if error.code() == Code::ClientClosed => return,
                 Err(error) => {
@@ -60,13 +60,13 @@ impl<H: Host> Client<H> {
                         return;
                     }
                     if error.is_retryable() {
-                        RETRY_PAUSE
+                        RETRY_INTERVAL
                     } else {
-                        error.retry_after().unwrap_or(ERROR_PAUSE).min(ERROR_PAUSE)
+                        error.retry_after().unwrap_or(MAX_ERROR_INTERVAL).min(MAX_ERROR_INTERVAL)
                     }
                 }
             };
-            due = now.saturating_add(pause.clamp(MIN_PAUSE, MAX_PAUSE));
+            due = now.saturating_add(pause.clamp(MIN_CHECK_INTERVAL, MAX_CHECK_INTERVAL));
         }
     }
 }
@@ -75,19 +75,19 @@ impl<H: Host> Operation<'_, H> {
     /// Looks up the client's token, after renewing or replacing it if less than two thirds of its TTL remain. Fails if
     /// its lifetime can't be predicted.
     pub(super) async fn ensure_fresh_token(&self) -> Result<ParentToken> {
-        if self.session(|session| session.tokens.is_inline()) {
+        if self.with_session(|session| session.tokens.is_inline()) {
             return Err(unsupported_error(
                 "inline",
                 "an inline login has no token that a lease could belong to: turn it off",
             ));
         }
         let host = &self.client.host;
-        let usable_until = || self.session(|session| session.tokens.usable_until());
+        let usable_until = || self.with_session(|session| session.tokens.usable_until());
         let mut token = self.look_up_token().await?;
         for _ in 0..MAX_REFRESHES {
             let now = host.now().monotonic;
             let before = usable_until();
-            let refresh = self.session(|session| {
+            let refresh = self.with_session(|session| {
                 let is_needed = session.leases.needs_refresh(&token, now);
                 is_needed.then(|| session.tokens.request_refresh(now))
             });
@@ -95,18 +95,18 @@ impl<H: Host> Operation<'_, H> {
                 // A proxy with auto-auth renews its token only shortly before expiry. Leases are capped at the token's
                 // remaining lifetime, so they would have to be replaced once per token TTL. To avoid that, renew the
                 // token through the proxy now.
-                Some(Refresh::Impossible) if self.session(|session| session.tokens.is_auto_auth()) => {
+                Some(RefreshStatus::Impossible) if self.with_session(|session| session.tokens.is_auto_auth()) => {
                     let renewal = self.run(renew_self(None)?).await;
                     if renewal.is_err() {
                         break;
                     }
                 }
-                None | Some(Refresh::Impossible) => return Ok(token),
-                Some(Refresh::InFlight(waiter, limit)) => {
+                None | Some(RefreshStatus::Impossible) => return Ok(token),
+                Some(RefreshStatus::InFlight(waiter, limit)) => {
                     waiter.wait(host, limit.min(self.deadline.saturating_sub(now))).await;
                 }
                 // The session will renew or replace the token before the next request, which is the lookup below.
-                Some(Refresh::Requested) => {}
+                Some(RefreshStatus::Requested) => {}
             }
             token = self.look_up_token().await?;
             // The lookup may come from a standby that hasn't applied the renewal yet. So if the same token was renewed,
@@ -119,7 +119,7 @@ impl<H: Host> Operation<'_, H> {
             }
         }
         let now = host.now().monotonic;
-        self.session(|session| session.leases.postpone_refresh(&token, now));
+        self.with_session(|session| session.leases.postpone_refresh(&token, now));
         Ok(token)
     }
 
@@ -129,7 +129,7 @@ impl<H: Host> Operation<'_, H> {
     /// error, it warns and returns `None`.
     pub(super) async fn token_lifetime(&self, generation: Option<Generation>) -> Option<Duration> {
         let now = || self.client.host.now().monotonic;
-        let remaining = match self.session(|session| session.tokens.usable_until()) {
+        let remaining = match self.with_session(|session| session.tokens.usable_until()) {
             Some((_, until)) => Some(until.saturating_sub(now())),
             None => match self.look_up_token().await {
                 Ok(token) => token.remaining(now()),
@@ -141,7 +141,7 @@ impl<H: Host> Operation<'_, H> {
             },
         };
         // Check this last: the lookup may have triggered a login, in which case `remaining` belongs to the new token.
-        let is_current = self.session(|session| session.tokens.is_current(generation));
+        let is_current = self.with_session(|session| session.tokens.is_current(generation));
         if is_current { remaining } else { Some(Duration::ZERO) }
     }
 

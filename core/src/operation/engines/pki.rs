@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::parse_fields;
 use crate::call::engine::EngineAction;
-use crate::call::{Call, whole_seconds};
+use crate::call::{Call, ceil_seconds};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::operation::{Client, Operation};
@@ -67,7 +67,7 @@ impl CertificateRequest {
                 body.insert(name.to_owned(), list.join(",").into());
             }
         }
-        match self.ttl.map(whole_seconds) {
+        match self.ttl.map(ceil_seconds) {
             Some(0) => return invalid("ttl", "it must be positive: omit it for the role's TTL"),
             Some(seconds) => drop(body.insert("ttl".to_owned(), format!("{seconds}s").into())),
             None => {}
@@ -107,7 +107,7 @@ impl<H: Host> Client<H> {
         let uri = uri.as_ref();
         let work = async {
             self.begin()
-                .issue(&self.parse_engine_uri(Engine::Pki, uri)?, &request.body()?)
+                .issue_certificate(&self.parse_engine_uri(Engine::Pki, uri)?, &request.body()?)
                 .await
                 .map(|(certificate, _)| certificate)
         };
@@ -117,7 +117,7 @@ impl<H: Host> Client<H> {
 
 impl<H: Host> Operation<'_, H> {
     /// Returns the certificate and, if it has a lease, the time until OpenBao revokes it.
-    pub(in crate::operation) async fn issue(
+    pub(in crate::operation) async fn issue_certificate(
         self,
         uri: &EngineUri,
         body: &SecretValue,
@@ -141,14 +141,14 @@ impl<H: Host> Operation<'_, H> {
     /// Finding the token's lifetime takes a token lookup, which the policy may deny. So the client does that only for a
     /// role with `generate_lease`, which it recognizes by the role's first response.
     pub(super) async fn call_pki(&self, call: Call<SecretValue>) -> Result<SecretValue> {
-        let generates_leases = self.session(|session| session.leases.role_generates_leases(call.spec.path()));
+        let generates_leases = self.with_session(|session| session.leases.role_generates_leases(call.spec.path()));
         let parent = if generates_leases { self.ensure_fresh_token().await.ok() } else { None };
         let (document, run) = self.send(&call, Route::Any).await?;
-        let mut fields = EngineAction::Issue.flatten(document);
+        let mut fields = EngineAction::Issue.flatten_response(document);
         let granted = fields.expose().get("lease_duration").and_then(Value::as_u64).unwrap_or_default();
         let mut duration = granted;
         if granted > 0 {
-            self.session(|session| session.leases.record_role_generates_leases(call.spec.path()));
+            self.with_session(|session| session.leases.record_role_generates_leases(call.spec.path()));
             let remaining = match parent {
                 Some(parent) => parent.remaining(self.client.host.now().monotonic),
                 None => self.token_lifetime(run.generation).await,

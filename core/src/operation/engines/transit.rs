@@ -192,7 +192,7 @@ impl<H: Host> Transit<'_, H> {
     async fn run<T>(&self, action: EngineAction, mut item: SecretValue, parser: ResultParser<T>) -> Result<T> {
         self.check_options(action)?;
         if self.contexts.is_some() {
-            return Err(invalid("contexts", "it only applies to a batch: use context"));
+            return Err(invalid_value_error("contexts", "it only applies to a batch: use context"));
         }
         self.add_options(action, &mut item, |_| true);
         parse_fields(&self.uri, self.client.call_engine(&self.uri, action, &item).await?, parser)
@@ -200,7 +200,9 @@ impl<H: Host> Transit<'_, H> {
 
     fn check_options(&self, action: EngineAction) -> Result<()> {
         match self.options.iter().find(|option| !option.applies_to.contains(&action)) {
-            Some(option) => Err(invalid(option.name, format!("it doesn't apply to {}: remove it", action.name()))),
+            Some(option) => {
+                Err(invalid_value_error(option.name, format!("it doesn't apply to {}: remove it", action.route())))
+            }
             None => Ok(()),
         }
     }
@@ -221,27 +223,27 @@ impl<H> fmt::Debug for Transit<'_, H> {
     }
 }
 
-fn invalid(subject: &'static str, reason: impl Into<Cow<'static, str>>) -> Error {
+fn invalid_value_error(subject: &'static str, reason: impl Into<Cow<'static, str>>) -> Error {
     Error::new(Code::InvalidValue).about(subject).because(reason)
 }
 
-fn json_item(fields: impl IntoIterator<Item = (&'static str, String)>) -> SecretValue {
+fn request_item(fields: impl IntoIterator<Item = (&'static str, String)>) -> SecretValue {
     json_object(fields).into()
 }
 
 fn plaintext_item(plaintext: &[u8]) -> SecretValue {
-    json_item([("plaintext", Base64::encode_string(plaintext))])
+    request_item([("plaintext", Base64::encode_string(plaintext))])
 }
 
 fn ciphertext_item(ciphertext: &str) -> SecretValue {
-    json_item([("ciphertext", ciphertext.to_owned())])
+    request_item([("ciphertext", ciphertext.to_owned())])
 }
 
 /// Builds the request fields for signing or verifying `input`. For a verification, `proof` is the name and value of the
 /// field with the signature or HMAC.
 fn input_item(input: &[u8], proof: Option<(&'static str, &str)>) -> SecretValue {
     let proof = proof.map(|(name, value)| (name, value.to_owned()));
-    json_item([("input", Base64::encode_string(input))].into_iter().chain(proof))
+    request_item([("input", Base64::encode_string(input))].into_iter().chain(proof))
 }
 
 /// Takes the result from a response, or from one item of a batch response.

@@ -1,4 +1,4 @@
-//! Decides whether an operation goes to OpenBao ([`Direct`]) or to a Secrets API ([`ViaSecretsApi`]).
+//! Decides whether an operation goes to OpenBao ([`DirectBackend`]) or to a Secrets API ([`SecretsApiBackend`]).
 //!
 //! An operation that both backends offer is a method of the same name on both types, called through [`on_backend`]. All
 //! other operations always build requests for OpenBao. If the client talks to a Secrets API, [`Client::check_backend`]
@@ -6,14 +6,14 @@
 
 use std::time::Duration;
 
-use super::change::{nest_under_fragment, new_data};
+use super::change::{build_data, nest_under_fragment};
 use super::manage::OWNER_KEY;
 use super::read::extract_fragment;
-use super::secrets_api::ViaSecretsApi;
-use super::write::Purpose;
+use super::secrets_api::SecretsApiBackend;
+use super::write::WriteKind;
 use super::{Change, Client, Copied, CopyOptions, ReadOptions};
-use crate::call::kv2::{Address, VersionChange};
-use crate::call::metadata::{CustomMetadata, Metadata, MetadataChange};
+use crate::call::kv2::{SecretLocation, VersionChange};
+use crate::call::metadata::{Metadata, MetadataChange, UpdateMode};
 use crate::error::Result;
 use crate::host::Host;
 use crate::secret::{Secret, SecretValue};
@@ -34,16 +34,16 @@ macro_rules! on_backend {
 pub(super) use on_backend;
 
 pub(super) enum Backend<'a, H> {
-    Direct(Direct<'a, H>),
-    SecretsApi(ViaSecretsApi<'a, H>),
+    Direct(DirectBackend<'a, H>),
+    SecretsApi(SecretsApiBackend<'a, H>),
 }
 
 impl<H: Host> Client<H> {
     pub(super) fn backend(&self) -> Backend<'_, H> {
         if self.settings.is_via_secrets_api() {
-            Backend::SecretsApi(ViaSecretsApi(self.begin()))
+            Backend::SecretsApi(SecretsApiBackend(self.begin()))
         } else {
-            Backend::Direct(Direct(self))
+            Backend::Direct(DirectBackend(self))
         }
     }
 
@@ -51,17 +51,17 @@ impl<H: Host> Client<H> {
     pub(super) async fn read_with_deadline(&self, uri: &SecretUri, deadline: Duration) -> Result<Secret> {
         let admitted = self.settings.tenant().admit_borrowed(uri)?;
         if self.settings.is_via_secrets_api() {
-            return ViaSecretsApi(self.begin_with_deadline(deadline)).read(admitted, ReadOptions::new()).await;
+            return SecretsApiBackend(self.begin_with_deadline(deadline)).read(admitted, ReadOptions::new()).await;
         }
-        Direct(self).read_with_deadline(admitted, ReadOptions::new(), Some(deadline)).await
+        DirectBackend(self).read_with_deadline(admitted, ReadOptions::new(), Some(deadline)).await
     }
 }
 
 /// The backend that talks to OpenBao directly. It holds the client instead of a running operation, so that a read
 /// served from the cache doesn't count against the limit on concurrent operations.
-pub(super) struct Direct<'a, H>(pub &'a Client<H>);
+pub(super) struct DirectBackend<'a, H>(pub &'a Client<H>);
 
-impl<H: Host> Direct<'_, H> {
+impl<H: Host> DirectBackend<'_, H> {
     pub fn read(&self, admitted: TenantUriRef<'_>, options: ReadOptions) -> impl Future<Output = Result<Secret>> {
         self.read_with_deadline(admitted, options, None)
     }
@@ -81,52 +81,55 @@ impl<H: Host> Direct<'_, H> {
         let (secret, run) = operation.read_secret(uri, options).await?;
         match uri.fragment() {
             Some(fragment) => {
-                extract_fragment(secret, &fragment, uri).map_err(|error| operation.with_node(&run, error))
+                extract_fragment(secret, &fragment, uri).map_err(|error| operation.annotate_error(&run, error))
             }
             None => Ok(secret),
         }
     }
 
-    pub async fn change(&self, purpose: Purpose, uri: &SecretUri, value: SecretValue) -> Result<Change> {
+    pub async fn change(&self, purpose: WriteKind, uri: &SecretUri, value: SecretValue) -> Result<Change> {
         // Writes wait for this client's earlier changes of the secret. Rotations don't: if two run concurrently, one of
         // them must fail with a conflict.
         let queued = match purpose {
-            Purpose::Write | Purpose::Copy => self.0.begin_queued(Address::from_uri(uri)).await?,
-            Purpose::Rotate | Purpose::RotateExisting => self.0.begin_unqueued(),
+            WriteKind::Write | WriteKind::Copy => self.0.begin_queued(SecretLocation::from_uri(uri)).await?,
+            WriteKind::Rotate | WriteKind::RotateExisting => self.0.begin_unqueued(),
         };
-        let change = queued.operation.replace_newest(uri, purpose, |held| new_data(uri, held, &value)).await?;
-        if purpose != Purpose::Write {
-            self.0.warn_of_creation(uri, change.created);
+        let change = queued.operation.replace_newest(uri, purpose, |held| build_data(uri, held, &value)).await?;
+        if purpose != WriteKind::Write {
+            self.0.warn_if_created(uri, change.created);
         }
         Ok(change)
     }
 
     pub async fn patch(&self, uri: &SecretUri, changes: SecretValue) -> Result<Change> {
-        let at = Address::from_uri(uri);
+        let at = SecretLocation::from_uri(uri);
         self.0.begin_queued(at).await?.operation.patch(at, &nest_under_fragment(uri, changes), None, uri).await
     }
 
     pub async fn delete(&self, uri: &SecretUri) -> Result<()> {
         let version = uri.version().map(u64::from);
-        self.0.begin().change_versions(Address::from_uri(uri), VersionChange::Delete, version.as_slice(), None).await
+        self.0
+            .begin()
+            .change_versions(SecretLocation::from_uri(uri), VersionChange::Delete, version.as_slice(), None)
+            .await
     }
 
     pub async fn undelete(&self, uri: &SecretUri, versions: &[u64]) -> Result<()> {
-        self.0.begin().undelete(Address::from_uri(uri), versions).await
+        self.0.begin().undelete(SecretLocation::from_uri(uri), versions).await
     }
 
     pub async fn destroy(&self, uri: &SecretUri, versions: &[u64]) -> Result<()> {
-        self.0.begin().change_versions(Address::from_uri(uri), VersionChange::Destroy, versions, None).await
+        self.0.begin().change_versions(SecretLocation::from_uri(uri), VersionChange::Destroy, versions, None).await
     }
 
     pub async fn metadata(&self, uri: &SecretUri, options: ReadOptions) -> Result<Metadata> {
-        Ok(*self.0.begin().require_metadata(Address::from_uri(uri), options).await?)
+        Ok(*self.0.begin().require_metadata(SecretLocation::from_uri(uri), options).await?)
     }
 
     pub async fn set_owner(&self, uri: &SecretUri, owner: &str) -> Result<()> {
         let change = MetadataChange::new().custom(OWNER_KEY, owner);
-        let at = Address::from_uri(uri);
-        self.0.begin_queued(at).await?.operation.change_metadata(at, &change, CustomMetadata::Merge, None).await
+        let at = SecretLocation::from_uri(uri);
+        self.0.begin_queued(at).await?.operation.change_metadata(at, &change, UpdateMode::Merge, None).await
     }
 
     pub async fn copy(&self, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<Copied> {
@@ -134,6 +137,6 @@ impl<H: Host> Direct<'_, H> {
     }
 
     pub async fn move_to(&self, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<Copied> {
-        self.0.begin_copy(to, options).await?.operation.move_to(from, to, options).await
+        self.0.begin_copy(to, options).await?.operation.move_secret(from, to, options).await
     }
 }

@@ -12,7 +12,7 @@ use crate::observe::count_cache_hit;
 use crate::request_loop::grace_period;
 use crate::rules::Rule;
 use crate::secret::Secret;
-use crate::session::cache::{CacheMetrics, CachedSecret, Hit, Lookup, Partition, Query, SharedOutcomes, SharedRead};
+use crate::session::cache::{CacheMetrics, CachedSecret, Hit, Lookup, Partition, Query, SharePolicy, SharedRead};
 use crate::uri::SecretUri;
 use crate::uri::tenant::TenantUriRef;
 
@@ -44,7 +44,7 @@ impl<H: Host> Client<H> {
         let uri = uri.uri();
         let pin = uri.version().map_or(0, u64::from);
         let mut query = Query {
-            path: uri.key(),
+            path: uri.mount_and_path(),
             pin,
             partition: options.partition.unwrap_or_default(),
             // `min_version` doesn't apply to a pinned version.
@@ -81,8 +81,8 @@ impl<H: Host> Client<H> {
                     }
                     waiter.wait(&self.host, limit.min(left)).await;
                     waiter.result(deadline).filter(|shared_result| match shared_result {
-                        Ok(secret) => shared != SharedOutcomes::Nothing && secret.version() >= query.min_version,
-                        Err(_) => shared == SharedOutcomes::SecretOrError,
+                        Ok(secret) => shared != SharePolicy::Nothing && secret.version() >= query.min_version,
+                        Err(_) => shared == SharePolicy::SecretOrError,
                     })
                 }
                 Some(Lookup::Read(read)) => {

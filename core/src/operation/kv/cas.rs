@@ -10,8 +10,8 @@ use std::borrow::Cow;
 use serde_json::Value;
 
 use super::Operation;
-use crate::call::kv2::{self, Address, VersionState, WriteResponse, Written};
-use crate::call::size::require_readable;
+use crate::call::kv2::{self, SecretLocation, VersionState, WriteResponse, Written};
+use crate::call::size::check_response_size;
 use crate::call::{Call, Observation};
 use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
@@ -20,18 +20,18 @@ use crate::route::Route;
 use crate::rules::Rule;
 use crate::secret::SecretValue;
 
-const RECREATED: &str = "the secret was recreated in the meantime";
+const RECREATED_REASON: &str = "the secret was recreated in the meantime";
 
 /// The check-and-set state of one write. `base` is the version that the write replaces. Several requests may carry its
 /// number as `cas`, and at most one of them can succeed.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Cas {
+pub(super) struct CasState {
     pub base: Observation,
     /// Whether a request with this `cas` got no response. It may have been applied, or may still be.
     pub in_doubt: bool,
 }
 
-impl Cas {
+impl CasState {
     pub const fn new(base: Observation) -> Self {
         Self { base, in_doubt: false }
     }
@@ -47,7 +47,12 @@ pub(super) enum CasWriteResult {
 impl<H: Host> Operation<'_, H> {
     /// Writes the version that follows `cas`, or writes unconditionally without one. Falls back to a patch if the data
     /// has too many strings for one request.
-    pub(super) async fn write(&self, at: Address<'_>, data: &SecretValue, cas: Option<Cas>) -> Result<Written> {
+    pub(super) async fn write(
+        &self,
+        at: SecretLocation<'_>,
+        data: &SecretValue,
+        cas: Option<CasState>,
+    ) -> Result<Written> {
         // If an earlier request may have been applied, no later error may claim that nothing was changed.
         let mark_if_in_doubt = |error: Error| error.indeterminate_if(cas.is_some_and(|cas| cas.in_doubt));
         let call = kv2::write_call(at, data, cas.map(|cas| cas.base.version)).map_err(mark_if_in_doubt)?;
@@ -63,10 +68,10 @@ impl<H: Host> Operation<'_, H> {
     /// Sends a write or patch that is expected to store `data` as a new version, and confirms the outcome.
     pub(super) async fn write_version(
         &self,
-        at: Address<'_>,
+        at: SecretLocation<'_>,
         call: &Call<WriteResponse>,
         data: &SecretValue,
-        cas: Option<Cas>,
+        cas: Option<CasState>,
     ) -> Result<Written> {
         let Some(mut cas) = cas else { return self.write_without_cas(at, call, data).await };
         match self.write_with_cas(at, call, data, &mut cas).await? {
@@ -78,21 +83,21 @@ impl<H: Host> Operation<'_, H> {
     /// Sends a request with `cas` until its outcome is known. Sets `cas.in_doubt` if an attempt gets no response.
     pub(super) async fn write_with_cas(
         &self,
-        at: Address<'_>,
+        at: SecretLocation<'_>,
         call: &Call<WriteResponse>,
         data: &SecretValue,
-        cas: &mut Cas,
+        cas: &mut CasState,
     ) -> Result<CasWriteResult> {
-        require_readable(data.expose(), call.spec.path())?;
+        check_response_size(data.expose(), call.spec.path())?;
         let key = &at.key();
         let _invalidation = self.invalidate_on_drop(at);
         let previous = cas.base.version;
         // Look up when the base version (the one being replaced) was created. If the response is lost, comparing that
         // time with the server's shows whether the secret was deleted and recreated in the meantime.
         cas.base.created =
-            cas.base.created.or_else(|| self.session(|session| session.seen.creation_time_hash(key, previous)));
+            cas.base.created.or_else(|| self.with_session(|session| session.seen.creation_time_hash(key, previous)));
         loop {
-            let seen_revision = self.session(|session| session.seen.revision());
+            let seen_revision = self.with_session(|session| session.seen.revision());
             let (response, run) = match self.send(call, Route::Leader).await {
                 Ok(result) => result,
                 // A proxy may drop the connection of every PATCH, and browsers aren't allowed to send one. So report a
@@ -107,10 +112,10 @@ impl<H: Host> Operation<'_, H> {
             let written = match response {
                 WriteResponse::Version(written) => Some(written),
                 WriteResponse::Mismatch(error) => {
-                    self.resolve_mismatch(at, data, *cas, self.with_node(&run, error)).await?
+                    self.resolve_mismatch(at, data, *cas, self.annotate_error(&run, error)).await?
                 }
                 WriteResponse::PatchRejected(error) => {
-                    return Ok(CasWriteResult::PatchRejected(self.with_node(&run, error)));
+                    return Ok(CasWriteResult::PatchRejected(self.annotate_error(&run, error)));
                 }
             };
             let Some(written) = written else {
@@ -132,27 +137,27 @@ impl<H: Host> Operation<'_, H> {
     /// the leader has `data` in a version newer than any seen before.
     async fn write_without_cas(
         &self,
-        at: Address<'_>,
+        at: SecretLocation<'_>,
         call: &Call<WriteResponse>,
         data: &SecretValue,
     ) -> Result<Written> {
-        require_readable(data.expose(), call.spec.path())?;
+        check_response_size(data.expose(), call.spec.path())?;
         let key = &at.key();
         let _invalidation = self.invalidate_on_drop(at);
-        let (before, seen_revision) = self.session(|session| session.last_seen(key));
+        let (before, seen_revision) = self.with_session(|session| session.last_seen(key));
         // A read can confirm a lost write only if there is an earlier version to compare with.
         let is_checkable = before.version > 0;
         let written = match self.send_once(call, is_checkable).await {
             Ok((WriteResponse::Version(written), _)) => written,
             Ok((WriteResponse::Mismatch(error) | WriteResponse::PatchRejected(error), run)) => {
-                return Err(self.with_node(&run, error));
+                return Err(self.annotate_error(&run, error));
             }
-            Err(error) if error.code() == Code::Indeterminate => match self.version_at_leader(at, None).await {
+            Err(error) if error.code() == Code::Indeterminate => match self.read_version_strong(at, None).await {
                 // An older version with equal data doesn't prove that this write was applied.
                 Ok(VersionState::Data(secret))
                     if is_checkable
                         && secret.version > before.version
-                        && is_stored_as(data.expose(), secret.value.expose()) =>
+                        && eq_as_stored(data.expose(), secret.value.expose()) =>
                 {
                     Written::new(secret.version, secret.created_time.clone())
                 }
@@ -168,12 +173,12 @@ impl<H: Host> Operation<'_, H> {
     /// waits briefly for it to catch up. Fails if there is no time left to retry.
     pub(super) async fn avoid_lagging_node(&self, run: &CallSummary, path: &str, in_doubt: bool) -> Result<()> {
         self.mark_suspect(run);
-        let may_retry = self.pause().await;
+        let may_retry = self.wait_to_retry().await;
         if may_retry {
             return Ok(());
         }
         let reason = "a lagging node rejected the change although the version is current";
-        let error = self.with_node(run, Error::new(Code::StaleRead).about(path.to_owned()).because(reason));
+        let error = self.annotate_error(run, Error::new(Code::StaleRead).about(path.to_owned()).because(reason));
         Err(error.indeterminate_if(in_doubt))
     }
 
@@ -184,7 +189,7 @@ impl<H: Host> Operation<'_, H> {
         path: &str,
         reason: impl Into<Cow<'static, str>>,
     ) -> Error {
-        self.with_node(run, Error::new(Code::Indeterminate).about(path.to_owned()).because(reason))
+        self.annotate_error(run, Error::new(Code::Indeterminate).about(path.to_owned()).because(reason))
     }
 
     /// After a version mismatch, checks at the leader whether an earlier attempt of the write succeeded, and returns
@@ -192,17 +197,17 @@ impl<H: Host> Operation<'_, H> {
     /// spurious. Fails if another writer won or the outcome is unknown.
     pub(super) async fn resolve_mismatch(
         &self,
-        at: Address<'_>,
+        at: SecretLocation<'_>,
         data: &SecretValue,
-        Cas { base, in_doubt }: Cas,
+        CasState { base, in_doubt }: CasState,
         mismatch: Error,
     ) -> Result<Option<Written>> {
-        let rules = self.session(|session| session.rules);
+        let rules = self.with_session(|session| session.rules);
         if !rules.is_active(Rule::MismatchIsConfirmed) || (in_doubt && !rules.is_active(Rule::MismatchIsResolved)) {
             return Err(mismatch);
         }
         let cas = base.version;
-        let newest = match self.version_at_leader(at, None).await {
+        let newest = match self.read_version_strong(at, None).await {
             // Without read permission, the mismatch can't be verified.
             Err(error) if is_read_denied(&error) && !in_doubt => return Err(mismatch),
             Err(error) if in_doubt => return Err(error.into_indeterminate()),
@@ -219,13 +224,13 @@ impl<H: Host> Operation<'_, H> {
 
         // An attempt got no response. If it was applied, it created the version after `cas`.
         let Some(successor) = self.read_successor(at, cas, newest).await? else {
-            return Err(indeterminate_error(mismatch, RECREATED));
+            return Err(indeterminate_error(mismatch, RECREATED_REASON));
         };
         let VersionState::Data(secret) = successor else {
             let reason = "the version that it may have written is deleted, destroyed or pruned";
             return Err(indeterminate_error(mismatch, reason));
         };
-        if is_stored_as(data.expose(), secret.value.expose()) {
+        if eq_as_stored(data.expose(), secret.value.expose()) {
             // A copy may have assumed the destination's state instead of reading it from the leader. A matching version
             // that is no longer the newest may then come from an earlier copy. Don't report success: a move would
             // delete its source, although the destination now has another value.
@@ -243,26 +248,26 @@ impl<H: Host> Operation<'_, H> {
         // that time. This is impossible if `cas` is 0 or the version was pruned.
         let mut created = None;
         if base.created.is_some() {
-            let stored_base = self.version_at_leader(at, Some(cas)).await.map_err(Error::into_indeterminate)?;
+            let stored_base = self.read_version_strong(at, Some(cas)).await.map_err(Error::into_indeterminate)?;
             created = stored_base.observation().created;
         }
         if created.is_none() {
             return Err(mismatch.into_indeterminate().with_reason(Reason::OtherValueStored));
         }
         if created != base.created {
-            return Err(indeterminate_error(mismatch, RECREATED));
+            return Err(indeterminate_error(mismatch, RECREATED_REASON));
         }
 
         // Read again before reporting a conflict. If a snapshot was restored since the read above, `cas` may be the
         // newest version again, and the attempt that got no response could still be applied.
-        let newest = self.version_at_leader(at, None).await.map_err(Error::into_indeterminate)?;
+        let newest = self.read_version_strong(at, None).await.map_err(Error::into_indeterminate)?;
         let version = newest.version();
         if version == cas {
             return Ok(None);
         }
         match self.read_successor(at, cas, newest).await? {
-            None => Err(indeterminate_error(mismatch, RECREATED)),
-            Some(VersionState::Data(secret)) if is_stored_as(data.expose(), secret.value.expose()) => {
+            None => Err(indeterminate_error(mismatch, RECREATED_REASON)),
+            Some(VersionState::Data(secret)) if eq_as_stored(data.expose(), secret.value.expose()) => {
                 Ok(Some(Written::new(secret.version, secret.created_time.clone())))
             }
             Some(_) => Err(mismatch.because(conflict(version))),
@@ -270,27 +275,32 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Returns the version after `cas`, or `None` if the `newest` version is older than that.
-    async fn read_successor(&self, at: Address<'_>, cas: u64, newest: VersionState) -> Result<Option<VersionState>> {
+    async fn read_successor(
+        &self,
+        at: SecretLocation<'_>,
+        cas: u64,
+        newest: VersionState,
+    ) -> Result<Option<VersionState>> {
         match newest.version().checked_sub(cas) {
             None | Some(0) => Ok(None),
             Some(1) => Ok(Some(newest)),
             Some(_) => {
-                self.version_at_leader(at, cas.checked_add(1)).await.map(Some).map_err(Error::into_indeterminate)
+                self.read_version_strong(at, cas.checked_add(1)).await.map(Some).map_err(Error::into_indeterminate)
             }
         }
     }
 
     /// Records the version created by an acknowledged write. This is as authoritative as a strong read: if a higher
     /// version was seen before the write was sent, the secret has been recreated.
-    fn record_written(&self, at: Address<'_>, key: &str, written: &Written, seen_revision: u64) {
+    fn record_written(&self, at: SecretLocation<'_>, key: &str, written: &Written, seen_revision: u64) {
         let seen = Observation::new(written.version(), written.created_time(), None);
-        let lowered_from = self.session(|session| {
+        let lowered_from = self.with_session(|session| {
             if !at.is_ambiguous() {
                 session.mounts.record_kv2(at.parts().0);
             }
             session.record_write(key, &seen, None, seen_revision)
         });
-        self.report_regression(key, lowered_from, seen.version);
+        self.warn_if_regressed(key, lowered_from, seen.version);
     }
 }
 
@@ -305,16 +315,16 @@ pub(super) fn is_read_denied(error: &Error) -> bool {
 }
 
 /// Returns `true` if the values are equal as OpenBao stores them, with all numbers as `float64`.
-pub(super) fn is_stored_as(written: &Value, stored: &Value) -> bool {
+pub(super) fn eq_as_stored(written: &Value, stored: &Value) -> bool {
     match (written, stored) {
         (Value::Number(written), Value::Number(stored)) => written.as_f64() == stored.as_f64(),
         (Value::Array(written), Value::Array(stored)) => {
             written.len() == stored.len()
-                && written.iter().zip(stored).all(|(written, stored)| is_stored_as(written, stored))
+                && written.iter().zip(stored).all(|(written, stored)| eq_as_stored(written, stored))
         }
         (Value::Object(written), Value::Object(stored)) => {
             written.len() == stored.len()
-                && written.iter().all(|(key, value)| stored.get(key).is_some_and(|stored| is_stored_as(value, stored)))
+                && written.iter().all(|(key, value)| stored.get(key).is_some_and(|stored| eq_as_stored(value, stored)))
         }
         _ => written == stored,
     }
@@ -328,8 +338,8 @@ mod tests {
     #[test]
     fn numbers_compare_as_float64() {
         let same = [(json!(1), json!(1.0)), (json!({"a": [1, "x"]}), json!({"a": [1.0, "x"]}))];
-        assert!(same.iter().all(|(written, stored)| is_stored_as(written, stored)));
-        assert!(is_stored_as(&json!(9_007_199_254_740_993_u64), &json!(9_007_199_254_740_992_u64)));
+        assert!(same.iter().all(|(written, stored)| eq_as_stored(written, stored)));
+        assert!(eq_as_stored(&json!(9_007_199_254_740_993_u64), &json!(9_007_199_254_740_992_u64)));
         let different = [
             (json!(1), json!("1")),
             (json!({"a": 1}), json!({"a": 1, "b": 2})),
@@ -337,6 +347,6 @@ mod tests {
             (json!([1, 2]), json!([2, 1])),
             (json!(null), json!({})),
         ];
-        assert!(!different.iter().any(|(written, stored)| is_stored_as(written, stored)));
+        assert!(!different.iter().any(|(written, stored)| eq_as_stored(written, stored)));
     }
 }

@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 
 use super::Client;
 use super::read::require_data;
-use crate::call::kv2::{Address, VersionState};
+use crate::call::kv2::{SecretLocation, VersionState};
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
 use crate::secret::{SecretValue, json_object};
@@ -88,7 +88,7 @@ impl fmt::Display for Created {
 
 impl<H: Host> Client<H> {
     /// Warns if a rotation created a value instead of replacing one.
-    pub(super) fn warn_of_creation(&self, uri: &SecretUri, created: Option<Created>) {
+    pub(super) fn warn_if_created(&self, uri: &SecretUri, created: Option<Created>) {
         let warn = |uri| self.host.notice(&Notice::RotationCreated { uri: self.shared.name(uri) });
         match created {
             Some(Created::Key) => warn(uri.as_str()),
@@ -101,7 +101,7 @@ impl<H: Host> Client<H> {
 /// Checks that the secret and key that `uri` names exist in `held`, the newest version, and returns `held`. If the key
 /// is missing, the error suggests a similar key.
 pub(super) fn require_existing(uri: &SecretUri, held: VersionState) -> Result<VersionState> {
-    let secret = require_data(held, Address::from_uri(uri), uri, None)?;
+    let secret = require_data(held, SecretLocation::from_uri(uri), uri, None)?;
     let Some(fragment) = uri.fragment() else { return Ok(VersionState::Data(secret)) };
     // The stored data may be null, which is treated as having no keys.
     let data = secret.value.expose().as_object();
@@ -109,7 +109,7 @@ pub(super) fn require_existing(uri: &SecretUri, held: VersionState) -> Result<Ve
         return Ok(VersionState::Data(secret));
     }
     let mut reason = format!("version {} has no such key", secret.version);
-    if let Some(nearest) = spelling::nearest(&fragment, data.into_iter().flat_map(Map::keys)) {
+    if let Some(nearest) = spelling::closest_key(&fragment, data.into_iter().flat_map(Map::keys)) {
         reason.push_str(&format!("; the nearest is \"{}\"", excerpt(nearest)));
     }
     Err(Error::new(Code::FragmentNotFound).about(uri.to_string()).because(reason))
@@ -127,7 +127,7 @@ pub(super) fn nest_under_fragment(uri: &SecretUri, mut value: SecretValue) -> Se
 ///
 /// If the URI has a fragment, only that key changes, and a missing, deleted or destroyed secret is treated as empty.
 /// Otherwise `value` is the whole secret, and the caller has checked that it is an object.
-pub(super) fn new_data(uri: &SecretUri, held: VersionState, value: &SecretValue) -> Result<SecretValue> {
+pub(super) fn build_data(uri: &SecretUri, held: VersionState, value: &SecretValue) -> Result<SecretValue> {
     let value = value.expose();
     let Some(fragment) = uri.fragment() else {
         return Ok(SecretValue::from(value));

@@ -13,7 +13,7 @@ use crate::call::kv2::{ReadResponse, VersionState};
 use crate::error::{Code, Error, Reason, Result};
 use crate::host::{Host, Notice};
 use crate::request_loop::CallSummary;
-use crate::route::leader::Standbys;
+use crate::route::leader::StandbyMode;
 use crate::route::{Route, ServedBy};
 use crate::rules::Rule;
 
@@ -95,7 +95,8 @@ impl<H: Host> Operation<'_, H> {
     /// that changes read from the leader.
     pub(super) fn strategy_for(&self, read: &Read<'_>) -> ReadStrategy {
         let strategy = read.guarantee.strategy();
-        if strategy.is_for_change() && !self.session(|session| session.rules.is_active(Rule::ChangesStartAtLeader)) {
+        if strategy.is_for_change() && !self.with_session(|session| session.rules.is_active(Rule::ChangesStartAtLeader))
+        {
             return Guarantee::Configured.strategy();
         }
         strategy
@@ -106,9 +107,9 @@ impl<H: Host> Operation<'_, H> {
         if run.served_by == ServedBy::ConfirmedLeader {
             return false;
         }
-        self.session(|session| {
+        self.with_session(|session| {
             // Without standbys, no other node can take over, so the leader can't be deposed.
-            session.leader.standbys() != Standbys::Absent && session.rules.is_active(Rule::CarriedKeysAreConfirmed)
+            session.leader.standbys() != StandbyMode::Absent && session.rules.is_active(Rule::CarriedKeysAreConfirmed)
         })
     }
 
@@ -132,14 +133,14 @@ impl<H: Host> Operation<'_, H> {
         let strategy = self.strategy_for(read);
         let now = self.now();
         let has_data = matches!(plain.0, ReadResponse::Version(VersionState::Data(_)));
-        let is_blocked = self.session(|session| session.leader.is_wrapping_blocked(now));
+        let is_blocked = self.with_session(|session| session.leader.is_wrapping_blocked(now));
         if self.meets_guarantee(read, &plain) || (has_data && strategy.accepts_caught_up) || is_blocked {
             return Ok(plain);
         }
         // A strong read is a wrapped read, which standbys forward to the leader since OpenBao 2.6.2. On those versions,
         // a node that fails to wrap a read is deposed or has no leader, so wait for the next leader. On older versions,
         // the node may be a healthy standby, and waiting wouldn't help.
-        let standbys_wrap = self.session(|session| session.leader.version()) >= Some([2, 6, 2]);
+        let standbys_wrap = self.with_session(|session| session.leader.version()) >= Some([2, 6, 2]);
         let needs_leader =
             plain.1.served_by == ServedBy::Leader || (standbys_wrap && has_data && strategy.confirms_keys);
         let accepts_standby = !needs_leader || strategy.accepts_caught_up;
@@ -152,7 +153,7 @@ impl<H: Host> Operation<'_, H> {
             }
             Err(error) if blocks_wrapping(&error) => (plain, WRAPPING_RETRY_INTERVAL),
             confirmed => {
-                self.update_cache(read, confirmed.as_ref().map(|(response, _)| response));
+                self.evict_outdated(read, confirmed.as_ref().map(|(response, _)| response));
                 // Standbys of 2.6.2 and later fail to forward a wrapped read only during an election. Don't block later
                 // strong reads because of such a failure: they matter most right after an election, when a deposed
                 // leader is most likely to respond.
@@ -163,7 +164,7 @@ impl<H: Host> Operation<'_, H> {
             }
         };
         if !self.meets_guarantee(read, &result) && !result.0.is_missing() {
-            let is_first = self.session(|session| session.leader.block_wrapping(now.saturating_add(blocked_for)));
+            let is_first = self.with_session(|session| session.leader.block_wrapping(now.saturating_add(blocked_for)));
             if is_first {
                 self.client.host.notice(&Notice::WrappingUnavailable);
             }

@@ -14,12 +14,12 @@ use crate::uri::{Kv1Uri, Provider};
 impl<H: Host> Client<H> {
     /// Returns the provider and what follows `://`, if `text` is a KVv1 URI. Always returns `None` for a client of a
     /// Secrets API, which doesn't serve KVv1.
-    pub(super) fn as_kv1<'a>(&self, text: &'a str) -> Option<(Provider, &'a str)> {
+    pub(super) fn split_kv1_uri<'a>(&self, text: &'a str) -> Option<(Provider, &'a str)> {
         Kv1Uri::split(text)
             .filter(|(provider, _)| *provider == self.settings.provider() && !self.settings.is_via_secrets_api())
     }
 
-    /// Reads a KVv1 secret or key. Takes the URI in the two parts that [`Self::as_kv1`] returns.
+    /// Reads a KVv1 secret or key. Takes the URI in the two parts that [`Self::split_kv1_uri`] returns.
     pub(super) async fn read_kv1(&self, (provider, rest): (Provider, &str), options: ReadOptions) -> Result<Secret> {
         let (uri, key) = self.settings.tenant().admit_kv1(provider, rest)?;
         if options.strong || options.min_version > 0 {
@@ -58,8 +58,7 @@ impl<H: Host> Operation<'_, H> {
             let error = Error::new(Code::SecretNotFound).about(uri.to_string());
             error.with_advice("check the path")
         };
-        let (value, _) =
-            self.name_node_on_error(call.parse(response).and_then(|value| value.ok_or_else(missing)), run)?;
+        let (value, _) = self.annotate_result(call.parse(response).and_then(|value| value.ok_or_else(missing)), run)?;
         Ok(Secret::new(0, value))
     }
 }

@@ -2,15 +2,15 @@
 //! mounts that a URI may name. URIs may come from untrusted input, but a mount that the application names in its own
 //! code is trusted.
 
-use super::cas::Cas;
+use super::cas::CasState;
 use super::list::{Pages, Scan};
 use super::read::{Read, require_data};
 use super::secrets::require_object;
 use super::{Change, Client, ReadOptions};
 use crate::call::kv2::config::{self, Kv2Config};
 use crate::call::kv2::list::{Entry, Folder};
-use crate::call::kv2::{self, Address, ReadResponse, VersionChange, Versions, Written};
-use crate::call::metadata::{CustomMetadata, Metadata, MetadataChange};
+use crate::call::kv2::{self, ReadResponse, SecretLocation, VersionChange, Versions, Written};
+use crate::call::metadata::{Metadata, MetadataChange, UpdateMode};
 use crate::call::{Call, Observation};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
@@ -34,7 +34,7 @@ impl<H: Host> Client<H> {
         let work = async {
             let mount = Mount::parse(mount)?;
             let path = SecretPath::parse(path)?;
-            let at = Address::new(&mount, &path);
+            let at = SecretLocation::new(&mount, &path);
             self.read_kv2(at, version, kv2::read_call(at, version), options).await
         };
         self.span("kv2.read", "").run(work).await
@@ -48,8 +48,8 @@ impl<H: Host> Client<H> {
             let mount = Mount::parse(mount)?;
             let path = SecretPath::parse(path)?;
             require_object(data, &format_args!("{}/{}", mount.wire(), path.wire()))?;
-            let cas = cas.map(|version| Cas::new(Observation { version, ..Observation::default() }));
-            self.begin().write(Address::new(&mount, &path), data, cas).await
+            let cas = cas.map(|version| CasState::new(Observation { version, ..Observation::default() }));
+            self.begin().write(SecretLocation::new(&mount, &path), data, cas).await
         };
         self.span("kv2.write", "").run(work).await
     }
@@ -61,7 +61,7 @@ impl<H: Host> Client<H> {
             let path = SecretPath::parse(path)?;
             let name = format!("{}/{}", mount.wire(), path.wire());
             require_object(changes, &name)?;
-            let at = Address::new(&mount, &path);
+            let at = SecretLocation::new(&mount, &path);
             self.begin_queued(at).await?.operation.patch(at, changes, cas, &name).await
         };
         self.span("kv2.patch", "").run(work).await
@@ -75,7 +75,9 @@ impl<H: Host> Client<H> {
             let mount = Mount::parse(mount)?;
             let path = SecretPath::parse(path)?;
             check_nonempty_versions(versions)?;
-            self.begin().change_versions(Address::new(&mount, &path), VersionChange::Delete, versions, None).await
+            self.begin()
+                .change_versions(SecretLocation::new(&mount, &path), VersionChange::Delete, versions, None)
+                .await
         };
         self.span("kv2.delete", "").run(work).await
     }
@@ -95,7 +97,7 @@ impl<H: Host> Client<H> {
         let work = async {
             let mount = Mount::parse(mount)?;
             let path = SecretPath::parse(path)?;
-            self.begin().change_versions(Address::new(&mount, &path), VersionChange::Delete, &[], None).await
+            self.begin().change_versions(SecretLocation::new(&mount, &path), VersionChange::Delete, &[], None).await
         };
         self.span("kv2.delete", "").run(work).await
     }
@@ -106,7 +108,7 @@ impl<H: Host> Client<H> {
             let mount = Mount::parse(mount)?;
             let path = SecretPath::parse(path)?;
             check_nonempty_versions(versions)?;
-            self.begin().undelete(Address::new(&mount, &path), versions).await
+            self.begin().undelete(SecretLocation::new(&mount, &path), versions).await
         };
         self.span("kv2.undelete", "").run(work).await
     }
@@ -117,7 +119,9 @@ impl<H: Host> Client<H> {
             let mount = Mount::parse(mount)?;
             let path = SecretPath::parse(path)?;
             check_nonempty_versions(versions)?;
-            self.begin().change_versions(Address::new(&mount, &path), VersionChange::Destroy, versions, None).await
+            self.begin()
+                .change_versions(SecretLocation::new(&mount, &path), VersionChange::Destroy, versions, None)
+                .await
         };
         self.span("kv2.destroy", "").run(work).await
     }
@@ -127,7 +131,11 @@ impl<H: Host> Client<H> {
         let work = async {
             let mount = Mount::parse(mount)?;
             let path = SecretPath::parse(path)?;
-            Ok(self.begin().require_metadata(Address::new(&mount, &path), ReadOptions::new()).await?.into_versions())
+            Ok(self
+                .begin()
+                .require_metadata(SecretLocation::new(&mount, &path), ReadOptions::new())
+                .await?
+                .into_versions())
         };
         self.span("kv2.versions", "").run(work).await
     }
@@ -139,7 +147,7 @@ impl<H: Host> Client<H> {
         let work = async {
             let mount = Mount::parse(mount)?;
             let path = SecretPath::parse(path)?;
-            Ok(*self.begin().require_metadata(Address::new(&mount, &path), ReadOptions::new()).await?)
+            Ok(*self.begin().require_metadata(SecretLocation::new(&mount, &path), ReadOptions::new()).await?)
         };
         self.span("kv2.metadata", "").run(work).await
     }
@@ -159,8 +167,8 @@ impl<H: Host> Client<H> {
         let work = async {
             let mount = Mount::parse(mount)?;
             let path = SecretPath::parse(path)?;
-            let at = Address::new(&mount, &path);
-            self.begin_queued(at).await?.operation.change_metadata(at, change, CustomMetadata::Replace, cas).await
+            let at = SecretLocation::new(&mount, &path);
+            self.begin_queued(at).await?.operation.change_metadata(at, change, UpdateMode::Replace, cas).await
         };
         self.span("kv2.write_metadata", "").run(work).await
     }
@@ -176,8 +184,8 @@ impl<H: Host> Client<H> {
         let work = async {
             let mount = Mount::parse(mount)?;
             let path = SecretPath::parse(path)?;
-            let at = Address::new(&mount, &path);
-            self.begin_queued(at).await?.operation.change_metadata(at, change, CustomMetadata::Merge, cas).await
+            let at = SecretLocation::new(&mount, &path);
+            self.begin_queued(at).await?.operation.change_metadata(at, change, UpdateMode::Merge, cas).await
         };
         self.span("kv2.patch_metadata", "").run(work).await
     }
@@ -187,7 +195,7 @@ impl<H: Host> Client<H> {
         let work = async {
             let mount = Mount::parse(mount)?;
             let path = SecretPath::parse(path)?;
-            self.begin().delete_key(Address::new(&mount, &path)).await
+            self.begin().delete_key(SecretLocation::new(&mount, &path)).await
         };
         self.span("kv2.delete_key", "").run(work).await
     }
@@ -227,7 +235,7 @@ impl<H: Host> Client<H> {
         let work = async {
             let mount = Mount::parse(mount)?;
             let path = SecretPath::parse(path)?;
-            let at = Address::new(&mount, &path);
+            let at = SecretLocation::new(&mount, &path);
             self.read_kv2(at, version, kv2::subkeys_call(at, version, depth), options).await
         };
         self.span("kv2.subkeys", "").run(work).await
@@ -236,7 +244,7 @@ impl<H: Host> Client<H> {
     /// Reads the data or the key names of a version. Fails if the version is missing, deleted or destroyed.
     async fn read_kv2(
         &self,
-        at: Address<'_>,
+        at: SecretLocation<'_>,
         version: Option<u64>,
         call: Call<ReadResponse>,
         options: ReadOptions,
@@ -244,7 +252,8 @@ impl<H: Host> Client<H> {
         check_versions(version.as_slice())?;
         let operation = self.begin();
         let (read, run) = operation.read(&Read::with_options(at, version, call, options)).await?;
-        require_data(read.version_state(), at, &at.key(), version).map_err(|error| operation.with_node(&run, error))
+        require_data(read.version_state(), at, &at.key(), version)
+            .map_err(|error| operation.annotate_error(&run, error))
     }
 
     /// Reads the settings of a KVv2 mount. Endpoint: `GET mount/config`.

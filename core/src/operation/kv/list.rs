@@ -8,9 +8,9 @@ use std::vec::IntoIter;
 use serde::Serialize;
 
 use super::backend::Backend;
-use super::secrets_api::ViaSecretsApi;
+use super::secrets_api::SecretsApiBackend;
 use super::{Client, Operation};
-use crate::call::kv2::list::{self, Entry, Folder, Item, Items, PageSize, Part};
+use crate::call::kv2::list::{self, Entry, Folder, Item, Items, ListDetail, PageSize};
 use crate::call::{Call, approval};
 use crate::error::{Code, Result};
 use crate::host::Host;
@@ -23,7 +23,7 @@ const MAX_PAGE_SIZE: usize = 10_000;
 
 /// Limits of a scan that walks the folders: the number of keys and folders visited, and the depth.
 pub(super) const MAX_SCAN_ENTRIES: usize = 100_000;
-const MAX_LEVELS: usize = 64;
+const MAX_SCAN_DEPTH: usize = 64;
 
 /// A list of the names in a folder, fetched page by page.
 ///
@@ -49,7 +49,7 @@ const MAX_LEVELS: usize = 64;
 /// ```
 pub struct Pages<T = String> {
     folder: Folder,
-    part: Part,
+    part: ListDetail,
     /// Converts an item to the type that the caller receives.
     convert: fn(Item) -> T,
     /// The last name that was fetched, unescaped.
@@ -64,21 +64,21 @@ pub struct Pages<T = String> {
 
 impl Pages {
     pub(super) fn names(folder: Folder) -> Self {
-        Self::new(folder, Part::Names, |item| item.name)
+        Self::new(folder, ListDetail::Names, |item| item.name)
     }
 }
 
 impl Pages<Entry> {
     pub(super) fn detailed(folder: Folder) -> Self {
         let entry = |item: Item| Entry { name: item.name, metadata: item.metadata.map(|metadata| *metadata) };
-        Self::new(folder, Part::Detailed, entry)
+        Self::new(folder, ListDetail::Detailed, entry)
     }
 }
 
 impl<T> Pages<T> {
-    fn new(folder: Folder, part: Part, convert: fn(Item) -> T) -> Self {
+    fn new(folder: Folder, part: ListDetail, convert: fn(Item) -> T) -> Self {
         // A detailed list is paged, because OpenBao reads the metadata of each key for it.
-        let next = if part == Part::Detailed { PageSize::Limit(DEFAULT_PAGE_SIZE) } else { PageSize::All };
+        let next = if part == ListDetail::Detailed { PageSize::Limit(DEFAULT_PAGE_SIZE) } else { PageSize::All };
         Self {
             folder,
             part,
@@ -166,8 +166,8 @@ impl<T> Pages<T> {
     }
 
     /// Fetches the next names from a Secrets API.
-    async fn fetch_from_api<H: Host>(&mut self, api: &ViaSecretsApi<'_, H>) -> Result<()> {
-        if self.part != Part::Names {
+    async fn fetch_from_api<H: Host>(&mut self, api: &SecretsApiBackend<'_, H>) -> Result<()> {
+        if self.part != ListDetail::Names {
             // A Secrets API has no detailed lists. Build the request for OpenBao instead, which this client rejects as
             // not supported.
             return self.fetch(&api.0).await;
@@ -302,41 +302,41 @@ impl<H: Host> Operation<'_, H> {
     /// Checks that `folder` is really empty. A control group without a TTL drops a list request, and the response looks
     /// like that of an empty folder. To tell them apart, this requests the page after the last possible name with
     /// [`PageSize::Allowed`], which returns 200 unless the request is dropped.
-    async fn verify_empty_list(&self, folder: &Folder, part: Part) -> Result<()> {
+    async fn verify_empty_list(&self, folder: &Folder, part: ListDetail) -> Result<()> {
         if folder.is_kv1
             || (self.discover_leader_access().await.ok() != Some(LeaderAccess::Forwarded)
-                && self.session(|it| it.leader.version()) < Some([2, 7, 0]))
+                && self.with_session(|it| it.leader.version()) < Some([2, 7, 0]))
         {
             return Ok(());
         }
         let call = list::list(folder, part, Some("\u{10FFFF}"), PageSize::Allowed);
         match self.send(&call, Route::Any).await {
-            Ok((None, run)) => Err(self.with_node(&run, approval::dropped_request_error(&call.spec))),
+            Ok((None, run)) => Err(self.annotate_error(&run, approval::dropped_request_error(&call.spec))),
             Err(error) if error.is_retryable() => Err(error),
             _ => Ok(()),
         }
     }
 
-    /// Like `keys_below`, but escapes the names for use in paths.
+    /// Like `scan_unescaped`, but escapes the names for use in paths.
     pub(super) async fn scan(&self, folder: &Folder) -> Result<Scan> {
-        let mut scan = self.keys_below(folder).await?;
+        let mut scan = self.scan_unescaped(folder).await?;
         scan.keys.iter_mut().for_each(escape_name);
         Ok(scan)
     }
 
     /// Scans a folder with one request. Returns `None` if the token or the server doesn't allow scans, or if the scan
     /// finds nothing.
-    pub(super) async fn scan_in_one_request(&self, folder: &Folder, part: Part) -> Result<Items> {
+    pub(super) async fn scan_in_one_request(&self, folder: &Folder, part: ListDetail) -> Result<Items> {
         let found = none_if_unavailable(self.send_list(folder, list::scan(folder, part)).await)?;
         // Don't trust an empty result: an older server treats the scan as a read, and finds nothing.
         Ok(found.flatten().filter(|found| !found.is_empty()))
     }
 
     /// Returns all keys below a folder, unescaped. Uses one request if possible, and otherwise walks the folders.
-    pub(super) async fn keys_below(&self, folder: &Folder) -> Result<Scan> {
-        let Walk { secrets, is_complete } = match self.scan_in_one_request(folder, Part::Names).await? {
-            Some(secrets) => Walk { secrets, is_complete: true },
-            None => self.walk(folder, Part::Names, |_| false).await?,
+    pub(super) async fn scan_unescaped(&self, folder: &Folder) -> Result<Scan> {
+        let WalkResult { secrets, is_complete } = match self.scan_in_one_request(folder, ListDetail::Names).await? {
+            Some(secrets) => WalkResult { secrets, is_complete: true },
+            None => self.walk(folder, ListDetail::Names, |_| false).await?,
         };
         let mut keys: Vec<_> = secrets.into_iter().map(|item| item.name).collect();
         keys.sort_unstable();
@@ -345,8 +345,13 @@ impl<H: Host> Operation<'_, H> {
 
     /// Lists `root` and its subfolders breadth first. If `should_stop` returns `true` after a folder, the walk ends and
     /// is marked incomplete.
-    pub(super) async fn walk(&self, root: &Folder, part: Part, should_stop: fn(WalkProgress) -> bool) -> Result<Walk> {
-        let mut walk = Walk { secrets: Vec::new(), is_complete: true };
+    pub(super) async fn walk(
+        &self,
+        root: &Folder,
+        part: ListDetail,
+        should_stop: fn(WalkProgress) -> bool,
+    ) -> Result<WalkResult> {
+        let mut walk = WalkResult { secrets: Vec::new(), is_complete: true };
         let mut pending = VecDeque::from([String::new()]);
         let mut visited = 0;
         let mut listed = 0;
@@ -364,10 +369,10 @@ impl<H: Host> Operation<'_, H> {
                 for Item { name, metadata } in pages.buffered.by_ref() {
                     visited += 1;
                     if visited > MAX_SCAN_ENTRIES {
-                        return Ok(Walk { is_complete: false, ..walk });
+                        return Ok(WalkResult { is_complete: false, ..walk });
                     }
                     let path = [prefix.as_str(), name.as_str()].concat();
-                    if path.matches('/').count() > MAX_LEVELS {
+                    if path.matches('/').count() > MAX_SCAN_DEPTH {
                         walk.is_complete = false;
                     } else if name.ends_with('/') {
                         pending.push_back(path);
@@ -379,7 +384,7 @@ impl<H: Host> Operation<'_, H> {
             walk.is_complete &= pages.is_complete;
             listed += 1;
             if should_stop(WalkProgress { listed, pending: pending.len(), secrets: walk.secrets.len() }) {
-                return Ok(Walk { is_complete: false, ..walk });
+                return Ok(WalkResult { is_complete: false, ..walk });
             }
         }
         Ok(walk)
@@ -387,7 +392,7 @@ impl<H: Host> Operation<'_, H> {
 }
 
 /// The secrets below a folder, named by their unescaped paths from that folder.
-pub(super) struct Walk {
+pub(super) struct WalkResult {
     pub secrets: Vec<Item>,
     pub is_complete: bool,
 }

@@ -194,7 +194,7 @@ impl<H: Host> Client<H> {
     /// Those of an invalid URI, and [`TenantMountMismatch`](crate::Code::TenantMountMismatch). Request errors come from
     /// [`Pages::next`].
     pub fn list(&self, prefix: impl AsRef<str>) -> Result<Pages> {
-        if let Some((provider, rest)) = self.as_kv1(prefix.as_ref()) {
+        if let Some((provider, rest)) = self.split_kv1_uri(prefix.as_ref()) {
             return Ok(Pages::names(Folder::from_kv1(&self.settings.tenant().admit_kv1_folder(provider, rest)?)));
         }
         let prefix = self.parse_prefix(prefix.as_ref())?;

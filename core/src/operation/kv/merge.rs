@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 
-use super::cas::is_stored_as;
+use super::cas::eq_as_stored;
 use crate::secret::{SecretValue, json_object};
 
 /// Returns the merge patch that turns `held` into `wanted`, or `None` if there is none: a patch can't store null.
@@ -21,18 +21,18 @@ pub(super) fn patch_for_key(held: &Value, wanted: &Value, key: &str) -> Option<S
 /// Returns `changes` if applying it to `held` produces `wanted`.
 fn verify_patch(held: &Value, changes: Value, wanted: &Value) -> Option<SecretValue> {
     let changes = SecretValue::from(changes);
-    let patched = SecretValue::from(merge(held, changes.expose()));
-    is_stored_as(wanted, patched.expose()).then_some(changes)
+    let patched = SecretValue::from(apply_patch(held, changes.expose()));
+    eq_as_stored(wanted, patched.expose()).then_some(changes)
 }
 
 /// Applies a JSON merge patch as OpenBao does: an array replaces the old value, and objects inside it lose their nulls.
-pub(super) fn merge(held: &Value, changes: &Value) -> Value {
+pub(super) fn apply_patch(held: &Value, changes: &Value) -> Value {
     let Value::Object(changes) = changes else { return changes.clone() };
     let unchanged = held.as_object().into_iter().flatten().filter(|(name, _)| !changes.contains_key(*name));
     let mut all = json_object(unchanged.map(|(name, value)| (name, value.clone())));
     for (name, change) in changes.iter().filter(|(_, change)| !change.is_null()) {
         let stored = held.get(name).unwrap_or(&Value::Null);
-        all.insert(name.clone(), if change.is_array() { without_nulls(change) } else { merge(stored, change) });
+        all.insert(name.clone(), if change.is_array() { without_nulls(change) } else { apply_patch(stored, change) });
     }
     Value::Object(all)
 }
@@ -88,8 +88,8 @@ mod tests {
             (json!(null), json!({"a": 1}), json!({"a": 1})),
         ];
         for (held, changes, merged) in cases {
-            assert_eq!(merge(&held, &changes), merged, "{held} {changes}");
-            assert_eq!(merge(&held, &difference(&held, &merged)), merged, "{held} {merged}");
+            assert_eq!(apply_patch(&held, &changes), merged, "{held} {changes}");
+            assert_eq!(apply_patch(&held, &difference(&held, &merged)), merged, "{held} {merged}");
         }
     }
 

@@ -9,8 +9,8 @@ use super::rounds::Rounds;
 use super::versions::assume_applied_if_denied;
 use crate::call::Call;
 use crate::call::kv2::config::{self, Kv2Config};
-use crate::call::kv2::{Address, VersionState};
-use crate::call::metadata::{self, CustomMetadata, Metadata, MetadataChange, MetadataResponse};
+use crate::call::kv2::{SecretLocation, VersionState};
+use crate::call::metadata::{self, Metadata, MetadataChange, MetadataResponse, UpdateMode};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::http::Method;
@@ -23,17 +23,16 @@ impl<H: Host> Operation<'_, H> {
     /// writer restarts the change.
     pub(super) async fn change_metadata(
         &self,
-        at: Address<'_>,
+        at: SecretLocation<'_>,
         change: &MetadataChange,
-        mode: CustomMetadata,
+        mode: UpdateMode,
         cas: Option<u64>,
     ) -> Result<()> {
         change.check(mode, at.metadata_path())?;
-        let mut guarantee =
-            if mode == CustomMetadata::Merge { Guarantee::Version } else { Guarantee::VersionOrMissing };
+        let mut guarantee = if mode == UpdateMode::Merge { Guarantee::Version } else { Guarantee::VersionOrMissing };
         let mut rounds = Rounds::default();
         loop {
-            let (held, run) = match self.metadata(at, guarantee).await {
+            let (held, run) = match self.read_metadata(at, guarantee).await {
                 // The token may be allowed to change metadata but not to read it.
                 Err(error) if is_read_denied(&error) => {
                     self.check_mount(at).await?;
@@ -53,15 +52,15 @@ impl<H: Host> Operation<'_, H> {
                 && cas != version
             {
                 if guarantee == Guarantee::Strong {
-                    return Err(self.with_node(&run, conflict_error(at, version, cas)));
+                    return Err(self.annotate_error(&run, conflict_error(at, version, cas)));
                 }
                 guarantee = Guarantee::Strong;
                 continue;
             }
-            if held.is_none() && mode == CustomMetadata::Merge {
-                return Err(self.with_node(&run, not_found_error(at)));
+            if held.is_none() && mode == UpdateMode::Merge {
+                return Err(self.annotate_error(&run, not_found_error(at)));
             }
-            let done = match held.filter(|_| mode == CustomMetadata::Merge) {
+            let done = match held.filter(|_| mode == UpdateMode::Merge) {
                 Some(base) => self.merge_metadata(at, change, version, &base).await,
                 None => self.change_metadata_with_cas(at, change, mode, version).await,
             };
@@ -81,9 +80,9 @@ impl<H: Host> Operation<'_, H> {
     /// request is never retried.
     pub(super) async fn change_metadata_with_cas(
         &self,
-        at: Address<'_>,
+        at: SecretLocation<'_>,
         change: &MetadataChange,
-        mode: CustomMetadata,
+        mode: UpdateMode,
         cas: Option<u64>,
     ) -> Result<()> {
         self.send_metadata_change(at, change, mode, cas, None).await.map(drop)
@@ -93,7 +92,7 @@ impl<H: Host> Operation<'_, H> {
     /// a metadata `PATCH`, merges locally and sends a `POST` instead.
     async fn merge_metadata(
         &self,
-        at: Address<'_>,
+        at: SecretLocation<'_>,
         change: &MetadataChange,
         cas: Option<u64>,
         base: &Metadata,
@@ -101,17 +100,17 @@ impl<H: Host> Operation<'_, H> {
         // Policies grant `patch` separately for data and metadata.
         let endpoint = [at.parts().0, "/metadata"].concat();
         let now = self.now();
-        if self.session(|session| session.mounts.patches.is_allowed(&endpoint, now)) == Some(false) {
+        if self.with_session(|session| session.mounts.patches.is_allowed(&endpoint, now)) == Some(false) {
             let merged = change.merge_with(base.custom_metadata());
-            match self.change_metadata_with_cas(at, &merged, CustomMetadata::Replace, cas).await {
+            match self.change_metadata_with_cas(at, &merged, UpdateMode::Replace, cas).await {
                 // The POST was denied. PATCH was skipped because the mount had rejected one, but possibly for another
                 // secret. This secret's policy may allow only PATCH, so try it.
                 Err(error) if error.code() == Code::PermissionDenied => {}
                 done => return done,
             }
         }
-        if self.send_metadata_change(at, change, CustomMetadata::Merge, cas, Some(base)).await? == Method::Post {
-            self.session(|session| session.mounts.patches.record_rejection(&endpoint, now));
+        if self.send_metadata_change(at, change, UpdateMode::Merge, cas, Some(base)).await? == Method::Post {
+            self.with_session(|session| session.mounts.patches.record_rejection(&endpoint, now));
         }
         Ok(())
     }
@@ -120,9 +119,9 @@ impl<H: Host> Operation<'_, H> {
     /// the change into `base` and sends a `POST`.
     async fn send_metadata_change(
         &self,
-        at: Address<'_>,
+        at: SecretLocation<'_>,
         change: &MetadataChange,
-        mode: CustomMetadata,
+        mode: UpdateMode,
         cas: Option<u64>,
         mut base: Option<&Metadata>,
     ) -> Result<Method> {
@@ -140,41 +139,41 @@ impl<H: Host> Operation<'_, H> {
                     // Falling back is safe even if a PATCH response was lost: both requests have the same `cas`, so at
                     // most one is applied.
                     let Some(base) = base.take() else {
-                        return Err(self.with_node(&run, error).indeterminate_if(in_doubt));
+                        return Err(self.annotate_error(&run, error).indeterminate_if(in_doubt));
                     };
-                    call = change.merge_with(base.custom_metadata()).call(at, CustomMetadata::Replace, cas)?;
+                    call = change.merge_with(base.custom_metadata()).call(at, UpdateMode::Replace, cas)?;
                     continue;
                 }
             }
             // Without `cas`, a rejection can only mean that a patch found no secret.
-            let Some(cas) = cas else { return Err(self.with_node(&run, not_found_error(at))) };
+            let Some(cas) = cas else { return Err(self.annotate_error(&run, not_found_error(at))) };
             let mark_indeterminate = |error: Error| error.indeterminate_if(in_doubt);
-            let (held, strong_run) = match self.metadata(at, Guarantee::Strong).await {
+            let (held, strong_run) = match self.read_metadata(at, Guarantee::Strong).await {
                 // Without read permission, the mismatch can't be verified.
                 Err(error) if error.code() == Code::PermissionDenied && !in_doubt => {
-                    return Err(self.with_node(&run, Error::new(Code::CasConflict).about(at.metadata_path())));
+                    return Err(self.annotate_error(&run, Error::new(Code::CasConflict).about(at.metadata_path())));
                 }
                 result => result.map_err(mark_indeterminate)?,
             };
             let version = self.metadata_version(at, held.as_deref(), &strong_run).map_err(mark_indeterminate)?;
-            if held.is_none() && mode == CustomMetadata::Merge {
-                return Err(self.with_node(&run, mark_indeterminate(not_found_error(at))));
+            if held.is_none() && mode == UpdateMode::Merge {
+                return Err(self.annotate_error(&run, mark_indeterminate(not_found_error(at))));
             }
             if version != cas {
                 let is_next = in_doubt && Some(version) == cas.checked_add(1);
                 if is_next && held.is_some_and(|held| change.is_applied_to(&held, mode)) {
                     return Ok(call.spec.method);
                 }
-                return Err(self.with_node(&run, mark_indeterminate(conflict_error(at, version, cas))));
+                return Err(self.annotate_error(&run, mark_indeterminate(conflict_error(at, version, cas))));
             }
             self.avoid_lagging_node(&run, &at.metadata_path(), in_doubt).await?;
         }
     }
 
     /// Returns the metadata version to use as `metadata_cas`, or 0 if there is no metadata.
-    fn metadata_version(&self, at: Address<'_>, held: Option<&Metadata>, run: &CallSummary) -> Result<u64> {
+    fn metadata_version(&self, at: SecretLocation<'_>, held: Option<&Metadata>, run: &CallSummary) -> Result<u64> {
         let version = held.map_or(Ok(0), |held| held.versions().metadata_cas(at));
-        version.map_err(|error| self.with_node(run, error))
+        version.map_err(|error| self.annotate_error(run, error))
     }
 
     /// Deletes the key with all its versions.
@@ -182,26 +181,26 @@ impl<H: Host> Operation<'_, H> {
     /// The request isn't retried if its response is lost, since a delayed request could delete a recreated key. A
     /// lagging node acknowledges the request without applying it. So unless the response shows that the node was up to
     /// date, a strong read checks that the key is gone, and the request is repeated if it isn't.
-    pub(super) async fn delete_key(&self, at: Address<'_>) -> Result<()> {
+    pub(super) async fn delete_key(&self, at: SecretLocation<'_>) -> Result<()> {
         self.check_mount(at).await?;
         let key = &at.key();
         let _invalidation = self.invalidate_on_drop(at);
-        let before = self.session(|session| session.last_seen(key).0);
+        let before = self.with_session(|session| session.last_seen(key).0);
         let call = metadata::delete(at);
         loop {
             // Expect the deletion before sending it: a concurrent read can find the key missing before the response to
             // the deletion arrives.
-            self.session(|session| session.seen.expect_deletion(key, true));
+            self.with_session(|session| session.seen.expect_deletion(key, true));
             let ((), run) = self.send(&call, Route::Leader).await.inspect_err(|error| {
-                self.session(|session| session.seen.expect_deletion(key, error.code() == Code::Indeterminate));
+                self.with_session(|session| session.seen.expect_deletion(key, error.code() == Code::Indeterminate));
             })?;
             if before.version > 0 {
-                self.session(|session| session.seen.record_deletion_states(key, &[before.version], true));
+                self.with_session(|session| session.seen.record_deletion_states(key, &[before.version], true));
             }
             if run.is_current {
                 return Ok(());
             }
-            let held = self.version_at_leader(at, None).await;
+            let held = self.read_version_strong(at, None).await;
             let held =
                 held.map(|held| if matches!(held, VersionState::Nothing) { None } else { Some(held.observation()) });
             let Some(newest) = assume_applied_if_denied(held)? else { return Ok(()) };
@@ -209,7 +208,7 @@ impl<H: Host> Operation<'_, H> {
             // Repeat the deletion only if the newest version is the one seen before it. Any other version may belong to
             // a recreated key.
             let is_same = newest.version == before.version && newest.created == before.created;
-            if !is_same || !self.pause().await {
+            if !is_same || !self.wait_to_retry().await {
                 let reason = format!("version {} exists; the secret may have been recreated", newest.version);
                 return Err(self.unknown_outcome_error(&run, key, reason));
             }
@@ -219,7 +218,7 @@ impl<H: Host> Operation<'_, H> {
     /// Writes the settings of a mount. If the response is lost, succeeds if the leader's settings equal `wanted`.
     pub(super) async fn write_config(&self, mount: &Mount, wanted: &Kv2Config) -> Result<()> {
         // A KVv1 mount would store the settings as a secret named `config`.
-        self.check_mount(Address::new(mount, &SecretPath::parse("config")?)).await?;
+        self.check_mount(SecretLocation::new(mount, &SecretPath::parse("config")?)).await?;
         match self.reserve_time_for_check().await?.run(config::write(mount, wanted)?).await {
             Err(error) if error.code() == Code::Indeterminate => {
                 let read: Call<Kv2Config> = config::read(mount);
@@ -233,11 +232,11 @@ impl<H: Host> Operation<'_, H> {
     }
 }
 
-fn not_found_error(at: Address<'_>) -> Error {
+fn not_found_error(at: SecretLocation<'_>) -> Error {
     Error::new(Code::SecretNotFound).about(at.metadata_path())
 }
 
-fn conflict_error(at: Address<'_>, version: u64, cas: u64) -> Error {
+fn conflict_error(at: SecretLocation<'_>, version: u64, cas: u64) -> Error {
     let reason = format!("the metadata has version {version}, not {cas}");
     Error::new(Code::CasConflict).about(at.metadata_path()).because(reason)
 }

@@ -10,20 +10,20 @@ use std::sync::Arc;
 
 use super::Operation;
 use crate::call::kv2::mount::{self, MountInfo};
-use crate::call::kv2::{self, Address};
+use crate::call::kv2::{self, SecretLocation};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::route::Route;
 
 impl<H: Host> Operation<'_, H> {
     /// Rejects a change to a mount that isn't KVv2, before it is sent.
-    pub(super) async fn check_mount(&self, at: Address<'_>) -> Result<()> {
+    pub(super) async fn check_mount(&self, at: SecretLocation<'_>) -> Result<()> {
         self.acquire_slot().await?;
         if at.is_ambiguous() {
             return self.require_kv2(at).await;
         }
         // Skip the lookup if a version of the secret has been seen, since only KVv2 has versions.
-        let is_seen = self.session(|session| session.last_seen(&at.key()).0.version > 0);
+        let is_seen = self.with_session(|session| session.last_seen(&at.key()).0.version > 0);
         if is_seen || self.is_kv2(at).await? {
             return Ok(());
         }
@@ -36,7 +36,7 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Fails unless the mount is confirmed as KVv2. Used for requests that could reach a secret of another mount.
-    pub(super) async fn require_kv2(&self, at: Address<'_>) -> Result<()> {
+    pub(super) async fn require_kv2(&self, at: SecretLocation<'_>) -> Result<()> {
         if self.is_kv2(at).await? {
             return Ok(());
         }
@@ -47,18 +47,18 @@ impl<H: Host> Operation<'_, H> {
     /// Returns `true` if KVv2 is mounted at exactly this path, and `false` if that can't be determined.
     ///
     /// Fails if another engine is mounted there, or nothing is.
-    pub(super) async fn is_kv2(&self, at: Address<'_>) -> Result<bool> {
+    pub(super) async fn is_kv2(&self, at: SecretLocation<'_>) -> Result<bool> {
         let (mount, _) = at.parts();
-        if let Some(known) = self.session(|session| session.mounts.is_kv2(mount)) {
+        if let Some(known) = self.with_session(|session| session.mounts.is_kv2(mount)) {
             return Ok(known);
         }
         let find = mount::find(mount);
         let found = self.send_consistent_read(&find.spec).await;
         let is_truncated = found.as_ref().is_ok_and(|(response, _)| response.is_truncated());
-        let is_kv2 = match found.and_then(|(response, run)| self.name_node_on_error(find.parse(response), run)) {
+        let is_kv2 = match found.and_then(|(response, run)| self.annotate_result(find.parse(response), run)) {
             Ok((found, run)) if !self.is_mounted_at(&found, mount) => {
                 let error = Error::new(Code::MountNotFound).about(at.key()).because(found.suggestion_for(mount));
-                return Err(self.with_node(&run, error));
+                return Err(self.annotate_error(&run, error));
             }
             Ok((found, _)) => Some(found.is_kv2),
             Err(error) if error.code() == Code::PermissionDenied => match self.find_in_child_namespaces(mount).await {
@@ -66,7 +66,7 @@ impl<H: Host> Operation<'_, H> {
                 None => return Err(self.explain_denied_lookup(at).await),
             },
             Err(error) if is_endpoint_unavailable(&error) || self.is_inline_auth_refused(&error) => {
-                match self.send(&mount::probe(at), Route::Any).await {
+                match self.send(&mount::probe_kv2(at), Route::Any).await {
                     Ok((is_kv2, _)) => Some(is_kv2),
                     Err(error) if is_endpoint_unavailable(&error) || error.code() == Code::PermissionDenied => None,
                     Err(error) => return Err(error),
@@ -78,7 +78,7 @@ impl<H: Host> Operation<'_, H> {
             return Err(mount::wrong_engine_error(at));
         }
         if is_kv2.is_some() || !is_truncated {
-            self.session(|session| session.mounts.record_lookup(mount, is_kv2.is_some()));
+            self.with_session(|session| session.mounts.record_lookup(mount, is_kv2.is_some()));
         }
         Ok(is_kv2.is_some())
     }
@@ -86,13 +86,13 @@ impl<H: Host> Operation<'_, H> {
     /// Fails unless the server confirms that KVv1 is mounted at exactly this path.
     pub(super) async fn require_kv1(&self, mount: &str) -> Result<()> {
         let now = self.client.host.now().monotonic;
-        if self.session(|session| session.mounts.kv1.contains(mount, now)) {
+        if self.with_session(|session| session.mounts.kv1.contains(mount, now)) {
             return Ok(());
         }
         let error = |code, reason: String| Error::new(code).about(mount.to_owned()).because(reason);
         let find = mount::find(mount);
         let found = self.send_consistent_read(&find.spec).await;
-        let found = match found.and_then(|(response, run)| self.name_node_on_error(find.parse(response), run)) {
+        let found = match found.and_then(|(response, run)| self.annotate_result(find.parse(response), run)) {
             Ok((found, _)) if self.is_mounted_at(&found, mount) => Some(found),
             Ok((found, _)) => return Err(error(Code::MountNotFound, found.suggestion_for(mount))),
             Err(denial) if denial.code() == Code::PermissionDenied => self.find_in_child_namespaces(mount).await,
@@ -108,7 +108,7 @@ impl<H: Host> Operation<'_, H> {
                 return Err(error(Code::UnsupportedEngine, reason.to_owned()).with_advice("use that engine's scheme"));
             }
         }
-        self.session(|session| session.mounts.kv1.record_lookup(mount, now));
+        self.with_session(|session| session.mounts.kv1.record_lookup(mount, now));
         Ok(())
     }
 
@@ -116,17 +116,17 @@ impl<H: Host> Operation<'_, H> {
     /// invalid credential causes the same error. Confusing the two is harmless, because an invalid credential also
     /// fails the next request.
     fn is_inline_auth_refused(&self, error: &Error) -> bool {
-        error.code() == Code::AuthenticationFailed && self.session(|session| session.tokens.is_inline())
+        error.code() == Code::AuthenticationFailed && self.with_session(|session| session.tokens.is_inline())
     }
 
     fn is_mounted_at(&self, found: &MountInfo, mount: &str) -> bool {
-        self.session(|session| found.is_at(session.namespace.as_deref(), mount))
+        self.with_session(|session| found.is_at(session.namespace.as_deref(), mount))
     }
 
     /// Looks for a mount in the namespaces below the client's: `team/kv` may be `kv` in the namespace `team`. OpenBao
     /// describes it only if the request names that namespace.
     async fn find_in_child_namespaces(&self, mount: &str) -> Option<MountInfo> {
-        let own = self.session(|session| session.namespace.clone());
+        let own = self.with_session(|session| session.namespace.clone());
         for (slash, _) in mount.rmatch_indices('/') {
             let namespace = mount.get(..slash)?;
             let name = mount.get(slash + 1..)?;
@@ -144,7 +144,7 @@ impl<H: Host> Operation<'_, H> {
 
     /// Explains a denied mount lookup: either no policy covers the mount, or it doesn't exist. A read distinguishes the
     /// two without side effects.
-    async fn explain_denied_lookup(&self, at: Address<'_>) -> Error {
+    async fn explain_denied_lookup(&self, at: SecretLocation<'_>) -> Error {
         if at.is_ambiguous() {
             // Don't probe with a read: this path could address a secret of another mount.
             let reason = format!("nothing is mounted at exactly {}, or no policy allows access to it", at.parts().0);
@@ -154,7 +154,7 @@ impl<H: Host> Operation<'_, H> {
             Err(error) => self.explain_mount_error(at, error).await,
             Ok((_, run)) => {
                 let reason = format!("nothing is mounted at exactly {}", at.parts().0);
-                self.with_node(&run, Error::new(Code::MountNotFound).about(at.key()).because(reason))
+                self.annotate_error(&run, Error::new(Code::MountNotFound).about(at.key()).because(reason))
             }
         }
     }
@@ -162,7 +162,7 @@ impl<H: Host> Operation<'_, H> {
     /// Improves an error that suggests a wrong mount, by looking up which mount contains the path. If that isn't the
     /// mount in `at`, returns a [`Code::MountNotFound`] that names the actual mount. Otherwise returns `error`. The
     /// actual mount may even have served the request: `team/data/x` is also a path in a mount named `team/data`.
-    pub(super) async fn explain_mount_error(&self, at: Address<'_>, error: Error) -> Error {
+    pub(super) async fn explain_mount_error(&self, at: SecretLocation<'_>, error: Error) -> Error {
         let path = match error.code() {
             Code::MountNotFound => at.key(),
             Code::NotSupported | Code::UnsupportedEngine => at.data_path(),
@@ -172,7 +172,7 @@ impl<H: Host> Operation<'_, H> {
         match self.send(&mount::find(&path), Route::Any).await {
             Ok((found, run)) if !self.is_mounted_at(&found, mount) => {
                 let error = Error::new(Code::MountNotFound).about(at.key()).because(found.suggestion_for(mount));
-                self.with_node(&run, error)
+                self.annotate_error(&run, error)
             }
             _ => error,
         }
@@ -180,11 +180,11 @@ impl<H: Host> Operation<'_, H> {
 
     /// If `error` shows that a KVv1 mount stored the write at the wrong path, deletes the stray value and adds the
     /// outcome to the error. Returns other errors unchanged.
-    pub(super) async fn clean_up_kv1_write(&self, at: Address<'_>, error: Error) -> Error {
+    pub(super) async fn clean_up_kv1_write(&self, at: SecretLocation<'_>, error: Error) -> Error {
         if error.code() != Code::UnsupportedEngine {
             return error;
         }
-        self.session(|session| session.mounts.forget(at.parts().0));
+        self.with_session(|session| session.mounts.forget(at.parts().0));
         let reason = match self.send(&kv2::delete_latest(at), Route::Any).await {
             Ok(_) => {
                 "the mount is KVv1; the written value was removed, with any secret that was there before".to_owned()

@@ -15,7 +15,7 @@ use crate::secret::Secret;
 
 /// The default number of reads in flight. A large call uses one connection per [`READS_PER_CONNECTION`] reads, if that
 /// is more.
-const MIN_CONCURRENCY: usize = 5;
+const DEFAULT_CONCURRENCY: usize = 5;
 const READS_PER_CONNECTION: usize = 6;
 
 /// How quickly a new client adds connections. It estimates how long the remaining reads would take on one connection,
@@ -23,7 +23,7 @@ const READS_PER_CONNECTION: usize = 6;
 const TIME_PER_CONNECTION: Duration = Duration::from_millis(200);
 
 /// How often to check whether the reads will finish before the deadline.
-const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
+const DEADLINE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The number of reads that may be in flight.
 struct Window {
@@ -31,7 +31,7 @@ struct Window {
     default_size: usize,
     max: usize,
     unfinished: usize,
-    /// The value of `unfinished` when [`Self::review`] last ran.
+    /// The value of `unfinished` when [`Self::grow_if_behind`] last ran.
     unfinished_at_review: usize,
     /// The shortest time between two results.
     fastest: Option<Duration>,
@@ -39,7 +39,7 @@ struct Window {
 
 impl Window {
     fn new(reads: usize, max: usize, is_connected: bool) -> Self {
-        let default_size = MIN_CONCURRENCY.max(reads / READS_PER_CONNECTION).min(max);
+        let default_size = DEFAULT_CONCURRENCY.max(reads / READS_PER_CONNECTION).min(max);
         // A new client learns from its first response how to reach the leader. Send that read alone, because concurrent
         // reads would have to be repeated.
         let size = if is_connected { default_size } else { 1 };
@@ -63,7 +63,7 @@ impl Window {
 
     /// Doubles the window if, at the rate of the last `interval`, the remaining reads would take more than half of the
     /// time `left`.
-    fn review(&mut self, interval: Duration, left: Duration) {
+    fn grow_if_behind(&mut self, interval: Duration, left: Duration) {
         let finished = self.unfinished_at_review - self.unfinished;
         self.unfinished_at_review = self.unfinished;
         let intervals = self.unfinished.checked_div(finished).and_then(|count| u32::try_from(count).ok());
@@ -80,25 +80,25 @@ impl<H: Host> Operation<'_, H> {
         reads: Vec<impl Future<Output = Result<Secret>>>,
     ) -> Vec<Result<Secret>> {
         let total = reads.len();
-        let is_connected = self.session(|session| session.nodes.has_any_responded());
+        let is_connected = self.with_session(|session| session.nodes.has_any_responded());
         let mut window = Window::new(total, self.client.settings.max_concurrent(), is_connected);
         let mut progress = Progress::new(self);
         let mut waiting = reads.into_iter().enumerate();
         let mut running = FuturesUnordered::new();
         let mut results = Vec::with_capacity(total);
         let mut served = 0;
-        let interval = REVIEW_INTERVAL.min(self.client.timeout / 4);
+        let interval = DEADLINE_CHECK_INTERVAL.min(self.client.timeout / 4);
         let mut next_review = self.now().saturating_add(interval);
         while results.len() < total {
             let now = self.now();
             let left = self.deadline.saturating_sub(now);
             if now >= next_review {
-                window.review(interval, left);
+                window.grow_if_behind(interval, left);
                 next_review = now.saturating_add(interval);
             }
             // No request can be sent once the deadline has passed, or while the circuit breaker is open. Start all
             // remaining reads then: they open no connection, and the cache may still serve them a stale value.
-            let is_blocked = left.is_zero() || self.session(|session| session.breaker.is_open());
+            let is_blocked = left.is_zero() || self.with_session(|session| session.breaker.is_open());
             while (is_blocked || running.len() < window.size)
                 && let Some((index, read)) = waiting.next()
             {

@@ -5,15 +5,15 @@
 
 use std::fmt::Display;
 
-use super::cas::{Cas, CasWriteResult, is_read_denied};
+use super::cas::{CasState, CasWriteResult, is_read_denied};
 use super::guarantee::Guarantee;
-use super::merge::{merge, patch_between};
+use super::merge::{apply_patch, patch_between};
 use super::read::{Read, require_data};
 use super::rounds::Rounds;
 use super::write::{PatchOrPostResult, is_nothing_to_patch};
 use super::{Change, Operation};
 use crate::call::Observation;
-use crate::call::kv2::{self, Address, ReadResponse, VersionState, Written};
+use crate::call::kv2::{self, ReadResponse, SecretLocation, VersionState, Written};
 use crate::config::Origin;
 use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
@@ -23,7 +23,7 @@ use crate::secret::SecretValue;
 /// The state of one `patch` call, kept across retries.
 struct Patch<'a, H> {
     operation: &'a Operation<'a, H>,
-    at: Address<'a>,
+    at: SecretLocation<'a>,
     changes: &'a SecretValue,
     /// The version that the caller requires to be the newest.
     cas: Option<u64>,
@@ -47,7 +47,7 @@ impl<H: Host> Patch<'_, H> {
                 // The token may be allowed to patch but not to read, which rules out a local merge.
                 Err(error) if is_read_denied(&error) => {
                     let call = kv2::patch_call(at, changes, cas)?;
-                    let cas = cas.map(|version| Cas::new(Observation { version, ..Observation::default() }));
+                    let cas = cas.map(|version| CasState::new(Observation { version, ..Observation::default() }));
                     return operation.write_version(at, &call, changes, cas).await;
                 }
                 result => result?,
@@ -57,16 +57,18 @@ impl<H: Host> Patch<'_, H> {
                 if run.served_by == ServedBy::ConfirmedLeader {
                     let reason = format!("the newest version is {version}, not {cas}");
                     let error = Error::new(Code::CasConflict).about(self.name.to_string()).because(reason);
-                    return Err(operation.with_node(&run, error));
+                    return Err(operation.annotate_error(&run, error));
                 }
                 guarantee = Guarantee::Strong;
                 continue;
             }
             let held = response.version_state();
-            let secret = require_data(held, at, self.name, None).map_err(|error| operation.with_node(&run, error))?;
-            let merged = SecretValue::from(merge(secret.expose(), changes.expose()));
+            let secret =
+                require_data(held, at, self.name, None).map_err(|error| operation.annotate_error(&run, error))?;
+            let merged = SecretValue::from(apply_patch(secret.expose(), changes.expose()));
             let now = operation.now();
-            let is_rejected = operation.session(|it| it.mounts.patches.is_allowed(at.parts().0, now)) == Some(false);
+            let is_rejected =
+                operation.with_session(|it| it.mounts.patches.is_allowed(at.parts().0, now)) == Some(false);
             let skips_patch = is_rejected && !self.forces_patch;
             // OpenBao can only patch an object, and the stored data may be `null`.
             let patch = Some(changes).filter(|_| !skips_patch && secret.expose().is_object());
@@ -85,8 +87,8 @@ impl<H: Host> Patch<'_, H> {
                 // deleted. A strong read will show which.
                 Err(error) if is_nothing_to_patch(&error) => {
                     guarantee = Guarantee::Strong;
-                    operation.suspect_node_of(&error);
-                    let may_retry = self.rounds.try_start_next() && operation.pause().await;
+                    operation.mark_suspect_from_error(&error);
+                    let may_retry = self.rounds.try_start_next() && operation.wait_to_retry().await;
                     if !may_retry {
                         let reason = "a node found nothing to patch, although the secret was just read";
                         return Err(Error::new(Code::StaleRead).about(at.key()).because(reason));
@@ -106,7 +108,7 @@ impl<H: Host> Operation<'_, H> {
     /// Merges `changes` into the newest version, which must equal `cas` if that is given.
     pub(super) async fn patch(
         &self,
-        at: Address<'_>,
+        at: SecretLocation<'_>,
         changes: &SecretValue,
         cas: Option<u64>,
         name: &(dyn Display + Sync),
@@ -118,9 +120,9 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Marks the node that `error` came from as possibly stale, so that later requests avoid it.
-    fn suspect_node_of(&self, error: &Error) {
+    fn mark_suspect_from_error(&self, error: &Error) {
         let Some(Ok(origin)) = error.node().map(Origin::parse) else { return };
-        self.session(|session| {
+        self.with_session(|session| {
             if let Some(node) = session.nodes.find(&origin) {
                 session.nodes.mark_suspect(node);
             }
@@ -132,9 +134,9 @@ impl<H: Host> Operation<'_, H> {
     /// patch is impossible.
     pub(super) async fn write_as_patch(
         &self,
-        at: Address<'_>,
+        at: SecretLocation<'_>,
         data: &SecretValue,
-        mut cas: Cas,
+        mut cas: CasState,
         refusal: Error,
     ) -> Result<Written> {
         let version = Some(cas.base.version);

@@ -8,7 +8,7 @@ use std::fmt::Display;
 
 use super::guarantee::Guarantee;
 use super::{Operation, ReadOptions};
-use crate::call::kv2::{self, Address, ReadResponse, VersionState};
+use crate::call::kv2::{self, ReadResponse, SecretLocation, VersionState};
 use crate::call::metadata::{self, Metadata};
 use crate::call::{Call, Observation};
 use crate::error::{Code, Error, Result};
@@ -25,7 +25,7 @@ use crate::uri::SecretUri;
 
 /// A read of one secret's data or metadata.
 pub(super) struct Read<'a> {
-    pub at: Address<'a>,
+    pub at: SecretLocation<'a>,
     /// The version to read, or `None` for the newest.
     pin: Option<u64>,
     call: Call<ReadResponse>,
@@ -40,12 +40,17 @@ pub(super) struct Read<'a> {
 pub(super) type ReadResult = (ReadResponse, CallSummary);
 
 impl<'a> Read<'a> {
-    pub fn new(at: Address<'a>, pin: Option<u64>, call: Call<ReadResponse>, guarantee: Guarantee) -> Self {
+    pub fn new(at: SecretLocation<'a>, pin: Option<u64>, call: Call<ReadResponse>, guarantee: Guarantee) -> Self {
         Self { at, pin, call, guarantee, min_version: 0, partition: Partition::default(), replaced_key: None }
     }
 
     /// Creates a read with the application's options.
-    pub fn with_options(at: Address<'a>, pin: Option<u64>, call: Call<ReadResponse>, options: ReadOptions) -> Self {
+    pub fn with_options(
+        at: SecretLocation<'a>,
+        pin: Option<u64>,
+        call: Call<ReadResponse>,
+        options: ReadOptions,
+    ) -> Self {
         Self {
             min_version: options.min_version,
             partition: options.partition.unwrap_or_default(),
@@ -55,7 +60,7 @@ impl<'a> Read<'a> {
 
     /// Creates a read of the newest version, which a change will build on. `replaced_key` is the key that the change
     /// replaces, if any.
-    pub fn for_base(at: Address<'a>, replaced_key: Option<&'a str>, guarantee: Guarantee) -> Self {
+    pub fn for_base(at: SecretLocation<'a>, replaced_key: Option<&'a str>, guarantee: Guarantee) -> Self {
         Self { replaced_key, ..Self::new(at, None, kv2::read_call(at, None), guarantee) }
     }
 }
@@ -63,16 +68,16 @@ impl<'a> Read<'a> {
 impl<H: Host> Operation<'_, H> {
     /// Reads the whole secret that a URI names, ignoring its fragment.
     pub(super) async fn read_secret(&self, uri: &SecretUri, options: ReadOptions) -> Result<(Secret, CallSummary)> {
-        let at = Address::from_uri(uri);
+        let at = SecretLocation::from_uri(uri);
         let pin = uri.version().map(u64::from);
         let (response, run) = self.read(&Read::with_options(at, pin, kv2::read_call(at, pin), options)).await?;
-        self.name_node_on_error(require_data(response.version_state(), at, uri, pin), run)
+        self.annotate_result(require_data(response.version_state(), at, uri, pin), run)
     }
 
     /// Reads version `pin` of a secret, or the newest version if `pin` is `None`.
     pub(super) async fn read_version(
         &self,
-        at: Address<'_>,
+        at: SecretLocation<'_>,
         pin: Option<u64>,
         guarantee: Guarantee,
     ) -> Result<(VersionState, CallSummary)> {
@@ -81,14 +86,14 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Like [`Self::read_version`], with a strong read.
-    pub(super) async fn version_at_leader(&self, at: Address<'_>, pin: Option<u64>) -> Result<VersionState> {
+    pub(super) async fn read_version_strong(&self, at: SecretLocation<'_>, pin: Option<u64>) -> Result<VersionState> {
         Ok(self.read_version(at, pin, Guarantee::Strong).await?.0)
     }
 
     /// Reads the metadata of a secret. Returns `None` if the secret doesn't exist.
-    pub(super) async fn metadata(
+    pub(super) async fn read_metadata(
         &self,
-        at: Address<'_>,
+        at: SecretLocation<'_>,
         guarantee: Guarantee,
     ) -> Result<(Option<Box<Metadata>>, CallSummary)> {
         let (response, run) = self.read(&Read::new(at, None, metadata::read(at), guarantee)).await?;
@@ -96,11 +101,11 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Reads the metadata of a secret, and fails if the secret doesn't exist.
-    pub(super) async fn require_metadata(&self, at: Address<'_>, options: ReadOptions) -> Result<Box<Metadata>> {
+    pub(super) async fn require_metadata(&self, at: SecretLocation<'_>, options: ReadOptions) -> Result<Box<Metadata>> {
         let (response, run) = self.read(&Read::with_options(at, None, metadata::read(at), options)).await?;
         response.into_metadata().ok_or_else(|| {
             let error = Error::new(Code::SecretNotFound).about(at.metadata_path());
-            self.with_node(&run, at.hint().into_iter().fold(error, Error::because))
+            self.annotate_error(&run, at.hint().into_iter().fold(error, Error::because))
         })
     }
 
@@ -123,9 +128,9 @@ impl<H: Host> Operation<'_, H> {
         // `team/data`. For such ambiguous paths, check the mount first.
         let is_ambiguous = read.at.is_ambiguous();
         if is_ambiguous {
-            self.require_kv2(read.at).await.inspect_err(|error| self.update_cache(read, Err(error)))?;
+            self.require_kv2(read.at).await.inspect_err(|error| self.evict_outdated(read, Err(error)))?;
         }
-        let (known, seen_revision) = self.session(|session| session.last_seen(key));
+        let (known, seen_revision) = self.with_session(|session| session.last_seen(key));
         let strategy = self.strategy_for(read);
         let plain = match strategy.route {
             Some(route) => Some(self.read_plain(read, route).await),
@@ -134,7 +139,7 @@ impl<H: Host> Operation<'_, H> {
         let result = match plain {
             Some(Ok(plain)) if self.is_new_enough(read, &known, &plain) => {
                 let seen = plain.0.observation();
-                self.session(|session| {
+                self.with_session(|session| {
                     session.record_regular_read(key, &seen, seen_revision, &self.shared_read);
                     if let Some(position) = plain.1.position.filter(|_| seen.version > known.version) {
                         session.seen.record_position(key, seen.version, position);
@@ -151,7 +156,7 @@ impl<H: Host> Operation<'_, H> {
                 if outdated.is_some() {
                     // The stale response suggests that standbys serve reads. Have the next read find out how to reach
                     // the leader, which also logs a warning if reads bypass the leader.
-                    self.session(|session| session.leader.request_discovery());
+                    self.with_session(|session| session.leader.request_discovery());
                 }
                 let suspect = outdated.and_then(|(value, run)| {
                     let node = self.mark_suspect(&run)?;
@@ -162,7 +167,7 @@ impl<H: Host> Operation<'_, H> {
                 Box::pin(self.read_confirmed(read, accepts_standby, suspect)).await
             }
         };
-        self.update_cache(read, result.as_ref().map(|(value, _)| value));
+        self.evict_outdated(read, result.as_ref().map(|(value, _)| value));
         result
     }
 
@@ -172,17 +177,17 @@ impl<H: Host> Operation<'_, H> {
         // already shares it between callers.
         let is_shared = route == Route::Read && self.shared_read.is_none();
         let (response, run) = self.send_read(&read.call.spec, route, is_shared.then_some(read.partition)).await?;
-        self.name_node_on_error(read.call.parse(response), run)
+        self.annotate_result(read.call.parse(response), run)
     }
 
     /// Evicts the cache entries that a read has shown to be deleted, outdated or forbidden.
-    pub(super) fn update_cache(&self, read: &Read<'_>, result: Result<&ReadResponse, &Error>) {
+    pub(super) fn evict_outdated(&self, read: &Read<'_>, result: Result<&ReadResponse, &Error>) {
         // Fast path: most reads return data, which evicts nothing.
         if matches!(result, Ok(ReadResponse::Version(VersionState::Data(_)))) {
             return;
         }
         let key = read.at.key();
-        self.session(|session| match result {
+        self.with_session(|session| match result {
             Ok(ReadResponse::Version(_)) => session.cache.invalidate_missing(&key, read.pin, &self.shared_read),
             Ok(response) => session.cache.apply_metadata(&key, response.versions(), &self.shared_read),
             // Purge only if the data path was denied: metadata and subkeys have their own permissions.
@@ -211,14 +216,14 @@ impl<H: Host> Operation<'_, H> {
         let key = &at.key();
         // If a change follows this read, limit the time spent looking for the leader among standbys, so that the change
         // has time left.
-        let standby_limit = self.strategy_for(read).is_for_change().then(|| self.leader_wait());
+        let standby_limit = self.strategy_for(read).is_for_change().then(|| self.leader_search_timeout());
         let mut strong_read = StrongRead::new(self, &call.spec, standby_limit);
         // A pinned version may have been pruned, so its 404 contradicts nothing.
-        if pin.is_none() && self.session(|session| session.seen.should_exist(key)) {
+        if pin.is_none() && self.with_session(|session| session.seen.should_exist(key)) {
             strong_read.expect_secret();
         }
         let (seen_revision, response, run) = loop {
-            let seen_revision = self.session(|session| session.seen.revision());
+            let seen_revision = self.with_session(|session| session.seen.revision());
             if let Some((response, run)) = strong_read.attempt().await? {
                 break (seen_revision, response, run);
             }
@@ -230,39 +235,39 @@ impl<H: Host> Operation<'_, H> {
             }
         };
         let run = CallSummary { served_by: ServedBy::ConfirmedLeader, ..run };
-        let (value, run) = match self.name_node_on_error(call.parse(response), run) {
+        let (value, run) = match self.annotate_result(call.parse(response), run) {
             Ok(result) => result,
             Err(error) => return Err(self.explain_mount_error(*at, error).await),
         };
         let seen = value.observation();
         let lowered_from =
-            self.session(|session| session.record_strong_read(key, &seen, *pin, seen_revision, &self.shared_read));
-        self.report_regression(key, lowered_from, seen.version);
+            self.with_session(|session| session.record_strong_read(key, &seen, *pin, seen_revision, &self.shared_read));
+        self.warn_if_regressed(key, lowered_from, seen.version);
         // If the leader has the same state, the suspected node wasn't stale after all.
         if let Some((node, before)) = suspect
             && before == seen
         {
-            self.session(|session| session.nodes.clear_suspect(node));
+            self.with_session(|session| session.nodes.clear_suspect(node));
         }
         if pin.is_none() && seen.version < *min_version {
             let reason = format!("the newest version is {}, and {min_version} was requested", seen.version);
-            return Err(self.with_node(&run, stale_read_error(key, reason)));
+            return Err(self.annotate_error(&run, stale_read_error(key, reason)));
         }
         Ok((value, run))
     }
 
     /// Falls back to a standby when no leader is available. Returns `None` if the response is too old.
     async fn read_at_standby(&self, read: &Read<'_>, key: &str) -> Result<Option<ReadResult>> {
-        let (known, seen_revision) = self.session(|session| session.last_seen(key));
+        let (known, seen_revision) = self.with_session(|session| session.last_seen(key));
         let (response, run) = match self.send_request(read.call.spec.clone(), Routing::default()).await {
             Err(error) if error.code() == Code::StaleRead => return Ok(None),
             result => result?,
         };
-        let result = self.name_node_on_error(read.call.parse(response), run)?;
+        let result = self.annotate_result(read.call.parse(response), run)?;
         if !self.is_new_enough(read, &known, &result) {
             return Ok(None);
         }
-        self.session(|session| {
+        self.with_session(|session| {
             session.record_regular_read(key, &result.0.observation(), seen_revision, &self.shared_read)
         });
         Ok(Some(result))
@@ -271,7 +276,7 @@ impl<H: Host> Operation<'_, H> {
     /// Returns `true` if the response has the read's minimum version, and isn't older than what the client has seen.
     fn is_new_enough(&self, read: &Read<'_>, known: &LastSeen, (value, run): &ReadResult) -> bool {
         let seen = value.observation();
-        let is_checked = self.session(|session| session.rules.is_active(Rule::OlderVersionIsRejected));
+        let is_checked = self.with_session(|session| session.rules.is_active(Rule::OlderVersionIsRejected));
         let is_monotonic = known.admits(&seen, read.pin) && !known.supersedes(&seen, run.position);
         let has_min_version = read.pin.is_some() || seen.version >= read.min_version;
         has_min_version && (!is_checked || is_monotonic)
@@ -279,7 +284,7 @@ impl<H: Host> Operation<'_, H> {
 
     /// Warns if the secret's version went backwards: `lowered_from` is the version seen earlier, and `found` is the
     /// current one.
-    pub(super) fn report_regression(&self, key: &str, lowered_from: Option<u64>, found: u64) {
+    pub(super) fn warn_if_regressed(&self, key: &str, lowered_from: Option<u64>, found: u64) {
         if let Some(seen) = lowered_from.filter(|seen| *seen > found) {
             let secret = self.client.shared.name(key);
             self.client.host.notice(&Notice::VersionRegressed { secret, seen, found });
@@ -289,7 +294,7 @@ impl<H: Host> Operation<'_, H> {
     /// Marks the responding node as suspect, so that later requests avoid it. Returns the node if it was newly marked.
     pub(super) fn mark_suspect(&self, run: &CallSummary) -> Option<NodeId> {
         let node = run.node?;
-        let is_newly_suspect = self.session(|session| session.nodes.mark_suspect(node));
+        let is_newly_suspect = self.with_session(|session| session.nodes.mark_suspect(node));
         is_newly_suspect.then_some(node)
     }
 }
@@ -310,7 +315,7 @@ pub(super) fn no_such_key_error(uri: &SecretUri, version: u64) -> Error {
 /// Returns the data, or an error that explains its absence. Pinned versions have their own error codes.
 pub(super) fn require_data(
     state: VersionState,
-    at: Address<'_>,
+    at: SecretLocation<'_>,
     name: &dyn Display,
     pin: Option<u64>,
 ) -> Result<Secret> {

@@ -76,7 +76,10 @@ impl<H: Host> Client<H> {
     async fn read_many_kv1(&self, call: &Operation<'_, H>, uris: &[impl AsRef<str>], results: &mut [Result<Secret>]) {
         let mut secrets = BTreeMap::<_, Vec<_>>::new();
         for (uri, result) in uris.iter().zip(results) {
-            match self.as_kv1(uri.as_ref()).map(|(provider, rest)| self.settings.tenant().admit_kv1(provider, rest)) {
+            match self
+                .split_kv1_uri(uri.as_ref())
+                .map(|(provider, rest)| self.settings.tenant().admit_kv1(provider, rest))
+            {
                 Some(Ok((uri, key))) => secrets.entry(uri).or_default().push((key, result)),
                 Some(Err(error)) => *result = Err(error),
                 None => {}

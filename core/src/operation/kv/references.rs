@@ -1,7 +1,7 @@
 //! Reads [references](mod@crate::reference), and decides when an optional one counts as missing.
 
 use super::Client;
-use crate::call::kv2::Address;
+use crate::call::kv2::SecretLocation;
 use crate::error::{Code, Error, Reason, Result};
 use crate::host::{Host, Notice};
 use crate::reference::Reference;
@@ -71,7 +71,7 @@ impl<H: Host> Client<H> {
         let (Code::SecretNotFound | Code::VersionNotFound, Ok(admitted)) = (code, self.parse_uri(uri)) else {
             return Ok(());
         };
-        let at = Address::from_uri(admitted.uri());
+        let at = SecretLocation::from_uri(admitted.uri());
         at.hint().inspect(|hint| warn(hint));
         let (mount, _) = at.parts();
         if let Some((_, result)) = mounts.iter().find(|(known, _)| known == mount) {
@@ -82,7 +82,7 @@ impl<H: Host> Client<H> {
         result
     }
 
-    async fn reject_other_engine(&self, at: Address<'_>) -> Result<()> {
+    async fn reject_other_engine(&self, at: SecretLocation<'_>) -> Result<()> {
         match self.begin().is_kv2(at).await {
             Err(error) if error.code() == Code::UnsupportedEngine => {
                 let error = error.about(at.parts().0.to_owned()).because("the mount isn't KVv2");

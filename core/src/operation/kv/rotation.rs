@@ -2,8 +2,8 @@
 //!
 //! [`protocol`] records a rotation in the secret's metadata before and after its write, and [`steps`] performs the
 //! write. Any process can resume a rotation safely: given the same version and value,
-//! [`new_data`](super::change::new_data) builds the same data in every process, and check-and-set lets only one of them
-//! write it.
+//! [`build_data`](super::change::build_data) builds the same data in every process, and check-and-set lets only one of
+//! them write it.
 
 mod apply;
 mod generator;

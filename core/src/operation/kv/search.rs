@@ -2,12 +2,12 @@
 
 use serde::Serialize;
 
-use super::backend::{Direct, on_backend};
+use super::backend::{DirectBackend, on_backend};
 use super::list::{WalkProgress, none_if_unavailable};
 use super::manage::OWNER_KEY;
 use super::{Client, Operation};
-use crate::call::kv2::list::{Folder, Items, Part};
-use crate::call::kv2::{Address, ReadResponse};
+use crate::call::kv2::list::{Folder, Items, ListDetail};
+use crate::call::kv2::{ReadResponse, SecretLocation};
 use crate::call::metadata;
 use crate::error::{Code, Result};
 use crate::host::Host;
@@ -19,10 +19,10 @@ const MAX_METADATA_READS: usize = 1000;
 /// How many folders a search lists before it may decide that a single scan would be cheaper.
 const SAMPLE_FOLDERS: usize = 20;
 
-/// A search stops listing folders and sends a single scan if it has found more than `MANY_FOLDERS` folders, and the
-/// listed ones average fewer than `SMALL_FOLDER` secrets.
-const MANY_FOLDERS: usize = 100;
-const SMALL_FOLDER: usize = 20;
+/// A search stops listing folders and sends a single scan if it has found more than `MANY_FOLDERS_THRESHOLD` folders,
+/// and the listed ones average fewer than `SMALL_FOLDER_THRESHOLD` secrets.
+const MANY_FOLDERS_THRESHOLD: usize = 100;
+const SMALL_FOLDER_THRESHOLD: usize = 20;
 
 /// The result of a search.
 ///
@@ -80,13 +80,13 @@ impl<H: Host> Client<H> {
     }
 }
 
-impl<H: Host> Direct<'_, H> {
+impl<H: Host> DirectBackend<'_, H> {
     pub async fn search(&self, prefix: &SecretPrefix, text: &str) -> Result<Search> {
         let client = self.0;
         let folder = Folder::from_prefix(prefix);
         let text = text.to_lowercase();
         let deadline = client.host.now().monotonic.saturating_add(client.timeout);
-        let slot = client.queue(&client.searches);
+        let slot = client.queue_for_slot(&client.searches);
         client.wait_for_slot(slot.as_ref(), deadline).await?;
         client.begin_with_deadline(deadline).search(prefix.provider(), &folder, &text).await
     }
@@ -97,10 +97,10 @@ impl<H: Host> Operation<'_, H> {
     ///
     /// Tries paged lists first: OpenBao can't page a scan, and a detailed scan of a large folder takes minutes.
     async fn secrets_with_metadata(&self, folder: &Folder) -> Result<Items> {
-        match none_if_unavailable(self.walk(folder, Part::Detailed, has_many_small_folders).await)? {
+        match none_if_unavailable(self.walk(folder, ListDetail::Detailed, has_many_small_folders).await)? {
             // Don't trust an empty result: a server without detailed lists also returns nothing.
             Some(walk) if walk.is_complete && !walk.secrets.is_empty() => Ok(Some(walk.secrets)),
-            _ => self.scan_in_one_request(folder, Part::Detailed).await,
+            _ => self.scan_in_one_request(folder, ListDetail::Detailed).await,
         }
     }
 
@@ -117,7 +117,7 @@ impl<H: Host> Operation<'_, H> {
             found.uris.sort_unstable();
             return Ok(found);
         }
-        let scan = self.keys_below(folder).await?;
+        let scan = self.scan_unescaped(folder).await?;
         found.is_complete = scan.is_complete;
         let mut reads = 0;
         for name in scan.keys {
@@ -132,7 +132,7 @@ impl<H: Host> Operation<'_, H> {
             reads += 1;
             // Use `run` instead of the usual read, which records the last version seen of each secret. That table is
             // bounded, and a large search would evict the secrets that the application really uses.
-            match self.run(metadata::read(Address::new(&mount, &path))).await {
+            match self.run(metadata::read(SecretLocation::new(&mount, &path))).await {
                 Ok(ReadResponse::Metadata(Some(metadata))) => {
                     if metadata.custom_metadata().get(OWNER_KEY).is_some_and(|owner| has_text(owner)) {
                         found.add_match(provider, folder, &name);
@@ -150,7 +150,7 @@ impl<H: Host> Operation<'_, H> {
 
 /// Returns `true` if one scan is cheaper than a round trip for each remaining folder.
 fn has_many_small_folders(WalkProgress { listed, pending, secrets }: WalkProgress) -> bool {
-    listed >= SAMPLE_FOLDERS && listed + pending > MANY_FOLDERS && secrets < listed * SMALL_FOLDER
+    listed >= SAMPLE_FOLDERS && listed + pending > MANY_FOLDERS_THRESHOLD && secrets < listed * SMALL_FOLDER_THRESHOLD
 }
 
 impl Search {

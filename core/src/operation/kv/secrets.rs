@@ -5,13 +5,13 @@ use std::fmt::Display;
 use std::pin::pin;
 
 use super::backend::on_backend;
-use super::write::Purpose;
+use super::write::WriteKind;
 use super::{Change, Client, ReadOptions};
 use crate::call::kv2::Versions;
 use crate::call::metadata::Metadata;
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
-use crate::secret::{MAX_DEPTH, Secret, SecretValue, kind, require_exact_integers, require_max_depth};
+use crate::secret::{MAX_DEPTH, Secret, SecretValue, check_depth, check_exact_integers, json_type_name};
 use crate::uri::tenant::{TenantPrefix, TenantUri};
 use crate::uri::{ParseOptions, Provider, SecretUri};
 
@@ -73,9 +73,9 @@ impl<H: Host> Client<H> {
         let read = pin!(async {
             let admitted = match self.parse_uri(uri) {
                 Ok(admitted) => admitted,
-                Err(error) => return Box::pin(self.read_kv1(self.as_kv1(uri).ok_or(error)?, options)).await,
+                Err(error) => return Box::pin(self.read_kv1(self.split_kv1_uri(uri).ok_or(error)?, options)).await,
             };
-            on_backend!(self, read(admitted.borrowed(), options))
+            on_backend!(self, read(admitted.as_borrowed(), options))
         });
         span.run(read).await
     }
@@ -99,11 +99,11 @@ impl<H: Host> Client<H> {
     /// # Errors
     /// Those of [`Client::read_with`].
     pub async fn read_uri(&self, uri: &SecretUri, options: ReadOptions) -> Result<Secret> {
-        self.span("read", uri.as_ref()).run(pin!(self.read_parsed(uri, options))).await
+        self.span("read", uri.as_ref()).run(pin!(self.read_untraced(uri, options))).await
     }
 
     /// Like [`Self::read_uri`], but without its own tracing span, for use inside another operation.
-    pub(crate) async fn read_parsed(&self, uri: &SecretUri, options: ReadOptions) -> Result<Secret> {
+    pub(crate) async fn read_untraced(&self, uri: &SecretUri, options: ReadOptions) -> Result<Secret> {
         self.check_provider(uri.provider())?;
         let admitted = self.settings.tenant().admit_borrowed(uri)?;
         on_backend!(self, read(admitted, options))
@@ -137,7 +137,7 @@ impl<H: Host> Client<H> {
     /// [`CasConflict`](crate::Code::CasConflict) if every attempt conflicted with another write;
     /// [`Indeterminate`](crate::Code::Indeterminate) if the write was sent but its outcome is unknown.
     pub async fn write(&self, uri: impl AsRef<str>, value: impl Into<SecretValue>) -> Result<Change> {
-        self.change(uri.as_ref(), value.into(), Purpose::Write).await
+        self.write_or_rotate(uri.as_ref(), value.into(), WriteKind::Write).await
     }
 
     /// Replaces a value like [`Client::write`], but fails on a concurrent write. Two concurrent rotations of one
@@ -163,7 +163,7 @@ impl<H: Host> Client<H> {
     /// # Errors
     /// Those of [`Client::write`]; [`CasConflict`](crate::Code::CasConflict) on the first conflicting write.
     pub async fn rotate(&self, uri: impl AsRef<str>, value: impl Into<SecretValue>) -> Result<Change> {
-        self.change(uri.as_ref(), value.into(), Purpose::Rotate).await
+        self.write_or_rotate(uri.as_ref(), value.into(), WriteKind::Rotate).await
     }
 
     /// Replaces a value like [`Client::rotate`], but fails if the key or secret doesn't exist. This catches a misspelt
@@ -186,7 +186,7 @@ impl<H: Host> Client<H> {
     /// [`SecretNotFound`](crate::Code::SecretNotFound), [`SecretDeleted`](crate::Code::SecretDeleted) and
     /// [`SecretDestroyed`](crate::Code::SecretDestroyed).
     pub async fn rotate_existing(&self, uri: impl AsRef<str>, value: impl Into<SecretValue>) -> Result<Change> {
-        self.change(uri.as_ref(), value.into(), Purpose::RotateExisting).await
+        self.write_or_rotate(uri.as_ref(), value.into(), WriteKind::RotateExisting).await
     }
 
     /// Deletes the newest version of a secret, or the one that `?version=` pins. The version can be undeleted.
@@ -309,8 +309,8 @@ impl<H: Host> Client<H> {
         }
     }
 
-    async fn change(&self, uri: &str, value: SecretValue, purpose: Purpose) -> Result<Change> {
-        let name = if purpose == Purpose::Write { "write" } else { "rotate" };
+    async fn write_or_rotate(&self, uri: &str, value: SecretValue, purpose: WriteKind) -> Result<Change> {
+        let name = if purpose == WriteKind::Write { "write" } else { "rotate" };
         let work = async {
             let admitted = self.parse_unversioned_uri(uri)?;
             let uri = admitted.uri();
@@ -331,7 +331,7 @@ fn reject_version(admitted: TenantUri) -> Result<TenantUri> {
 /// Rejects a value that wouldn't be read back unchanged. Only the caller's value is checked, since the secret's other
 /// keys came from OpenBao.
 fn require_round_trip(value: &SecretValue, max_depth: usize, name: &dyn Display) -> Result<()> {
-    let kept = require_max_depth(value, max_depth).and_then(|()| require_exact_integers(value));
+    let kept = check_depth(value, max_depth).and_then(|()| check_exact_integers(value));
     kept.map_err(|error| error.about(name.to_string()))
 }
 
@@ -341,6 +341,6 @@ pub(super) fn require_object(value: &SecretValue, name: &dyn Display) -> Result<
         return require_round_trip(value, MAX_DEPTH, name);
     }
     let value = value.expose();
-    let reason = format!("a whole secret must be an object, but the value is {}", kind(value));
+    let reason = format!("a whole secret must be an object, but the value is {}", json_type_name(value));
     Err(Error::new(Code::InvalidValue).about(name.to_string()).because(reason))
 }

@@ -4,9 +4,9 @@
 //! OpenBao as usual, and [`check_backend`](crate::Client::check_backend) rejects those requests.
 
 use super::change::nest_under_fragment;
-use super::write::Purpose;
+use super::write::WriteKind;
 use super::{Change, Copied, CopyOptions, Created, Operation, ReadOptions, Search};
-use crate::call::kv2::Address;
+use crate::call::kv2::SecretLocation;
 use crate::call::metadata::Metadata;
 use crate::call::{Call, Observation, secrets_api as api};
 use crate::error::{Code, Error, Result};
@@ -17,15 +17,15 @@ use crate::uri::tenant::TenantUriRef;
 use crate::uri::{SecretPrefix, SecretUri};
 
 /// Runs an operation through a Secrets API.
-pub(crate) struct ViaSecretsApi<'a, H>(pub Operation<'a, H>);
+pub(crate) struct SecretsApiBackend<'a, H>(pub Operation<'a, H>);
 
 /// Returns the error for a feature that the API doesn't offer.
-pub(crate) fn not_offered_error(what: &str) -> Error {
+pub(crate) fn unsupported_by_api_error(what: &str) -> Error {
     let reason = "the Secrets API doesn't offer this: use a client that connects to OpenBao directly";
     Error::new(Code::NotSupported).about(what.to_owned()).because(reason)
 }
 
-impl<H: Host> ViaSecretsApi<'_, H> {
+impl<H: Host> SecretsApiBackend<'_, H> {
     /// Sends a call, and sets `about` as the subject of its error.
     pub async fn send<T>(&self, about: &str, call: Call<T>) -> Result<T> {
         match self.0.send(&call, Route::Any).await {
@@ -46,7 +46,7 @@ impl<H: Host> ViaSecretsApi<'_, H> {
         if uri.version().is_some() {
             return read(0, options.strong).await;
         }
-        let (known, revision) = self.0.session(|session| session.last_seen(&Address::from_uri(uri).key()));
+        let (known, revision) = self.0.with_session(|session| session.last_seen(&SecretLocation::from_uri(uri).key()));
         let at_least = options.min_version.max(known.version);
         let plain = if options.strong { None } else { Some(read(at_least, false).await) };
         let secret = match plain {
@@ -71,17 +71,19 @@ impl<H: Host> ViaSecretsApi<'_, H> {
     async fn write(&self, endpoint: &str, uri: &SecretUri, value: SecretValue) -> Result<Change> {
         // Nest the value under its key, or the service would treat an object value as the whole secret.
         let value = nest_under_fragment(uri, value).take();
-        let revision = self.0.session(|session| session.seen.revision());
+        let revision = self.0.with_session(|session| session.seen.revision());
         let (old_version, new_version) = self.send(uri.as_str(), api::write(endpoint, uri.as_str(), value)?).await?;
         self.record_version(uri, new_version, revision);
         Ok(Change { old_version, new_version, created: (old_version == 0).then_some(Created::Secret) })
     }
 
-    pub async fn change(&self, purpose: Purpose, uri: &SecretUri, value: SecretValue) -> Result<Change> {
+    pub async fn change(&self, purpose: WriteKind, uri: &SecretUri, value: SecretValue) -> Result<Change> {
         let endpoint = match purpose {
-            Purpose::Write | Purpose::Copy => "",
-            Purpose::Rotate => "/rotate",
-            Purpose::RotateExisting => return Err(not_offered_error("a rotation that requires an existing value")),
+            WriteKind::Write | WriteKind::Copy => "",
+            WriteKind::Rotate => "/rotate",
+            WriteKind::RotateExisting => {
+                return Err(unsupported_by_api_error("a rotation that requires an existing value"));
+            }
         };
         self.write(endpoint, uri, value).await
     }
@@ -105,7 +107,7 @@ impl<H: Host> ViaSecretsApi<'_, H> {
 
     pub async fn metadata(&self, uri: &SecretUri, options: ReadOptions) -> Result<Metadata> {
         if options != ReadOptions::new() {
-            return Err(not_offered_error("a metadata read with read options"));
+            return Err(unsupported_by_api_error("a metadata read with read options"));
         }
         self.send(uri.as_str(), api::metadata(uri.as_str())).await
     }
@@ -147,10 +149,10 @@ impl<H: Host> ViaSecretsApi<'_, H> {
     /// Copies or moves a secret. The API doesn't report the newest version of the source.
     async fn transfer(&self, endpoint: &str, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<Copied> {
         if options.all_versions {
-            return Err(not_offered_error("a copy of all versions"));
+            return Err(unsupported_by_api_error("a copy of all versions"));
         }
-        let revision = self.0.session(|session| session.seen.revision());
-        let call = api::transfer(endpoint, from.as_str(), to.as_str(), options.overwrite)?;
+        let revision = self.0.with_session(|session| session.seen.revision());
+        let call = api::copy_or_move(endpoint, from.as_str(), to.as_str(), options.overwrite)?;
         let (old_version, new_version) = self.send(to.as_str(), call).await?;
         self.record_version(to, new_version, revision);
         let source_version = from.version().map_or(0, u64::from);
@@ -159,7 +161,7 @@ impl<H: Host> ViaSecretsApi<'_, H> {
 
     /// Returns up to `limit` names below `prefix` that sort after `after`, and whether this is the last page.
     pub async fn names(&self, prefix: &str, after: &str, limit: usize) -> Result<(Vec<String>, bool)> {
-        match self.send(prefix, api::names(prefix, after, limit)).await {
+        match self.send(prefix, api::list_names(prefix, after, limit)).await {
             // The service responds with `NotFound` if a policy in OpenBao hides the rest of the list.
             Err(error) if error.code() == Code::NotFound && !after.is_empty() => Ok((Vec::new(), false)),
             names => names,
@@ -170,6 +172,8 @@ impl<H: Host> ViaSecretsApi<'_, H> {
     /// as it was before the request was sent.
     fn record_version(&self, uri: &SecretUri, version: u64, revision: u64) {
         let seen = Observation { version, ..Observation::default() };
-        self.0.session(|session| session.seen.record_confirmed(&Address::from_uri(uri).key(), &seen, None, revision));
+        self.0.with_session(|session| {
+            session.seen.record_confirmed(&SecretLocation::from_uri(uri).key(), &seen, None, revision)
+        });
     }
 }

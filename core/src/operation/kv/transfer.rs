@@ -5,14 +5,14 @@
 use serde::Serialize;
 
 use super::backend::on_backend;
-use super::cas::Cas;
+use super::cas::CasState;
 use super::guarantee::Guarantee;
 use super::read::require_data;
 use super::turn::QueuedOperation;
-use super::write::Purpose;
+use super::write::WriteKind;
 use super::{Client, Operation};
 use crate::call::Observation;
-use crate::call::kv2::{Address, VersionChange, VersionState};
+use crate::call::kv2::{SecretLocation, VersionChange, VersionState};
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
 use crate::operation::progress::Progress;
@@ -140,7 +140,7 @@ impl<H: Host> Client<H> {
         let from = from.as_ref();
         let to = to.as_ref();
         let work = async {
-            if let Some((provider, rest)) = self.as_kv1(from) {
+            if let Some((provider, rest)) = self.split_kv1_uri(from) {
                 let from = self.settings.tenant().admit_kv1(provider, rest)?;
                 let to = self.parse_bare_uri(to)?;
                 if from.1.is_some() {
@@ -245,7 +245,11 @@ impl<H: Host> Client<H> {
 
     /// Starts a copy or move. With `overwrite`, first waits for this client's earlier changes of the destination.
     pub(super) async fn begin_copy(&self, to: &SecretUri, options: CopyOptions) -> Result<QueuedOperation<'_, H>> {
-        if options.overwrite { self.begin_queued(Address::from_uri(to)).await } else { Ok(self.begin_unqueued()) }
+        if options.overwrite {
+            self.begin_queued(SecretLocation::from_uri(to)).await
+        } else {
+            Ok(self.begin_unqueued())
+        }
     }
 }
 
@@ -258,7 +262,7 @@ fn check_distinct(from: &SecretUri, to: &SecretUri) -> Result<()> {
 }
 
 impl<H: Host> Operation<'_, H> {
-    pub(super) async fn move_to(&self, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<Copied> {
+    pub(super) async fn move_secret(&self, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<Copied> {
         let copied = self.copy(from, to, options).await?;
         let deleted = self.delete_copied(from, &copied).await;
         let Err(error) = deleted else { return Ok(copied) };
@@ -274,7 +278,7 @@ impl<H: Host> Operation<'_, H> {
 
     /// Deletes the copied versions, unless the source was recreated.
     async fn delete_copied(&self, from: &SecretUri, copied: &Copied) -> Result<()> {
-        let at = Address::from_uri(from);
+        let at = SecretLocation::from_uri(from);
         let version = copied.source_version;
         let created = copied.created;
         let (held, run) = self.read_version(at, Some(version), Guarantee::Strong).await?;
@@ -286,24 +290,24 @@ impl<H: Host> Operation<'_, H> {
             // take that risk: their numbers may now belong to a recreated secret.
             held if (held.version() == 0 && copied.older.is_empty()) || held.observation().created == created => {
                 let mut versions = copied.older.clone();
-                if self.session(|session| session.rules.is_active(Rule::MoveDeletesCopiedVersion)) {
+                if self.with_session(|session| session.rules.is_active(Rule::MoveDeletesCopiedVersion)) {
                     versions.push(version);
                 }
                 self.change_versions(at, VersionChange::Delete, &versions, created).await
             }
             _ => {
                 let reason = "the source was recreated in the meantime";
-                Err(self.with_node(&run, Error::new(Code::CasConflict).about(at.key()).because(reason)))
+                Err(self.annotate_error(&run, Error::new(Code::CasConflict).about(at.key()).because(reason)))
             }
         }
     }
 
     pub(super) async fn copy(&self, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<Copied> {
-        let at = Address::from_uri(from);
+        let at = SecretLocation::from_uri(from);
         let pin = from.version().map(u64::from);
         let (held, run) = self.read_version(at, pin, Guarantee::Strong).await?;
         let created = held.observation().created;
-        let source = require_data(held, at, from, pin).map_err(|error| self.with_node(&run, error))?;
+        let source = require_data(held, at, from, pin).map_err(|error| self.annotate_error(&run, error))?;
         let mut sources = vec![source];
         let mut progress = Progress::new(self);
         if options.all_versions {
@@ -332,13 +336,14 @@ impl<H: Host> Operation<'_, H> {
             let done = total - sources.len() - 1;
             let explain = |error| progress.explain(error, &format!("{done} of {total} versions were written"));
             if is_first && options.overwrite {
-                let change = self.replace_newest(to, Purpose::Copy, |_| Ok(data.clone())).await.map_err(explain)?;
+                let change = self.replace_newest(to, WriteKind::Copy, |_| Ok(data.clone())).await.map_err(explain)?;
                 (old_version, new_version) = (change.old_version, change.new_version);
                 progress.advance();
                 continue;
             }
             let base = Observation { version: new_version, is_assumed: is_first, ..Observation::default() };
-            let written = self.write(Address::from_uri(to), &data, Some(Cas::new(base))).await.map_err(explain);
+            let written =
+                self.write(SecretLocation::from_uri(to), &data, Some(CasState::new(base))).await.map_err(explain);
             let written = written.map_err(|error| match error.code() {
                 _ if !is_first => error.about(format!("{to}, which has the older copies up to version {new_version}")),
                 Code::CasConflict => error.because("the destination already has versions; overwrite adds one"),
@@ -349,13 +354,13 @@ impl<H: Host> Operation<'_, H> {
         }
         let copied = Copied { source_version, old_version, new_version, created, older };
         if options.all_versions {
-            self.report_changed_history(to, &copied).await;
+            self.warn_if_history_changed(to, &copied).await;
         }
         Ok(copied)
     }
 
     /// Warns if the destination renumbered or dropped copied versions.
-    async fn report_changed_history(&self, destination: &SecretUri, copied: &Copied) {
+    async fn warn_if_history_changed(&self, destination: &SecretUri, copied: &Copied) {
         let host = &self.client.host;
         let uri = self.client.shared.name(destination.as_str());
         let copies = copied.old_version.saturating_add(1)..=copied.new_version;
@@ -368,7 +373,7 @@ impl<H: Host> Operation<'_, H> {
         // failed read only ends this check.
         let mut dropped = 0;
         for version in copies.take(copied.older.len()) {
-            match self.read_version(Address::from_uri(destination), Some(version), Guarantee::Configured).await {
+            match self.read_version(SecretLocation::from_uri(destination), Some(version), Guarantee::Configured).await {
                 Ok((VersionState::Nothing, _)) => dropped += 1,
                 _ => break,
             }
@@ -382,13 +387,13 @@ impl<H: Host> Operation<'_, H> {
     /// Appends the readable older versions to `sources`, newest first.
     async fn read_older_versions(
         &self,
-        at: Address<'_>,
+        at: SecretLocation<'_>,
         sources: &mut Vec<Secret>,
         progress: &mut Progress<'_, H>,
     ) -> Result<()> {
         let newest = sources.first().map_or(0, Secret::version);
         for version in (1..newest).rev() {
-            let held = self.version_at_leader(at, Some(version)).await;
+            let held = self.read_version_strong(at, Some(version)).await;
             let held =
                 held.map_err(|error| progress.explain(error, &format!("{} versions were read", newest - version)))?;
             progress.advance();

@@ -4,7 +4,7 @@
 //! succeeds and the others must retry. Queueing them avoids those retries.
 
 use super::{Client, Operation};
-use crate::call::kv2::Address;
+use crate::call::kv2::SecretLocation;
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::session::semaphore::Slot;
@@ -19,7 +19,7 @@ pub(super) struct QueuedOperation<'a, H> {
 impl<H: Host> Client<H> {
     /// Waits for the client's earlier changes of the secret, and then starts an operation. The wait counts towards its
     /// deadline, but takes no concurrency slot, so that a busy secret doesn't hold up the others.
-    pub(super) async fn begin_queued(&self, at: Address<'_>) -> Result<QueuedOperation<'_, H>> {
+    pub(super) async fn begin_queued(&self, at: SecretLocation<'_>) -> Result<QueuedOperation<'_, H>> {
         // Don't queue on Cloudflare Workers. There, the future of a request whose caller disconnects is never dropped,
         // so it would block the queue forever.
         if !self.host.wakes_across_tasks() {

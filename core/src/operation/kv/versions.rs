@@ -3,7 +3,7 @@
 use super::Operation;
 use super::cas::is_read_denied;
 use super::guarantee::Guarantee;
-use crate::call::kv2::{self, Address, VersionChange, VersionState};
+use crate::call::kv2::{self, SecretLocation, VersionChange, VersionState};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::operation::progress::Progress;
@@ -13,14 +13,14 @@ impl<H: Host> Operation<'_, H> {
     /// Undeletes `versions`. If the response is lost, the call still succeeds if all the versions are now live and this
     /// client had seen at least one of them deleted. That shows that an undeletion was applied, whether this client's
     /// or another's.
-    pub(super) async fn undelete(&self, at: Address<'_>, versions: &[u64]) -> Result<()> {
-        let before = self.session(|session| session.last_seen(&at.key()).0);
+    pub(super) async fn undelete(&self, at: SecretLocation<'_>, versions: &[u64]) -> Result<()> {
+        let before = self.with_session(|session| session.last_seen(&at.key()).0);
         match self.change_versions(at, VersionChange::Undelete, versions, None).await {
             Err(error)
                 if error.code() == Code::Indeterminate && versions.iter().any(|version| before.is_gone(*version)) =>
             {
                 for version in versions {
-                    if !matches!(self.version_at_leader(at, Some(*version)).await, Ok(VersionState::Data(_))) {
+                    if !matches!(self.read_version_strong(at, Some(*version)).await, Ok(VersionState::Data(_))) {
                         return Err(error);
                     }
                 }
@@ -37,7 +37,7 @@ impl<H: Host> Operation<'_, H> {
     /// response shows that the node was up to date, a strong read verifies the change.
     pub(super) async fn change_versions(
         &self,
-        at: Address<'_>,
+        at: SecretLocation<'_>,
         change: VersionChange,
         versions: &[u64],
         created: Option<u64>,
@@ -45,7 +45,7 @@ impl<H: Host> Operation<'_, H> {
         self.check_mount(at).await?;
         let key = &at.key();
         let _invalidation = self.invalidate_on_drop(at);
-        let seen = self.session(|session| session.last_seen(key).0);
+        let seen = self.with_session(|session| session.last_seen(key).0);
         let before = seen.version;
         let call = match versions {
             [] => kv2::delete_latest(at),
@@ -59,7 +59,9 @@ impl<H: Host> Operation<'_, H> {
             Code::ValueTooLarge => error.with_advice("name fewer versions in one call"),
             _ => error,
         })?;
-        self.session(|session| session.seen.record_deletion_states(key, versions, change != VersionChange::Undelete));
+        self.with_session(|session| {
+            session.seen.record_deletion_states(key, versions, change != VersionChange::Undelete)
+        });
         if run.is_current {
             return Ok(());
         }
@@ -71,7 +73,7 @@ impl<H: Host> Operation<'_, H> {
             if created.is_some() {
                 let newest = match versions.last() {
                     Some(newest) if *newest != version => {
-                        self.version_at_leader(at, Some(*newest)).await.map_err(Error::into_indeterminate)?
+                        self.read_version_strong(at, Some(*newest)).await.map_err(Error::into_indeterminate)?
                     }
                     _ => held,
                 };
@@ -87,7 +89,7 @@ impl<H: Host> Operation<'_, H> {
                 return Err(self.unknown_outcome_error(&run, key, reason));
             }
             self.mark_suspect(&run);
-            if !self.pause().await {
+            if !self.wait_to_retry().await {
                 return Err(self.unknown_outcome_error(
                     &run,
                     key,
@@ -105,7 +107,7 @@ impl<H: Host> Operation<'_, H> {
     /// change, or `None` if it is fully applied. Destroyed and missing versions need no change.
     async fn find_unapplied(
         &self,
-        at: Address<'_>,
+        at: SecretLocation<'_>,
         change: VersionChange,
         versions: &[u64],
     ) -> Result<Option<VersionState>> {
@@ -124,10 +126,10 @@ impl<H: Host> Operation<'_, H> {
 
     /// Returns `true` if the version before `version` has no data. A request to delete the newest version may then have
     /// been applied to that earlier version, before `version` was written.
-    async fn may_have_deleted_previous(&self, at: Address<'_>, version: u64) -> Result<bool> {
+    async fn may_have_deleted_previous(&self, at: SecretLocation<'_>, version: u64) -> Result<bool> {
         let before = version.checked_sub(1).filter(|before| *before > 0);
         let Some(before) = before else { return Ok(false) };
-        Ok(!matches!(self.version_at_leader(at, Some(before)).await?, VersionState::Data(_)))
+        Ok(!matches!(self.read_version_strong(at, Some(before)).await?, VersionState::Data(_)))
     }
 }
 

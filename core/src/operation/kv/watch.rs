@@ -10,13 +10,13 @@ use serde::Serialize;
 
 use super::Client;
 use super::guarantee::Guarantee;
-use crate::call::kv2::{Address, Version};
+use crate::call::kv2::{SecretLocation, Version};
 use crate::drive::SharedSession;
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
-use crate::observe::Caller;
+use crate::observe::Initiator;
 use crate::rules::Rule;
-use crate::session::watches::{Newest, WatchAction, Watcher};
+use crate::session::watches::{NewestVersion, WatchAction, Watcher};
 use crate::shared_request::Requester;
 use crate::uri::tenant::TenantUri;
 
@@ -67,7 +67,7 @@ impl Watch {
     }
 
     /// Returns the polled version if it hasn't been reported yet, and records it as reported.
-    fn take_new_version(&mut self, newest: Newest) -> Option<Version> {
+    fn take_new_version(&mut self, newest: NewestVersion) -> Option<Version> {
         let is_reported = match (&newest, &self.reported) {
             (Some(new), Some(old)) => (new.version(), new.created_time()) == (old.version(), old.created_time()),
             (None, _) => true,
@@ -78,8 +78,8 @@ impl Watch {
     }
 
     /// Like `take_new_version`, but also reports deletions and undeletions.
-    fn take_change(&mut self, newest: Newest, now: Duration) -> Option<Watched> {
-        let is_deleted = newest.as_ref().is_none_or(|newest| newest.is_gone(now));
+    fn take_change(&mut self, newest: NewestVersion, now: Duration) -> Option<Watched> {
+        let is_deleted = newest.as_ref().is_none_or(|newest| newest.is_deleted_or_destroyed(now));
         let has_toggled = std::mem::replace(&mut self.is_deleted, is_deleted) != is_deleted;
         let reported = self.reported.clone().filter(|_| has_toggled);
         Some(Watched { version: self.take_new_version(newest).or(reported)?.version(), is_deleted })
@@ -108,7 +108,7 @@ impl<H: Host> Client<H> {
         if uri.uri().version().is_some() {
             return Err(Error::new(Code::VersionNotAllowed).about(uri.uri().to_string()));
         }
-        let key = Address::from_uri(uri.uri()).key().into();
+        let key = SecretLocation::from_uri(uri.uri()).key().into();
         let client = Arc::downgrade(&self.shared);
         Ok(Watch {
             client,
@@ -136,7 +136,7 @@ impl<H: Host> Client<H> {
     /// [`Code::RequestRejected`] if the watch belongs to another client.
     pub async fn next_version(&self, watch: &mut Watch) -> Result<Version> {
         loop {
-            let newest = self.next_poll(watch).await?;
+            let newest = self.wait_for_poll(watch).await?;
             if let Some(version) = watch.take_new_version(newest) {
                 return Ok(version);
             }
@@ -153,7 +153,7 @@ impl<H: Host> Client<H> {
     /// Those of [`Client::next_version`].
     pub async fn next_change(&self, watch: &mut Watch) -> Result<Watched> {
         loop {
-            let newest = self.next_poll(watch).await?;
+            let newest = self.wait_for_poll(watch).await?;
             if let Some(change) = watch.take_change(newest, self.host.now().wall) {
                 return Ok(change);
             }
@@ -161,7 +161,7 @@ impl<H: Host> Client<H> {
     }
 
     /// Waits for the next poll and returns its result.
-    async fn next_poll(&self, watch: &mut Watch) -> Result<Newest> {
+    async fn wait_for_poll(&self, watch: &mut Watch) -> Result<NewestVersion> {
         if !Weak::ptr_eq(&watch.client, &Arc::downgrade(&self.shared)) {
             let error = Error::new(Code::RequestRejected).about(watch.uri.uri().to_string());
             return Err(error.because("the watch belongs to another client"));
@@ -207,11 +207,11 @@ impl<H: Host> Client<H> {
         let deadline = self.host.now().monotonic.saturating_add(self.settings.deadline());
         let operation = self.begin_with_deadline(deadline);
         let uri = watch.uri.uri();
-        let poll = operation.metadata(Address::from_uri(uri), Guarantee::Configured);
+        let poll = operation.read_metadata(SecretLocation::from_uri(uri), Guarantee::Configured);
         // A watch may run for days, so its polls don't belong in the caller's trace.
-        let result = self.span_for(Caller::Background, "watch", uri.as_ref()).run(poll).await;
+        let result = self.span_for(Initiator::Background, "watch", uri.as_ref()).run(poll).await;
         let outcome = match result {
-            Ok((metadata, _)) => Some(Ok(metadata.and_then(|metadata| metadata.versions().newest().cloned()))),
+            Ok((metadata, _)) => Some(Ok(metadata.and_then(|metadata| metadata.versions().latest().cloned()))),
             Err(error) if error.is_retryable() || error.code() == Code::StaleRead => None,
             Err(error) => Some(Err(error)),
         };

@@ -25,14 +25,14 @@
 //! they are retried. If a response is lost, [`super::cas`] determines whether the request was applied. Callers
 //! [queue](super::turn) a client's writes to the same secret.
 
-use super::cas::{Cas, CasWriteResult};
+use super::cas::{CasState, CasWriteResult};
 use super::change::{Created, require_existing};
 use super::guarantee::Guarantee;
 use super::merge::patch_for_key;
 use super::read::{Read, ReadResult};
 use super::rounds::{Rounds, is_conflict};
 use super::{Change, Operation};
-use crate::call::kv2::{self, Address, ReadResponse, VersionState, Written};
+use crate::call::kv2::{self, ReadResponse, SecretLocation, VersionState, Written};
 use crate::call::{Call, Observation};
 use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
@@ -44,7 +44,7 @@ use crate::uri::SecretUri;
 
 /// Why the newest version is replaced, which determines how conflicts are handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Purpose {
+pub(crate) enum WriteKind {
     /// The last writer wins: a conflict restarts the write.
     Write,
     /// Like `Write`, for the destination of a copy. An earlier copy may have stored the same value there, so finding
@@ -56,7 +56,7 @@ pub(crate) enum Purpose {
     RotateExisting,
 }
 
-impl Purpose {
+impl WriteKind {
     const fn is_rotation(self) -> bool {
         matches!(self, Self::Rotate | Self::RotateExisting)
     }
@@ -80,7 +80,7 @@ impl Purpose {
 struct Write<'a, H, F> {
     operation: &'a Operation<'a, H>,
     uri: &'a SecretUri,
-    purpose: Purpose,
+    purpose: WriteKind,
     /// Builds the new data from the newest version.
     make: F,
     /// The request that reads the newest version.
@@ -120,7 +120,7 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
     /// different state, builds on that state instead.
     async fn run_round(&self, plain: ReadResult) -> Result<Change> {
         let Self { operation, read, .. } = self;
-        let Some(secret) = self.secret_to_patch(&plain).await else {
+        let Some(secret) = self.patchable_secret(&plain).await else {
             return self.post(operation.confirm_base(read, plain).await.map_err(explain_denied_read)?).await;
         };
         let draft = self.build_draft(VersionState::Data(secret.clone()), &plain.1)?;
@@ -137,19 +137,19 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
     /// Writes the whole secret with a `POST`, based on a confirmed read.
     async fn post(&self, (response, run): ReadResult) -> Result<Change> {
         let draft = self.build_draft(response.version_state(), &run)?;
-        let written = self.operation.write(self.read.at, &draft.data, Some(Cas::new(draft.base))).await?;
+        let written = self.operation.write(self.read.at, &draft.data, Some(CasState::new(draft.base))).await?;
         Ok(draft.to_change(&written))
     }
 
     /// Returns the secret from `plain` if the write should be sent as a `PATCH`, which saves the strong read that a
     /// `POST` would need.
-    async fn secret_to_patch<'r>(&self, plain: &'r ReadResult) -> Option<&'r Secret> {
+    async fn patchable_secret<'r>(&self, plain: &'r ReadResult) -> Option<&'r Secret> {
         let (ReadResponse::Version(VersionState::Data(secret)), run) = plain else { return None };
         // Patch only a version that was read from the leader. A standby's version may be old, and a rotation would
         // report the resulting `cas` mismatch as a conflict.
         let is_from_leader = run.served_by == ServedBy::Leader;
         // Only a strong read can prove that a required key is missing.
-        let lacks_required_key = self.purpose == Purpose::RotateExisting
+        let lacks_required_key = self.purpose == WriteKind::RotateExisting
             && self.read.replaced_key.is_some_and(|key| secret.expose().get(key).is_none());
         let saves_strong_read = !self.operation.meets_guarantee(&self.read, plain);
         let is_worthwhile = self.may_patch && is_from_leader && !lacks_required_key && saves_strong_read;
@@ -158,10 +158,10 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
 
     /// Builds the version to write from `held`, the secret's newest version.
     fn build_draft(&self, mut held: VersionState, run: &CallSummary) -> Result<Draft> {
-        if self.purpose == Purpose::RotateExisting {
-            held = require_existing(self.uri, held).map_err(|error| self.operation.with_node(run, error))?;
+        if self.purpose == WriteKind::RotateExisting {
+            held = require_existing(self.uri, held).map_err(|error| self.operation.annotate_error(run, error))?;
         }
-        let is_assumed = self.purpose == Purpose::Copy && run.served_by < ServedBy::Leader;
+        let is_assumed = self.purpose == WriteKind::Copy && run.served_by < ServedBy::Leader;
         let base = Observation { is_assumed, ..held.observation() };
         let created = Created::for_write(self.uri, &held);
         Ok(Draft { base, created, data: (self.make)(held)? })
@@ -210,11 +210,11 @@ impl<H: Host> Operation<'_, H> {
     pub(super) async fn replace_newest(
         &self,
         uri: &SecretUri,
-        purpose: Purpose,
+        purpose: WriteKind,
         make: impl Fn(VersionState) -> Result<SecretValue>,
     ) -> Result<Change> {
         let key = uri.fragment();
-        let read = Read::for_base(Address::from_uri(uri), key.as_deref(), purpose.guarantee(key.is_some()));
+        let read = Read::for_base(SecretLocation::from_uri(uri), key.as_deref(), purpose.guarantee(key.is_some()));
         let mut write = Write { operation: self, uri, purpose, make, read, may_patch: true, rounds: Rounds::default() };
         write.run().await.map_err(|error| write.rounds.final_error(error))
     }
@@ -230,13 +230,13 @@ impl<H: Host> Operation<'_, H> {
     ) -> Result<PatchOrPostResult> {
         let at = read.at;
         let mount = read.at.parts().0;
-        let mut cas = Cas::new(plain.0.observation());
+        let mut cas = CasState::new(plain.0.observation());
         let version = cas.base.version;
         let Some(changes) = changes else { return self.confirm_and_post(read, plain, data, cas).await };
         let call = || kv2::patch_call(at, changes, Some(version));
         let rejection = match self.write_with_cas(at, &call()?.with_fallback(), data, &mut cas).await {
             Ok(CasWriteResult::Written(written)) => {
-                self.session(|session| session.mounts.patches.record_success(mount));
+                self.with_session(|session| session.mounts.patches.record_success(mount));
                 return Ok(PatchOrPostResult::Written(written));
             }
             Ok(CasWriteResult::PatchRejected(error)) if is_nothing_to_patch(&error) => {
@@ -257,7 +257,7 @@ impl<H: Host> Operation<'_, H> {
             // The PATCH got no response, and the POST didn't settle the outcome. Retry the PATCH: it may have been lost
             // in an outage, and the policy may not allow a POST.
             Err(error) if is_lost && error.code() == Code::Indeterminate && !is_conflict(&error) => {
-                if !self.pause().await {
+                if !self.wait_to_retry().await {
                     return Err(rejection);
                 }
                 self.write_version(at, &call()?, data, Some(cas)).await.map(PatchOrPostResult::Written)
@@ -266,7 +266,7 @@ impl<H: Host> Operation<'_, H> {
             Err(error) if !is_conflict(&error) && error.code() != Code::ApprovalRequired => Err(error),
             posted => {
                 let now = self.now();
-                self.session(|session| session.mounts.patches.record_failure(mount, is_lost, now));
+                self.with_session(|session| session.mounts.patches.record_failure(mount, is_lost, now));
                 posted
             }
         }
@@ -279,7 +279,7 @@ impl<H: Host> Operation<'_, H> {
         read: &Read<'_>,
         plain: ReadResult,
         data: &SecretValue,
-        cas: Cas,
+        cas: CasState,
     ) -> Result<PatchOrPostResult> {
         let confirmed = self.confirm_base(read, plain).await.map_err(|error| error.indeterminate_if(cas.in_doubt))?;
         self.post_if_current(read.at, confirmed, data, cas).await
@@ -288,10 +288,10 @@ impl<H: Host> Operation<'_, H> {
     /// Writes `data` with a `POST` if `current` shows that the version it was built from, `cas.base`, is unchanged.
     async fn post_if_current(
         &self,
-        at: Address<'_>,
+        at: SecretLocation<'_>,
         current: ReadResult,
         data: &SecretValue,
-        cas: Cas,
+        cas: CasState,
     ) -> Result<PatchOrPostResult> {
         let seen = current.0.observation();
         if seen == cas.base {
@@ -312,7 +312,7 @@ impl<H: Host> Operation<'_, H> {
         }
         // The secret has changed, possibly through the PATCH that got no response. Check that first, because building
         // on the new state would then write a second version.
-        let conflict = self.with_node(&current.1, Error::new(Code::CasConflict).about(at.data_path()));
+        let conflict = self.annotate_error(&current.1, Error::new(Code::CasConflict).about(at.data_path()));
         let written = self.resolve_mismatch(at, data, cas, conflict).await?;
         let reason = "the secret was recreated in the meantime";
         written.map(PatchOrPostResult::Written).ok_or_else(|| self.unknown_outcome_error(&current.1, &at.key(), reason))
@@ -322,39 +322,39 @@ impl<H: Host> Operation<'_, H> {
     ///
     /// Queries the token's capabilities instead of attempting the `PATCH`, which could add a denial to the audit log
     /// for every short-lived process.
-    async fn has_patch_capability(&self, at: Address<'_>, run: &CallSummary) -> bool {
+    async fn has_patch_capability(&self, at: SecretLocation<'_>, run: &CallSummary) -> bool {
         let mount = at.parts().0;
         let now = self.now();
-        if let Some(is_allowed) = self.session(|session| session.mounts.patches.is_allowed(mount, now)) {
+        if let Some(is_allowed) = self.with_session(|session| session.mounts.patches.is_allowed(mount, now)) {
             return is_allowed;
         }
         // Skip the query if it could spend one of a limited-use token's last uses. OpenBao records each use of such a
         // token with a write. So if the read left the cluster's log index unchanged, the token has unlimited uses.
-        let has_spare_use = run.is_index_unchanged || self.session(|session| session.tokens.has_spare_use());
+        let has_spare_use = run.is_index_unchanged || self.with_session(|session| session.tokens.has_spare_use());
         // A web page can't send a PATCH, because OpenBao's CORS settings never allow it.
         if !has_spare_use || self.client.settings.is_for_page() {
             return false;
         }
         // Inline authentication leaves no token whose capabilities could be queried, so just attempt the PATCH.
-        if self.session(|session| session.tokens.is_inline()) {
+        if self.with_session(|session| session.tokens.is_inline()) {
             return true;
         }
         let Ok(call) = self.capability_query(at) else { return false };
-        let limit = self.session(|session| session.timeouts.optional_work_limit(RequestKind::Read, 1));
+        let limit = self.with_session(|session| session.timeouts.optional_work_limit(RequestKind::Read, 1));
         let is_allowed = match self.sub_operation(None, limit).send(&call, Route::Any).await {
             Ok((is_allowed, _)) => is_allowed,
             // A token without the default policy may not query its capabilities, so attempt the PATCH.
             Err(error) => error.code() == Code::PermissionDenied,
         };
         if !is_allowed {
-            self.session(|session| session.mounts.patches.record_rejection(mount, now));
+            self.with_session(|session| session.mounts.patches.record_rejection(mount, now));
         }
         is_allowed
     }
 
     /// Returns the query for the token's capabilities. The default policy allows it only in the token's own namespace.
-    fn capability_query(&self, at: Address<'_>) -> Result<Call<bool>> {
-        self.session(|session| {
+    fn capability_query(&self, at: SecretLocation<'_>) -> Result<Call<bool>> {
+        self.with_session(|session| {
             let own = session.tokens.login.namespace.as_deref();
             let below = own.and_then(|own| session.namespace.as_deref()?.strip_prefix(own));
             let call = kv2::may_patch_call(below.unwrap_or_default().trim_matches('/'), at)?;

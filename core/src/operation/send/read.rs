@@ -12,9 +12,9 @@ use crate::call::{Call, RequestSpec, ServerResponse};
 use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
 use crate::observe::count_fallback_read;
-use crate::route::leader::{LEADER_WAIT, Standbys};
+use crate::route::leader::{LEADER_TIMEOUT, StandbyMode};
 use crate::route::search::{HealthSearch, SearchReason, SearchStep};
-use crate::route::{LeaderAccess, Review, Route, Routing, ServedBy};
+use crate::route::{LeaderAccess, ReviewAction, Route, Routing, ServedBy};
 use crate::session::cache::Partition;
 use crate::session::nodes::NodeId;
 use crate::shared_request::Requester;
@@ -33,9 +33,9 @@ struct HealthReport {
 
 impl<H: Host> Operation<'_, H> {
     /// Returns how long the operation may spend on finding the leader.
-    pub(crate) fn leader_wait(&self) -> Duration {
-        let needed = self.session(|session| session.timeouts.allowance(RequestKind::Read));
-        LEADER_WAIT.max(needed.saturating_mul(2)).min(self.client.timeout / 2)
+    pub(crate) fn leader_search_timeout(&self) -> Duration {
+        let needed = self.with_session(|session| session.timeouts.allowance(RequestKind::Read));
+        LEADER_TIMEOUT.max(needed.saturating_mul(2)).min(self.client.timeout / 2)
     }
 
     /// Sends a request along `route`. The request must be safe to repeat. If `partition` is given, concurrent reads in
@@ -48,7 +48,7 @@ impl<H: Host> Operation<'_, H> {
     ) -> Result<CallResponse> {
         self.acquire_slot().await?;
         let began = self.now();
-        let mut routing = self.session(|session| Routing::for_read(route, session, began, self.client.timeout));
+        let mut routing = self.with_session(|session| Routing::for_read(route, session, began, self.client.timeout));
         routing.partition = partition;
         // The rare paths below are boxed, so that they don't enlarge the future of every read.
         if routing.wants_leader() && self.client.settings.nodes().len() > 1 {
@@ -58,26 +58,26 @@ impl<H: Host> Operation<'_, H> {
         let (mut response, mut run) = self
             .send_request(spec.clone(), routing)
             .await
-            .inspect_err(|_| self.report_read(ServedBy::Unknown, began))?;
+            .inspect_err(|_| self.record_served_by(ServedBy::Unknown, began))?;
         routing.served_by = run.served_by;
         loop {
             let now = self.now();
-            match self.session(|session| routing.review(session, now, spec, &response)) {
-                Review::Accept => break,
-                Review::Discover => match Box::pin(self.discover_leader_access()).await {
+            match self.with_session(|session| routing.review(session, now, spec, &response)) {
+                ReviewAction::Accept => break,
+                ReviewAction::Discover => match Box::pin(self.discover_leader_access()).await {
                     // Discovery fails only on a rate limit. A plain read returns that error, because its response may
                     // be from a standby. A read that prepares a change can continue, because the change confirms the
                     // response with a strong read.
                     Err(error) if route == Route::Read => return Err(error),
                     _ => {}
                 },
-                Review::Search => {
+                ReviewAction::Search => {
                     routing.leader = Box::pin(self.find_listed_leader(SearchReason::NoOtherAccess, now)).await;
                     if routing.leader.is_none() && self.is_search_cut_short(now) {
                         routing.served_by = ServedBy::Fallback;
                     }
                 }
-                Review::Repeat => match Box::pin(self.send_request(spec.clone(), routing)).await {
+                ReviewAction::Repeat => match Box::pin(self.send_request(spec.clone(), routing)).await {
                     Ok((new_response, new_run)) => {
                         routing.served_by = new_run.served_by;
                         response = new_response;
@@ -95,19 +95,19 @@ impl<H: Host> Operation<'_, H> {
             }
         }
         run.served_by = routing.served_by;
-        self.report_read(run.served_by, began);
+        self.record_served_by(run.served_by, began);
         Ok((response, run))
     }
 
     /// Counts a read that fell back to any node because the leader was unavailable. Also notifies the host when reads
     /// stop or resume reaching the leader.
-    fn report_read(&self, served_by: ServedBy, began: Duration) {
+    fn record_served_by(&self, served_by: ServedBy, began: Duration) {
         if served_by == ServedBy::Fallback {
             count_fallback_read();
         }
         // Reading the clock is slow in some hosts, so do it only for a read that fell back. Others need no end time.
         let now = if served_by == ServedBy::Fallback { self.now() } else { began };
-        if let Some(notice) = self.session(|session| session.leader.take_notice(served_by, began, now)) {
+        if let Some(notice) = self.with_session(|session| session.leader.take_notice(served_by, began, now)) {
             self.client.host.notice(&notice);
         }
     }
@@ -131,7 +131,7 @@ impl<H: Host> Operation<'_, H> {
                 return Ok(repeated);
             }
         }
-        match StrongRead::new(self, spec, Some(self.leader_wait() / 2)).attempt().await {
+        match StrongRead::new(self, spec, Some(self.leader_search_timeout() / 2)).attempt().await {
             Err(error) if error.has_reason(&Reason::ProbeDenied) => Ok(rejected),
             // Only standbys respond. They have had time to catch up during the search, so try any node again.
             Ok(None) => self.send_request(spec.clone(), Routing::default()).await,
@@ -144,16 +144,16 @@ impl<H: Host> Operation<'_, H> {
     /// carry no token, so they don't count against a token's limited uses. Fails only if a rate limit outlasts the
     /// deadline.
     pub(crate) async fn discover_leader_access(&self) -> Result<LeaderAccess> {
-        let known = || self.session(|session| (LeaderAccess::for_session(session), session.leader.standbys()));
-        if known() == (LeaderAccess::Unknown, Standbys::Unknown) {
-            let call = status::for_any_node();
+        let known = || self.with_session(|session| (LeaderAccess::for_session(session), session.leader.standbys()));
+        if known() == (LeaderAccess::Unknown, StandbyMode::Unknown) {
+            let call = status::any_node_status_call();
             if let Some(response) = self.send_discovery(&call.spec).await?.filter(|response| !response.is_truncated()) {
-                self.session(|session| session.leader.record_status(call.parse(response).ok().as_ref()));
+                self.with_session(|session| session.leader.record_status(call.parse(response).ok().as_ref()));
             }
         }
         // Standbys serve reads. Check whether the server reports an index, which the client can use to make them
         // forward reads to the leader.
-        if known() == (LeaderAccess::Unknown, Standbys::Serve) {
+        if known() == (LeaderAccess::Unknown, StandbyMode::Serve) {
             self.send_discovery(&status::cluster_index_call().spec).await?;
         }
         Ok(known().0)
@@ -163,7 +163,7 @@ impl<H: Host> Operation<'_, H> {
     async fn send_discovery(&self, spec: &Arc<RequestSpec>) -> Result<Option<ServerResponse>> {
         let is_throttled = |error: &Error| error.code() == Code::RateLimited || error.retry_after().is_some();
         let mut result =
-            self.sub_operation(None, self.leader_wait()).send_request(spec.clone(), Routing::default()).await;
+            self.sub_operation(None, self.leader_search_timeout()).send_request(spec.clone(), Routing::default()).await;
         // A rate limit doesn't mean that the leader is unavailable. Wait for `Retry-After`, up to the whole deadline.
         if result.as_ref().is_err_and(is_throttled) {
             result = self.send_request(spec.clone(), Routing::default()).await;
@@ -184,21 +184,24 @@ impl<H: Host> Operation<'_, H> {
     /// Returns `true` if the deadline leaves too little time for a leader search that starts at `began`. Such a search
     /// can fail although the leader is available, so its failure must not make other reads fall back to standbys.
     fn is_search_cut_short(&self, began: Duration) -> bool {
-        self.deadline < began.saturating_add(self.leader_wait())
+        self.deadline < began.saturating_add(self.leader_search_timeout())
     }
 
     /// Returns the deadline for a leader search that started at `began`, without any extension for a slow link.
     fn default_search_deadline(&self, began: Duration) -> Duration {
         // If standbys forward reads, the read can reach the leader even if the search fails. In that case the search
         // gets only half of the time, and the read keeps the rest.
-        let divisor =
-            if self.session(|session| LeaderAccess::for_session(session)) == LeaderAccess::Forwarded { 2 } else { 1 };
-        self.deadline.min(began.saturating_add(LEADER_WAIT.min(self.client.timeout / 2) / divisor))
+        let divisor = if self.with_session(|session| LeaderAccess::for_session(session)) == LeaderAccess::Forwarded {
+            2
+        } else {
+            1
+        };
+        self.deadline.min(began.saturating_add(LEADER_TIMEOUT.min(self.client.timeout / 2) / divisor))
     }
 
     /// Returns the deadline for a leader search that started at `began`, extended if earlier responses were slow.
     fn search_deadline(&self, reason: SearchReason, began: Duration) -> Duration {
-        let needed = self.session(|session| HealthSearch::allowance(session, reason, None)).saturating_mul(2);
+        let needed = self.with_session(|session| HealthSearch::allowance(session, reason, None)).saturating_mul(2);
         let on_slow_link = began.saturating_add(needed.min(self.client.timeout / 2));
         self.default_search_deadline(began).max(on_slow_link.min(self.deadline))
     }
@@ -209,7 +212,7 @@ impl<H: Host> Operation<'_, H> {
         let requester = loop {
             let now = self.now();
             let until = self.search_deadline(reason, began);
-            match self.session(|session| HealthSearch::next_step(session, reason, began, now, until)) {
+            match self.with_session(|session| HealthSearch::next_step(session, reason, began, now, until)) {
                 SearchStep::Done(leader) => return leader,
                 SearchStep::Wait(waiter, limit) => waiter.wait(&self.client.host, limit).await,
                 SearchStep::Run(requester) => break requester,
@@ -220,22 +223,22 @@ impl<H: Host> Operation<'_, H> {
 
     /// Queries the nodes until one reports being the leader, and shares the result with the reads that wait for it.
     async fn run_search(&self, requester: Requester, reason: SearchReason, began: Duration) -> Option<NodeId> {
-        let (nodes, concurrency) = self.session(|session| HealthSearch::plan(session, reason));
+        let (nodes, concurrency) = self.with_session(|session| HealthSearch::plan(session, reason));
         let mut unqueried = nodes.into_iter();
         let mut running = FuturesUnordered::new();
         let mut last_sent = began;
         let mut all_timed_out = true;
         loop {
             let until = self.search_deadline(reason, began);
-            self.session(|session| HealthSearch::extend(session, &requester, until));
+            self.with_session(|session| HealthSearch::extend(session, &requester, until));
             let now = self.now();
             let left = until.saturating_sub(now);
             while !left.is_zero() && running.len() < concurrency {
                 let Some(node) = unqueried.next() else { break };
                 // Limit each query, so that an unresponsive node doesn't use up the time for the others.
                 let share = self.default_search_deadline(began).saturating_sub(now) / 2;
-                let needed = self.session(|session| HealthSearch::allowance(session, reason, Some(node)));
-                running.push(self.query_role(node, left.min(share.max(needed))));
+                let needed = self.with_session(|session| HealthSearch::allowance(session, reason, Some(node)));
+                running.push(self.query_health(node, left.min(share.max(needed))));
             }
             let Some(HealthReport { node, sent, status, timed_out }) = running.next().await else { break };
             last_sent = sent;
@@ -244,12 +247,12 @@ impl<H: Host> Operation<'_, H> {
             if status.is_none() && self.is_search_cut_short(began) {
                 continue;
             }
-            let ends_search = self.session(|session| HealthSearch::record(session, node, status));
+            let ends_search = self.with_session(|session| HealthSearch::record(session, node, status));
             if ends_search {
-                return self.session(|session| HealthSearch::finish(session, &requester, sent, Some(node)));
+                return self.with_session(|session| HealthSearch::finish(session, &requester, sent, Some(node)));
             }
-            if !self.session(|session| HealthSearch::is_worthwhile(session, reason)) {
-                self.session(|session| HealthSearch::abandon(session, &requester));
+            if !self.with_session(|session| HealthSearch::is_worthwhile(session, reason)) {
+                self.with_session(|session| HealthSearch::abandon(session, &requester));
                 return None;
             }
         }
@@ -257,7 +260,7 @@ impl<H: Host> Operation<'_, H> {
             // Dropping `requester` lets a waiting read take over the search.
             return None;
         }
-        self.session(|session| {
+        self.with_session(|session| {
             // If every query timed out, the leader may be healthy and the link just slow. So record no result, and let
             // the read be sent anyway. The read's response time then sets a long enough timeout for the next search.
             if all_timed_out && reason == SearchReason::BeforeRead {
@@ -270,10 +273,10 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Queries whether `node` is the leader or a standby. Waits at most `limit`.
-    async fn query_role(&self, node: NodeId, limit: Duration) -> HealthReport {
+    async fn query_health(&self, node: NodeId, limit: Duration) -> HealthReport {
         let sent = self.now();
         let operation = self.sub_operation(Some(node), limit).with_attempt_limit(limit.max(ATTEMPT_TIMEOUT));
-        let status = operation.query_status(status::for_node()).await;
+        let status = operation.query_status(status::node_status_call()).await;
         let timed_out = status.is_none() && self.now().saturating_sub(sent) >= limit / 2;
         HealthReport { node, sent, status, timed_out }
     }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{CallResponse, Operation};
-use crate::call::{Needs, RequestSpec, ServerResponse, approval, wrapping};
+use crate::call::{NodeRequirement, RequestSpec, ServerResponse, approval, wrapping};
 use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
 use crate::route::search::{NextRound, ProbeSearch};
@@ -113,7 +113,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
     /// Tells the read that the client has seen the secret, so that a 404 may come from a standby that lags behind.
     pub fn expect_secret(&mut self) {
         // If standbys forward reads, none of them can have sent the 404.
-        let access = self.operation.session(|session| LeaderAccess::for_session(session));
+        let access = self.operation.with_session(|session| LeaderAccess::for_session(session));
         if matches!(access, LeaderAccess::Forwarded | LeaderAccess::AnyNode) {
             return;
         }
@@ -128,7 +128,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
     pub async fn attempt(&mut self) -> Result<Option<CallResponse>> {
         let operation = self.operation;
         let spec = self.spec;
-        if !operation.session(|session| session.rules.is_active(Rule::StrongReadsNeedLeader)) {
+        if !operation.with_session(|session| session.rules.is_active(Rule::StrongReadsNeedLeader)) {
             return operation.send_request(spec.clone(), Routing::default()).await.map(Some);
         }
         let wrapped = Arc::new(spec.wrapped(WRAP_TTL_SECONDS));
@@ -141,7 +141,9 @@ impl<'a, H: Host> StrongRead<'a, H> {
             };
             let (response, run) = match read {
                 Some(Ok((response, run))) if !response.is_not_found() => (response, run),
-                Some(Err(error)) if error.code() != Code::ServerError => return Err(to_stale_read(spec, error)),
+                Some(Err(error)) if error.code() != Code::ServerError => {
+                    return Err(into_stale_read_error(spec, error));
+                }
                 // No node has wrapped the read, so probe for the leader. Either the secret is missing, and that 404 may
                 // be from a stale node, or wrapping failed with a server error or is impossible for this request.
                 read => match self.probe_and_read(&mut state.last_error).await? {
@@ -170,7 +172,9 @@ impl<'a, H: Host> StrongRead<'a, H> {
                 return Ok(Some((response, run)));
             }
             let Some(Ok(token)) = response.is_success().then(|| wrapping::extract_token(&wrapped, &response)) else {
-                self.on_missing_wrapping_token(&response).await.map_err(|error| operation.with_node(&run, error))?;
+                self.on_missing_wrapping_token(&response)
+                    .await
+                    .map_err(|error| operation.annotate_error(&run, error))?;
                 continue;
             };
             if let Some(read) = self.try_unwrap(&mut state, &token).await? {
@@ -212,11 +216,11 @@ impl<'a, H: Host> StrongRead<'a, H> {
         // token, and then it must go in the body. Start with the location that worked last time. After a rejection use
         // the header, except for the third attempt, which tries the body.
         let in_body = match state.rejected_unwraps {
-            0 => operation.session(|session| session.leader.unwraps_in_body()),
+            0 => operation.with_session(|session| session.leader.unwraps_in_body()),
             2 => true,
             _ => false,
         };
-        let unwrap = if in_body { wrapping::unwrap_in_body(token) } else { wrapping::unwrap(token) };
+        let unwrap = if in_body { wrapping::unwrap_with_client_token(token) } else { wrapping::unwrap(token) };
         match self.send_unwrap(unwrap?.spec).await {
             // The path has a control group: unwrapping only repeats the request, and returns another wrapping token.
             // Stop wrapping, and find the leader with a probe instead.
@@ -225,21 +229,21 @@ impl<'a, H: Host> StrongRead<'a, H> {
                 return Ok(None);
             }
             Ok((response, run)) if response.is_wrappable() && !response.is_blocked() => {
-                operation.session(|session| session.leader.record_unwrap(in_body));
+                operation.with_session(|session| session.leader.record_unwrap(in_body));
                 return Ok(Some((response, run)));
             }
             // Each failed unwrap leaves a copy of the secret in storage, so give up if the endpoint stays blocked.
             Ok((response, run)) if response.is_blocked() && state.rejected_unwraps > 0 && !in_body => {
-                return Err(operation.with_node(&run, leader_read_error(spec).with_reason(Reason::UnwrapBlocked)));
+                return Err(operation.annotate_error(&run, leader_read_error(spec).with_reason(Reason::UnwrapBlocked)));
             }
             Ok((_, run)) => {
                 state.rejected_unwraps += 1;
-                state.last_error = operation.with_node(&run, leader_read_error(spec));
+                state.last_error = operation.annotate_error(&run, leader_read_error(spec));
             }
             Err(error) if error.code() == Code::ClientClosed => return Err(error),
-            Err(error) => state.last_error = to_stale_read(spec, error),
+            Err(error) => state.last_error = into_stale_read_error(spec, error),
         }
-        let may_retry = operation.pause().await;
+        let may_retry = operation.wait_to_retry().await;
         if may_retry { Ok(None) } else { Err(state.last_error.clone()) }
     }
 
@@ -270,7 +274,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
         if is_persistent && !is_truncated {
             return Err(not_wrapped);
         }
-        let may_retry = if is_persistent { false } else { self.operation.pause().await };
+        let may_retry = if is_persistent { false } else { self.operation.wait_to_retry().await };
         if !may_retry {
             return Err(stale_read_error(
                 self.spec.path(),
@@ -285,10 +289,10 @@ impl<'a, H: Host> StrongRead<'a, H> {
     async fn reconnect(&self, probe_sent_at: Duration) {
         let operation = self.operation;
         let now = operation.now();
-        if operation.session(|session| session.leader.begin_reconnect(probe_sent_at, now)) {
+        if operation.with_session(|session| session.leader.begin_reconnect(probe_sent_at, now)) {
             drop(operation.send(&wrapping::close_connection_call(), Route::Any).await);
             let now = operation.now();
-            operation.session(|session| session.leader.end_reconnect(now));
+            operation.with_session(|session| session.leader.end_reconnect(now));
         }
     }
 
@@ -299,8 +303,8 @@ impl<'a, H: Host> StrongRead<'a, H> {
         let spec = self.spec;
         let to_leader = Routing::new(Route::Leader);
         loop {
-            let nodes = operation.session(|session| session.nodes.in_order());
-            let allowance = operation.session(|session| session.timeouts.allowance(RequestKind::Other));
+            let nodes = operation.with_session(|session| session.nodes.in_order());
+            let allowance = operation.with_session(|session| session.timeouts.allowance(RequestKind::Other));
             let limit = self.probes.begin_round(nodes.len(), allowance);
             let probe_sent_at = operation.now();
             for &node in &nodes {
@@ -309,7 +313,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
                     Ok((response, _)) if response.is_success() => self.read_at_probed_node(node, limit).await,
                     Ok((_, run)) => {
                         let denied = leader_read_error(spec).with_reason(Reason::ProbeDenied);
-                        *last_error = operation.with_node(&run, denied.with_advice("grant update on that path"));
+                        *last_error = operation.annotate_error(&run, denied.with_advice("grant update on that path"));
                         self.probes.denials += 1;
                         continue;
                     }
@@ -321,7 +325,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
                     }
                     Err(error) => {
                         self.probes.record_failure(&error);
-                        *last_error = to_stale_read(spec, error);
+                        *last_error = into_stale_read_error(spec, error);
                     }
                     // Discard this response. A retry or a token request since the probe may have opened a new
                     // connection, which the load balancer may have routed to a standby. That standby's 404 would be
@@ -338,7 +342,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             if self.probes.denials == nodes.len() {
                 return Err(last_error.clone());
             }
-            let may_retry = operation.pause_for(pause).await;
+            let may_retry = operation.wait_to_retry_after(pause).await;
             if !may_retry {
                 return Err(last_error.clone());
             }
@@ -360,8 +364,8 @@ impl<'a, H: Host> StrongRead<'a, H> {
                 NextRound::StandbysOnly => return Ok(SearchOutcome::StandbysOnly),
                 NextRound::NoLeader => {
                     let failure = (last_error.code(), None);
-                    operation.session(|session| {
-                        session.breaker.open_after_failure(Needs::Leader, now, nodes.len(), failure)
+                    operation.with_session(|session| {
+                        session.breaker.open_after_failure(NodeRequirement::Leader, now, nodes.len(), failure)
                     });
                     return Ok(SearchOutcome::NoLeader);
                 }
@@ -371,9 +375,9 @@ impl<'a, H: Host> StrongRead<'a, H> {
 
     /// Sends the read to `node`, which has just passed a probe. `probe_limit` was that probe's timeout.
     async fn read_at_probed_node(&mut self, node: NodeId, probe_limit: Duration) -> Result<CallResponse> {
-        self.operation.session(|session| {
+        self.operation.with_session(|session| {
             session.nodes.record_acknowledged_write(node);
-            session.close_circuits(Needs::Leader);
+            session.close_circuits(NodeRequirement::Leader);
         });
         let limit = self.probes.read_limit(probe_limit);
         let at_node = self.operation.sub_operation(Some(node), limit).with_attempt_limit(limit);
@@ -386,7 +390,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
 }
 
 /// Converts a transient or indeterminate failure into [`Code::StaleRead`]. Returns other errors unchanged.
-fn to_stale_read(spec: &RequestSpec, error: Error) -> Error {
+fn into_stale_read_error(spec: &RequestSpec, error: Error) -> Error {
     match error.code() {
         code if code.is_retryable() || code == Code::Indeterminate => {
             let mut stale = stale_read_error(spec.path(), format!("the read from the leader failed ({code})"));

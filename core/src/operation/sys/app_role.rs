@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::Sys;
 use super::wrapping::Wrapped;
-use crate::call::{Call, Parser, Replay, ServerResponse, whole_seconds};
+use crate::call::{Call, Parser, RetrySafety, ServerResponse, ceil_seconds};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::secret::SecretValue;
@@ -38,7 +38,7 @@ pub struct AppRole<'a, H> {
 
 impl<H: Host> AppRole<'_, H> {
     /// Returns the API path of a role.
-    fn path(&self, role: &str) -> Result<String> {
+    fn role_path(&self, role: &str) -> Result<String> {
         Ok(format!("auth/{}/role/{}", self.mount.wire(), ApiPath::parse(role)?.wire()))
     }
 
@@ -62,7 +62,7 @@ impl<H: Host> AppRole<'_, H> {
     /// [`MountNotFound`](crate::Code::MountNotFound).
     pub async fn roles(&self) -> Result<Vec<String>> {
         let call = Call::list(&format!("auth/{}/role", self.mount.wire()), ServerResponse::names)?;
-        self.sys.call("sys.app_role.roles", call).await
+        self.sys.run_traced("sys.app_role.roles", call).await
     }
 
     /// Reads a role.
@@ -86,7 +86,7 @@ impl<H: Host> AppRole<'_, H> {
     /// # Errors
     /// [`NotFound`](crate::Code::NotFound).
     pub async fn role(&self, name: &str) -> Result<Role> {
-        self.sys.call("sys.app_role.role", Call::get(&self.path(name)?, ServerResponse::data)?).await
+        self.sys.run_traced("sys.app_role.role", Call::get(&self.role_path(name)?, ServerResponse::data)?).await
     }
 
     /// Creates or updates a role. Its role ID and existing secret IDs stay valid.
@@ -115,11 +115,11 @@ impl<H: Host> AppRole<'_, H> {
     /// [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn put_role(&self, name: &str, role: &Role) -> Result<()> {
         // Never retried: a delayed request could undo a later change.
-        let call = Call::post(&self.path(name)?, Replay::Unsafe, json!(role), ServerResponse::discard_body)?
+        let call = Call::post(&self.role_path(name)?, RetrySafety::Unsafe, json!(role), ServerResponse::discard_body)?
             .check_duration("token_ttl", role.token_ttl)?
             .check_duration("token_max_ttl", role.token_max_ttl)?
             .check_duration("secret_id_ttl", role.secret_id_ttl)?;
-        self.sys.call("sys.app_role.put_role", call).await
+        self.sys.run_traced("sys.app_role.put_role", call).await
     }
 
     /// Deletes a role and its secret IDs. Succeeds if there is no such role.
@@ -142,7 +142,7 @@ impl<H: Host> AppRole<'_, H> {
     /// # Errors
     /// [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn delete_role(&self, name: &str) -> Result<()> {
-        self.sys.call("sys.app_role.delete_role", Call::delete(&self.path(name)?)?).await
+        self.sys.run_traced("sys.app_role.delete_role", Call::delete(&self.role_path(name)?)?).await
     }
 
     /// Reads a role's ID.
@@ -165,8 +165,10 @@ impl<H: Host> AppRole<'_, H> {
     /// # Errors
     /// [`NotFound`](crate::Code::NotFound) if there is no such role.
     pub async fn role_id(&self, name: &str) -> Result<SecretValue> {
-        let path = self.path(name)? + "/role-id";
-        self.sys.call("sys.app_role.role_id", Call::get(&path, |spec, response| response.field(spec, "role_id"))?).await
+        let path = self.role_path(name)? + "/role-id";
+        self.sys
+            .run_traced("sys.app_role.role_id", Call::get(&path, |spec, response| response.field(spec, "role_id"))?)
+            .await
     }
 
     /// Creates a secret ID.
@@ -191,12 +193,12 @@ impl<H: Host> AppRole<'_, H> {
     /// [`NotFound`](crate::Code::NotFound) if there is no such role;
     /// [`Indeterminate`](crate::Code::Indeterminate) if the response was lost, which may leave an orphaned secret ID.
     pub async fn secret_id(&self, name: &str) -> Result<SecretId> {
-        self.sys.call("sys.app_role.secret_id", self.new_secret_id(name, ServerResponse::data)?).await
+        self.sys.run_traced("sys.app_role.secret_id", self.create_secret_id_call(name, ServerResponse::data)?).await
     }
 
     /// Builds the call that creates a secret ID. It is never retried, because an orphaned secret ID may never expire.
-    fn new_secret_id<T>(&self, role: &str, read: Parser<T>) -> Result<Call<T>> {
-        Call::post(&(self.path(role)? + "/secret-id"), Replay::Unsafe, json!({}), read)
+    fn create_secret_id_call<T>(&self, role: &str, read: Parser<T>) -> Result<Call<T>> {
+        Call::post(&(self.role_path(role)? + "/secret-id"), RetrySafety::Unsafe, json!({}), read)
     }
 
     /// Creates a secret ID and wraps it, for delivery to the application that will unwrap it. `ttl` is the wrapping
@@ -227,7 +229,12 @@ impl<H: Host> AppRole<'_, H> {
             let reason = "a wrapped secret ID needs a TTL of at least one second";
             return Err(Error::new(Code::RequestRejected).about("ttl").because(reason));
         }
-        self.sys.call("sys.app_role.wrapped_secret_id", self.new_secret_id(name, Wrapped::read)?.wrapped(ttl)).await
+        self.sys
+            .run_traced(
+                "sys.app_role.wrapped_secret_id",
+                self.create_secret_id_call(name, Wrapped::from_response)?.wrapped(ttl),
+            )
+            .await
     }
 
     /// Lists the accessors of a role's secret IDs.
@@ -250,8 +257,8 @@ impl<H: Host> AppRole<'_, H> {
     /// # Errors
     /// [`MountNotFound`](crate::Code::MountNotFound).
     pub async fn secret_id_accessors(&self, name: &str) -> Result<Vec<String>> {
-        let call = Call::list(&(self.path(name)? + "/secret-id"), ServerResponse::names)?;
-        self.sys.call("sys.app_role.secret_id_accessors", call).await
+        let call = Call::list(&(self.role_path(name)? + "/secret-id"), ServerResponse::names)?;
+        self.sys.run_traced("sys.app_role.secret_id_accessors", call).await
     }
 
     /// Looks up a secret ID by its accessor.
@@ -275,14 +282,15 @@ impl<H: Host> AppRole<'_, H> {
     /// # Errors
     /// [`NotFound`](crate::Code::NotFound) if there is no such secret ID, for example because it has expired.
     pub async fn secret_id_info(&self, name: &str, accessor: &str) -> Result<SecretIdInfo> {
-        let path = self.path(name)? + "/secret-id-accessor/lookup";
+        let path = self.role_path(name)? + "/secret-id-accessor/lookup";
         let body = json!({ "secret_id_accessor": accessor });
-        let call = Call::post(&path, Replay::Harmless, body, |spec, response| match response.is_deleted_version() {
-            // OpenBao reports an unknown accessor as a 404 with a data document, like a deleted version.
-            true => Err(Error::new(Code::NotFound).about(spec.path().to_owned())),
-            false => ServerResponse::data(spec, response),
-        })?;
-        self.sys.call("sys.app_role.secret_id_info", call).await
+        let call =
+            Call::post(&path, RetrySafety::Harmless, body, |spec, response| match response.is_deleted_version() {
+                // OpenBao reports an unknown accessor as a 404 with a data document, like a deleted version.
+                true => Err(Error::new(Code::NotFound).about(spec.path().to_owned())),
+                false => ServerResponse::data(spec, response),
+            })?;
+        self.sys.run_traced("sys.app_role.secret_id_info", call).await
     }
 
     /// Destroys a secret ID, by its accessor.
@@ -306,10 +314,10 @@ impl<H: Host> AppRole<'_, H> {
     /// If there is no such accessor, [`NotFound`](crate::Code::NotFound) or [`ServerError`](crate::Code::ServerError),
     /// depending on the server version. The latter is retried until the deadline.
     pub async fn destroy_secret_id(&self, name: &str, accessor: &str) -> Result<()> {
-        let path = self.path(name)? + "/secret-id-accessor/destroy";
+        let path = self.role_path(name)? + "/secret-id-accessor/destroy";
         let body = json!({ "secret_id_accessor": accessor });
-        let call = Call::post(&path, Replay::Repeatable, body, ServerResponse::discard_body)?;
-        self.sys.call("sys.app_role.destroy_secret_id", call).await
+        let call = Call::post(&path, RetrySafety::Repeatable, body, ServerResponse::discard_body)?;
+        self.sys.run_traced("sys.app_role.destroy_secret_id", call).await
     }
 }
 
@@ -362,7 +370,7 @@ impl Role {
     /// Sets the initial TTL of a token, rounded up to whole seconds. The default, 0, uses the mount's setting.
     #[must_use]
     pub fn token_ttl(mut self, ttl: Duration) -> Self {
-        self.token_ttl = whole_seconds(ttl);
+        self.token_ttl = ceil_seconds(ttl);
         self
     }
 
@@ -370,14 +378,14 @@ impl Role {
     /// mount's setting.
     #[must_use]
     pub fn token_max_ttl(mut self, ttl: Duration) -> Self {
-        self.token_max_ttl = whole_seconds(ttl);
+        self.token_max_ttl = ceil_seconds(ttl);
         self
     }
 
     /// Sets the TTL of a secret ID, rounded up to whole seconds. The default, 0, means no expiry.
     #[must_use]
     pub fn secret_id_ttl(mut self, ttl: Duration) -> Self {
-        self.secret_id_ttl = whole_seconds(ttl);
+        self.secret_id_ttl = ceil_seconds(ttl);
         self
     }
 

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::Sys;
-use crate::call::{Call, Replay, ServerResponse, health};
+use crate::call::{Call, RetrySafety, ServerResponse, health};
 use crate::error::Result;
 use crate::host::Host;
 use crate::secret::SecretValue;
@@ -31,7 +31,7 @@ impl<H: Host> Sys<'_, H> {
     /// Network errors such as [`ServerUnreachable`](crate::Code::ServerUnreachable), after one attempt. The call waits
     /// 5 s for an unresponsive node if another node has responded quickly. Otherwise it waits until the deadline.
     pub async fn health(self) -> Result<Health> {
-        self.call("sys.health", health(ServerResponse::document)).await
+        self.run_traced("sys.health", health(ServerResponse::document)).await
     }
 
     /// Reads a node's seal status and unseal progress. The request is sent like that of [`Sys::health`].
@@ -52,7 +52,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// As [`Sys::health`].
     pub async fn seal_status(self) -> Result<SealStatus> {
-        self.call("sys.seal_status", seal_status()?).await
+        self.run_traced("sys.seal_status", seal_status_call()?).await
     }
 
     /// Reads which node is the leader, as one node sees it. The request is sent like that of [`Sys::health`].
@@ -101,7 +101,7 @@ impl<H: Host> Sys<'_, H> {
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn ha_status(self) -> Result<Vec<HaNode>> {
         let call = Call::get("sys/ha-status", |spec, response| response.field(spec, "nodes"))?.without_namespace();
-        self.call("sys.ha_status", call).await
+        self.run_traced("sys.ha_status", call).await
     }
 
     /// Lists the versions of OpenBao that the cluster has run, oldest first.
@@ -133,7 +133,7 @@ impl<H: Host> Sys<'_, H> {
                 installed.collect()
             })
         });
-        self.call("sys.version_history", call?.without_namespace()).await
+        self.run_traced("sys.version_history", call?.without_namespace()).await
     }
 
     /// Initialises a new cluster at one node. Generates a root token and an unseal key split into `shares` shares, of
@@ -165,14 +165,14 @@ impl<H: Host> Sys<'_, H> {
     /// too and the node must start over with empty storage; [`InvalidNode`](crate::Code::InvalidNode).
     pub async fn init(self, shares: u8, threshold: u8) -> Result<Initialization> {
         let work = async {
-            let node = self.at_one_node()?;
+            let node = self.require_single_node()?;
             // If the status is unavailable, assume a Shamir seal. If that is wrong, the server's error says which kind
             // of shares it expects.
-            let is_recovery = node.run(seal_status()?).await.is_ok_and(|status| status.recovery_seal);
+            let is_recovery = node.run(seal_status_call()?).await.is_ok_and(|status| status.recovery_seal);
             let key = if is_recovery { "recovery" } else { "secret" };
             let body = json!({ (format!("{key}_shares")): shares, (format!("{key}_threshold")): threshold });
             // Never retried: only the response to the first request contains the keys.
-            let call = Call::post("sys/init", Replay::Unsafe, body, ServerResponse::document)?
+            let call = Call::post("sys/init", RetrySafety::Unsafe, body, ServerResponse::document)?
                 .without_namespace()
                 .unauthenticated();
             node.run(call.expensive()).await
@@ -225,8 +225,8 @@ impl<H: Host> Sys<'_, H> {
 
     /// Sends an unseal request. It is safe to retry, because the server ignores a duplicate share.
     async fn post_unseal(self, name: &'static str, body: Value) -> Result<SealStatus> {
-        let call = Call::post("sys/unseal", Replay::Harmless, body, ServerResponse::document)?;
-        self.at_one_node()?.call(name, call.without_namespace().unauthenticated()).await
+        let call = Call::post("sys/unseal", RetrySafety::Harmless, body, ServerResponse::document)?;
+        self.require_single_node()?.run_traced(name, call.without_namespace().unauthenticated()).await
     }
 
     /// Seals one node. It serves no secrets until it is unsealed.
@@ -248,8 +248,8 @@ impl<H: Host> Sys<'_, H> {
     /// [`InvalidNode`](crate::Code::InvalidNode).
     pub async fn seal(self) -> Result<()> {
         // Never retried: a delayed request could seal a node that has since been unsealed.
-        let call = Call::post("sys/seal", Replay::Unsafe, Value::Null, ServerResponse::discard_body)?;
-        self.at_one_node()?.call("sys.seal", call.without_namespace()).await
+        let call = Call::post("sys/seal", RetrySafety::Unsafe, Value::Null, ServerResponse::discard_body)?;
+        self.require_single_node()?.run_traced("sys.seal", call.without_namespace()).await
     }
 
     /// Makes the leader step down, so that another one is elected. A standby forwards the request to the leader. A
@@ -270,13 +270,13 @@ impl<H: Host> Sys<'_, H> {
     /// [`PermissionDenied`](crate::Code::PermissionDenied); [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn step_down(self) -> Result<()> {
         // Never retried: a delayed request could depose the next leader.
-        let call =
-            Call::post("sys/step-down", Replay::Unsafe, Value::Null, ServerResponse::discard_body)?.without_namespace();
-        self.call("sys.step_down", call).await
+        let call = Call::post("sys/step-down", RetrySafety::Unsafe, Value::Null, ServerResponse::discard_body)?
+            .without_namespace();
+        self.run_traced("sys.step_down", call).await
     }
 }
 
-pub(super) fn seal_status() -> Result<Call<SealStatus>> {
+pub(super) fn seal_status_call() -> Result<Call<SealStatus>> {
     Ok(Call::get("sys/seal-status", ServerResponse::document)?.for_node_status())
 }
 

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::Sys;
-use crate::call::{Call, Replay, ServerResponse};
+use crate::call::{Call, RetrySafety, ServerResponse};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::secret::SecretValue;
@@ -30,7 +30,8 @@ impl<'a, H: Host> Sys<'a, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn encryption_key(self) -> Result<EncryptionKey> {
-        self.call("sys.encryption_key", Call::get("sys/key-status", ServerResponse::data)?.without_namespace()).await
+        self.run_traced("sys.encryption_key", Call::get("sys/key-status", ServerResponse::data)?.without_namespace())
+            .await
     }
 
     /// Rotates the storage encryption key. The server encrypts new data with the new key, and keeps the old keys for
@@ -52,9 +53,9 @@ impl<'a, H: Host> Sys<'a, H> {
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn rotate_encryption_key(self) -> Result<()> {
         // Safe to retry: a second rotation is harmless.
-        let call = Call::post("sys/rotate", Replay::Repeatable, Value::Null, ServerResponse::discard_body)?
+        let call = Call::post("sys/rotate", RetrySafety::Repeatable, Value::Null, ServerResponse::discard_body)?
             .without_namespace();
-        self.call("sys.rotate_encryption_key", call).await
+        self.run_traced("sys.rotate_encryption_key", call).await
     }
 
     /// Starts a rekey, which replaces the unseal key. The new key has `shares` shares, of which `threshold` unseal a
@@ -184,7 +185,7 @@ impl<'a, H: Host> Sys<'a, H> {
     /// progress separately.
     async fn rekey_target(self) -> Result<RekeyTarget<'a, H>> {
         let leader = self.at_leader().await?;
-        let is_recovery = leader.run(super::cluster::seal_status()?).await?.recovery_seal;
+        let is_recovery = leader.run(super::cluster::seal_status_call()?).await?.recovery_seal;
         Ok(RekeyTarget { leader, path: if is_recovery { "sys/rotate/recovery" } else { "sys/rotate/root" } })
     }
 }
@@ -198,7 +199,7 @@ struct RekeyTarget<'a, H> {
 impl<H: Host> RekeyTarget<'_, H> {
     /// Sends a rekey step. It is never retried, because the server rejects a duplicate share or a second start.
     async fn post(&self, endpoint: &str, body: Value) -> Result<RekeyResponse> {
-        let call = Call::post(&format!("{}/{endpoint}", self.path), Replay::Unsafe, body, ServerResponse::data)?;
+        let call = Call::post(&format!("{}/{endpoint}", self.path), RetrySafety::Unsafe, body, ServerResponse::data)?;
         self.leader.run(call.without_namespace()).await
     }
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::Sys;
-use crate::call::{Call, Replay, ServerResponse, whole_seconds};
+use crate::call::{Call, RetrySafety, ServerResponse, ceil_seconds};
 use crate::error::Result;
 use crate::host::Host;
 use crate::secret::SecretValue;
@@ -37,10 +37,10 @@ impl<H: Host> Sys<'_, H> {
     /// [`Code::RequestRejected`](crate::Code::RequestRejected) if it isn't renewable, such as a token's lease.
     pub async fn renew_lease(self, lease_id: &str, increment: Option<Duration>) -> Result<Lease> {
         // Safe to retry: the increment is measured from the time of renewal. 0 requests the default duration.
-        let body = json!({ "lease_id": lease_id, "increment": increment.map_or(0, whole_seconds) });
+        let body = json!({ "lease_id": lease_id, "increment": increment.map_or(0, ceil_seconds) });
         let call =
-            Call::post("sys/leases/renew", Replay::Repeatable, body, ServerResponse::document)?.bypassing_cache();
-        self.call("sys.renew_lease", call).await
+            Call::post("sys/leases/renew", RetrySafety::Repeatable, body, ServerResponse::document)?.bypassing_cache();
+        self.run_traced("sys.renew_lease", call).await
     }
 
     /// Revokes a lease and its resource, such as a database user. The server responds once it has done so.
@@ -61,8 +61,8 @@ impl<H: Host> Sys<'_, H> {
     /// [`Code::PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn revoke_lease(self, lease_id: &str) -> Result<()> {
         let body = json!({ "lease_id": lease_id });
-        let call = Call::post("sys/leases/revoke", Replay::Repeatable, body, ServerResponse::discard_body)?;
-        self.call("sys.revoke_lease", call).await
+        let call = Call::post("sys/leases/revoke", RetrySafety::Repeatable, body, ServerResponse::discard_body)?;
+        self.run_traced("sys.revoke_lease", call).await
     }
 
     /// Looks up a lease.
@@ -83,8 +83,8 @@ impl<H: Host> Sys<'_, H> {
     /// [`Code::NotFound`](crate::Code::NotFound) if the lease doesn't exist or has expired.
     pub async fn lookup_lease(self, lease_id: &str) -> Result<LeaseInfo> {
         let body = json!({ "lease_id": lease_id });
-        let call = Call::post("sys/leases/lookup", Replay::Harmless, body, ServerResponse::data)?;
-        self.call("sys.lookup_lease", call).await
+        let call = Call::post("sys/leases/lookup", RetrySafety::Harmless, body, ServerResponse::data)?;
+        self.run_traced("sys.lookup_lease", call).await
     }
 }
 

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::Sys;
-use crate::call::{Call, Replay, ServerResponse};
+use crate::call::{Call, RetrySafety, ServerResponse};
 use crate::error::Result;
 use crate::host::Host;
 use crate::uri::path::ApiPath;
@@ -29,7 +29,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn mounts(self) -> Result<BTreeMap<String, Mount>> {
-        self.call("sys.mounts", Call::get("sys/mounts", ServerResponse::data)?).await
+        self.run_traced("sys.mounts", Call::get("sys/mounts", ServerResponse::data)?).await
     }
 
     /// Mounts a secrets engine. Standbys see it about a second later.
@@ -55,11 +55,11 @@ impl<H: Host> Sys<'_, H> {
     pub async fn enable_mount(self, path: &str, config: &MountConfig) -> Result<()> {
         let call = Call::post(
             &format!("sys/mounts/{}", ApiPath::parse(path)?.wire()),
-            Replay::Unsafe,
+            RetrySafety::Unsafe,
             json!(config),
             ServerResponse::discard_body,
         )?;
-        self.call("sys.enable_mount", call).await
+        self.run_traced("sys.enable_mount", call).await
     }
 
     /// Unmounts a secrets engine and deletes all its data. Succeeds if there is no such mount.
@@ -80,7 +80,8 @@ impl<H: Host> Sys<'_, H> {
     /// [`PermissionDenied`](crate::Code::PermissionDenied); [`IllegalSegment`](crate::Code::IllegalSegment);
     /// [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn disable_mount(self, path: &str) -> Result<()> {
-        self.call("sys.disable_mount", Call::delete(&format!("sys/mounts/{}", ApiPath::parse(path)?.wire()))?).await
+        self.run_traced("sys.disable_mount", Call::delete(&format!("sys/mounts/{}", ApiPath::parse(path)?.wire()))?)
+            .await
     }
 
     /// Lists the auth methods by mount path. Each path ends in a slash.
@@ -100,7 +101,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn auths(self) -> Result<BTreeMap<String, Mount>> {
-        self.call("sys.auths", Call::get("sys/auth", ServerResponse::data)?).await
+        self.run_traced("sys.auths", Call::get("sys/auth", ServerResponse::data)?).await
     }
 
     /// Mounts an auth method below `auth/`.
@@ -125,11 +126,11 @@ impl<H: Host> Sys<'_, H> {
     pub async fn enable_auth(self, path: &str, config: &MountConfig) -> Result<()> {
         let call = Call::post(
             &format!("sys/auth/{}", ApiPath::parse(path)?.wire()),
-            Replay::Unsafe,
+            RetrySafety::Unsafe,
             json!(config),
             ServerResponse::discard_body,
         )?;
-        self.call("sys.enable_auth", call).await
+        self.run_traced("sys.enable_auth", call).await
     }
 
     /// Unmounts an auth method and revokes the tokens that it issued.
@@ -150,7 +151,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// As [`Sys::disable_mount`].
     pub async fn disable_auth(self, path: &str) -> Result<()> {
-        self.call("sys.disable_auth", Call::delete(&format!("sys/auth/{}", ApiPath::parse(path)?.wire()))?).await
+        self.run_traced("sys.disable_auth", Call::delete(&format!("sys/auth/{}", ApiPath::parse(path)?.wire()))?).await
     }
 
     /// Lists the audit devices by path. Each path ends in a slash. Devices are enabled in OpenBao's configuration file.
@@ -170,7 +171,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn audit_devices(self) -> Result<BTreeMap<String, AuditDevice>> {
-        self.call("sys.audit_devices", Call::get("sys/audit", ServerResponse::data)?.without_namespace()).await
+        self.run_traced("sys.audit_devices", Call::get("sys/audit", ServerResponse::data)?.without_namespace()).await
     }
 }
 

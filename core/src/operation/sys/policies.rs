@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::Sys;
-use crate::call::{Call, Replay, ServerResponse};
+use crate::call::{Call, RetrySafety, ServerResponse};
 use crate::error::Result;
 use crate::host::Host;
 use crate::uri::path::ApiPath;
@@ -27,7 +27,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn policies(self) -> Result<Vec<String>> {
-        self.call("sys.policies", Call::list("sys/policies/acl", ServerResponse::names)?).await
+        self.run_traced("sys.policies", Call::list("sys/policies/acl", ServerResponse::names)?).await
     }
 
     /// Reads a policy's source, in HCL or JSON as it was written.
@@ -49,7 +49,7 @@ impl<H: Host> Sys<'_, H> {
     /// [`NotFound`](crate::Code::NotFound).
     pub async fn policy(self, name: &str) -> Result<String> {
         let path = format!("sys/policies/acl/{}", ApiPath::parse(name)?.wire());
-        self.call("sys.policy", Call::get(&path, |spec, response| response.field(spec, "policy"))?).await
+        self.run_traced("sys.policy", Call::get(&path, |spec, response| response.field(spec, "policy"))?).await
     }
 
     /// Creates or replaces a policy. Standbys apply it up to 100 ms later.
@@ -74,7 +74,8 @@ impl<H: Host> Sys<'_, H> {
         // Never retried: a delayed request could undo a later change.
         let path = format!("sys/policies/acl/{}", ApiPath::parse(name)?.wire());
         let body = json!({ "policy": policy });
-        self.call("sys.put_policy", Call::post(&path, Replay::Unsafe, body, ServerResponse::discard_body)?).await
+        self.run_traced("sys.put_policy", Call::post(&path, RetrySafety::Unsafe, body, ServerResponse::discard_body)?)
+            .await
     }
 
     /// Deletes a policy. Succeeds if there is no such policy.
@@ -99,6 +100,6 @@ impl<H: Host> Sys<'_, H> {
     /// [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn delete_policy(self, name: &str) -> Result<()> {
         let call = Call::delete(&format!("sys/policies/acl/{}", ApiPath::parse(name)?.wire()))?;
-        self.call("sys.delete_policy", call).await
+        self.run_traced("sys.delete_policy", call).await
     }
 }

@@ -13,7 +13,7 @@ use self::verify::VerifyingWriter;
 pub(in crate::operation) use self::verify::verify_download;
 pub use self::verify::{SnapshotInfo, SnapshotVerifier};
 use super::Sys;
-use crate::call::{Call, Replay, ServerResponse};
+use crate::call::{Call, RetrySafety, ServerResponse};
 use crate::config::Origin;
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
@@ -63,8 +63,8 @@ impl<H: Host> Raft<'_, H> {
     pub async fn join(&self, leader: impl Into<Join>) -> Result<()> {
         // Idempotent: a node that has already joined returns the same response.
         let join = json!(leader.into());
-        let call = Call::post("sys/storage/raft/join", Replay::Harmless, join, ServerResponse::discard_body)?;
-        self.0.at_one_node()?.call("sys.raft.join", call.without_namespace().unauthenticated()).await
+        let call = Call::post("sys/storage/raft/join", RetrySafety::Harmless, join, ServerResponse::discard_body)?;
+        self.0.require_single_node()?.run_traced("sys.raft.join", call.without_namespace().unauthenticated()).await
     }
 
     /// Lists the members of the cluster.
@@ -86,7 +86,7 @@ impl<H: Host> Raft<'_, H> {
     /// [`Code::PermissionDenied`].
     pub async fn configuration(&self) -> Result<RaftConfiguration> {
         let call = Call::get("sys/storage/raft/configuration", |spec, response| response.field(spec, "config"))?;
-        self.0.call("sys.raft.configuration", call.without_namespace()).await
+        self.0.run_traced("sys.raft.configuration", call.without_namespace()).await
     }
 
     /// Removes a member by its ID. Succeeds if there is no such member. Stop the node first, or it will keep serving
@@ -168,7 +168,7 @@ impl<H: Host> Raft<'_, H> {
     /// [`Code::PermissionDenied`].
     pub async fn autopilot_state(&self) -> Result<AutopilotState> {
         let call = Call::get("sys/storage/raft/autopilot/state", ServerResponse::data)?.without_namespace();
-        self.0.call("sys.raft.autopilot_state", call).await
+        self.0.run_traced("sys.raft.autopilot_state", call).await
     }
 
     /// Reads the autopilot configuration.
@@ -189,7 +189,7 @@ impl<H: Host> Raft<'_, H> {
     /// [`Code::PermissionDenied`].
     pub async fn autopilot_configuration(&self) -> Result<AutopilotConfiguration> {
         let call = Call::get("sys/storage/raft/autopilot/configuration", ServerResponse::data)?.without_namespace();
-        self.0.call("sys.raft.autopilot_configuration", call).await
+        self.0.run_traced("sys.raft.autopilot_configuration", call).await
     }
 
     /// Updates the autopilot configuration.
@@ -218,7 +218,10 @@ impl<H: Host> Raft<'_, H> {
     async fn send_change(&self, name: &'static str, endpoint: &str, body: Value) -> Result<()> {
         let path = format!("sys/storage/raft/{endpoint}");
         self.0
-            .call(name, Call::post(&path, Replay::Unsafe, body, ServerResponse::discard_body)?.without_namespace())
+            .run_traced(
+                name,
+                Call::post(&path, RetrySafety::Unsafe, body, ServerResponse::discard_body)?.without_namespace(),
+            )
             .await
     }
 
@@ -318,7 +321,7 @@ impl<H: Host> Raft<'_, H> {
             let leader = self.0.at_leader().await?;
             // Never retried: a delayed request would discard the writes made since the first attempt.
             let path = format!("sys/storage/raft/{endpoint}");
-            let call = Call::post(&path, Replay::Unsafe, Value::Null, ServerResponse::discard_body)?;
+            let call = Call::post(&path, RetrySafety::Unsafe, Value::Null, ServerResponse::discard_body)?;
             leader.run(with_transfer(call, Transfer::Upload(Source::new(snapshot)))).await
         };
         self.0.client.span("sys.raft.restore", "").run(work).await

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::Sys;
-use crate::call::{Call, Replay, ServerResponse};
+use crate::call::{Call, RetrySafety, ServerResponse};
 use crate::error::Result;
 use crate::host::Host;
 
@@ -26,7 +26,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn token_accessors(self) -> Result<Vec<String>> {
-        self.call("sys.token_accessors", Call::list("auth/token/accessors", ServerResponse::names)?).await
+        self.run_traced("sys.token_accessors", Call::list("auth/token/accessors", ServerResponse::names)?).await
     }
 
     /// Looks up a token by its accessor.
@@ -48,8 +48,8 @@ impl<H: Host> Sys<'_, H> {
     /// [`RequestRejected`](crate::Code::RequestRejected) if there is no such token, for example because it has expired.
     pub async fn token(self, accessor: &str) -> Result<Token> {
         let body = json!({ "accessor": accessor });
-        let call = Call::post("auth/token/lookup-accessor", Replay::Harmless, body, ServerResponse::data)?;
-        self.call("sys.token", call).await
+        let call = Call::post("auth/token/lookup-accessor", RetrySafety::Harmless, body, ServerResponse::data)?;
+        self.run_traced("sys.token", call).await
     }
 }
 

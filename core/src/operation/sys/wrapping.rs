@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::Sys;
-use crate::call::size::require_readable;
-use crate::call::{Call, Replay, RequestSpec, ServerResponse, wrapping};
+use crate::call::size::check_response_size;
+use crate::call::{Call, RequestSpec, RetrySafety, ServerResponse, wrapping};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
-use crate::secret::{MAX_DEPTH, SecretValue, require_max_depth};
+use crate::secret::{MAX_DEPTH, SecretValue, check_depth};
 
 impl<H: Host> Sys<'_, H> {
     /// Wraps a JSON object in a single-use token. Anyone with the token can read the object once. `ttl` must be above
@@ -39,11 +39,11 @@ impl<H: Host> Sys<'_, H> {
         if !object.expose().is_object() {
             return Err(Error::new(Code::InvalidValue).because("only a JSON object can be wrapped"));
         }
-        require_max_depth(&object, MAX_DEPTH)?;
-        require_readable(object.expose(), "sys/wrapping/wrap")?;
+        check_depth(&object, MAX_DEPTH)?;
+        check_response_size(object.expose(), "sys/wrapping/wrap")?;
         // Safe to retry: the token from a lost response is never used, and expires with its TTL.
-        let call = Call::post("sys/wrapping/wrap", Replay::Harmless, object, Wrapped::read)?;
-        self.call("sys.wrap", call.wrapped(ttl)).await
+        let call = Call::post("sys/wrapping/wrap", RetrySafety::Harmless, object, Wrapped::from_response)?;
+        self.run_traced("sys.wrap", call.wrapped(ttl)).await
     }
 
     /// Looks up a wrapping token without consuming it.
@@ -67,8 +67,9 @@ impl<H: Host> Sys<'_, H> {
     pub async fn wrapping_lookup(self, token: impl Into<SecretValue>) -> Result<WrappingInfo> {
         let token = token.into();
         let body = json!({ "token": token });
-        let call = Call::post("sys/wrapping/lookup", Replay::Harmless, body, ServerResponse::data)?.unauthenticated();
-        self.call("sys.wrapping_lookup", call).await
+        let call =
+            Call::post("sys/wrapping/lookup", RetrySafety::Harmless, body, ServerResponse::data)?.unauthenticated();
+        self.run_traced("sys.wrapping_lookup", call).await
     }
 
     /// Exchanges a wrapping token for a new one with the same time to live.
@@ -93,7 +94,11 @@ impl<H: Host> Sys<'_, H> {
     pub async fn rewrap(self, token: impl Into<SecretValue>) -> Result<Wrapped> {
         let token = token.into();
         let body = json!({ "token": token });
-        self.call("sys.rewrap", Call::post("sys/wrapping/rewrap", Replay::Unsafe, body, Wrapped::read)?).await
+        self.run_traced(
+            "sys.rewrap",
+            Call::post("sys/wrapping/rewrap", RetrySafety::Unsafe, body, Wrapped::from_response)?,
+        )
+        .await
     }
 
     /// Unwraps a response, consuming the wrapping token. Returns the whole JSON document, with the wrapped object in
@@ -122,7 +127,7 @@ impl<H: Host> Sys<'_, H> {
     /// As [`Sys::wrapping_lookup`]; a spent token may mean that another party unwrapped it. [`Code::Indeterminate`] if
     /// the response was lost, in which case the wrapped data is lost too.
     pub async fn unwrap(self, token: impl Into<SecretValue>) -> Result<SecretValue> {
-        self.call("sys.unwrap", wrapping::unwrap(&token.into())?).await
+        self.run_traced("sys.unwrap", wrapping::unwrap(&token.into())?).await
     }
 }
 
@@ -152,7 +157,7 @@ impl fmt::Debug for Wrapped {
 
 impl Wrapped {
     /// Parses a wrapped response.
-    pub(super) fn read(spec: &RequestSpec, response: ServerResponse) -> Result<Self> {
+    pub(super) fn from_response(spec: &RequestSpec, response: ServerResponse) -> Result<Self> {
         #[derive(Deserialize)]
         struct Document {
             wrap_info: Wrapped,

@@ -38,7 +38,7 @@ const MAX_RETIRED_LEASES: usize = 16;
 
 /// After this many consecutive transient failures, a waiting caller gets the error instead of waiting for another
 /// attempt.
-const MAX_AWAITED_FAILURES: u32 = 3;
+const MAX_FAILURES_WHILE_WAITING: u32 = 3;
 
 /// Limits how often the application can request a replacement, because each one creates a credential. It allows at most
 /// 293 in a day.
@@ -181,7 +181,7 @@ impl Upkeep {
             let is_final = self.is_closed || has_failed_permanently;
             return match stall {
                 Some(stall) if !is_final => stalled(stall),
-                _ => Err(self.no_value_error()),
+                _ => Err(self.unavailable_error()),
             };
         };
         let never_expires = held.expires_at == Duration::MAX;
@@ -199,7 +199,7 @@ impl Upkeep {
     }
 
     /// Returns the error that explains why there is no valid value.
-    fn no_value_error(&self) -> Error {
+    fn unavailable_error(&self) -> Error {
         if self.is_closed {
             return self.client_closed_error();
         }
@@ -228,7 +228,7 @@ impl Upkeep {
     /// Returns a valid value, an error if the caller should stop waiting, or `None` to keep waiting. The caller began
     /// to wait at `since`.
     pub fn any_value(&self, since: Duration, now: Duration) -> Option<Result<Arc<KeptValue>>> {
-        self.newer_than(0, now).or_else(|| self.final_error(since, now))
+        self.newer_than(0, now).or_else(|| self.error_for_waiter(since, now))
     }
 
     /// Like [`Self::any_value`], but for an application that reported at `since` that its credential was rejected, for
@@ -263,7 +263,7 @@ impl Upkeep {
             self.fetch_reason = Some(ChangeReason::Rejected);
             self.has_changed = true;
         }
-        self.final_error(since, now)
+        self.error_for_waiter(since, now)
     }
 
     /// Returns the last failure if it was a demand for approval, and jobs are still paused because of it.
@@ -272,8 +272,9 @@ impl Upkeep {
     }
 
     /// Returns the error that ends the wait of a caller that began to wait at `since`, or `None` to keep waiting.
-    fn final_error<T>(&self, since: Duration, now: Duration) -> Option<Result<T>> {
-        let is_final = |failure: &&Failure| !is_transient(&failure.error) || failure.count >= MAX_AWAITED_FAILURES;
+    fn error_for_waiter<T>(&self, since: Duration, now: Duration) -> Option<Result<T>> {
+        let is_final =
+            |failure: &&Failure| !is_transient(&failure.error) || failure.count >= MAX_FAILURES_WHILE_WAITING;
         // A failure from before the wait doesn't count, because its cause may have been fixed since.
         let failure = self.failure.as_ref().filter(|failure| failure.at >= since).filter(is_final);
         failure.or(self.pending_approval_failure(now)).map(|failure| Err(failure.error.clone()))
@@ -426,6 +427,6 @@ fn is_transient(error: &Error) -> bool {
 }
 
 /// Returns a duration between zero and `max`, in proportion to the random byte `jitter`.
-fn random_fraction_of(max: Duration, jitter: u8) -> Duration {
+fn scale_by_jitter(max: Duration, jitter: u8) -> Duration {
     max / 256 * u32::from(jitter)
 }

@@ -4,13 +4,13 @@
 use secrecy::{ExposeSecret, SecretString};
 
 use super::Tokens;
-use crate::call::{Call, Replay, RequestSpec};
+use crate::call::{Call, RequestSpec, RetrySafety};
 use crate::error::{Code, Error, Result};
 use crate::login::{Loader, LoginStep, Method, Source};
 
 impl Tokens {
     /// Returns `true` if the token itself comes from a file or a function.
-    pub(super) fn is_from_file_or_function(&self) -> bool {
+    pub(super) fn has_token_loader(&self) -> bool {
         !self.logs_in() && self.login.loader().is_some()
     }
 
@@ -60,7 +60,7 @@ impl Tokens {
     /// Returns `true` if `spec` unwraps the secret ID, the only login step that can't be retried.
     pub fn is_unwrap_request(&self, spec: &RequestSpec) -> bool {
         matches!(self.login.source, Source::Wrapped { .. } | Source::WrappedInFile { .. })
-            && spec.replay == Replay::Unsafe
+            && spec.replay == RetrySafety::Unsafe
     }
 
     /// Returns `true` if the application supplied the token as a value.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::call::auth::LeasedProof;
+use crate::call::auth::LeasedAuth;
 
 /// The maximum safety margin before a token's expiry. The margin is normally a tenth of the lease. The token isn't used
 /// during it, because it could expire while a request is in transit.
@@ -11,16 +11,17 @@ const MAX_EXPIRY_MARGIN: Duration = Duration::from_secs(30);
 /// The minimum delay before retrying a renewal that got no response.
 const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// How long after its first use a supplied token's lease is looked up, if it has served fewer than [`FEW_USES`]
-/// requests. The delay spares a short-lived process the extra request, which would also spend a use of a limited-use
-/// token.
+/// How long after its first use a supplied token's lease is looked up, if it has served fewer than
+/// [`EARLY_LOOKUP_USES`] requests. The delay spares a short-lived process the extra request, which would also spend a
+/// use of a limited-use token.
 const LONG_LOOKUP_DELAY: Duration = Duration::from_secs(20);
 
-/// How long after its first use a supplied token's lease is looked up, once it has served [`FEW_USES`] requests.
+/// How long after its first use a supplied token's lease is looked up, once it has served [`EARLY_LOOKUP_USES`]
+/// requests.
 const SHORT_LOOKUP_DELAY: Duration = Duration::from_secs(2);
 
 /// The number of requests after which a supplied token is looked up sooner.
-const FEW_USES: u32 = 5;
+const EARLY_LOOKUP_USES: u32 = 5;
 
 /// A token's lifetime.
 #[derive(Clone, Copy, Debug)]
@@ -38,7 +39,7 @@ pub(super) struct Lease {
 impl Lease {
     /// Returns the lease of a token that was requested at `sent`, or `None` if it doesn't expire. The token is due for
     /// a refresh `refresh_window` before it expires.
-    pub fn new(grant: &LeasedProof, sent: Duration, refresh_window: Duration) -> Option<Self> {
+    pub fn new(grant: &LeasedAuth, sent: Duration, refresh_window: Duration) -> Option<Self> {
         let remaining = Duration::from_secs(grant.lease_duration);
         if remaining.is_zero() {
             return None;
@@ -91,7 +92,7 @@ impl LookupSchedule {
     /// Counts one use of the token. Returns `true` if the lookup is due.
     pub fn record_use(&mut self, now: Duration) -> bool {
         let first_use = *self.first_use.get_or_insert(now);
-        let delay = if self.uses < FEW_USES { LONG_LOOKUP_DELAY } else { SHORT_LOOKUP_DELAY };
+        let delay = if self.uses < EARLY_LOOKUP_USES { LONG_LOOKUP_DELAY } else { SHORT_LOOKUP_DELAY };
         self.uses = self.uses.saturating_add(1);
         let due = first_use.saturating_add(delay).max(self.not_before);
         now >= due

@@ -4,9 +4,9 @@ use super::*;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-fn grant(name: &str, seconds: u64) -> LeasedProof {
-    let proof = Proof::Token(Arc::new(name.to_owned().into()));
-    LeasedProof {
+fn grant(name: &str, seconds: u64) -> LeasedAuth {
+    let proof = RequestAuth::Token(Arc::new(name.to_owned().into()));
+    LeasedAuth {
         proof,
         lease_duration: seconds,
         initial_lease_duration: seconds,
@@ -28,7 +28,7 @@ fn logged_in() -> Tokens {
 }
 
 /// Returns the purpose of the token request that is due at `seconds`, if any.
-fn purpose(tokens: &mut Tokens, seconds: u32) -> Option<Purpose> {
+fn purpose(tokens: &mut Tokens, seconds: u32) -> Option<LoginPurpose> {
     match tokens.token_for_request(SECOND * seconds, Rules::default()).unwrap() {
         TokenAction::Get(_, _, purpose, _) => Some(purpose),
         TokenAction::Use(..) | TokenAction::Trial(..) | TokenAction::Wait(..) => None,
@@ -37,7 +37,7 @@ fn purpose(tokens: &mut Tokens, seconds: u32) -> Option<Purpose> {
 
 /// Starts a renewal and completes it with `outcome`.
 fn renew(tokens: &mut Tokens, seconds: u32, outcome: RenewalOutcome) {
-    let Ok(TokenAction::Get(requester, _, Purpose::Renewal, Some((_, generation)))) =
+    let Ok(TokenAction::Get(requester, _, LoginPurpose::Renewal, Some((_, generation)))) =
         tokens.token_for_request(SECOND * seconds, Rules::default())
     else {
         panic!("expected a renewal")
@@ -49,7 +49,7 @@ fn renew(tokens: &mut Tokens, seconds: u32, outcome: RenewalOutcome) {
 fn renewed_lease_starts_at_request_time() {
     let mut tokens = logged_in();
     renew(&mut tokens, 240, RenewalOutcome::Lease(grant("one", 300), 238 * SECOND));
-    assert_eq!((purpose(&mut tokens, 238 + 239), purpose(&mut tokens, 238 + 240)), (None, Some(Purpose::Renewal)));
+    assert_eq!((purpose(&mut tokens, 238 + 239), purpose(&mut tokens, 238 + 240)), (None, Some(LoginPurpose::Renewal)));
 }
 
 #[test]
@@ -80,5 +80,5 @@ fn late_renewal_does_not_restore_evicted_token() {
         242 * SECOND,
     );
     assert!(waiter.result(SECOND).is_none());
-    assert_eq!(purpose(&mut tokens, 242), Some(Purpose::Login), "the renewed token was evicted");
+    assert_eq!(purpose(&mut tokens, 242), Some(LoginPurpose::Login), "the renewed token was evicted");
 }

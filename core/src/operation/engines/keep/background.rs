@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::task::Waker;
 use std::time::Duration;
 
-use super::{OnDrop, Role, Task};
+use super::{OnDrop, Task, TaskRole};
 use crate::host::{Host, Notice};
 use crate::session::kept::upkeep::Upkeep;
 use crate::session::kept::watchdog::Stall;
@@ -26,7 +26,7 @@ impl<H: Host + Clone> Task<H> {
             }
             let _stop = OnDrop(|| entry.with(|state| (state.has_runner, state.upkeep.has_changed) = (false, true)));
             let is_finished = |upkeep: &mut Upkeep, now| upkeep.is_finished(now).then_some(Ok(()));
-            let mut jobs = pin!(self.run_until(Role::Runner, Duration::MAX, is_finished));
+            let mut jobs = pin!(self.run_until(TaskRole::Runner, Duration::MAX, is_finished));
             poll_fn(|context| {
                 entry.with(|state| state.watchdog.task_polled(context.waker()));
                 jobs.as_mut().poll(context).map(drop)

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Task;
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
-use crate::observe::Caller;
+use crate::observe::Initiator;
 use crate::operation::{Certificate, Leased, ReadOptions};
 use crate::secret::{SecretValue, json_object};
 use crate::session::kept::Source;
@@ -13,11 +13,11 @@ use crate::session::kept::upkeep::{Job, JobResult, Lease};
 use crate::uri::EngineUri;
 
 /// How often a KVv2 secret is read again.
-const SECRET_INTERVAL: Duration = Duration::from_secs(30);
+const SECRET_POLL_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The longest time between two reads of a static role. Waiting for the TTL isn't enough, because an operator can
 /// rotate the password early.
-const STATIC_ROLE_INTERVAL: Duration = Duration::from_secs(300);
+const STATIC_ROLE_POLL_INTERVAL: Duration = Duration::from_secs(300);
 
 /// How long after its TTL a static role's password may still be valid: OpenBao checks for due rotations every 5 s.
 const ROTATION_DELAY: Duration = Duration::from_secs(5);
@@ -25,7 +25,7 @@ const ROTATION_DELAY: Duration = Duration::from_secs(5);
 impl<H: Host + Clone> Task<H> {
     /// Runs a job, and reports its result to the upkeep state machine. `number` is the ID that the state machine gave
     /// to the job.
-    pub(super) async fn run(&self, job: Job, number: u64, deadline: Duration, caller: Caller) {
+    pub(super) async fn run_job(&self, job: Job, number: u64, deadline: Duration, caller: Initiator) {
         let uri = self.entry.source.uri();
         let name = match job {
             Job::Fetch => "keep.fetch",
@@ -70,16 +70,16 @@ impl<H: Host + Clone> Task<H> {
             Source::Secret(uri) => {
                 let client = client.timeout(deadline.saturating_sub(self.now()));
                 // Bypass the cache with a `max_age` of zero. A cached value would hide a change until it expires.
-                let value = client.read_parsed(uri, ReadOptions::new().max_age(Duration::ZERO)).await?.into_value();
-                Ok(JobResult::Read { value, ttl: Duration::MAX, interval: SECRET_INTERVAL })
+                let value = client.read_untraced(uri, ReadOptions::new().max_age(Duration::ZERO)).await?.into_value();
+                Ok(JobResult::Read { value, ttl: Duration::MAX, interval: SECRET_POLL_INTERVAL })
             }
             Source::Database(uri) => {
-                let leased = client.begin_with_deadline(deadline).lease(uri).await?;
+                let leased = client.begin_with_deadline(deadline).create_lease(uri).await?;
                 Ok(if uri.is_static_role() { static_role_result(leased) } else { dynamic_role_result(leased) })
             }
             Source::Certificate(uri, request) => {
                 let started = client.host.now().wall;
-                let (certificate, lease) = client.begin_with_deadline(deadline).issue(uri, request).await?;
+                let (certificate, lease) = client.begin_with_deadline(deadline).issue_certificate(uri, request).await?;
                 let ttl = Duration::from_secs(certificate.expiration).saturating_sub(started);
                 // With `generate_lease`, OpenBao revokes the certificate when its lease expires, which may come first.
                 let ttl = lease.map_or(ttl, |lease| lease.min(ttl));
@@ -125,7 +125,7 @@ fn static_role_result(Leased { mut value, lease_duration, .. }: Leased) -> JobRe
         fields.remove("ttl");
     }
     let ttl = Duration::from_secs(lease_duration);
-    JobResult::Read { value, ttl: ttl.saturating_add(ROTATION_DELAY), interval: ttl.min(STATIC_ROLE_INTERVAL) }
+    JobResult::Read { value, ttl: ttl.saturating_add(ROTATION_DELAY), interval: ttl.min(STATIC_ROLE_POLL_INTERVAL) }
 }
 
 fn certificate_value(mut certificate: Certificate) -> SecretValue {

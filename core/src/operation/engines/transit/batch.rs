@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
 use super::{
-    ACTIONS_WITH_CONTEXT, Plaintext, ResultParser, Transit, ciphertext_item, input_item, invalid, plaintext_item,
+    ACTIONS_WITH_CONTEXT, Plaintext, ResultParser, Transit, ciphertext_item, input_item, invalid_value_error,
+    plaintext_item,
 };
 use crate::call::engine::EngineAction::{self, Decrypt, Encrypt, Hmac, Rewrap, Sign, Verify, VerifyHmac};
 use crate::call::object::Object;
@@ -33,7 +34,7 @@ const CONCURRENT_REQUESTS: usize = 4;
 
 /// Requests are sent concurrently only while they finish within this time. Slower requests may be limited by bandwidth,
 /// and sending them concurrently could make all of them time out.
-const QUICK_REQUEST_TIME: Duration = Duration::from_secs(1);
+const SLOW_REQUEST_THRESHOLD: Duration = Duration::from_secs(1);
 
 /// Each batch method returns one result per item, in order, so a bad item doesn't affect the others. A long batch is
 /// split into several concurrent requests, which share one deadline. A Secrets API offers no batches.
@@ -64,7 +65,7 @@ impl<H: Host> Transit<'_, H> {
 
     /// Verifies several pairs of input and signature.
     pub async fn verify_batch(&self, pairs: &[(impl AsRef<[u8]>, impl AsRef<str>)]) -> Result<Vec<Result<bool>>> {
-        self.run_batch(Verify, pair_items("signature", pairs), super::parse_validity).await
+        self.run_batch(Verify, verification_items("signature", pairs), super::parse_validity).await
     }
 
     /// Computes the HMACs of several inputs.
@@ -76,7 +77,8 @@ impl<H: Host> Transit<'_, H> {
     /// Verifies several pairs of input and HMAC.
     pub async fn verify_hmac_batch(&self, pairs: &[(impl AsRef<[u8]>, impl AsRef<str>)]) -> Result<Vec<Result<bool>>> {
         // OpenBao omits `valid` if it is false.
-        self.run_batch(VerifyHmac, pair_items("hmac", pairs), |fields| Some(fields.get("valid") == Some(true))).await
+        self.run_batch(VerifyHmac, verification_items("hmac", pairs), |fields| Some(fields.get("valid") == Some(true)))
+            .await
     }
 
     async fn run_batch<T>(
@@ -88,7 +90,7 @@ impl<H: Host> Transit<'_, H> {
         self.check_options(action)?;
         if items.len() > MAX_BATCH {
             let reason = format!("it has {} items; split it into batches of at most {MAX_BATCH}", items.len());
-            return Err(invalid("the batch", reason));
+            return Err(invalid_value_error("the batch", reason));
         }
         self.add_contexts(action, &mut items)?;
         items.iter_mut().for_each(|item| self.add_options(action, item, |option| option.is_per_item));
@@ -123,7 +125,7 @@ impl<H: Host> Transit<'_, H> {
             for response in responses.map_err(explain)? {
                 results.push(response.and_then(|response| self.item_result(results.len(), response, parser)));
             }
-            let is_quick = progress.advance() < QUICK_REQUEST_TIME;
+            let is_quick = progress.advance() < SLOW_REQUEST_THRESHOLD;
             concurrency = if is_quick { CONCURRENT_REQUESTS.min(self.client.settings.max_concurrent()) } else { 1 };
         }
     }
@@ -140,7 +142,7 @@ impl<H: Host> Transit<'_, H> {
         while let Some(rest) = items.get(responses.len()..).filter(|rest| !rest.is_empty()) {
             let part = next_chunk(rest, limit);
             let call = action.call(&self.uri, &self.batch_body(action, part), parse_batch_response)?;
-            match operation.run_on_engine(action, call).await {
+            match operation.send_engine_call(action, call).await {
                 // One damaged RSA ciphertext fails a whole `rewrap` request, so bisect the request to isolate that
                 // item.
                 Err(error) if action == Rewrap && is_single_item_failure(&error) => match part.len() {
@@ -148,7 +150,8 @@ impl<H: Host> Transit<'_, H> {
                     length => limit = length / 2,
                 },
                 document => {
-                    let parsed = parse_fields(&self.uri, document?, |document| item_responses(document, part.len()))?;
+                    let parsed =
+                        parse_fields(&self.uri, document?, |document| split_batch_response(document, part.len()))?;
                     responses.extend(parsed.into_iter().map(Ok));
                     limit = (limit * 2).min(ITEMS_PER_REQUEST);
                 }
@@ -160,13 +163,16 @@ impl<H: Host> Transit<'_, H> {
     fn add_contexts(&self, action: EngineAction, items: &mut [SecretValue]) -> Result<()> {
         let Some(contexts) = &self.contexts else { return Ok(()) };
         if !ACTIONS_WITH_CONTEXT.contains(&action) {
-            return Err(invalid("contexts", "it doesn't apply to an HMAC: remove it"));
+            return Err(invalid_value_error("contexts", "it doesn't apply to an HMAC: remove it"));
         }
         if self.options.iter().any(|option| option.name == "context") {
-            return Err(invalid("contexts", "it can't be combined with context: remove one"));
+            return Err(invalid_value_error("contexts", "it can't be combined with context: remove one"));
         }
         if contexts.len() != items.len() {
-            return Err(invalid("contexts", format!("it has {} entries for {} items", contexts.len(), items.len())));
+            return Err(invalid_value_error(
+                "contexts",
+                format!("it has {} entries for {} items", contexts.len(), items.len()),
+            ));
         }
         for (item, context) in items.iter_mut().zip(contexts).filter(|(_, context)| !context.is_empty()) {
             item.expose_mut().as_object_mut().map(|item| item.insert("context".to_owned(), context.as_str().into()));
@@ -202,7 +208,7 @@ impl<H: Host> Transit<'_, H> {
     }
 }
 
-fn pair_items(field: &'static str, pairs: &[(impl AsRef<[u8]>, impl AsRef<str>)]) -> Vec<SecretValue> {
+fn verification_items(field: &'static str, pairs: &[(impl AsRef<[u8]>, impl AsRef<str>)]) -> Vec<SecretValue> {
     pairs.iter().map(|(input, proof)| input_item(input.as_ref(), Some((field, proof.as_ref())))).collect()
 }
 
@@ -230,7 +236,7 @@ fn parse_batch_response(spec: &RequestSpec, response: ServerResponse) -> Result<
 }
 
 /// Splits a batch response into one response per item. Returns `None` unless there are exactly `count`.
-fn item_responses(mut document: Object, count: usize) -> Option<Vec<SecretValue>> {
+fn split_batch_response(mut document: Object, count: usize) -> Option<Vec<SecretValue>> {
     let mut responses = document.object("data")?.take("batch_results");
     let responses = responses.expose_mut().as_array_mut().filter(|all| all.len() == count)?;
     Some(responses.drain(..).map(SecretValue::from).collect())

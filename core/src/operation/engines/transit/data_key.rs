@@ -1,6 +1,6 @@
 //! Data keys for envelope encryption: the application encrypts locally, and stores the encrypted key beside its data.
 
-use super::{Plaintext, Transit, json_item, parse_ciphertext, parse_plaintext};
+use super::{Plaintext, Transit, parse_ciphertext, parse_plaintext, request_item};
 use crate::call::engine::EngineAction;
 use crate::error::Result;
 use crate::host::Host;
@@ -20,7 +20,7 @@ impl<H: Host> Transit<'_, H> {
     ///
     /// Endpoint: `POST mount/datakey/plaintext/key`.
     pub async fn data_key(&self) -> Result<DataKey> {
-        self.run(EngineAction::DataKey, json_item([]), |fields| {
+        self.run(EngineAction::DataKey, request_item([]), |fields| {
             Some(DataKey { ciphertext: fields.get("ciphertext")?, plaintext: parse_plaintext(fields)? })
         })
         .await
@@ -30,6 +30,6 @@ impl<H: Host> Transit<'_, H> {
     ///
     /// Endpoint: `POST mount/datakey/wrapped/key`.
     pub async fn wrapped_data_key(&self) -> Result<String> {
-        self.run(EngineAction::WrappedDataKey, json_item([]), parse_ciphertext).await
+        self.run(EngineAction::WrappedDataKey, request_item([]), parse_ciphertext).await
     }
 }

@@ -5,14 +5,14 @@ const MAX_LENGTH: usize = 64;
 const MAX_KEYS: usize = 1000;
 
 /// Returns the key most similar to `name`, or `None` if there are no keys to compare or `name` is too long.
-pub(super) fn nearest<'a>(name: &str, keys: impl Iterator<Item = &'a String>) -> Option<&'a str> {
+pub(super) fn closest_key<'a>(name: &str, keys: impl Iterator<Item = &'a String>) -> Option<&'a str> {
     let is_short = |text: &str| text.len() <= MAX_LENGTH;
     let keys = keys.map(String::as_str).take(MAX_KEYS).filter(|key| is_short(key) && is_short(name));
-    keys.min_by_key(|key| distance(name, key))
+    keys.min_by_key(|key| edit_distance(name, key))
 }
 
 /// Returns the Levenshtein distance between two strings.
-fn distance(one: &str, other: &str) -> usize {
+fn edit_distance(one: &str, other: &str) -> usize {
     let mut row: Vec<usize> = (0..=other.chars().count()).collect();
     for (index, letter) in one.chars().enumerate() {
         let mut diagonal = index;
@@ -40,11 +40,11 @@ mod tests {
         for (one, other, changes) in
             [("", "", 0), ("", "abc", 3), ("kitten", "sitting", 3), ("pasword", "password", 1), ("\u{e9}a", "ea", 1)]
         {
-            assert_eq!((distance(one, other), distance(other, one)), (changes, changes), "{one} {other}");
+            assert_eq!((edit_distance(one, other), edit_distance(other, one)), (changes, changes), "{one} {other}");
         }
         let keys = ["passphrase", "password", "user"].map(str::to_owned);
-        assert_eq!(nearest("pasword", keys.iter()), Some("password"));
-        assert_eq!(nearest(&"p".repeat(MAX_LENGTH + 1), keys.iter()), None);
-        assert_eq!(nearest("x", [].iter()), None);
+        assert_eq!(closest_key("pasword", keys.iter()), Some("password"));
+        assert_eq!(closest_key(&"p".repeat(MAX_LENGTH + 1), keys.iter()), None);
+        assert_eq!(closest_key("x", [].iter()), None);
     }
 }

@@ -8,12 +8,12 @@
 
 use serde_json::{Map, Value};
 
-use crate::call::kv2::{Address, VersionState};
+use crate::call::kv2::{SecretLocation, VersionState};
 use crate::call::metadata;
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
 use crate::operation::Operation;
-use crate::operation::kv::cas::Cas;
+use crate::operation::kv::cas::CasState;
 use crate::secret::{Secret, SecretValue};
 use crate::uri::path::{Mount, SecretPath};
 
@@ -90,9 +90,9 @@ impl ApplyError {
 }
 
 /// An [`Apply`] that does nothing, for rotations without an external system.
-pub(super) struct NoApply;
+pub(super) struct NoopApply;
 
-impl Apply for NoApply {
+impl Apply for NoopApply {
     async fn apply(&self, _old: Option<&Secret>, _new: &SecretValue) -> Result<(), ApplyError> {
         Ok(())
     }
@@ -107,24 +107,24 @@ impl Apply for NoApply {
 }
 
 /// The sibling path that holds a rotation's new value until the rotation ends.
-pub(super) struct Stage {
+pub(super) struct StagingPath {
     mount: Mount,
     path: SecretPath,
 }
 
-impl Stage {
-    pub fn for_secret(at: Address<'_>) -> Result<Self> {
+impl StagingPath {
+    pub fn for_secret(at: SecretLocation<'_>) -> Result<Self> {
         let (mount, path) = at.parts();
         Ok(Self { mount: Mount::parse(mount)?, path: SecretPath::parse(&format!("{path}{STAGE_SUFFIX}"))? })
     }
 
-    fn address(&self) -> Address<'_> {
-        Address::new(&self.mount, &self.path)
+    fn address(&self) -> SecretLocation<'_> {
+        SecretLocation::new(&self.mount, &self.path)
     }
 
     /// Returns the value staged by the rotation whose ID is `op`, if any.
     pub async fn read<H: Host>(&self, operation: &Operation<'_, H>, op: &str) -> Result<Option<SecretValue>> {
-        Ok(staged_value(&operation.version_at_leader(self.address(), None).await?, op))
+        Ok(staged_value(&operation.read_version_strong(self.address(), None).await?, op))
     }
 
     /// Returns the value already staged by the rotation whose ID is `op`. If there is none, stages and returns `value`.
@@ -134,7 +134,7 @@ impl Stage {
         op: &str,
         value: SecretValue,
     ) -> Result<SecretValue> {
-        let held = operation.version_at_leader(self.address(), None).await?;
+        let held = operation.read_version_strong(self.address(), None).await?;
         if let Some(value) = staged_value(&held, op) {
             return Ok(value);
         }
@@ -142,7 +142,7 @@ impl Stage {
         data.insert("operation_id".to_owned(), op.into());
         data.insert("value".to_owned(), value.expose().clone());
         let data = SecretValue::from(data);
-        match operation.write(self.address(), &data, Some(Cas::new(held.observation()))).await {
+        match operation.write(self.address(), &data, Some(CasState::new(held.observation()))).await {
             Ok(_) => Ok(value),
             // Another process staged a value first. Use that value if it belongs to the same rotation.
             Err(error) if error.code() == Code::CasConflict => self.read(operation, op).await?.ok_or_else(|| {
@@ -157,7 +157,7 @@ impl Stage {
     pub async fn remove<H: Host>(&self, operation: &Operation<'_, H>) {
         let _invalidation = operation.invalidate_on_drop(self.address());
         let key = self.address().key();
-        operation.session(|session| session.seen.expect_deletion(&key, true));
+        operation.with_session(|session| session.seen.expect_deletion(&key, true));
         if let Err(error) = operation.run(metadata::delete(self.address())).await {
             let client = operation.client;
             client.host.notice(&Notice::StageNotDeleted { stage: client.shared.name(&key), code: error.code() });

@@ -8,7 +8,7 @@ use crate::host::{Host, fill_random};
 use crate::secret::SecretValue;
 
 /// ASCII letters and digits, which need no escaping in shells, URLs or configuration files.
-const LETTERS_AND_DIGITS: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
+const ALPHANUMERIC: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 
 /// The maximum length of a generated value.
 const MAX_LENGTH: usize = 4096;
@@ -38,7 +38,7 @@ pub struct Generator {
 
 impl Default for Generator {
     fn default() -> Self {
-        Self { length: 32, alphabet: LETTERS_AND_DIGITS.chars().collect() }
+        Self { length: 32, alphabet: ALPHANUMERIC.chars().collect() }
     }
 }
 
@@ -66,30 +66,31 @@ impl Generator {
         let alphabet: Vec<char> = characters.chars().collect();
         let mut seen = HashSet::default();
         if !alphabet.iter().all(|character| seen.insert(u32::from(*character))) || alphabet.len() < 2 {
-            return Err(Self::invalid("its alphabet needs at least two characters and no duplicates"));
+            return Err(Self::invalid_value_error("its alphabet needs at least two characters and no duplicates"));
         }
         self.alphabet = alphabet;
         Ok(self)
     }
 
-    fn invalid(reason: &'static str) -> Error {
+    fn invalid_value_error(reason: &'static str) -> Error {
         Error::new(Code::InvalidValue).about("generator").because(reason)
     }
 
     /// Rejects a configuration whose values would be too long or too weak.
     pub(super) fn check(&self) -> Result<()> {
         if self.length > MAX_LENGTH {
-            return Err(Self::invalid("its length must be at most 4096 characters"));
+            return Err(Self::invalid_value_error("its length must be at most 4096 characters"));
         }
         if (self.alphabet.len() as f64).powi(self.length as i32) < MIN_POSSIBLE_VALUES {
-            return Err(Self::invalid("its values have fewer than 80 bits and could be guessed"));
+            return Err(Self::invalid_value_error("its values have fewer than 80 bits and could be guessed"));
         }
         Ok(())
     }
 
     pub(super) fn generate<H: Host>(&self, host: &H) -> Result<SecretValue> {
         self.check()?;
-        let size = u32::try_from(self.alphabet.len()).map_err(|_| Self::invalid("its alphabet is too large"))?;
+        let size =
+            u32::try_from(self.alphabet.len()).map_err(|_| Self::invalid_value_error("its alphabet is too large"))?;
         // Rejection sampling avoids modulo bias.
         let unbiased_limit = u32::MAX - u32::MAX % size;
         // Allocate the maximum size up front: a reallocation would leave an unwiped copy behind.

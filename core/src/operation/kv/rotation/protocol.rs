@@ -13,19 +13,19 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::apply::{Apply, Stage};
-use super::record::{KEY, Next, Phase, Record, Rotator, decide, hash_fragment};
+use super::apply::{Apply, StagingPath};
+use super::record::{NextStep, Phase, RECORD_KEY, Record, Rotator, hash_fragment, next_step};
 use super::request::{Rotated, Rotation, random_id};
-use super::steps::{StepsResult, secret_data};
-use crate::call::kv2::{Address, VersionState};
-use crate::call::metadata::{CustomMetadata, MetadataChange};
+use super::steps::{RotationOutcome, secret_data};
+use crate::call::kv2::{SecretLocation, VersionState};
+use crate::call::metadata::{MetadataChange, UpdateMode};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::operation::Operation;
-use crate::operation::kv::change::{Change, Created, new_data, require_existing};
+use crate::operation::kv::change::{Change, Created, build_data, require_existing};
 use crate::operation::kv::guarantee::Guarantee;
 use crate::operation::kv::read::Read;
-use crate::operation::kv::write::Purpose;
+use crate::operation::kv::write::WriteKind;
 use crate::rules::Rule;
 use crate::secret::SecretValue;
 use crate::uri::SecretUri;
@@ -38,19 +38,19 @@ const MAX_ROUNDS: usize = 8;
 const LEASE_MARGIN: Duration = Duration::from_secs(30);
 
 /// The state of one call that runs a rotation.
-pub(super) struct Protocol<'a, H, A> {
+pub(super) struct RotationRun<'a, H, A> {
     pub operation: &'a Operation<'a, H>,
     pub uri: &'a SecretUri,
-    pub at: Address<'a>,
+    pub at: SecretLocation<'a>,
     pub rotation: &'a Rotation,
     /// If the rotation also changes an external system: where the new value is staged, and the caller's [`Apply`].
-    pub external: Option<(Stage, &'a A)>,
+    pub external: Option<(StagingPath, &'a A)>,
     /// A random ID for this call. The rotation record stores it to show who holds the lease.
     holder_id: String,
 }
 
 /// A snapshot of the secret's metadata.
-pub(super) struct SeenMetadata {
+pub(super) struct MetadataSnapshot {
     version: u64,
     custom: BTreeMap<String, String>,
     /// The newest version of the data.
@@ -59,11 +59,11 @@ pub(super) struct SeenMetadata {
     supports_cas: Option<bool>,
 }
 
-impl SeenMetadata {
+impl MetadataSnapshot {
     /// Returns `true` if a rotation record may have been written and then overwritten between this snapshot and the
     /// later snapshot `now`.
     fn may_have_missed_record(&self, now: &Self) -> bool {
-        now.version > self.version.saturating_add(1) && now.custom.get(KEY) != self.custom.get(KEY)
+        now.version > self.version.saturating_add(1) && now.custom.get(RECORD_KEY) != self.custom.get(RECORD_KEY)
     }
 }
 
@@ -79,15 +79,15 @@ pub(super) struct Intent {
     pub value: Option<SecretValue>,
 }
 
-impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
+impl<'a, H: Host, A: Apply> RotationRun<'a, H, A> {
     pub fn new(
         operation: &'a Operation<'a, H>,
         uri: &'a SecretUri,
         rotation: &'a Rotation,
         apply: Option<&'a A>,
     ) -> Result<Self> {
-        let at = Address::from_uri(uri);
-        let external = apply.map(|apply| Ok((Stage::for_secret(at)?, apply))).transpose()?;
+        let at = SecretLocation::from_uri(uri);
+        let external = apply.map(|apply| Ok((StagingPath::for_secret(at)?, apply))).transpose()?;
         let holder_id = random_id(&operation.client.host)?;
         Ok(Self { operation, uri, at, rotation, external, holder_id })
     }
@@ -97,7 +97,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         // that it was based on, and the error.
         let mut last_attempt: Option<(Intent, u64, Error)> = None;
         // The metadata from before the first write that may have recorded this rotation.
-        let mut before: Option<SeenMetadata> = None;
+        let mut before: Option<MetadataSnapshot> = None;
         let mut is_first = true;
         let mut in_doubt = false;
         let mark_indeterminate = |error: Error, in_doubt| if in_doubt { error.into_indeterminate() } else { error };
@@ -118,7 +118,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
             let intent = match last_attempt.take() {
                 // The write whose outcome was unknown did succeed.
                 Some((intent, ..)) if record.as_ref() == Some(&intent.record) => {
-                    match self.complete(found, intent).await? {
+                    match self.run_to_completion(found, intent).await? {
                         Some(rotated) => return Ok(rotated),
                         None => continue,
                     }
@@ -126,32 +126,33 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
                 // The metadata is unchanged, so the record wasn't written. Don't retry: a proxy may have caused the
                 // error, and would do so again.
                 Some((_, version, error)) if version == found.version => return Err(error),
-                _ => match self.decide(record, is_first)? {
-                    Next::Finished(record) => return Ok(to_rotated(&record)),
+                _ => match self.next_step(record, is_first)? {
+                    NextStep::Finished(record) => return Ok(to_rotated(&record)),
                     // This rotation's record may have been written, finished by another process, and then overwritten
                     // by a later rotation. Starting again could write a second version.
-                    Next::Begin if before.as_ref().is_some_and(|before| before.may_have_missed_record(&found)) => {
+                    NextStep::Begin if before.as_ref().is_some_and(|before| before.may_have_missed_record(&found)) => {
                         let reason = "other rotations ran in between, and may have finished this one";
                         return Err(self.error(Code::Indeterminate, reason));
                     }
-                    Next::Begin => self.prepare_intent(&found, None).await?,
-                    Next::TakeOver(record) => self.prepare_intent(&found, Some(record)).await?,
+                    NextStep::Begin => self.prepare_intent(&found, None).await?,
+                    NextStep::TakeOver(record) => self.prepare_intent(&found, Some(record)).await?,
                 },
             };
             let was_first = std::mem::take(&mut is_first);
-            let is_recorded = self.operation.session(|session| session.rules.is_active(Rule::IntentIsRecordedFirst));
+            let is_recorded =
+                self.operation.with_session(|session| session.rules.is_active(Rule::IntentIsRecordedFirst));
             let written = if is_recorded { self.write_record(&found, &intent.record).await } else { Ok(()) };
             match written {
                 Ok(()) => {
                     let version = found.version.saturating_add(u64::from(is_recorded));
-                    let found = SeenMetadata { version, ..found };
+                    let found = MetadataSnapshot { version, ..found };
                     let is_cas_support_unknown = found.supports_cas.is_none();
                     if is_cas_support_unknown && self.metadata().await.is_ok_and(|now| now.supports_cas == Some(false))
                     {
                         self.record_outcome(found, Record { phase: Phase::Abandoned, ..intent.record }).await;
                         return self.rotate_without_record(self.cas_unsupported_error()).await;
                     }
-                    if let Some(rotated) = self.complete(found, intent).await? {
+                    if let Some(rotated) = self.run_to_completion(found, intent).await? {
                         return Ok(rotated);
                     }
                 }
@@ -172,7 +173,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         Err(self.error(Code::RotationInProgress, "other processes kept changing the metadata"))
     }
 
-    fn decide(&self, record: Option<Record>, is_first: bool) -> Result<Next> {
+    fn next_step(&self, record: Option<Record>, is_first: bool) -> Result<NextStep> {
         let rotator = Rotator {
             op: &self.rotation.op,
             resumes: self.rotation.resumes,
@@ -182,7 +183,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
             applies: self.external.is_some(),
             has_value: self.rotation.given.is_some(),
         };
-        let next = decide(record, rotator, self.operation.client.host.now().wall);
+        let next = next_step(record, rotator, self.operation.client.host.now().wall);
         next.map_err(|error| error.about(self.at.key()))
     }
 
@@ -193,23 +194,23 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
     /// Reads the metadata with a strong read, or with a plain read if the strong read is denied. A strong read is
     /// preferred because data writes don't change the metadata version, so `metadata_cas` wouldn't reveal that the data
     /// version in the response was stale.
-    pub async fn metadata(&self) -> Result<SeenMetadata> {
-        let metadata = match self.operation.metadata(self.at, Guarantee::Strong).await {
+    pub async fn metadata(&self) -> Result<MetadataSnapshot> {
+        let metadata = match self.operation.read_metadata(self.at, Guarantee::Strong).await {
             // A strong read of a missing secret calls `sys/wrapping/wrap`, which a token without the default policy may
             // not be allowed to do.
             Err(error) if error.code() == Code::PermissionDenied => {
-                self.operation.metadata(self.at, Guarantee::Version).await?.0
+                self.operation.read_metadata(self.at, Guarantee::Version).await?.0
             }
             result => result?.0,
         };
         Ok(match metadata.map(|metadata| metadata.into_versions()) {
-            Some(versions) => SeenMetadata {
+            Some(versions) => MetadataSnapshot {
                 version: versions.metadata_version().unwrap_or_default(),
                 custom: versions.custom_metadata().clone(),
                 current: versions.current_version(),
                 supports_cas: Some(versions.metadata_version().is_some()),
             },
-            None => SeenMetadata { version: 0, custom: BTreeMap::new(), current: 0, supports_cas: None },
+            None => MetadataSnapshot { version: 0, custom: BTreeMap::new(), current: 0, supports_cas: None },
         })
     }
 
@@ -218,17 +219,17 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         Error::new(Code::NotSupported).about(self.at.metadata_path()).because(reason)
     }
 
-    pub fn parse_record(&self, found: &SeenMetadata) -> Result<Option<Record>> {
-        found.custom.get(KEY).map(|text| Record::parse(text, &self.at.key())).transpose()
+    pub fn parse_record(&self, found: &MetadataSnapshot) -> Result<Option<Record>> {
+        found.custom.get(RECORD_KEY).map(|text| Record::parse(text, &self.at.key())).transpose()
     }
 
     /// Prepares the new value, and a record that gives this call the lease. `unfinished` is the record of a rotation to
     /// take over. For a generated value, a short hash (its mark) is added to the record, so that a later call can
     /// recognise the value. A caller-supplied value gets no mark, because the hash could help to guess it.
-    async fn prepare_intent(&self, found: &SeenMetadata, unfinished: Option<Record>) -> Result<Intent> {
+    async fn prepare_intent(&self, found: &MetadataSnapshot, unfinished: Option<Record>) -> Result<Intent> {
         let client = self.operation.client;
         let key = self.uri.fragment();
-        let read = Read::for_base(self.at, key.as_deref(), Purpose::Rotate.guarantee(key.is_some()));
+        let read = Read::for_base(self.at, key.as_deref(), WriteKind::Rotate.guarantee(key.is_some()));
         let (response, mut run) = self.operation.read(&read).await?;
         let mut held = response.version_state();
         // The data and the metadata disagree on the newest version, so read the data again from the leader. A standby
@@ -255,7 +256,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         let mut value = None;
         if held.version() == record.base {
             if is_new && self.rotation.must_exist {
-                held = require_existing(self.uri, held).map_err(|error| self.operation.with_node(&run, error))?;
+                held = require_existing(self.uri, held).map_err(|error| self.operation.annotate_error(&run, error))?;
             }
             record.created = Created::for_write(self.uri, &held);
             let new = self.rotation.new_value(&client.host, self.uri, secret_data(&held))?;
@@ -268,27 +269,27 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
     }
 
     /// Writes the record, if the metadata hasn't changed since `found` was read.
-    async fn write_record(&self, found: &SeenMetadata, record: &Record) -> Result<()> {
+    async fn write_record(&self, found: &MetadataSnapshot, record: &Record) -> Result<()> {
         self.operation.check_mount(self.at).await?;
-        let change = MetadataChange::new().custom(KEY, record.to_json_string()?).merge_with(&found.custom);
-        self.operation.change_metadata_with_cas(self.at, &change, CustomMetadata::Replace, Some(found.version)).await
+        let change = MetadataChange::new().custom(RECORD_KEY, record.to_json_string()?).merge_with(&found.custom);
+        self.operation.change_metadata_with_cas(self.at, &change, UpdateMode::Replace, Some(found.version)).await
     }
 
     /// Runs the rotation whose lease this call holds. Returns `None` if that was another process's rotation, which has
     /// now ended, so that this call can start its own.
-    async fn complete(&self, found: SeenMetadata, intent: Intent) -> Result<Option<Rotated>> {
+    async fn run_to_completion(&self, found: MetadataSnapshot, intent: Intent) -> Result<Option<Rotated>> {
         let record = intent.record.clone();
         let is_inherited = record.op != self.rotation.op;
         // If this call resumes a rotation, the interrupted call may have sent a write that is yet to be applied.
         let may_be_written = !intent.is_new && intent.value.is_some();
         let (phase, result) = match self.run_steps(intent).await {
-            StepsResult::Written => (Phase::Finished, Ok(())),
-            StepsResult::Abandoned(error) if error.code() == Code::Indeterminate => (Phase::Unclear, Err(error)),
-            StepsResult::Abandoned(error) if may_be_written && error.code() == Code::RotationFailed => {
+            RotationOutcome::Written => (Phase::Finished, Ok(())),
+            RotationOutcome::Abandoned(error) if error.code() == Code::Indeterminate => (Phase::Unclear, Err(error)),
+            RotationOutcome::Abandoned(error) if may_be_written && error.code() == Code::RotationFailed => {
                 (Phase::Unclear, Err(error))
             }
-            StepsResult::Abandoned(error) => (Phase::Abandoned, Err(error)),
-            StepsResult::Unfinished(error) => return Err(error),
+            RotationOutcome::Abandoned(error) => (Phase::Abandoned, Err(error)),
+            RotationOutcome::Unfinished(error) => return Err(error),
         };
         if let Some((stage, _)) = &self.external
             && !self.is_lease_expired(&record)
@@ -324,7 +325,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
     }
 
     /// Records the outcome. This is best effort, because the written version is the source of truth.
-    async fn record_outcome(&self, mut found: SeenMetadata, record: Record) {
+    async fn record_outcome(&self, mut found: MetadataSnapshot, record: Record) {
         for _ in 0..MAX_ROUNDS {
             match self.write_record(&found, &record).await {
                 Err(error) if matches!(error.code(), Code::CasConflict | Code::Indeterminate) => {}
@@ -346,10 +347,10 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         if self.external.is_some() || rotation.resumes {
             return Err(denied);
         }
-        let purpose = if rotation.must_exist { Purpose::RotateExisting } else { Purpose::Rotate };
+        let purpose = if rotation.must_exist { WriteKind::RotateExisting } else { WriteKind::Rotate };
         let make = |held: VersionState| {
             let value = rotation.new_value(&operation.client.host, uri, secret_data(&held))?;
-            new_data(uri, held, &value)
+            build_data(uri, held, &value)
         };
         let Change { old_version, new_version, created } = operation.replace_newest(uri, purpose, make).await?;
         let operation_id = rotation.op.clone();

@@ -13,7 +13,7 @@ use crate::operation::Created;
 use crate::secret::{from_json, to_json};
 
 /// The key of `custom_metadata` that holds the record.
-pub(super) const KEY: &str = "baokit_rotation";
+pub(super) const RECORD_KEY: &str = "baokit_rotation";
 
 /// The maximum length of [`Record::marks`]. A mark is added each time a rotation is resumed before its write.
 const MAX_MARKS: usize = 16;
@@ -58,7 +58,7 @@ pub(super) struct Record {
 
 /// The next step, given the stored record.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Next {
+pub(super) enum NextStep {
     /// No earlier rotation needs to be finished: record and start a new one.
     Begin,
     /// Acquire the lease and continue this rotation.
@@ -87,7 +87,7 @@ pub(super) struct Rotator<'a> {
 }
 
 /// Returns the next step, or the reason why `rotator` can't proceed.
-pub(super) fn decide(record: Option<Record>, rotator: Rotator<'_>, now: Duration) -> Result<Next> {
+pub(super) fn next_step(record: Option<Record>, rotator: Rotator<'_>, now: Duration) -> Result<NextStep> {
     let refused = |code, reason: String| Err(Error::new(code).because(reason));
     let busy = |record: &Record| {
         let left = record.until.saturating_sub(now.as_secs());
@@ -96,7 +96,7 @@ pub(super) fn decide(record: Option<Record>, rotator: Rotator<'_>, now: Duration
     };
     let Some(record) = record.filter(|record| !rotator.resumes || record.op == rotator.op) else {
         if !rotator.resumes {
-            return Ok(Next::Begin);
+            return Ok(NextStep::Begin);
         }
         let reason = format!("the last rotation of this secret isn't {}", rotator.op);
         return refused(Code::RotationUnknown, reason);
@@ -113,7 +113,7 @@ pub(super) fn decide(record: Option<Record>, rotator: Rotator<'_>, now: Duration
             return refused(Code::RotationUnknown, reason);
         }
         return match record.phase {
-            Phase::Finished => Ok(Next::Finished(record)),
+            Phase::Finished => Ok(NextStep::Finished(record)),
             Phase::Unclear => {
                 let reason = "the rotation was abandoned, and may have written a version";
                 refused(Code::Indeterminate, reason.to_owned())
@@ -122,16 +122,16 @@ pub(super) fn decide(record: Option<Record>, rotator: Rotator<'_>, now: Duration
                 let reason = "the rotation was abandoned: it conflicted with another write, or couldn't be applied";
                 refused(Code::CasConflict, reason.to_owned())
             }
-            Phase::Begun if rotator.resumes || rotator.is_first => Ok(Next::TakeOver(record)),
+            Phase::Begun if rotator.resumes || rotator.is_first => Ok(NextStep::TakeOver(record)),
             // Another process has resumed this rotation in the meantime.
             Phase::Begun => busy(&record),
         };
     }
     match record {
-        _ if is_over => Ok(Next::Begin),
+        _ if is_over => Ok(NextStep::Begin),
         // This call holds the lease: it has already taken over and run the other rotation, but couldn't record the
         // outcome.
-        record if now.as_secs() < record.until && record.by == rotator.by => Ok(Next::TakeOver(record)),
+        record if now.as_secs() < record.until && record.by == rotator.by => Ok(NextStep::TakeOver(record)),
         record if now.as_secs() < record.until => busy(&record),
         // The other rotation's lease has expired, but the external system may already use its value, which exists only
         // at the staging path. Only a `rotate_applied` of the same key can finish that rotation.
@@ -143,26 +143,27 @@ pub(super) fn decide(record: Option<Record>, rotator: Rotator<'_>, now: Duration
             );
             refused(Code::RotationInProgress, reason)
         }
-        record if record.applied => Ok(Next::TakeOver(record)),
+        record if record.applied => Ok(NextStep::TakeOver(record)),
         // Take over only if both rotations generate their values, which are then interchangeable. Otherwise a caller
         // could be told that its supplied value was written when a different one was.
         record if is_same_key && !rotator.applies && !rotator.has_value && !record.marks.is_empty() => {
-            Ok(Next::TakeOver(record))
+            Ok(NextStep::TakeOver(record))
         }
         // The expired rotation has either changed nothing or already written its version, so it can be ignored.
-        _ => Ok(Next::Begin),
+        _ => Ok(NextStep::Begin),
     }
 }
 
 impl Record {
-    /// Parses the value of [`KEY`].
+    /// Parses the value of [`RECORD_KEY`].
     ///
     /// A value that doesn't parse belongs to another application, so it is an error and is never overwritten.
     pub fn parse(text: &str, secret: &str) -> Result<Self> {
         let document = from_json(text.as_bytes()).ok();
         let read = document.and_then(Object::from_document).and_then(|record| record.parse::<Self>());
         read.filter(|record| is_valid_id(&record.op)).ok_or_else(|| {
-            let reason = format!("{KEY} in its custom_metadata isn't a rotation record; remove it if it is unused");
+            let reason =
+                format!("{RECORD_KEY} in its custom_metadata isn't a rotation record; remove it if it is unused");
             Error::new(Code::RotationInProgress).about(secret.to_owned()).because(reason)
         })
     }
@@ -245,8 +246,8 @@ mod tests {
 
     #[test]
     fn rotation_begins_resumes_or_is_rejected_based_on_record() {
-        const UNKNOWN: Result<Next, Code> = Err(Code::RotationUnknown);
-        const BUSY: Result<Next, Code> = Err(Code::RotationInProgress);
+        const UNKNOWN: Result<NextStep, Code> = Err(Code::RotationUnknown);
+        const BUSY: Result<NextStep, Code> = Err(Code::RotationInProgress);
         let mine = record("mine", Phase::Begun);
         let other = record("other", Phase::Begun);
         let applied = Record { applied: true, ..other.clone() };
@@ -260,33 +261,33 @@ mod tests {
         // The lease expires at 100 s.
         let cases = [
             // No rotation is running.
-            (None, rotator(), 0, Ok(Next::Begin)),
+            (None, rotator(), 0, Ok(NextStep::Begin)),
             (None, resumes, 0, UNKNOWN),
-            (Some(over("other")), rotator(), 0, Ok(Next::Begin)),
-            (Some(record("other", Phase::Abandoned)), rotator(), 0, Ok(Next::Begin)),
+            (Some(over("other")), rotator(), 0, Ok(NextStep::Begin)),
+            (Some(record("other", Phase::Abandoned)), rotator(), 0, Ok(NextStep::Begin)),
             (Some(over("other")), resumes, 0, UNKNOWN),
             // Another process's rotation blocks until its lease expires. Then a compatible call takes it over.
             (Some(other.clone()), rotator(), 99, BUSY),
-            (Some(other.clone()), Rotator { by: "b", ..rotator() }, 99, Ok(Next::TakeOver(other.clone()))),
-            (Some(other.clone()), rotator(), 100, Ok(Next::TakeOver(other.clone()))),
+            (Some(other.clone()), Rotator { by: "b", ..rotator() }, 99, Ok(NextStep::TakeOver(other.clone()))),
+            (Some(other.clone()), rotator(), 100, Ok(NextStep::TakeOver(other.clone()))),
             (Some(other.clone()), resumes, 100, UNKNOWN),
-            (Some(other.clone()), another_key, 100, Ok(Next::Begin)),
-            (Some(other.clone()), applies, 100, Ok(Next::Begin)),
-            (Some(other), with_value, 100, Ok(Next::Begin)),
-            (Some(given), rotator(), 100, Ok(Next::Begin)),
+            (Some(other.clone()), another_key, 100, Ok(NextStep::Begin)),
+            (Some(other.clone()), applies, 100, Ok(NextStep::Begin)),
+            (Some(other), with_value, 100, Ok(NextStep::Begin)),
+            (Some(given), rotator(), 100, Ok(NextStep::Begin)),
             (Some(applied.clone()), rotator(), 100, BUSY),
             (Some(applied.clone()), Rotator { of: 8, ..applies }, 100, BUSY),
-            (Some(applied.clone()), Rotator { has_value: true, ..applies }, 100, Ok(Next::TakeOver(applied))),
+            (Some(applied.clone()), Rotator { has_value: true, ..applies }, 100, Ok(NextStep::TakeOver(applied))),
             // A call takes over its own rotation immediately, unless another process has resumed it.
-            (Some(mine.clone()), rotator(), 0, Ok(Next::TakeOver(mine.clone()))),
+            (Some(mine.clone()), rotator(), 0, Ok(NextStep::TakeOver(mine.clone()))),
             (Some(mine.clone()), later, 0, BUSY),
-            (Some(mine.clone()), Rotator { is_first: false, ..resumes }, 0, Ok(Next::TakeOver(mine.clone()))),
+            (Some(mine.clone()), Rotator { is_first: false, ..resumes }, 0, Ok(NextStep::TakeOver(mine.clone()))),
             (Some(mine.clone()), Rotator { of: 8, ..resumes }, 0, UNKNOWN),
             (Some(Record { applied: true, ..mine }), resumes, 0, UNKNOWN),
-            (Some(over("mine")), resumes, 0, Ok(Next::Finished(over("mine")))),
+            (Some(over("mine")), resumes, 0, Ok(NextStep::Finished(over("mine")))),
         ];
         for (index, (record, rotator, seconds, next)) in cases.into_iter().enumerate() {
-            let decided = decide(record, rotator, Duration::from_secs(seconds)).map_err(|error| error.code());
+            let decided = next_step(record, rotator, Duration::from_secs(seconds)).map_err(|error| error.code());
             assert_eq!((index, decided), (index, next));
         }
     }

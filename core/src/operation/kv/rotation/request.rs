@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::apply::{Apply, NoApply};
+use super::apply::{Apply, NoopApply};
 use super::generator::Generator;
-use super::protocol::Protocol;
+use super::protocol::RotationRun;
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, fill_random};
 use crate::operation::Client;
@@ -46,11 +46,11 @@ pub struct Rotation {
     make: Option<Make>,
 }
 
-type MakeSecret = dyn Fn(Option<&Secret>, &SecretValue) -> SecretValue + Send + Sync;
+type MakeSecretFn = dyn Fn(Option<&Secret>, &SecretValue) -> SecretValue + Send + Sync;
 
 /// Builds a whole secret from the previous one and a generated value.
 #[derive(Clone)]
-struct Make(Arc<MakeSecret>);
+struct Make(Arc<MakeSecretFn>);
 
 impl fmt::Debug for Make {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -264,7 +264,7 @@ impl<H: Host> Client<H> {
     /// [`RotationUnknown`](crate::Code::RotationUnknown) if the rotation to resume isn't the secret's latest;
     /// [`Indeterminate`](crate::Code::Indeterminate) if the outcome is unknown, in which case resume the rotation.
     pub async fn rotate_with(&self, uri: impl AsRef<str>, rotation: &Rotation) -> Result<Rotated> {
-        self.run_rotation(uri.as_ref(), rotation, None::<&NoApply>).await
+        self.run_rotation(uri.as_ref(), rotation, None::<&NoopApply>).await
     }
 
     /// Rotates a secret together with something outside OpenBao, such as a database's password; see [`Apply`]. All
@@ -326,8 +326,8 @@ impl<H: Host> Client<H> {
             let uri = admitted.uri();
             rotation.check(self, uri)?;
             let operation = self.begin();
-            let rotated = Protocol::new(&operation, uri, rotation, apply)?.run().await?;
-            self.warn_of_creation(uri, rotated.created);
+            let rotated = RotationRun::new(&operation, uri, rotation, apply)?.run().await?;
+            self.warn_if_created(uri, rotated.created);
             Ok(rotated)
         };
         self.span("rotate", uri).run(work).await

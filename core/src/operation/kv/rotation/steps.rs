@@ -6,17 +6,17 @@
 use serde_json::Value;
 
 use super::apply::{Apply, ApplyError};
-use super::protocol::{Intent, Protocol};
+use super::protocol::{Intent, RotationRun};
 use super::record::{Phase, Record};
 use crate::call::kv2::VersionState;
 use crate::error::{Code, Error};
 use crate::host::Host;
-use crate::operation::kv::cas::{Cas, is_stored_as};
-use crate::operation::kv::change::new_data;
+use crate::operation::kv::cas::{CasState, eq_as_stored};
+use crate::operation::kv::change::build_data;
 use crate::secret::{Secret, SecretValue};
 
 /// The outcome of the steps.
-pub(super) enum StepsResult {
+pub(super) enum RotationOutcome {
     /// The rotation's version exists.
     Written,
     /// The rotation will never write its version, and the external system has its old value.
@@ -38,9 +38,9 @@ enum Writer {
     Undecided(Error),
 }
 
-impl<H: Host, A: Apply> Protocol<'_, H, A> {
+impl<H: Host, A: Apply> RotationRun<'_, H, A> {
     /// Applies the external change, if any, and writes the rotation's new version, unless that version already exists.
-    pub async fn run_steps(&self, intent: Intent) -> StepsResult {
+    pub async fn run_steps(&self, intent: Intent) -> RotationOutcome {
         let Intent { record, is_new, held, value } = intent;
         let Some(mut value) = value else { return self.resolve_existing_version(&record).await };
         if let Some((stage, _)) = &self.external {
@@ -52,33 +52,33 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
                 Ok(Some(value)) => value,
                 // Nothing was staged, so the external system is unchanged.
                 Ok(None) => {
-                    return StepsResult::Abandoned(
+                    return RotationOutcome::Abandoned(
                         self.error(Code::CasConflict, "it stopped before it changed anything"),
                     );
                 }
                 // Abandon a new rotation after a permanent error, since it hasn't changed anything yet.
                 Err(error) if is_new && is_permanent_failure(&error) && error.code() != Code::RotationInProgress => {
-                    return StepsResult::Abandoned(error);
+                    return RotationOutcome::Abandoned(error);
                 }
-                Err(error) => return StepsResult::Unfinished(error),
+                Err(error) => return RotationOutcome::Unfinished(error),
             };
             // Check that the secret hasn't changed. Another process may have finished this rotation in the meantime and
             // removed its staged value. The code above would then have staged a different value, which must not be
             // applied.
-            match self.operation.version_at_leader(self.at, None).await {
+            match self.operation.read_version_strong(self.at, None).await {
                 Ok(newest) if newest.version() == record.base => {}
                 Ok(_) => return self.resolve_existing_version(&record).await,
-                Err(error) => return StepsResult::Unfinished(error),
+                Err(error) => return RotationOutcome::Unfinished(error),
             }
             if self.is_lease_expired(&record) {
-                return StepsResult::Unfinished(self.lease_lost_error());
+                return RotationOutcome::Unfinished(self.lease_lost_error());
             }
         }
         let base = held.observation();
         let old = secret_data(&held).cloned();
-        let data = match new_data(self.uri, held, &value) {
+        let data = match build_data(self.uri, held, &value) {
             Ok(data) => data,
-            Err(error) => return StepsResult::Abandoned(error),
+            Err(error) => return RotationOutcome::Abandoned(error),
         };
         let old = old.as_ref();
         if let Some((_, apply)) = &self.external {
@@ -89,81 +89,81 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
                 return self.undo(&record, old, &data, self.step_error("test", &error)).await;
             }
             if self.is_lease_expired(&record) {
-                return StepsResult::Unfinished(self.lease_lost_error());
+                return RotationOutcome::Unfinished(self.lease_lost_error());
             }
         }
-        match self.operation.write(self.at, &data, Some(Cas::new(base))).await {
-            Ok(_) => StepsResult::Written,
-            Err(error) if error.code() == Code::Indeterminate => StepsResult::Unfinished(error),
+        match self.operation.write(self.at, &data, Some(CasState::new(base))).await {
+            Ok(_) => RotationOutcome::Written,
+            Err(error) if error.code() == Code::Indeterminate => RotationOutcome::Unfinished(error),
             Err(error) if error.code() == Code::CasConflict => {
                 match self.identify_next_writer(&record, Some(&value)).await {
-                    Writer::Finished | Writer::ThisRotation(_) => StepsResult::Written,
+                    Writer::Finished | Writer::ThisRotation(_) => RotationOutcome::Written,
                     // This call's write was definitely rejected, regardless of who wrote the other version.
                     Writer::Another(error) | Writer::Unknown(error) => self.undo(&record, old, &data, error).await,
-                    Writer::Undecided(error) => StepsResult::Unfinished(error),
+                    Writer::Undecided(error) => RotationOutcome::Unfinished(error),
                 }
             }
             // Don't undo a resumed rotation during an outage: the interrupted call's write may still be applied, and
             // the undo might not be recorded.
-            Err(error) if !is_new && !is_permanent_failure(&error) => StepsResult::Unfinished(error),
+            Err(error) if !is_new && !is_permanent_failure(&error) => RotationOutcome::Unfinished(error),
             // The value wasn't written, so the external system must not keep it.
             Err(error) if self.external.is_some() => self.undo(&record, old, &data, error).await,
-            Err(error) if is_permanent_failure(&error) => StepsResult::Abandoned(error),
-            Err(error) => StepsResult::Unfinished(error),
+            Err(error) if is_permanent_failure(&error) => RotationOutcome::Abandoned(error),
+            Err(error) => RotationOutcome::Unfinished(error),
         }
     }
 
     /// Handles a rotation whose base (the version that it replaces) is no longer the newest version. Either the
     /// rotation was interrupted after its write, or another writer intervened.
-    async fn resolve_existing_version(&self, record: &Record) -> StepsResult {
+    async fn resolve_existing_version(&self, record: &Record) -> RotationOutcome {
         let mut staged = None;
         if let Some((stage, _)) = &self.external {
             staged = match stage.read(self.operation, &record.op).await {
                 Ok(staged) => staged,
-                Err(error) => return StepsResult::Unfinished(error),
+                Err(error) => return RotationOutcome::Unfinished(error),
             };
         }
         let (error, is_writer_unknown) = match self.identify_next_writer(record, staged.as_ref()).await {
-            Writer::Finished => return StepsResult::Written,
+            Writer::Finished => return RotationOutcome::Written,
             Writer::ThisRotation(written) => {
-                return self.verify_applied(record, &written).await.unwrap_or_else(StepsResult::Unfinished);
+                return self.verify_applied(record, &written).await.unwrap_or_else(RotationOutcome::Unfinished);
             }
-            Writer::Undecided(error) => return StepsResult::Unfinished(error),
+            Writer::Undecided(error) => return RotationOutcome::Unfinished(error),
             Writer::Another(error) => (error, false),
             Writer::Unknown(error) => (error, true),
         };
         // Without a staged value, nothing was applied. With one, the external change may have to be undone.
-        let Some(staged) = staged else { return StepsResult::Abandoned(error) };
+        let Some(staged) = staged else { return RotationOutcome::Abandoned(error) };
         let base = match self.read_base(record).await {
             Ok(base) => base,
-            Err(error) => return StepsResult::Unfinished(error),
+            Err(error) => return RotationOutcome::Unfinished(error),
         };
         let old = secret_data(&base).cloned();
         if is_writer_unknown && record.base > 0 && old.is_none() {
             // The old value is gone, so the external change can't be undone. Leave the rotation unfinished to keep the
             // staged value: it may be in use, and there is no other copy.
-            return StepsResult::Unfinished(error);
+            return RotationOutcome::Unfinished(error);
         }
-        match new_data(self.uri, base, &staged) {
+        match build_data(self.uri, base, &staged) {
             Ok(data) => self.undo(record, old.as_ref(), &data, error).await,
-            Err(error) => StepsResult::Abandoned(error),
+            Err(error) => RotationOutcome::Abandoned(error),
         }
     }
 
     /// Checks that the external system has the value that an earlier call has `written`, and applies it again if not.
     ///
     /// The two can differ if the write was delayed until after another call undid the external change.
-    async fn verify_applied(&self, record: &Record, written: &Secret) -> Result<StepsResult, Error> {
-        let Some((_, apply)) = &self.external else { return Ok(StepsResult::Written) };
-        let newest = self.operation.version_at_leader(self.at, None).await?;
+    async fn verify_applied(&self, record: &Record, written: &Secret) -> Result<RotationOutcome, Error> {
+        let Some((_, apply)) = &self.external else { return Ok(RotationOutcome::Written) };
+        let newest = self.operation.read_version_strong(self.at, None).await?;
         // Another writer may have replaced the value since, and changed the external system too.
         let Some(newest) =
             secret_data(&newest).filter(|newest| self.rotated_value(newest) == self.rotated_value(written))
         else {
-            return Ok(StepsResult::Written);
+            return Ok(RotationOutcome::Written);
         };
         if apply.test(&newest.value).await.is_ok() {
-            return Ok(StepsResult::Written);
+            return Ok(RotationOutcome::Written);
         }
         let base = self.read_base(record).await?;
         if !self.holds_lease(record).await {
@@ -173,17 +173,17 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
         if result.is_ok() {
             result = apply.test(&newest.value).await;
         }
-        let Err(error) = result else { return Ok(StepsResult::Written) };
+        let Err(error) = result else { return Ok(RotationOutcome::Written) };
         // End the rotation: a value that can't be applied must not block the next one.
         let reason = format!("version {} is written, but its value couldn't be applied: {error}", written.version);
-        Ok(StepsResult::Abandoned(self.error(Code::Indeterminate, reason).with_advice("rotate again")))
+        Ok(RotationOutcome::Abandoned(self.error(Code::Indeterminate, reason).with_advice("rotate again")))
     }
 
     /// Reads the version that the rotation replaces.
     async fn read_base(&self, record: &Record) -> Result<VersionState, Error> {
         match record.base {
             0 => Ok(VersionState::Nothing),
-            base => self.operation.version_at_leader(self.at, Some(base)).await,
+            base => self.operation.read_version_strong(self.at, Some(base)).await,
         }
     }
 
@@ -218,7 +218,7 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
                 self.error(Code::CasConflict, "the secret was deleted or recreated since the rotation began"),
             );
         }
-        match self.operation.version_at_leader(self.at, Some(next_version)).await {
+        match self.operation.read_version_strong(self.at, Some(next_version)).await {
             Ok(VersionState::Data(secret)) => match self.is_own_write(record, value, &secret).await {
                 Ok(true) => Writer::ThisRotation(secret),
                 Ok(false) => Writer::Another(
@@ -246,7 +246,7 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
         let Some(stored) = self.rotated_value(secret) else { return Ok(false) };
         // The staged value takes precedence over one that was passed to this call.
         let value = value.or_else(|| self.rotation.given.as_ref().filter(|_| record.op == self.rotation.op));
-        if value.is_some_and(|value| is_stored_as(value.expose(), stored)) || record.matches_mark(stored) {
+        if value.is_some_and(|value| eq_as_stored(value.expose(), stored)) || record.matches_mark(stored) {
             return Ok(true);
         }
         if value.is_some() || !record.marks.is_empty() {
@@ -262,28 +262,28 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
         // The value was supplied to the interrupted call, and this call doesn't know it. Assume that this rotation
         // wrote the version if the secret's other keys are unchanged.
         let Some(fragment) = self.uri.fragment() else { return Ok(true) };
-        let base = self.operation.version_at_leader(self.at, Some(record.base)).await?;
+        let base = self.operation.read_version_strong(self.at, Some(record.base)).await?;
         let Some(base) = secret_data(&base) else { return Ok(true) };
         let others = |secret: &Secret| {
             let mut data = secret.value.clone();
             drop(data.expose_mut().as_object_mut().and_then(|map| map.remove(&*fragment)).map(SecretValue::from));
             data
         };
-        Ok(is_stored_as(others(base).expose(), others(secret).expose()))
+        Ok(eq_as_stored(others(base).expose(), others(secret).expose()))
     }
 
     /// Restores the old value in the external system after `error`. If that fails, the new value stays staged.
-    async fn undo(&self, record: &Record, old: Option<&Secret>, data: &SecretValue, error: Error) -> StepsResult {
-        let Some((_, apply)) = &self.external else { return StepsResult::Abandoned(error) };
+    async fn undo(&self, record: &Record, old: Option<&Secret>, data: &SecretValue, error: Error) -> RotationOutcome {
+        let Some((_, apply)) = &self.external else { return RotationOutcome::Abandoned(error) };
         // Don't undo if another process has taken over, since it needs the new value.
         if !self.holds_lease(record).await {
-            return StepsResult::Unfinished(self.lease_lost_error());
+            return RotationOutcome::Unfinished(self.lease_lost_error());
         }
         match apply.undo(old, data).await {
-            Ok(()) => StepsResult::Abandoned(error),
+            Ok(()) => RotationOutcome::Abandoned(error),
             Err(undo) => {
                 let reason = format!("{error}, and restoring the old value failed: {undo}");
-                StepsResult::Unfinished(self.error(Code::RotationFailed, reason))
+                RotationOutcome::Unfinished(self.error(Code::RotationFailed, reason))
             }
         }
     }

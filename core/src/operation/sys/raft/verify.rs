@@ -15,7 +15,7 @@ use self::tar::{Event, Parser};
 use crate::error::{Code, Error, Result};
 
 /// The size limit of each file except `state.bin`. OpenBao applies the same limit when it restores a snapshot.
-const MAX_SMALL_FILE: u64 = 8192;
+const MAX_SMALL_FILE_SIZE: u64 = 8192;
 
 const NOT_A_SNAPSHOT: &str = "it is not an OpenBao snapshot";
 
@@ -36,7 +36,7 @@ const NOT_A_SNAPSHOT: &str = "it is not an OpenBao snapshot";
 /// # }
 /// ```
 pub struct SnapshotVerifier {
-    gzip: GzDecoder<Archive>,
+    gzip: GzDecoder<ArchiveParser>,
     is_gzip_invalid: bool,
 }
 
@@ -57,7 +57,7 @@ impl SnapshotVerifier {
     /// `finish` reports a defect.
     #[must_use]
     pub fn new() -> Self {
-        Self { gzip: GzDecoder::new(Archive::default()), is_gzip_invalid: false }
+        Self { gzip: GzDecoder::new(ArchiveParser::default()), is_gzip_invalid: false }
     }
 
     /// Returns `true` if the input so far starts like a snapshot, even if the rest is truncated or damaged.
@@ -85,7 +85,7 @@ impl SnapshotVerifier {
     fn verify(mut self) -> Result<SnapshotInfo, &'static str> {
         let has_gzip_header = self.gzip.header().is_some();
         let is_crc_valid = self.gzip.try_finish().is_ok();
-        let Archive { parser, files, defect } = std::mem::take(self.gzip.get_mut());
+        let ArchiveParser { parser, files, defect } = std::mem::take(self.gzip.get_mut());
         match defect {
             Some(reason) => Err(reason),
             None if !has_gzip_header => Err(NOT_A_SNAPSHOT),
@@ -178,13 +178,13 @@ impl<W: Write> Write for VerifyingWriter<W> {
 
 /// Parses the decompressed tar stream. After the first defect, it records the reason and ignores further input.
 #[derive(Default)]
-struct Archive {
+struct ArchiveParser {
     parser: Parser,
     files: Files,
     defect: Option<&'static str>,
 }
 
-impl Write for Archive {
+impl Write for ArchiveParser {
     fn write(&mut self, input: &[u8]) -> io::Result<usize> {
         if self.defect.is_none() {
             self.defect = self.parser.feed(input, |event| self.files.handle_event(event)).err();
@@ -205,13 +205,13 @@ struct Files {
     checksums: Option<Vec<u8>>,
     sealed_checksums: Option<Vec<u8>>,
     /// The file whose data is arriving.
-    current: File,
+    current: FileKind,
     /// The modification time of the latest file, in seconds since the Unix epoch.
     modified: u64,
 }
 
 #[derive(Clone, Copy, Default)]
-enum File {
+enum FileKind {
     #[default]
     Meta,
     State,
@@ -224,11 +224,11 @@ impl Files {
         match event {
             Event::File { name, size, modified } => {
                 let (file, is_duplicate) = match name {
-                    b"meta.json" => (File::Meta, self.meta.replace(Vec::new()).is_some()),
-                    b"state.bin" => (File::State, self.state.replace(Sha256::new()).is_some()),
-                    b"SHA256SUMS" => (File::Checksums, self.checksums.replace(Vec::new()).is_some()),
+                    b"meta.json" => (FileKind::Meta, self.meta.replace(Vec::new()).is_some()),
+                    b"state.bin" => (FileKind::State, self.state.replace(Sha256::new()).is_some()),
+                    b"SHA256SUMS" => (FileKind::Checksums, self.checksums.replace(Vec::new()).is_some()),
                     b"SHA256SUMS.sealed" => {
-                        (File::SealedChecksums, self.sealed_checksums.replace(Vec::new()).is_some())
+                        (FileKind::SealedChecksums, self.sealed_checksums.replace(Vec::new()).is_some())
                     }
                     _ if self.meta.is_none() => return Err(NOT_A_SNAPSHOT),
                     _ => return Err("it is damaged: it contains an unknown file"),
@@ -236,16 +236,16 @@ impl Files {
                 if is_duplicate {
                     return Err("it is damaged: it contains a file twice");
                 }
-                if size > MAX_SMALL_FILE && !matches!(file, File::State) {
+                if size > MAX_SMALL_FILE_SIZE && !matches!(file, FileKind::State) {
                     return Err("it is damaged: its metadata or checksums exceed 8192 bytes");
                 }
                 (self.current, self.modified) = (file, modified);
             }
             Event::Data(data) => match self.current {
-                File::Meta => self.meta.get_or_insert_default().extend_from_slice(data),
-                File::State => self.state.get_or_insert_default().update(data),
-                File::Checksums => self.checksums.get_or_insert_default().extend_from_slice(data),
-                File::SealedChecksums => self.sealed_checksums.get_or_insert_default().extend_from_slice(data),
+                FileKind::Meta => self.meta.get_or_insert_default().extend_from_slice(data),
+                FileKind::State => self.state.get_or_insert_default().update(data),
+                FileKind::Checksums => self.checksums.get_or_insert_default().extend_from_slice(data),
+                FileKind::SealedChecksums => self.sealed_checksums.get_or_insert_default().extend_from_slice(data),
             },
         }
         Ok(())

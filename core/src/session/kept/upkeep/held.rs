@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Lease, random_fraction_of};
+use super::{Lease, scale_by_jitter};
 use crate::host::Now;
 use crate::session::kept::KeptValue;
 
@@ -53,7 +53,7 @@ impl HeldValue {
         self.use_until = self.expires_at.saturating_sub(expiry_margin(self.ttl));
 
         // The jitter keeps processes that started together from all renewing at the same time.
-        let renewal_window = self.ttl / 3 + random_fraction_of(self.ttl / 30, jitter);
+        let renewal_window = self.ttl / 3 + scale_by_jitter(self.ttl / 30, jitter);
         let usual_due = self.expires_at.saturating_sub(renewal_window);
         // Renew at least a sixth of the TTL before the value becomes unusable. With a TTL of 3 s, the expiry margin
         // takes up the whole last third, so `usual_due` would leave no time to renew.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::held::{HeldValue, expiry_margin};
-use super::{Attempt, Failure, Job, JobResult, Lease, MIN_TTL, Upkeep, is_transient, random_fraction_of};
+use super::{Attempt, Failure, Job, JobResult, Lease, MIN_TTL, Upkeep, is_transient, scale_by_jitter};
 use crate::error::{Code, Error, Family, Result};
 use crate::host::Now;
 use crate::secret::SecretValue;
@@ -19,7 +19,7 @@ const MIN_BACKOFF: Duration = Duration::from_millis(250);
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
 
 /// The delay after a job that needs an approval. It is long because each attempt files another request for approval.
-const APPROVAL_PAUSE: Duration = Duration::from_secs(3600);
+const APPROVAL_RETRY_DELAY: Duration = Duration::from_secs(3600);
 
 impl Upkeep {
     /// Records the result of a job. `jitter` is random. Returns an error if the host should be warned of it.
@@ -69,7 +69,7 @@ impl Upkeep {
                 let should_warn = error.code() == Code::PermissionDenied && self.generation == 1;
                 should_warn.then_some(error)
             }
-            (Err(error), _) => self.back_off(error, now, jitter),
+            (Err(error), _) => self.record_failure(error, now, jitter),
         }
     }
 
@@ -102,7 +102,7 @@ impl Upkeep {
                 };
                 held.expires_at = started.saturating_add(ttl);
                 held.use_until = held.expires_at;
-                held.due = now.saturating_add(interval - random_fraction_of(interval / 8, jitter));
+                held.due = now.saturating_add(interval - scale_by_jitter(interval / 8, jitter));
                 self.fetch_reason = None;
                 // Read at most once a second. A static role reports a TTL of 0 until it is rotated, which would cause a
                 // busy loop.
@@ -166,21 +166,21 @@ impl Upkeep {
     }
 
     /// Records a failed job and delays the next one. Returns the error if the host should be warned of it.
-    fn back_off(&mut self, error: Error, now: Duration, jitter: u8) -> Option<Error> {
+    fn record_failure(&mut self, error: Error, now: Duration, jitter: u8) -> Option<Error> {
         // Fail closed: stop serving a stored value that was deleted, or that the client may no longer read.
         if !self.creates_credentials && invalidates_value(&error) {
             self.retire_value();
         }
         let count = self.failure.as_ref().map_or(0, |failure| failure.count).saturating_add(1);
         let delay = if error.code() == Code::ApprovalRequired {
-            APPROVAL_PAUSE
+            APPROVAL_RETRY_DELAY
         } else {
             let exponential = MIN_BACKOFF * (1 << count.min(8));
             let remaining = self.valid_value(now).map_or(Duration::MAX, |held| held.use_until.saturating_sub(now));
             // Retry sooner as the value nears its expiry, so that it doesn't expire during a single long delay.
             exponential.min(remaining / 4).clamp(MIN_BACKOFF, MAX_BACKOFF)
         };
-        self.not_before = now.saturating_add(delay - random_fraction_of(delay / 2, jitter));
+        self.not_before = now.saturating_add(delay - scale_by_jitter(delay / 2, jitter));
         self.failure = Some(Failure { error: error.clone(), at: now, count });
 
         // Warn once for a series of failures. Before the first value, the caller of `keep` gets the error instead.

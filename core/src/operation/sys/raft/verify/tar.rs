@@ -9,10 +9,10 @@ const BLOCK_SIZE: usize = 512;
 const MAX_PAX_SIZE: usize = 8192;
 
 // The byte offsets of the fields in a header block.
-const NAME: Range<usize> = 0..100;
-const SIZE: Range<usize> = 124..136;
-const MODIFIED: Range<usize> = 136..148;
-const TYPE: usize = 156;
+const NAME_FIELD: Range<usize> = 0..100;
+const SIZE_FIELD: Range<usize> = 124..136;
+const MTIME_FIELD: Range<usize> = 136..148;
+const TYPEFLAG_OFFSET: usize = 156;
 
 const INVALID_HEADER: &str = "it is damaged or cut off: a tar header is invalid";
 
@@ -72,7 +72,7 @@ impl Parser {
                 },
                 State::Pax { size } => match self.buffer_until(&mut input, size) {
                     Some(records) => {
-                        self.pax_size = pax_size(&records)?;
+                        self.pax_size = parse_pax_size(&records)?;
                         State::Padding { left: padding(size as u64) }
                     }
                     None => break,
@@ -107,13 +107,13 @@ impl Parser {
             return Ok(State::Trailer { left: BLOCK_SIZE as u64 });
         }
         let number = |field| block.get(field).and_then(parse_octal).ok_or(INVALID_HEADER);
-        if block.get(TYPE) == Some(&b'x') {
-            let size = usize::try_from(number(SIZE)?).ok().filter(|size| *size <= MAX_PAX_SIZE);
+        if block.get(TYPEFLAG_OFFSET) == Some(&b'x') {
+            let size = usize::try_from(number(SIZE_FIELD)?).ok().filter(|size| *size <= MAX_PAX_SIZE);
             return Ok(State::Pax { size: size.ok_or(INVALID_HEADER)? });
         }
-        let size = self.pax_size.take().map_or_else(|| number(SIZE), Ok)?;
-        let name = until_nul(block.get(NAME).unwrap_or_default());
-        emit(Event::File { name, size, modified: number(MODIFIED)? })?;
+        let size = self.pax_size.take().map_or_else(|| number(SIZE_FIELD), Ok)?;
+        let name = until_nul(block.get(NAME_FIELD).unwrap_or_default());
+        emit(Event::File { name, size, modified: number(MTIME_FIELD)? })?;
         Ok(State::Data { left: size, padding: padding(size) })
     }
 }
@@ -139,7 +139,7 @@ fn parse_octal(field: &[u8]) -> Option<u64> {
 }
 
 /// Returns the value of the PAX record `size`, if there is one. Each record is `LENGTH KEY=VALUE` and a newline.
-fn pax_size(records: &[u8]) -> Result<Option<u64>, &'static str> {
+fn parse_pax_size(records: &[u8]) -> Result<Option<u64>, &'static str> {
     let records = String::from_utf8_lossy(records);
     let size = records.lines().find_map(|record| record.split_once(' ')?.1.strip_prefix("size="));
     size.map(|size| size.parse().map_err(|_| INVALID_HEADER)).transpose()
