@@ -65,7 +65,8 @@ def installed(part):
 
 def stubs(part, *arguments):
     """Runs python/stubs.py, which reuses the wheel's build."""
-    maturin, options = _maturin(part)
+    with _ONE_AT_A_TIME:
+        maturin, options = _maturin(part)
     command = [maturin.with_name("python"), FACE / "stubs.py", *arguments, *options]
     part.check("the Python type stubs", command, env={**built.LINTED, "MATURIN": str(maturin)})
 

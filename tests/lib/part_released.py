@@ -58,16 +58,18 @@ def _baseline() -> Path:
     def document(folder: Path) -> None:
         if run(["git", "cat-file", "-e", f"{COMMIT}^{{commit}}"], timeout=60, quiet=True)[0] != 0:
             raise CannotRun(f"commit {COMMIT} is not in this clone: git fetch --unshallow")
+        # In the workspace's build folder, it would hold the lock that the suites in the other lane need.
+        target = tools.target_folder() / "tools"
         with tempfile.TemporaryDirectory() as name:
             output(["git", "archive", "--output", f"{name}/released.tar", COMMIT])
             shutil.unpack_archive(f"{name}/released.tar", name)
-            environment = {"RUSTDOC": str(built.RUSTDOC), "CARGO_TARGET_DIR": str(tools.target_folder())}
+            environment = {"RUSTDOC": str(built.RUSTDOC), "CARGO_TARGET_DIR": str(target)}
             scope = [word for crate in CRATES for word in ("-p", crate.replace("_", "-"))]
             command = ["cargo", "doc", "--no-deps", "--lib", *scope, "--features", FEATURES]
             if run(command, timeout=built.LIMIT, cwd=name, env=environment)[0] != 0:
                 raise CannotRun(f"cargo doc failed for commit {COMMIT}")
         for crate in CRATES:
-            shutil.copy(tools.target_folder() / "doc" / f"{crate}.json", folder)
+            shutil.copy(target / "doc" / f"{crate}.json", folder)
 
     return downloads.cached(f"rustdoc-{COMMIT}-{output(['rustc', '--version']).split()[1]}", [], document)
 
