@@ -90,8 +90,7 @@ impl<H: Host> Patch<'_, H> {
                     operation.mark_suspect_from_error(&error);
                     let may_retry = self.rounds.try_start_next() && operation.wait_to_retry().await;
                     if !may_retry {
-                        let reason = "a node found nothing to patch, although the secret was just read";
-                        return Err(Error::new(Code::StaleRead).about(at.key()).because(reason));
+                        return Err(nothing_to_patch_error(at, &error));
                     }
                 }
                 // The POST was denied. PATCH was skipped because the mount had rejected one, but possibly for another
@@ -157,5 +156,17 @@ impl<H: Host> Operation<'_, H> {
                 Err(refusal.because(format!("{}; {advice}", Reason::TooManyStrings.as_str())))
             }
         }
+    }
+}
+
+/// Returns the error for a secret that reads keep finding, although each `PATCH` fails with the 404 in `not_found`.
+fn nothing_to_patch_error(at: SecretLocation<'_>, not_found: &Error) -> Error {
+    let error = Error::new(Code::StaleRead)
+        .about(at.key())
+        .because("the PATCH found nothing to change, although the secret was just read")
+        .with_advice("retry if a node is lagging, or check that your proxy passes PATCH requests");
+    match not_found.node() {
+        Some(node) => error.at(node, not_found.tries()),
+        None => error,
     }
 }
