@@ -29,6 +29,9 @@ const WRAP_TTL_SECONDS: u64 = 61;
 /// the address may be a load balancer, which can send the probe and the read to different nodes.
 const MAX_CONFIRMATIONS: u32 = 5;
 
+/// How many times a whole strong read is repeated if a secret that the client has seen is missing.
+const MAX_RECHECKS: u32 = 2;
+
 /// How many times a wrapped read is repeated after a truncated or non-JSON response. Each attempt may leave a wrapped
 /// copy of the secret on the server.
 const MAX_DAMAGED_RESPONSES: u32 = 3;
@@ -61,8 +64,6 @@ pub(crate) struct StrongRead<'a, H> {
     spec: &'a Arc<RequestSpec>,
     /// Whether two requests may reach different nodes, because the only address may be a load balancer.
     may_be_load_balancer: bool,
-    /// Until this time, a 404 is confirmed even if all nodes that respond agree on it.
-    distrust_404_until: Option<Duration>,
     probes: ProbeSearch,
     /// The number of responses to wrapped reads that were truncated or not JSON.
     damaged_responses: u32,
@@ -99,28 +100,39 @@ impl<'a, H: Host> StrongRead<'a, H> {
     pub fn new(operation: &'a Operation<'a, H>, spec: &'a Arc<RequestSpec>, standby_limit: Option<Duration>) -> Self {
         let probes = ProbeSearch::new(standby_limit.map(|limit| operation.now().saturating_add(limit)));
         let may_be_load_balancer = operation.client.settings.nodes().len() == 1;
-        Self {
-            operation,
-            spec,
-            may_be_load_balancer,
-            distrust_404_until: None,
-            probes,
-            damaged_responses: 0,
-            unwrap_limit: ATTEMPT_TIMEOUT,
-        }
+        Self { operation, spec, may_be_load_balancer, probes, damaged_responses: 0, unwrap_limit: ATTEMPT_TIMEOUT }
     }
 
-    /// Tells the read that the client has seen the secret, so that a 404 may come from a standby that lags behind.
-    pub fn expect_secret(&mut self) {
-        // If standbys forward reads, none of them can have sent the 404.
-        let access = self.operation.with_session(|session| LeaderAccess::for_session(session));
-        if matches!(access, LeaderAccess::Forwarded | LeaderAccess::AnyNode) {
-            return;
+    /// Like [`Self::attempt`], for a secret that the client has seen. If that secret is missing, the read is repeated:
+    /// after the probe, it may have taken another connection of a load balancer, to a standby that lacks a new secret.
+    pub async fn attempt_expecting_secret(&mut self) -> Result<Option<CallResponse>> {
+        let operation = self.operation;
+        let began = operation.now();
+        let first = self.attempt().await?;
+        let is_missing = first.as_ref().is_some_and(|(response, _)| response.is_not_found());
+        if !is_missing || !self.may_be_load_balancer {
+            return Ok(first);
         }
-        // The secret may really be gone. If confirmations used up the time, the client would never learn that.
-        let now = self.operation.now();
-        let remaining = self.operation.deadline.saturating_sub(now);
-        self.distrust_404_until = Some(now.saturating_add(remaining / 4));
+        let duration = operation.now().saturating_sub(began);
+        for _ in 0..MAX_RECHECKS {
+            // Leave most of the time to a change that may follow this read.
+            let budget = operation.deadline.saturating_sub(operation.now()) / 3;
+            if duration > budget || !self.may_reach_standby().await {
+                break;
+            }
+            match StrongRead::new(operation, self.spec, Some(budget)).attempt().await {
+                Ok(Some((response, run))) if shows_secret(&response) => return Ok(Some((response, run))),
+                Ok(Some((response, _))) if response.is_not_found() => {}
+                // The secret may really be gone. If a failure replaced the 404, the client might never learn that.
+                _ => break,
+            }
+        }
+        Ok(first)
+    }
+
+    /// Returns `true` if standbys serve reads, and the client can't make them forward those to the leader.
+    async fn may_reach_standby(&self) -> bool {
+        matches!(self.operation.discover_leader_access().await, Ok(LeaderAccess::WrappedOnly))
     }
 
     /// Reads from the leader. Returns `None` if the only responses come from standbys that can't forward the request,
@@ -150,9 +162,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
                     SearchOutcome::Read(found) => {
                         let (response, _) = &found;
                         let is_missing = response.is_not_found();
-                        // Only data or a deleted version shows that the secret exists. An error doesn't, such as the
-                        // 403 of a node that doesn't know the token yet.
-                        state.was_found |= response.is_success() || response.is_deleted_version();
+                        state.was_found |= shows_secret(response);
                         let failed_to_wrap = matches!(read, Some(Err(_)));
                         if !self.needs_confirmation(&state, is_missing, failed_to_wrap) {
                             return Ok(Some(found));
@@ -201,10 +211,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
         // The wrapped read returned no secret. The nodes therefore disagree unless the probed node returned 404, and no
         // earlier search found the secret.
         let nodes_disagree = !is_missing || state.was_found;
-        // The read after a probe may take another connection, and so reach a standby that lacks a new secret.
-        let is_404_distrusted = self.distrust_404_until.is_some_and(|until| self.operation.now() < until);
-        let contradicts_client = is_404_distrusted && state.confirmations < MAX_CONFIRMATIONS;
-        nodes_disagree || reached_other_node || contradicts_client
+        nodes_disagree || reached_other_node
     }
 
     /// Unwraps `token`. Returns `None` if the read must start again: a failed unwrap may have consumed the token, so
@@ -387,6 +394,12 @@ impl<'a, H: Host> StrongRead<'a, H> {
         }
         read
     }
+}
+
+/// Returns `true` if the response has the secret's data or a deleted version. An error says nothing about the secret:
+/// for example, a node that doesn't know the token yet returns 403.
+fn shows_secret(response: &ServerResponse) -> bool {
+    response.is_success() || response.is_deleted_version()
 }
 
 /// Converts a transient or indeterminate failure into [`Code::StaleRead`]. Returns other errors unchanged.

@@ -226,6 +226,11 @@ fn seen_behind_one_address() -> (Cluster, Client<World>) {
     (cluster, client)
 }
 
+/// Lets a probe pass at any node, as on 2.6.2, whose standbys forward it.
+fn forward_probe(seen: &Seen) -> Option<Reply> {
+    (seen.target == "/v1/sys/wrapping/wrap").then(|| scenario::json(200, scenario::wrap_info("nothing")))
+}
+
 /// Found by the simulator's seed 80000355.
 #[test]
 fn secret_that_the_client_has_seen_survives_a_stale_404_after_the_probe() {
@@ -234,7 +239,7 @@ fn secret_that_the_client_has_seen_survives_a_stale_404_after_the_probe() {
     let mut stale_responses = 0..3;
     cluster.proxy(move |seen, _| {
         let is_stale = seen.target == "/v1/secret/data/app" && stale_responses.next().is_some();
-        is_stale.then(scenario::nothing)
+        is_stale.then(scenario::nothing).or_else(|| forward_probe(seen))
     });
     assert_eq!(version(&cluster, &client), 1);
 }
@@ -244,7 +249,8 @@ fn secret_that_another_client_removed_is_confirmed_missing_only_once() {
     let (cluster, client) = seen_behind_one_address();
     cluster.change("DELETE", "secret/metadata/app", json!({}));
     cluster.replicate();
-    for expected_probes in [6, 0] {
+    cluster.proxy(|seen, _| forward_probe(seen));
+    for expected_probes in [3, 0] {
         assert_eq!(cluster.world.run(client.read(URI)).unwrap_err().code(), Code::SecretNotFound);
         let probes = cluster.world.seen().iter().filter(|seen| seen.target == "/v1/sys/wrapping/wrap").count();
         assert_eq!(probes, expected_probes);
@@ -252,15 +258,30 @@ fn secret_that_another_client_removed_is_confirmed_missing_only_once() {
     }
 }
 
-/// Found by the simulator's seed 81050479.
 #[test]
-fn confirmations_of_a_missing_secret_end_before_the_deadline() {
+fn failed_recheck_does_not_hide_that_a_secret_is_missing() {
     let (cluster, client) = seen_behind_one_address();
     cluster.change("DELETE", "secret/metadata/app", json!({}));
     cluster.replicate();
-    cluster.delay(|_| SECOND / 10);
-    let error = cluster.world.run(client.timeout(SECOND).unwrap().read(URI)).unwrap_err();
+    let mut successful_reads = 0..3;
+    cluster.proxy(move |seen, _| {
+        let fails = seen.target == "/v1/secret/data/app" && successful_reads.next().is_none();
+        fails.then(|| errors(503, "Vault is sealed")).or_else(|| forward_probe(seen))
+    });
+    assert_eq!(cluster.world.run(client.read(URI)).unwrap_err().code(), Code::SecretNotFound);
+}
+
+/// Found by the simulator's seed 81050479.
+#[test]
+fn rechecks_of_a_missing_secret_end_before_the_deadline() {
+    let (cluster, client) = seen_behind_one_address();
+    cluster.change("DELETE", "secret/metadata/app", json!({}));
+    cluster.replicate();
+    cluster.proxy(|seen, _| forward_probe(seen));
+    cluster.delay(|_| SECOND * 15 / 100);
+    let error = cluster.world.run(client.timeout(SECOND).read(URI)).unwrap_err();
     assert_eq!(error.code(), Code::SecretNotFound, "{error}");
+    assert!(cluster.world.elapsed() < SECOND);
 }
 
 /// Bodies that a proxy has cut short, with a matching `Content-Length`.
