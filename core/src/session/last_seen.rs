@@ -129,12 +129,15 @@ impl LastSeen {
 
     /// Returns `true` if a result from the leader proves that the secret was recreated since this state.
     fn is_recreation_proven_by(&self, observed: &Observation, pin: Option<u64>) -> bool {
-        let Observation { version, created, .. } = *observed;
         // A pinned read returns an old version on purpose, so its lower number proves nothing.
-        let has_lower_version = pin.is_none() && version < self.version;
-        let is_same_version = version > 0 && version == self.version;
-        let has_other_creation_time = self.created.is_some() && created != self.created;
-        has_lower_version || (is_same_version && has_other_creation_time)
+        let has_lower_version = pin.is_none() && observed.version < self.version;
+        has_lower_version || self.has_other_creation_time(observed)
+    }
+
+    /// Returns `true` if the observation has the number of the newest version, but not its creation time.
+    fn has_other_creation_time(&self, observed: &Observation) -> bool {
+        let is_same_version = observed.version > 0 && observed.version == self.version;
+        is_same_version && self.created.is_some() && observed.created != self.created
     }
 
     /// Returns `true` if the observation adds nothing to this state.
@@ -172,6 +175,16 @@ impl SeenVersions {
     /// If the secret's state changed while the read was in flight, the result is recorded only if it has a higher
     /// version. If the secret was recreated in the meantime, a result that may describe the old secret is ignored.
     pub fn record_observation(&mut self, key: &str, observed: &Observation, revision: u64) {
+        // Two results with the same version but different creation times show that the secret was recreated. If their
+        // requests overlapped, only a strong read can tell which of them describes the current secret.
+        let is_ambiguous = |last: &LastSeen| {
+            let has_changed_meanwhile = last.revision > revision;
+            let is_other_secret = observed.created.is_some() && last.has_other_creation_time(observed);
+            has_changed_meanwhile && is_other_secret && !last.may_predate_recreation(observed, revision)
+        };
+        if self.get(key).is_some_and(is_ambiguous) {
+            return self.mark_uncertain(key, observed.version);
+        }
         let adds_nothing = |last: &LastSeen| {
             let has_changed_meanwhile = last.revision > revision;
             let is_outdated = has_changed_meanwhile && observed.version <= last.version;
@@ -245,12 +258,9 @@ impl SeenVersions {
             // A lower version is no sign of a recreation if the higher one was written while this read was in flight.
             let shows_recreation = last.version_revision <= revision && last.is_recreation_proven_by(observed, pin);
             // The secret may have been recreated, and it is unclear whether this result or the state recorded meanwhile
-            // describes the current one. Mark the entry as uncertain, so that every response is treated as stale until
-            // another strong read resolves it.
-            let is_ambiguous = may_predate_recreation || shows_recreation;
-            let entry = if is_ambiguous { self.entry_for_update(key) } else { None };
-            if let Some(last) = entry {
-                last.uncertain_version = last.uncertain_version.max(Some(observed.version));
+            // describes the current one.
+            if may_predate_recreation || shows_recreation {
+                self.mark_uncertain(key, observed.version);
             }
             return None;
         }
@@ -288,6 +298,14 @@ impl SeenVersions {
             *last = LastSeen { revision, recreation_revision, version_revision, ..new };
         }
         is_recreated.then_some(old_version)
+    }
+
+    /// Records that `version` may or may not belong to the current secret. Every response then counts as stale, until a
+    /// strong read shows the newest version.
+    fn mark_uncertain(&mut self, key: &str, version: u64) {
+        if let Some(last) = self.entry_for_update(key) {
+            last.uncertain_version = last.uncertain_version.max(Some(version));
+        }
     }
 
     /// Forgets all secrets, because the address now points to a different cluster.
@@ -451,6 +469,20 @@ mod tests {
         assert_eq!(table.last().version, 8, "a late strong read can advance the version");
         assert_eq!(table.0.record_confirmed("s", &data(2), None, started), None);
         assert_eq!(table.last().version, 8, "a late strong read can't lower the version");
+    }
+
+    /// Found by the simulator's seed 83071711.
+    #[test]
+    fn late_response_with_other_creation_time_requires_leader_read() {
+        let mut table = Table::with_observations(&[data(3)]);
+        let started = table.0.revision();
+        table.0.record_observation("s", &data(5), started);
+        let restored = observation(5, "new", false);
+        table.0.record_observation("s", &restored, started);
+        assert!(!table.admits(data(5), None), "the cached version may be from before a restore");
+        assert!(!table.admits(restored, None));
+        table.confirm(restored);
+        assert!(table.admits(restored, None));
     }
 
     #[test]
