@@ -209,8 +209,8 @@ impl LoginSettings {
                 !matches!(method, "token" | "none")
             }
             (_, Some(raw)) => {
-                // If an exclusive login was set in code, select it even if it contradicts `method`, so that `resolve`
-                // reports the conflict.
+                // Some logins can't be combined with others. If such a login was set in code, not in the environment,
+                // select it even if it contradicts `method`, so that `resolve` reports the conflict.
                 let is_exclusive_in_code = rule.is_inferred && rule.exclusive_except.is_some() && !raw.is_variable();
                 suits_method || is_exclusive_in_code
             }

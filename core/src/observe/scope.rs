@@ -25,7 +25,7 @@ pub(super) struct Scope {
     pub fallback_reads: u32,
     /// The error code to report although the operation returns `Ok`, because its result describes a failure.
     pub code: Option<Code>,
-    /// Whether a node has failed an attempt, and none has served one since.
+    /// Whether an attempt has failed, and no later attempt has succeeded on any node.
     pub needs_failover: bool,
 }
 

@@ -76,8 +76,8 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Updates the metadata if its version is `cas`, and verifies a mismatch against the leader. Without `cas`, the
-    /// request is never retried.
+    /// Updates the metadata if its version equals `cas`. If a node reports a mismatch, checks that with the leader.
+    /// Without `cas`, the request is never retried.
     pub(super) async fn change_metadata_with_cas(
         &self,
         at: SecretLocation<'_>,
