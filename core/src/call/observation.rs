@@ -9,6 +9,8 @@ pub(crate) struct Observation {
     pub version: u64,
     /// A hash of the version's creation time.
     pub created: Option<u64>,
+    /// A number that is higher for a later creation time; 0 if that time is unknown.
+    pub creation_order: u64,
     /// Whether the version is deleted or destroyed, if known.
     pub gone: Option<bool>,
     /// Whether this state is assumed instead of confirmed by the leader. Only a copy operation sets it, for the
@@ -18,6 +20,15 @@ pub(crate) struct Observation {
 
 impl Observation {
     pub fn new(version: u64, created_time: &str, gone: Option<bool>) -> Self {
-        Self { version, created: Some(fnv1a(FNV_OFFSET_BASIS, created_time.as_bytes())), gone, is_assumed: false }
+        let created = Some(fnv1a(FNV_OFFSET_BASIS, created_time.as_bytes()));
+        Self { version, created, creation_order: sort_key(created_time), gone, is_assumed: false }
     }
+}
+
+/// Returns the first 19 digits of a UTC timestamp as a number, which orders timestamps to within 10 µs. Every read needs
+/// this, so it avoids parsing the date.
+fn sort_key(timestamp: &str) -> u64 {
+    let digits = timestamp.bytes().filter(u8::is_ascii_digit).map(|digit| u64::from(digit - b'0'));
+    // The server omits trailing zeros of the fraction.
+    digits.chain(std::iter::repeat(0)).take(19).fold(0, |key, digit| key * 10 + digit)
 }

@@ -25,6 +25,8 @@ pub(crate) struct LastSeen {
     pub version: u64,
     /// A hash of the newest version's creation time. If it changes for the same version, the secret was recreated.
     pub created: Option<u64>,
+    /// The [`Observation::creation_order`] of the newest version.
+    creation_order: u64,
     /// The revision at which `version` was first seen.
     version_revision: u64,
     /// The position in the cluster's log at which a regular (not strong) read first returned `version`; 0 if unknown.
@@ -94,6 +96,7 @@ impl LastSeen {
         if version >= self.version {
             self.version = version;
             self.created = created;
+            self.creation_order = observed.creation_order;
         }
         // Most secrets never have a deleted version, so avoid storing a state for them.
         if let Some(gone) = gone
@@ -132,6 +135,13 @@ impl LastSeen {
         // A pinned read returns an old version on purpose, so its lower number proves nothing.
         let has_lower_version = pin.is_none() && observed.version < self.version;
         has_lower_version || self.has_other_creation_time(observed)
+    }
+
+    /// Returns `true` if the creation times show that the observation and this state describe different secrets.
+    fn contradicts(&self, observed: &Observation) -> bool {
+        let is_created_later = self.creation_order > 0 && observed.creation_order > self.creation_order;
+        let is_out_of_order = observed.version < self.version && is_created_later;
+        is_out_of_order || (observed.created.is_some() && self.has_other_creation_time(observed))
     }
 
     /// Returns `true` if the observation has the number of the newest version, but not its creation time.
@@ -175,12 +185,11 @@ impl SeenVersions {
     /// If the secret's state changed while the read was in flight, the result is recorded only if it has a higher
     /// version. If the secret was recreated in the meantime, a result that may describe the old secret is ignored.
     pub fn record_observation(&mut self, key: &str, observed: &Observation, revision: u64) {
-        // Two results with the same version but different creation times show that the secret was recreated. If their
-        // requests overlapped, only a strong read can tell which of them describes the current secret.
+        // A slow read may be the first to see that the secret was recreated. It can't lower the version by itself,
+        // because other requests have finished since it began.
         let is_ambiguous = |last: &LastSeen| {
             let has_changed_meanwhile = last.revision > revision;
-            let is_other_secret = observed.created.is_some() && last.has_other_creation_time(observed);
-            has_changed_meanwhile && is_other_secret && !last.may_predate_recreation(observed, revision)
+            has_changed_meanwhile && last.contradicts(observed) && !last.may_predate_recreation(observed, revision)
         };
         if self.get(key).is_some_and(is_ambiguous) {
             return self.mark_uncertain(key, observed.version);
@@ -483,6 +492,19 @@ mod tests {
         assert!(!table.admits(restored, None));
         table.confirm(restored);
         assert!(table.admits(restored, None));
+    }
+
+    /// Found by the simulator's seed 84056451.
+    #[test]
+    fn late_lower_version_requires_leader_read_only_if_it_was_created_later() {
+        let newest = observation(5, "2027-01-15T08:00:00.32Z", false);
+        for (created, is_recreated) in [("2027-01-15T08:00:00.319999Z", false), ("2027-01-15T08:00:00.6Z", true)] {
+            let mut table = Table::default();
+            let started = table.0.revision();
+            table.0.record_observation("s", &newest, started);
+            table.0.record_observation("s", &observation(1, created, false), started);
+            assert_eq!(table.admits(newest, None), !is_recreated, "{created}");
+        }
     }
 
     #[test]
