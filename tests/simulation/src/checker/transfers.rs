@@ -4,6 +4,7 @@
 use serde_json::Value;
 
 use super::{CheckedOp, reads};
+use crate::cluster::Era;
 use crate::cluster::effect::Effect;
 use crate::history::{Invariant, Kind, Outcome, Transfer};
 use crate::workload::{copied, number_after};
@@ -88,6 +89,16 @@ impl<'a> TransferCheck<'_, 'a> {
         }
     }
 
+    /// Returns `true` if a strong read accepted a plain 404 from a load balancer without indexes. It may be stale, as
+    /// docs/reads.md says: the read can reach another node than the probe before it.
+    fn settled_for_not_found(&self, code: &str) -> bool {
+        let reads: Vec<_> = self.it.requests().filter(|sent| sent.reads_secret()).collect();
+        code.ends_with("NOT_FOUND")
+            && self.it.case.era == Era::Unindexed
+            && reads.iter().any(|sent| sent.is_wrapped)
+            && reads.last().is_some_and(|sent| !sent.is_wrapped && sent.node.is_none())
+    }
+
     /// Checks that the operation deleted only what it had copied.
     fn check_deletions(&self) {
         for (pos, send, entry) in self.it.entries() {
@@ -144,7 +155,7 @@ impl<'a> TransferCheck<'_, 'a> {
         let Some(new) = copied(text) else {
             let source_read = self.transfer.source_read();
             let visible_at = |pos| case.timeline.shows(case.log, from, pos, &source_read, &self.it.op.outcome);
-            if reads::is_absent(code) && !self.it.span().any(visible_at) {
+            if reads::is_absent(code) && !self.it.span().any(visible_at) && !self.settled_for_not_found(code) {
                 self.it.violate(Invariant::StaleRead, "the source existed throughout");
             }
             return;

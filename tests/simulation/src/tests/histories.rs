@@ -179,6 +179,11 @@ const HISTORIES: &str = "
     // An existing source is found.
     x commits k1 1, a copy, x removes k1 1, a -> SECRET_DELETED
     x commits k1 1, a copy -> SECRET_DELETED | stale-read
+    // Behind a load balancer without indexes, a strong read can't prove that it is missing (seed 84009469).
+    before 2.7, x commits k1 1, a copy, a wraps k1, a gets k1 0, a -> SECRET_NOT_FOUND
+    before 2.7, x commits k1 1, a copy, a gets k1 0, a -> SECRET_NOT_FOUND | stale-read
+    before 2.7, x commits k1 1, a copy, a wraps k1, a gets k1 0 node=0, a -> SECRET_NOT_FOUND | stale-read
+    x commits k1 1, a copy, a wraps k1, a gets k1 0, a -> SECRET_NOT_FOUND | stale-read
     // A move deletes its source only after copying it. A copy deletes nothing.
     x commits k1 1, a move, a commits 1, a removes k1 1, a -> 1
     x commits k1 1, a move, a removes k1 1, a commits 1, a -> INDETERMINATE | move-lost
