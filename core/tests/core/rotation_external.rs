@@ -65,7 +65,7 @@ fn resume_that_runs_out_of_time_keeps_the_external_change() {
     database.takes(31 * SECOND);
     let resumed = client.resume_rotation(rotation.operation_id());
     assert_eq!(code(bao.run(client.rotate_applied(PASSWORD, &resumed, &database))), Code::DeadlineExceeded);
-    assert_eq!((database.log().last(), bao.has_stage(), bao.phase().as_deref()), (Some(&"test"), true, Some("begun")));
+    assert_eq!((database.log().last(), bao.has_stage(), bao.phase().as_deref()), (Some(&"apply"), true, Some("begun")));
     database.takes(SECOND);
     bao.run(client.rotate_applied(PASSWORD, &resumed, &database)).unwrap();
     assert_eq!((bao.version(), database.password()), (2, bao.password()));
@@ -144,12 +144,13 @@ fn denied_staging_abandons_rotation_before_external_change() {
     bao.run(client.rotate_with(PASSWORD, &client.rotation())).unwrap();
 }
 
+/// The simulator's seed 85053200 found that `test` still ran.
 #[test]
-fn apply_that_exceeds_deadline_is_undone() {
+fn apply_that_exceeds_deadline_is_undone_without_a_test() {
     let (bao, database, client) = Bao::with_database();
     database.takes(31 * SECOND);
     let error = bao.run(client.rotate_applied(PASSWORD, &client.rotation(), &database)).unwrap_err();
-    assert_eq!((error.code(), database.log()), (Code::DeadlineExceeded, vec!["apply", "test", "undo"]));
+    assert_eq!((error.code(), database.log()), (Code::DeadlineExceeded, vec!["apply", "undo"]));
     assert_eq!((database.password().as_str(), bao.version()), ("old", 1));
 }
 
@@ -386,7 +387,7 @@ fn rotation_whose_lease_expires_during_apply_stays_resumable() {
     database.takes(LEASE);
     let rotation = client.rotation();
     assert_eq!(code(bao.run(client.rotate_applied(PASSWORD, &rotation, &database))), Code::RotationInProgress);
-    assert_eq!((bao.version(), database.log()), (1, vec!["apply", "test"]));
+    assert_eq!((bao.version(), database.log()), (1, vec!["apply"]));
 
     let applied = database.password();
     database.takes(SECOND);

@@ -85,11 +85,22 @@ impl<H: Host, A: Apply> RotationRun<'_, H, A> {
             if let Err(error) = apply.apply(old, &data).await {
                 return self.undo(&record, old, &data, self.step_error("apply", &error)).await;
             }
-            if let Err(error) = apply.test(&data).await {
+            // After the deadline, the value can't be written, so testing it would only delay the result.
+            let is_late = self.operation.now() >= self.operation.deadline;
+            if !is_late && let Err(error) = apply.test(&data).await {
                 return self.undo(&record, old, &data, self.step_error("test", &error)).await;
             }
             if self.is_lease_expired(&record) {
                 return RotationOutcome::Unfinished(self.lease_lost_error());
+            }
+            if is_late {
+                let error = self.error(Code::DeadlineExceeded, "the deadline passed during the step apply");
+                // Don't undo a resumed rotation: the interrupted call's write may still be applied.
+                return if is_new {
+                    self.undo(&record, old, &data, error).await
+                } else {
+                    RotationOutcome::Unfinished(error)
+                };
             }
         }
         match self.operation.write(self.at, &data, Some(CasState::new(base))).await {
