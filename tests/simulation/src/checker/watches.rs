@@ -115,8 +115,9 @@ fn in_order(it: &CheckedOp<'_, '_>, notified: &[&Notification]) {
             None => Some(0),
         };
         let seen = from.and_then(|from| (from..notified.length).find(is_newest));
-        let is_comparable =
-            |(before, _): (usize, usize)| it.case.era == Era::Indexed || it.epoch(before) == it.epoch(entry);
+        // Without an index, versions are ordered only within an epoch. A restored version belongs to the epoch in which
+        // it was seen, not to the one in which it was written.
+        let is_comparable = |(_, at): (usize, usize)| it.case.era == Era::Indexed || it.epoch(at) == it.epoch(entry);
         if seen.is_none() && last.is_none_or(is_comparable) {
             let text = format!("version {} of entry {entry} is older than the previous notification", notified.version);
             it.violate(Invariant::WentBack, text);

@@ -222,6 +222,9 @@ const HISTORIES: &str = "
     x commits 1 2 3, a watch, a hears 3, x wipes, x commits 1, a hears 5
     x commits 1 2 3, a watch, a hears 3, x restores 3, a hears 2
     x commits 1 2 3, a watch, a hears 3, x restores 3, a hears 2, a hears 3 | went-back
+    // Without an index, a higher version from before the restore looks like a new one (seed 86090693).
+    before 2.7, x commits 1 2 3, a watch, a hears 3, x commits 4, x restores 3, a hears 2, a hears 4
+    x commits 1 2 3, a watch, a hears 3, x commits 4, x restores 3, a hears 2, a hears 4 | went-back
     // A notification matches a committed version, including its creation time.
     x commits 1 2 3, a watch, a mishears 3 | uncommitted-read
     // A notification is no older than what the client has seen, and counts as an observation.
