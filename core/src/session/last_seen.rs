@@ -209,8 +209,14 @@ impl SeenVersions {
         if observed.version == 0 {
             return;
         }
+        // A version may have been deleted or undeleted while the read was in flight. That state takes precedence, even
+        // if this is the first result that shows the version.
+        let has_newer_deletion_state = self
+            .get(key)
+            .is_some_and(|last| last.revision > revision && last.deletion_state(observed.version).is_some());
+        let gone = if has_newer_deletion_state { None } else { observed.gone };
         if let Some(last) = self.entry_for_update(key) {
-            last.merge(observed);
+            last.merge(&Observation { gone, ..*observed });
         }
     }
 
@@ -478,6 +484,17 @@ mod tests {
         assert_eq!(table.last().version, 8, "a late strong read can advance the version");
         assert_eq!(table.0.record_confirmed("s", &data(2), None, started), None);
         assert_eq!(table.last().version, 8, "a late strong read can't lower the version");
+    }
+
+    /// Found by the simulator's seed 87093876.
+    #[test]
+    fn late_first_read_does_not_revive_a_destroyed_version() {
+        let mut table = Table::default();
+        let started = table.0.revision();
+        table.0.record_deletion_states("s", &[1], true);
+        table.0.record_observation("s", &data(1), started);
+        assert_eq!(table.last().version, 1);
+        assert!(!table.admits(data(1), None));
     }
 
     /// Found by the simulator's seed 83071711.
