@@ -136,9 +136,9 @@ impl<H: Host> Operation<'_, H> {
             Some(route) => Some(self.read_plain(read, route).await),
             None => None,
         };
-        let result = match plain {
-            Some(Ok(plain)) if self.is_new_enough(read, &known, &plain) => {
-                let seen = plain.0.observation();
+        let seen = plain.as_ref().and_then(|plain| plain.as_ref().ok()).map(|(value, _)| value.observation());
+        let result = match (plain, seen) {
+            (Some(Ok(plain)), Some(seen)) if self.is_new_enough(read, &known, &seen, &plain.1) => {
                 self.with_session(|session| {
                     session.record_regular_read(key, &seen, seen_revision, &self.shared_read);
                     if let Some(position) = plain.1.position.filter(|_| seen.version > known.version) {
@@ -150,8 +150,10 @@ impl<H: Host> Operation<'_, H> {
                 });
                 Ok(plain)
             }
-            Some(Err(error)) if error.code() != Code::StaleRead => Err(self.explain_mount_error(read.at, error).await),
-            outdated => {
+            (Some(Err(error)), _) if error.code() != Code::StaleRead => {
+                Err(self.explain_mount_error(read.at, error).await)
+            }
+            (outdated, _) => {
                 let outdated = outdated.and_then(Result::ok);
                 if outdated.is_some() {
                     // The stale response suggests that standbys serve reads. Have the next read find out how to reach
@@ -264,20 +266,18 @@ impl<H: Host> Operation<'_, H> {
             result => result?,
         };
         let result = self.annotate_result(read.call.parse(response), run)?;
-        if !self.is_new_enough(read, &known, &result) {
+        let seen = result.0.observation();
+        if !self.is_new_enough(read, &known, &seen, &result.1) {
             return Ok(None);
         }
-        self.with_session(|session| {
-            session.record_regular_read(key, &result.0.observation(), seen_revision, &self.shared_read)
-        });
+        self.with_session(|session| session.record_regular_read(key, &seen, seen_revision, &self.shared_read));
         Ok(Some(result))
     }
 
     /// Returns `true` if the response has the read's minimum version, and isn't older than what the client has seen.
-    fn is_new_enough(&self, read: &Read<'_>, known: &LastSeen, (value, run): &ReadResult) -> bool {
-        let seen = value.observation();
+    fn is_new_enough(&self, read: &Read<'_>, known: &LastSeen, seen: &Observation, run: &CallSummary) -> bool {
         let is_checked = self.with_session(|session| session.rules.is_active(Rule::OlderVersionIsRejected));
-        let is_monotonic = known.admits(&seen, read.pin) && !known.supersedes(&seen, run.position);
+        let is_monotonic = known.admits(seen, read.pin) && !known.supersedes(seen, run.position);
         let has_min_version = read.pin.is_some() || seen.version >= read.min_version;
         has_min_version && (!is_checked || is_monotonic)
     }
