@@ -185,38 +185,35 @@ impl SeenVersions {
     /// If the secret's state changed while the read was in flight, the result is recorded only if it has a higher
     /// version. If the secret was recreated in the meantime, a result that may describe the old secret is ignored.
     pub fn record_observation(&mut self, key: &str, observed: &Observation, revision: u64) {
-        // A slow read may be the first to see that the secret was recreated. It can't lower the version by itself,
-        // because other requests have finished since it began.
-        let is_ambiguous = |last: &LastSeen| {
+        let mut observed = *observed;
+        if let Some(last) = self.get(key) {
             let has_changed_meanwhile = last.revision > revision;
-            has_changed_meanwhile && last.contradicts(observed) && !last.may_predate_recreation(observed, revision)
-        };
-        if self.get(key).is_some_and(is_ambiguous) {
-            return self.mark_uncertain(key, observed.version);
-        }
-        let adds_nothing = |last: &LastSeen| {
-            let has_changed_meanwhile = last.revision > revision;
+            let may_predate_recreation = last.may_predate_recreation(&observed, revision);
+            // A slow read may be the first to see that the secret was recreated. It can't lower the version by itself,
+            // because other requests have finished since it began.
+            if has_changed_meanwhile && !may_predate_recreation && last.contradicts(&observed) {
+                self.mark_uncertain(key, observed.version);
+                return;
+            }
             let is_outdated = has_changed_meanwhile && observed.version <= last.version;
-            last.subsumes(observed) || is_outdated || last.may_predate_recreation(observed, revision)
-        };
-        if self.get(key).is_some_and(adds_nothing) {
-            // Mark the entry as recently used anyway, so that a secret that is read often but never changes isn't
-            // evicted.
-            self.touch_or_insert(key);
-            return;
+            if last.subsumes(&observed) || is_outdated || may_predate_recreation {
+                // Mark the entry as recently used anyway, so that a secret that is read often but never changes isn't
+                // evicted.
+                self.touch_or_insert(key);
+                return;
+            }
+            // The version may have been deleted or undeleted while the read was in flight. That state takes precedence,
+            // even if this is the first result that shows the version.
+            if has_changed_meanwhile && last.deletion_state(observed.version).is_some() {
+                observed.gone = None;
+            }
         }
         // Version 0 means "not found", which has nothing to record.
         if observed.version == 0 {
             return;
         }
-        // A version may have been deleted or undeleted while the read was in flight. That state takes precedence, even
-        // if this is the first result that shows the version.
-        let has_newer_deletion_state = self
-            .get(key)
-            .is_some_and(|last| last.revision > revision && last.deletion_state(observed.version).is_some());
-        let gone = if has_newer_deletion_state { None } else { observed.gone };
         if let Some(last) = self.entry_for_update(key) {
-            last.merge(&Observation { gone, ..*observed });
+            last.merge(&observed);
         }
     }
 
