@@ -26,8 +26,9 @@ if TYPE_CHECKING:
 
 # All times are in seconds.
 LAG, POOL_TIMEOUT, ROTATION_PERIOD, HOUR = 2, 8, 10, 3600
-# A user is replaced when a third of its TTL is left, which must outlast the lag.
-REPLICA_TTL, IDLE_TTL = 18, 12
+# A user is replaced when a third of its TTL is left. That must outlast the lag, and a batch, which holds its first
+# connection while it waits for the second. Otherwise a slow login lets OpenBao drop the first connection's user.
+TTL = 3 * POOL_TIMEOUT
 # Well above the pool's timeout, and below the client's deadline of 30 s.
 OUTAGE_LIMIT = 22
 # A pool may also fill up, and replace its user once.
@@ -121,7 +122,7 @@ def idle_pool(servers: Servers, driver: Driver) -> None:
     # The view has no name for a dropped user, so follow the process IDs.
     processes = ",".join(["0", *servers.primary.sql(f"SELECT pid {sessions}")])
     remaining = f"SELECT pid FROM pg_stat_activity WHERE pid IN ({processes})"
-    wait_until(lambda: not servers.primary.sql(remaining), 3 * IDLE_TTL, "the sessions of an expired user stayed open")
+    wait_until(lambda: not servers.primary.sql(remaining), 3 * TTL, "the sessions of an expired user stayed open")
     succeed(driver, "query")
     servers.primary.sql(f"SELECT pg_terminate_backend(pid) {sessions}")
     wait_until(lambda: not driver.batch("query"), OUTAGE_LIMIT, "it didn't recover from terminated sessions")
@@ -132,7 +133,7 @@ def frozen(servers: Servers, driver: Driver) -> None:
     for _ in range(2):
         succeed(driver, "query")
     driver.freeze()
-    wait_until(lambda: not servers.users(driver.role), 3 * IDLE_TTL, "its user wasn't dropped")
+    wait_until(lambda: not servers.users(driver.role), 3 * TTL, "its user wasn't dropped")
     succeed(driver, "query")
 
 
@@ -195,8 +196,8 @@ class Scenario:
         servers = self._servers
         # Create all roles first: a driver's first user ages from the moment that it starts.
         groups = [
-            self._prepare(pools, "lag", servers.replica, REPLICA_TTL),
-            self._prepare(pools, "idle", servers.primary, IDLE_TTL),
+            self._prepare(pools, "lag", servers.replica, TTL),
+            self._prepare(pools, "idle", servers.primary, TTL),
             self._prepare(pools, "fixed", servers.primary, HOUR, POOL_URI="openbao+database://database/static-creds/fixed"),
         ]
         lagging, dynamic, static = ([start() for start in group] for group in groups)
