@@ -136,7 +136,6 @@ MORE = {
     "slow-links": Suite(part_slow.slow_links, "javascript", "OpenBao Node", PYTHON + JS + "tests/parity", LAST),
     "arm64": Suite(part_processors.arm64, "jvm", "Linux x86-64 Maven", FFI, LAST),
     "released": Suite(part_released.released, "all-languages", "OpenBao Maven Node", EVERY_LANGUAGE + "tests/released", FILLER),
-    "broken-rules": Suite(part_rust.broken_rules, "rust", "", CORE, FILLER),
     "wasm-core": Suite(part_rust.wasm_core, "rust", "Node", CORE, FILLER),
     "others": Suite(part_rust.others, "rust", "", WORKSPACE + "examples tests/inputs tests/fuzz tests/vectors", FILLER),
     "deny": Suite(part_rust.deny, "checks", "", "*.toml *.lock deny.toml", FILLER),
@@ -147,6 +146,7 @@ MORE = {
 NIGHTLY = {
     "msrv": Suite(part_rust.msrv, "compile", "", WORKSPACE),
     "ring": Suite(part_rust.ring, "compile", "", PYTHON + FFI),
+    "broken-rules": Suite(part_rust.broken_rules, "compile", "", CORE),
     "fuzz": Suite(part_rust.fuzz, "compile", "", CORE + "tests/fuzz tests/inputs"),
     "coverage": Suite(part_coverage.coverage, "coverage", "conda", CORE + "tests/simulation"),
     "keycloak": Suite(part_api.keycloak, "servers", "OpenBao HAProxy Maven curl", API + "tests/service/identity"),
