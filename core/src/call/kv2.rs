@@ -377,7 +377,8 @@ pub(crate) fn change_versions(at: SecretLocation<'_>, change: VersionChange, ver
 pub(crate) fn may_patch_call(namespace: &str, at: SecretLocation<'_>) -> Result<Call<bool>> {
     let path = if namespace.is_empty() { at.data_path() } else { format!("{namespace}/{}", at.data_path()) };
     let path = percent_decode_str(&path).decode_utf8_lossy();
-    let body = Fields(&[("paths", [&*path])]);
+    let fields = [("paths", [&*path])];
+    let body = Fields(&fields);
     Call::with_body(
         Method::Post,
         "/v1/sys/capabilities-self".to_owned(),
