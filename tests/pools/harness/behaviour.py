@@ -31,7 +31,7 @@ LAG, POOL_TIMEOUT, ROTATION_PERIOD, HOUR = 2, 8, 10, 3600
 TTL = 3 * POOL_TIMEOUT
 # Well above the pool's timeout, and below the client's deadline of 30 s.
 OUTAGE_LIMIT = 22
-# A pool may also fill up, and replace its user once.
+# A pool may also fill up, and log in for an ownership check.
 DENIALS, MAX_LOGINS = 30, 12
 # On a busy machine, a user may be replaced before the first query, or the replica may fall further behind.
 MAX_UNUSED_USERS = 2
@@ -88,7 +88,6 @@ def lagging_replica(servers: Servers, driver: Driver) -> None:
 
 def denials(servers: Servers, driver: Driver) -> None:
     """Statements that row-level security rejects cause no logins."""
-    warm_up(driver)
     before = servers.primary.count_logins(rf"v-\S*-{driver.role}-")
     for _ in range(DENIALS):
         error = driver.batch("insert")
@@ -97,27 +96,33 @@ def denials(servers: Servers, driver: Driver) -> None:
     require(logins <= MAX_LOGINS, f"{DENIALS} denials caused {logins} logins")
 
 
-def owned_table(servers: Servers, role: str, command: list[str]) -> None:
+def owned_table(servers: Servers, driver: Driver, log: Path) -> None:
     """A user that owns a table causes a warning."""
+    (user,) = driver.users
+    servers.primary.sql(f'CREATE TABLE {driver.role} (); ALTER TABLE {driver.role} OWNER TO "{user}"')
+
+    def has_warned() -> bool:
+        # An event loop may only run during a batch.
+        succeed(driver, "query")
+        return f'REASSIGN OWNED BY "{user}"' in log.read_text()
+
+    wait_until(has_warned, 2 * TIMEOUT, "it didn't warn")
+
+
+def with_one_user(servers: Servers, role: str, command: list[str]) -> None:
+    """Runs the checks that need no replacement, on a user that outlasts them."""
     env = os.environ | servers.primary.environment() | create_role(servers.openbao, role, HOUR, HOUR, HOUR)
     with tempfile.NamedTemporaryFile("a") as log, ExitStack() as stack:
         driver = Driver(role, role, command, env, POOL_TIMEOUT, log)
         stack.callback(driver.kill)
         warm_up(driver)
-        (user,) = driver.users
-        servers.primary.sql(f'CREATE TABLE {role} (); ALTER TABLE {role} OWNER TO "{user}"')
-
-        def has_warned() -> bool:
-            # An event loop may only run during a batch.
-            succeed(driver, "query")
-            return f'REASSIGN OWNED BY "{user}"' in Path(log.name).read_text()
-
-        wait_until(has_warned, 2 * TIMEOUT, "it didn't warn")
+        owned_table(servers, driver, Path(log.name))
+        denials(servers, driver)
 
 
 def idle_pool(servers: Servers, driver: Driver) -> None:
     """An idle pool closes the sessions of an expired user, and survives their termination."""
-    succeed(driver, "query")
+    warm_up(driver)
     sessions = f"FROM pg_stat_activity WHERE usename LIKE 'v-%-{driver.role}-%'"
     # The view has no name for a dropped user, so follow the process IDs.
     processes = ",".join(["0", *servers.primary.sql(f"SELECT pid {sessions}")])
@@ -203,17 +208,16 @@ class Scenario:
         lagging, dynamic, static = ([start() for start in group] for group in groups)
 
         def on_primary(driver: Driver) -> None:
-            denials(servers, driver)
             idle_pool(servers, driver)
             frozen(servers, driver)
 
         with self._concurrently() as check:
             for first, second, third in zip(lagging, dynamic, static, strict=True):
                 check(f"{first.name}, lagging replica", lagging_replica, servers, first)
-                check(f"{second.name}, denials, idle pool and freeze", on_primary, second)
+                check(f"{second.name}, idle pool and freeze", on_primary, second)
                 check(f"{third.name}, first query", warm_up, third)
             for number, (name, command) in enumerate(pools.items()):
-                check(f"{name}, owned table", owned_table, servers, f"owner{number}", command)
+                check(f"{name}, owned table and denials", with_one_user, servers, f"owner{number}", command)
             for name, command in (migrations | scripts).items():
                 check(name, run_script, servers, name, command, is_migration=name in migrations)
         if not pools:
