@@ -122,12 +122,12 @@ def with_one_user(servers: Servers, role: str, command: list[str]) -> None:
 
 def idle_pool(servers: Servers, driver: Driver) -> None:
     """An idle pool closes the sessions of an expired user, and survives their termination."""
-    warm_up(driver)
+    succeed(driver, "query")
     sessions = f"FROM pg_stat_activity WHERE usename LIKE 'v-%-{driver.role}-%'"
     # The view has no name for a dropped user, so follow the process IDs.
     processes = ",".join(["0", *servers.primary.sql(f"SELECT pid {sessions}")])
     remaining = f"SELECT pid FROM pg_stat_activity WHERE pid IN ({processes})"
-    wait_until(lambda: not servers.primary.sql(remaining), 3 * TTL, "the sessions of an expired user stayed open")
+    wait_until(lambda: not servers.primary.sql(remaining), 2 * TTL, "the sessions of an expired user stayed open")
     succeed(driver, "query")
     servers.primary.sql(f"SELECT pg_terminate_backend(pid) {sessions}")
     wait_until(lambda: not driver.batch("query"), OUTAGE_LIMIT, "it didn't recover from terminated sessions")
@@ -138,7 +138,7 @@ def frozen(servers: Servers, driver: Driver) -> None:
     for _ in range(2):
         succeed(driver, "query")
     driver.freeze()
-    wait_until(lambda: not servers.users(driver.role), 3 * TTL, "its user wasn't dropped")
+    wait_until(lambda: not servers.users(driver.role), 2 * TTL, "its user wasn't dropped")
     succeed(driver, "query")
 
 
@@ -208,6 +208,7 @@ class Scenario:
         lagging, dynamic, static = ([start() for start in group] for group in groups)
 
         def on_primary(driver: Driver) -> None:
+            warm_up(driver)
             idle_pool(servers, driver)
             frozen(servers, driver)
 
