@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{Case, CheckedOp};
 use crate::cluster::effect::{Effect, Phase, Record};
-use crate::history::{Invariant, Kind, Outcome, Sent, Violation};
+use crate::history::{Invariant, Kind, Outcome, Violation};
 use crate::rotations::Recorded;
 use crate::tally::{Fault, Tally};
 
@@ -51,13 +51,15 @@ fn is_late(case: &Case<'_>, pos: usize) -> bool {
     })
 }
 
-/// Returns `true` if the entry at `pos` is the write of rotation `id`, and arrived only after another call had taken
-/// that rotation over.
-fn is_write_of_interrupted_call(case: &Case<'_>, pos: usize, id: &str) -> bool {
-    let Some((writer, _)) = writer_of(case, pos).filter(|(_, written)| written == id) else { return false };
-    let is_intent = |sent: &&Sent| sent.record.as_ref().is_some_and(|it| it.id == id && it.phase == Phase::Begun);
-    let last_intent = case.history.sent.iter().rfind(is_intent);
-    last_intent.is_some_and(|sent| sent.op.is_some_and(|op| op.0 != writer) && sent.length <= pos)
+/// Returns `true` if the entry at `pos` is the write of a rotation that ended as unclear, and arrived only after another
+/// call had taken that rotation over.
+fn is_late_write_of_unclear_rotation(case: &Case<'_>, pos: usize) -> bool {
+    let Some((writer, id)) = writer_of(case, pos) else { return false };
+    let is_in = |phase, record: &Option<Record>| record.as_ref().is_some_and(|it| it.id == id && it.phase == phase);
+    let mut effects = case.log.iter().map(|entry| &entry.effect);
+    let is_unclear = effects.any(|it| matches!(it, Effect::Metadata { record, .. } if is_in(Phase::Unclear, record)));
+    let last_intent = case.history.sent.iter().rfind(|sent| is_in(Phase::Begun, &sent.record));
+    is_unclear && last_intent.is_some_and(|sent| sent.op.is_some_and(|op| op.0 != writer) && sent.length <= pos)
 }
 
 /// Returns the call that wrote the entry at `pos` and the ID of the rotation it was for. The ID comes from the call's
@@ -227,9 +229,10 @@ pub(crate) fn external(case: &Case<'_>, held: &BTreeMap<String, Value>, tally: &
         let wanted = newest.and_then(|pos| case.wrote(pos)).map_or(&Value::Null, |(.., value)| value);
         let may_differ = match record.phase {
             Phase::Begun => true,
-            // docs/rotation.md: an interrupted call's write may arrive after a resumed call has undone the change.
-            Phase::Unclear => newest.is_some_and(|pos| is_write_of_interrupted_call(case, pos, &record.id)),
-            Phase::Finished | Phase::Abandoned => false,
+            // docs/rotation.md: an interrupted call's write may arrive after a resumed call has undone the change. Only
+            // a later rotation that finishes repairs that.
+            Phase::Unclear | Phase::Abandoned => newest.is_some_and(|pos| is_late_write_of_unclear_rotation(case, pos)),
+            Phase::Finished => false,
         };
         if value != wanted && !may_differ {
             let text = format!("{key} holds {wanted}, but the external system has {value}");

@@ -336,6 +336,8 @@ fn external_value_may_differ_only_after_a_late_write_of_an_unclear_rotation() {
         ("b rotate, b records begun=1, b records abandoned=1, a commits 2", &["external-mismatch"]),
         ("b rotate, b records begun=1, b records unclear=1, x commits 2", &["external-mismatch"]),
         ("a commits 2, b rotate, b records begun=1, b records unclear=1", &["external-mismatch"]),
+        ("b rotate, b records begun=1, b records unclear=1, a commits 2, b records abandoned=1 other", &[]),
+        ("b rotate, b records begun=1, a commits 2, b records unclear=1 other", &["external-mismatch"]),
     ] {
         let text = format!("x commits 1, a rotate, a records begun=1, a -> INDETERMINATE, {events}");
         let history = TestHistory::parse(text.leak());

@@ -15,7 +15,7 @@
 //! | `a commits 1 name` | a write of this value instead of the default |
 //! | `a removes`, `a removes 1` | deletes the latest version, or version 1 |
 //! | `x wipes`, `x limits 1`, `x restores 2` | deletes the whole key, sets `max_versions`, restores a two-entry snapshot |
-//! | `a records begun=1` | writes a rotation record with base version 1 |
+//! | `a records begun=1`, `a records begun=1 other` | writes a rotation record with base version 1, or another ID's |
 //! | `a sends cas=0 node=1`, `a sends token`, `a refused` | a request with no effect, a token request, a denial of the last request |
 //! | `a looks`, `a looks 1` | a request for the metadata, or for version 1 of `k1` |
 //! | `a hears 3`, `a mishears 3` | a watcher receives the version that entry 3 wrote, with the right or wrong timestamp |
@@ -343,7 +343,8 @@ impl TestHistory {
                 let named = phases.into_iter().find(|(name, _)| words.options.contains_key(*name));
                 let phase = named.map_or(Phase::Finished, |(_, phase)| phase);
                 let base = words.options.values().sum();
-                let record = Some(Record { id: self.rotation[0].id().to_owned(), base, phase });
+                let id = words.name.unwrap_or(self.rotation[0].id()).to_owned();
+                let record = Some(Record { id, base, phase });
                 let effect = Effect::Metadata { key, max_versions: None, record: record.clone() };
                 self.enter(op, Sent { record, length: self.log.len(), ..Sent::default() }, effect);
             }
