@@ -165,12 +165,17 @@ impl<H: Host + Clone> PoolCredential<H> {
         }
     }
 
-    /// Returns the user for a new connection. If there is none yet, or the database rejects it, call
+    /// Returns the user for a new connection. If there is none, or the database rejects it, call
     /// [`PoolCredential::recover`]. After a successful login, call [`PoolCredential::accept`].
     ///
     /// # Errors
     /// Those of [`Kept::current`]; [`Code::WrongType`] if the value has no `username` and `password`.
     pub fn login(&self) -> Result<Option<Login>> {
+        // Without a background task, only `recover` repeats a failed attempt to get a credential. If the old error were
+        // returned instead, the pool would never work again.
+        if self.kept.is_retry_overdue() {
+            return Ok(None);
+        }
         if let Some(login) = self.probe()? {
             return Ok(Some(login));
         }
@@ -207,9 +212,12 @@ impl<H: Host + Clone> PoolCredential<H> {
     /// # Errors
     /// Those of [`Kept::refresh`]; [`Code::CredentialExpired`] if a new credential didn't help either.
     pub async fn recover(&self, attempts: &Attempts, rejected: Option<&Login>) -> Result<()> {
-        let recovery = {
-            let (mut users, now) = self.lock_and_update_users()?;
-            rejected.map_or(Recovery::Refresh, |login| users.reject(login.generation(), now))
+        let recovery = match rejected {
+            Some(login) => {
+                let (mut users, now) = self.lock_and_update_users()?;
+                users.reject(login.generation(), now)
+            }
+            None => Recovery::Refresh,
         };
         let count = attempts.count.fetch_add(1, Ordering::Relaxed) + 1;
         // Each connection may replace the credential once. Further replacements would only pile up database users.

@@ -201,6 +201,28 @@ fn expired_user_is_checked_at_every_checkout_until_the_handle_is_closed() {
 }
 
 #[test]
+fn pool_without_upkeep_recovers_from_a_permanent_error() {
+    let server = Server::new("");
+    server.world.run(async {
+        let (kept, pool, _) = connected(&server).await;
+        let allow = |path| json!({ "policy": format!(r#"path "{path}" {{ capabilities = ["read"] }}"#) });
+        server.admin("POST", "sys/policies/acl/app", allow("secret/*"));
+        server.world.sleep(100 * SECOND).await;
+        assert_eq!(kept.refresh().await.unwrap_err().code(), Code::PermissionDenied);
+        assert_eq!(pool.login().unwrap_err().code(), Code::PermissionDenied);
+
+        // The last password stays unused for as long as the error lasts.
+        server.world.sleep(20 * SECOND).await;
+        let result = pool.connect(|_| ready(Ok::<_, ()>(())), |()| true).await;
+        assert!(matches!(result, Err(ConnectError::Credential(error)) if error.code() == Code::PermissionDenied));
+
+        server.admin("POST", "sys/policies/acl/app", allow("database/creds/app"));
+        server.world.sleep(20 * SECOND).await;
+        assert_eq!(connect(&pool).await.generation(), 2);
+    });
+}
+
+#[test]
 fn denied_query_checks_its_connection_and_a_failed_check_all_others() {
     let server = Server::new("");
     server.world.run(async {

@@ -122,6 +122,12 @@ impl<H: Host + Clone> Kept<H> {
         })
     }
 
+    /// Returns `true` if a permanent error has left no valid value, and no task has started the next attempt in time.
+    pub(crate) fn is_retry_overdue(&self) -> bool {
+        let now = self.task.now();
+        self.task.entry.with(|state| state.upkeep.is_retry_overdue(now))
+    }
+
     pub(crate) fn uri(&self) -> String {
         self.task.entry.source.uri()
     }
