@@ -124,7 +124,7 @@ impl RetryingRequest {
             .into_iter()
             .any(|node| Some(node) != self.node && session.nodes.is_connected(node));
         let timeouts = &session.timeouts;
-        !is_other_connected || timeouts.has_connected_slowly || timeouts.allowance_to_connect() >= ATTEMPT_TIMEOUT
+        !is_other_connected || timeouts.has_connected_slowly() || timeouts.allowance_to_connect() >= ATTEMPT_TIMEOUT
     }
 
     /// Returns the time limit whose expiry caused a failure. Returns `None` if the deadline or anything else caused it.

@@ -316,7 +316,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             let probe_sent_at = operation.now();
             for &node in &nodes {
                 let probe = wrapping::leader_probe_call(WRAP_TTL_SECONDS)?.spec;
-                let read = match operation.sub_operation(Some(node), limit).send_request(probe, to_leader).await {
+                let read = match self.probe_operation(node, limit).send_request(probe, to_leader).await {
                     Ok((response, _)) if response.is_success() => self.read_at_probed_node(node, limit).await,
                     Ok((_, run)) => {
                         let denied = leader_read_error(spec).with_reason(Reason::ProbeDenied);
@@ -377,6 +377,20 @@ impl<'a, H: Host> StrongRead<'a, H> {
                     return Ok(SearchOutcome::NoLeader);
                 }
             }
+        }
+    }
+
+    /// Returns the operation that probes `node` within `limit`, or in more time if it has to open a slow connection.
+    ///
+    /// Otherwise a connected standby could keep the search from ever reaching the leader: each of its quick responses
+    /// resets the limits that the other nodes' timeouts have raised.
+    fn probe_operation(&self, node: NodeId, limit: Duration) -> Operation<'a, H> {
+        let time_to_connect = self.operation.with_session(|session| {
+            session.timeouts.allowance_to_connect_slowly().filter(|_| !session.nodes.is_connected(node))
+        });
+        match time_to_connect.map(|needed| needed.max(limit)) {
+            Some(limit) => self.operation.sub_operation(Some(node), limit).with_attempt_limit(limit),
+            None => self.operation.sub_operation(Some(node), limit),
         }
     }
 

@@ -63,3 +63,11 @@ fn campaign_covers_enabled_faults_without_violations() {
     // This fault is disabled in `profile`.
     assert_eq!(never, ["request delivered twice, second response returned"]);
 }
+
+/// In these runs, a strong read of a missing secret has a connection only to a standby, and new ones take 2 to 8 s.
+#[test]
+fn search_for_the_leader_waits_for_a_slow_connection() {
+    for seed in [2_026_123_021_586, 2_026_123_032_952, 2_026_123_042_593] {
+        assert_eq!(run(seed, &Plan { slow: true, ..Plan::default() }).violations, [], "seed {seed}");
+    }
+}
