@@ -124,13 +124,16 @@ impl<'a> Pool<'a> {
         let now = self.app.world.now();
         // The client may have missed a renewal, so only count on the first TTL. Its token may end sooner.
         let ttl = self.ttl.min(Duration::from_secs(self.app.scenario.token.ttl) / 3);
-        let known_until = self.app.process.requested_at(name).map(|at| at + ttl.saturating_sub(ttl / 10 + 2 * SECOND));
+        let margin = ttl / 10 + 2 * SECOND;
+        let known_until = self.app.process.requested_at(name).map(|at| at + ttl.saturating_sub(margin));
+        // If the request for the user was delayed, its token had less than a third of its TTL left.
+        let outlasts_margin = checks::user(&cluster, name, now + margin) == User::Valid;
         // Without a login, nothing replaces the token, so even a new user may be about to expire with it.
         let token_end = Duration::from_secs(self.app.scenario.token.max_ttl);
         let has_token = self.app.scenario.logs_in || now + self.ttl / 10 + 2 * SECOND < token_end;
         // A restore may have dropped the user, which the client then gave up, and another brought it back.
         let is_intact = checks::user(&cluster, name, now) == User::Valid && !checks::is_rolled_back(&cluster, name);
-        known_until.is_some_and(|until| now < until) && has_token && is_intact
+        known_until.is_some_and(|until| now < until) && outlasts_margin && has_token && is_intact
     }
 
     /// Checks that the pool didn't have a credential replaced whose only fault was the replica's lag.

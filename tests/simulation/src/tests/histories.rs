@@ -293,6 +293,7 @@ fn checker_finds_expected_violations_in_sample_histories() {
     covered.extend(["late-end", "external-mismatch", "concurrent-logins", "needless-login", "wait-past-deadline"]);
     // The lease workload checks these as it runs: see leases.rs.
     covered.extend(["expired-credential", "too-many-orphans", "no-credential", "lease-left"]);
+    covered.extend(["dead-connection", "needless-wait", "needless-replacement"]);
     // So does the slow workload.
     covered.extend(["slow-failure", "slow-to-adapt"]);
     assert_eq!(covered, checker::table().map(|(name, ..)| name).collect());
