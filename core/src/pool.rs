@@ -171,13 +171,13 @@ impl<H: Host + Clone> PoolCredential<H> {
     /// # Errors
     /// Those of [`Kept::current`]; [`Code::WrongType`] if the value has no `username` and `password`.
     pub fn login(&self) -> Result<Option<Login>> {
-        // Without a background task, only `recover` repeats a failed attempt to get a credential. If the old error were
-        // returned instead, the pool would never work again.
-        if self.kept.is_retry_overdue() {
-            return Ok(None);
-        }
-        if let Some(login) = self.probe()? {
-            return Ok(Some(login));
+        match self.probe() {
+            Ok(Some(login)) => return Ok(Some(login)),
+            Ok(None) => {}
+            // Without a background task, only `recover` repeats a failed attempt to get a credential. If the old error
+            // were returned instead, the pool would never work again.
+            Err(_) if self.kept.has_unattended_work() => return Ok(None),
+            Err(error) => return Err(error),
         }
         let (users, now) = self.lock_and_update_users()?;
         users.serving_value(now).map(|value| Login::new(value, self.epoch())).transpose()
@@ -324,7 +324,10 @@ impl<H: Host + Clone> PoolCredential<H> {
             Ok((value, use_until)) => users.update(value, use_until, now),
             // During a long outage, the last user may still work, so keep it instead of failing every connection.
             Err(error) if error.code() == Code::CredentialExpired => users.expire(now),
-            Err(error) => return Err(error),
+            Err(error) => {
+                users.withdraw();
+                return Err(error);
+            }
         }
         Ok((users, now))
     }

@@ -204,8 +204,8 @@ pub(crate) struct Timeouts {
     others: Latency,
     /// The latency of the last request that is known to have opened a new connection.
     new_connection_latency: Duration,
-    /// The latency of the last such request that took [`CONNECT_TIMEOUT`] or longer. A later fast request doesn't reset
-    /// this: some hosts can't close idle connections, so that request may have reused one.
+    /// The latency of the last request on a new connection that took [`CONNECT_TIMEOUT`] or longer. A later fast
+    /// request doesn't reset this: some hosts can't close idle connections, so that request may have reused one.
     slow_connection_latency: Option<Duration>,
     /// The raised connect limit that was in effect when a request last got a response after connect timeouts.
     slow_connect_limit: Duration,

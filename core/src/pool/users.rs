@@ -41,6 +41,8 @@ pub(super) struct UserRollover {
     /// Until this time, a rejection of `latest` may only mean that it hasn't reached the replica yet.
     replication_deadline: Duration,
     next_probe: Duration,
+    /// Whether a permanent error, such as a denial, has occurred since the credential last had a value.
+    is_withdrawn: bool,
 }
 
 impl UserRollover {
@@ -50,6 +52,7 @@ impl UserRollover {
 
     /// Records the kept credential's current value, which may be a new user.
     pub fn update(&mut self, value: Arc<KeptValue>, use_until: Duration, now: Duration) {
+        self.is_withdrawn = false;
         match &mut self.latest {
             Some(latest) if latest.has_generation(value.generation) => {
                 latest.use_until = use_until;
@@ -82,9 +85,15 @@ impl UserRollover {
         }
     }
 
-    /// Returns the user that new connections log in with, or `None` if there has never been one.
+    /// Stops all logins until the next [update](Self::update), so that a later outage doesn't bring back a password
+    /// that was deleted or denied.
+    pub fn withdraw(&mut self) {
+        self.is_withdrawn = true;
+    }
+
+    /// Returns the user that new connections log in with, or `None` if there has never been one or it was withdrawn.
     pub fn serving_value(&self, now: Duration) -> Option<Arc<KeptValue>> {
-        self.serving_user(now).map(|user| user.value.clone())
+        self.serving_user(now).filter(|_| !self.is_withdrawn).map(|user| user.value.clone())
     }
 
     /// Returns the user that new connections log in with, but only if the database has accepted it and it hasn't
@@ -105,7 +114,7 @@ impl UserRollover {
 
     /// Returns the latest user for a test login (a probe), if the pool still uses the previous user and a probe is due.
     pub fn probe(&mut self, now: Duration) -> Option<Arc<KeptValue>> {
-        if self.usable_previous(now).is_none() || now < self.next_probe {
+        if self.is_withdrawn || self.usable_previous(now).is_none() || now < self.next_probe {
             return None;
         }
         // Schedule the next probe for after this one's timeout. If logins hang, a new probe each second would tie up

@@ -24,7 +24,7 @@ const RENEW: &str = "/v1/sys/leases/renew";
 const MAY_REVOKE: &str = r#"path "sys/leases/revoke/database/creds/app/*" { capabilities = ["update"] }"#;
 
 #[derive(Clone, Copy, PartialEq)]
-enum Network {
+pub enum Network {
     Up,
     Down,
     LosesCredentials,
@@ -34,7 +34,7 @@ enum Network {
 pub struct Server {
     pub world: World,
     pub model: Rc<RefCell<Model>>,
-    network: Rc<Cell<Network>>,
+    pub network: Rc<Cell<Network>>,
 }
 
 impl Server {

@@ -12,7 +12,7 @@ use baokit_core::{Code, Host, Kept};
 use futures_util::future::join;
 use serde_json::json;
 
-use crate::keep::{ROLE, Server};
+use crate::keep::{Network, ROLE, Server};
 use crate::scenario::{SECOND, World};
 
 /// Opens a connection to a database that accepts every user.
@@ -216,6 +216,14 @@ fn pool_without_upkeep_recovers_from_a_permanent_error() {
         let result = pool.connect(|_| ready(Ok::<_, ()>(())), |()| true).await;
         assert!(matches!(result, Err(ConnectError::Credential(error)) if error.code() == Code::PermissionDenied));
 
+        // An outage doesn't bring it back either.
+        server.network.set(Network::Down);
+        server.world.sleep(20 * SECOND).await;
+        assert!(pool.connect(|_| ready(Ok::<_, ()>(())), |()| true).await.is_err());
+        assert_eq!(kept.current().unwrap_err().code(), Code::CredentialExpired);
+        assert!(pool.login().unwrap().is_none());
+
+        server.network.set(Network::Up);
         server.admin("POST", "sys/policies/acl/app", allow("database/creds/app"));
         server.world.sleep(20 * SECOND).await;
         assert_eq!(connect(&pool).await.generation(), 2);

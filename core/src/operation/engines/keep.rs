@@ -122,10 +122,10 @@ impl<H: Host + Clone> Kept<H> {
         })
     }
 
-    /// Returns `true` if a permanent error has left no valid value, and no task has started the next attempt in time.
-    pub(crate) fn is_retry_overdue(&self) -> bool {
+    /// Returns `true` if a job is due, and no background task exists to run it.
+    pub(crate) fn has_unattended_work(&self) -> bool {
         let now = self.task.now();
-        self.task.entry.with(|state| state.upkeep.is_retry_overdue(now))
+        self.task.entry.with(|state| !state.has_runner && state.upkeep.has_work(now))
     }
 
     pub(crate) fn uri(&self) -> String {

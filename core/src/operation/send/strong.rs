@@ -388,7 +388,9 @@ impl<'a, H: Host> StrongRead<'a, H> {
         let time_to_connect = self.operation.with_session(|session| {
             session.timeouts.allowance_to_connect_slowly().filter(|_| !session.nodes.is_connected(node))
         });
-        match time_to_connect.map(|needed| needed.max(limit)) {
+        // The link may have become fast again, and the node may hang. So leave half of the time for the other nodes.
+        let max_limit = self.operation.deadline.saturating_sub(self.operation.now()) / 2;
+        match time_to_connect.map(|needed| needed.min(max_limit).max(limit)) {
             Some(limit) => self.operation.sub_operation(Some(node), limit).with_attempt_limit(limit),
             None => self.operation.sub_operation(Some(node), limit),
         }

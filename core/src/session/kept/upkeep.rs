@@ -175,9 +175,10 @@ impl Upkeep {
     pub fn current(&self, now: Duration, stall: Option<Stall>) -> Result<Arc<KeptValue>> {
         let stalled = |stall: Stall| Err(stall.error().about(self.name.clone()));
         let Some(held) = self.valid_value(now) else {
+            let has_failed_permanently = self.failure.as_ref().is_some_and(|failure| !is_transient(&failure.error));
             // Report a permanent error in preference to a stalled background task. Connection pools treat a stall as
             // temporary and keep their last password, which would hide a deletion or a denial.
-            let is_final = self.is_closed || self.has_failed_permanently();
+            let is_final = self.is_closed || has_failed_permanently;
             return match stall {
                 Some(stall) if !is_final => stalled(stall),
                 _ => Err(self.unavailable_error()),
@@ -195,15 +196,6 @@ impl Upkeep {
     /// Returns `true` if a job has been due for at least [`GRACE_PERIOD`], and no task has started it.
     pub fn is_overdue(&self, now: Duration) -> bool {
         !self.is_closed && self.has_work(now.saturating_sub(GRACE_PERIOD))
-    }
-
-    /// Returns `true` if a permanent error has left no valid value, and the next job is [overdue](Self::is_overdue).
-    pub fn is_retry_overdue(&self, now: Duration) -> bool {
-        self.valid_value(now).is_none() && self.has_failed_permanently() && self.is_overdue(now)
-    }
-
-    fn has_failed_permanently(&self) -> bool {
-        self.failure.as_ref().is_some_and(|failure| !is_transient(&failure.error))
     }
 
     /// Returns the error that explains why there is no valid value.

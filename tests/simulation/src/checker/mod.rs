@@ -81,7 +81,7 @@ const TABLE: &[(Invariant, bool, &str, &str)] = &[
     (Invariant::NoCredential, true, "no-credential", "20 s plus the deadline after healing, a credential is available"),
     (Invariant::LeaseLeft, true, "lease-left", "closing revokes every known lease, or warns if it can't"),
     (Invariant::DeadConnection, true, "dead-connection", "a pool's query fails only once per destroyed user"),
-    (Invariant::NeedlessWait, true, "needless-wait", "a pool connects at once while its last user is valid"),
+    (Invariant::NeedlessWait, true, "needless-wait", "a pool connects immediately while its last user is valid"),
     (Invariant::NeedlessReplacement, true, "needless-replacement", "a replica's lag doesn't replace a pool's user"),
     (Invariant::SlowFailure, true, "slow-failure", "a healthy cluster serves every call, if requests take up to 8 s"),
     (Invariant::SlowToAdapt, true, "slow-to-adapt", "on such a link, the third read is fresh and takes one request"),

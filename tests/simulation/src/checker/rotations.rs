@@ -51,8 +51,8 @@ fn is_late(case: &Case<'_>, pos: usize) -> bool {
     })
 }
 
-/// Returns `true` if the entry at `pos` is the write of a rotation that ended as unclear, and arrived only after another
-/// call had taken that rotation over.
+/// Returns `true` if the entry at `pos` is the write of a rotation that ended as unclear, and arrived only after
+/// another call had taken that rotation over.
 fn is_late_write_of_unclear_rotation(case: &Case<'_>, pos: usize) -> bool {
     let Some((writer, id)) = writer_of(case, pos) else { return false };
     let is_in = |phase, record: &Option<Record>| record.as_ref().is_some_and(|it| it.id == id && it.phase == phase);
@@ -225,13 +225,18 @@ pub(crate) fn external(case: &Case<'_>, held: &BTreeMap<String, Value>, tally: &
     let last = case.log.len().saturating_sub(1);
     for (key, value) in held.iter().filter(|_| !is_disrupted) {
         let Some(record) = case.timeline.record(key, last) else { continue };
-        let newest = case.timeline.writes(key, last).last().copied();
-        let wanted = newest.and_then(|pos| case.wrote(pos)).map_or(&Value::Null, |(.., value)| value);
+        let mut writes = case.timeline.writes(key, last).iter().rev().copied();
+        let newest = writes.next();
+        let previous = writes.next();
+        let value_at = |pos: Option<usize>| pos.and_then(|pos| case.wrote(pos)).map_or(&Value::Null, |(.., it)| it);
+        let wanted = value_at(newest);
+        // docs/rotation.md: an interrupted call's write may arrive after a resumed call has undone the change.
+        let is_late_write = newest.is_some_and(|pos| is_late_write_of_unclear_rotation(case, pos));
         let may_differ = match record.phase {
             Phase::Begun => true,
-            // docs/rotation.md: an interrupted call's write may arrive after a resumed call has undone the change. Only
-            // a later rotation that finishes repairs that.
-            Phase::Unclear | Phase::Abandoned => newest.is_some_and(|pos| is_late_write_of_unclear_rotation(case, pos)),
+            Phase::Unclear => is_late_write,
+            // A later rotation that loses to that write restores the previous value too.
+            Phase::Abandoned => is_late_write && value == value_at(previous),
             Phase::Finished => false,
         };
         if value != wanted && !may_differ {

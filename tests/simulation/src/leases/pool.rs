@@ -126,7 +126,7 @@ impl<'a> Pool<'a> {
         let ttl = self.ttl.min(Duration::from_secs(self.app.scenario.token.ttl) / 3);
         let margin = ttl / 10 + 2 * SECOND;
         let known_until = self.app.process.requested_at(name).map(|at| at + ttl.saturating_sub(margin));
-        // If the request for the user was delayed, its token had less than a third of its TTL left.
+        // If the request for the user was delayed, its token may have had less than a third of its TTL left.
         let outlasts_margin = checks::user(&cluster, name, now + margin) == User::Valid;
         // Without a login, nothing replaces the token, so even a new user may be about to expire with it.
         let token_end = Duration::from_secs(self.app.scenario.token.max_ttl);
