@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 KILLS = 8
 # Operations per second and client. They start on schedule, whether or not earlier ones have returned.
-READS, WRITES = 4, 2
+READS, WRITES = 2, 1
 # For this many seconds before a kill, each client also has writers that never pause, so that the kill interrupts writes.
 BURST, BURST_WRITERS = 0.5, 2
 # Seconds until a killed node is restarted, and from then until the next burst.
@@ -197,6 +197,8 @@ def measure(*, is_smoke_test: bool) -> dict[str, Any]:
         server, clients = nodes.with_token, {}
         for number, ((setup, name), command) in enumerate(_commands(server).items()):
             process = stack.enter_context(started(command, core=None))
+            # Otherwise the clients' retries can starve the nodes, which then never finish an election.
+            process.lower_priority()
             clients[setup, name] = Client(process, f"failover/{number}", has_retry_loop=setup == LOOP)
         threads = stack.enter_context(ThreadPoolExecutor(max_workers=2000))
         _prepare(server, list(clients.values()), threads)

@@ -24,6 +24,10 @@ if TYPE_CHECKING:
 REPLY_LIMIT = 120
 # Indexes into the cores that this process may use.
 CLIENT_CORE, STUB_CORE = 0, -1
+# A nice value.
+LOW_PRIORITY = 10
+# Seconds. Linux lets an unprivileged user change a session's priority only ten times per second.
+AUTOGROUP_PAUSE = 0.15
 
 
 class Command(NamedTuple):
@@ -53,6 +57,15 @@ class Process:
 
     def cpu_time(self) -> float:
         return cpu_time(self.child.pid)
+
+    def lower_priority(self) -> None:
+        """Lets all other processes go first. The process must have its own session."""
+        os.setpriority(os.PRIO_PGRP, self.child.pid, LOW_PRIORITY)
+        # Where Linux schedules by session, only the session's priority counts outside it.
+        session = Path(f"/proc/{self.child.pid}/autogroup")
+        if session.exists():
+            time.sleep(AUTOGROUP_PAUSE)
+            session.write_text(str(LOW_PRIORITY))
 
     def peak_memory(self) -> int:
         """Returns the largest resident size so far, in KiB."""
