@@ -68,7 +68,10 @@ def production(part: Part) -> None:
         script.write_text(f"set -eu\n{''.join(_blocks(PAGE.read_text()))}echo '== the end'\n{AFTER}")
         status, text = run(["bash", script], timeout=LIMIT, env=environment)
         reached = re.findall(r"^== (.+)$", text, re.MULTILINE)
-        part.verdict("docs/production.md", status != 0 and f"exit status {status} in {(reached or ['nothing'])[-1]}")
+        section = reached[-1] if reached else "nothing"
+        # CI may show only the summary, so repeat the failed command's message there.
+        last_lines = " ".join(text.splitlines()[-3:])[-400:]
+        part.verdict("docs/production.md", status != 0 and f"exit status {status} in {section}: {last_lines}")
 
 
 def _blocks(text: str) -> Iterator[str]:
