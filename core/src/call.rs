@@ -31,7 +31,7 @@ use crate::http::{Body, Header, Method, Transfer};
 use crate::secret::{SecretValue, to_body};
 use crate::uri::path::ApiPath;
 pub(crate) use observation::Observation;
-pub(crate) use paths::secret_path;
+pub(crate) use paths::{is_node_local, secret_path};
 pub(crate) use response::ServerResponse;
 
 /// OpenBao's limit for a request, 32 MiB (`max_request_size`).
@@ -143,9 +143,15 @@ impl RequestSpec {
         self.method == Method::Get && self.replay == RetrySafety::Harmless && self.depends_on_storage()
     }
 
+    /// Returns `true` if the request is known to read or change only the node that executes it, as `sys/seal` does.
+    pub fn is_node_local(&self) -> bool {
+        // Most requests aren't below `sys/`, so don't search their target for the end of the path.
+        self.target.starts_with("/v1/sys/") && is_node_local(self.path())
+    }
+
     /// Returns `true` if the request may concern the node that receives it, as `sys/seal` and `sys/metrics` do. Such a
-    /// request must not be diverted to the leader. This covers every endpoint below `sys/` that isn't known to be
-    /// cluster-wide.
+    /// request must not be diverted to the leader. Unlike [`Self::is_node_local`], this covers every endpoint below
+    /// `sys/` that isn't known to be cluster-wide.
     pub fn is_about_node(&self) -> bool {
         const CLUSTER_WIDE_PREFIXES: [&str; 6] =
             ["auth", "internal/ui/mounts", "leases", "mounts", "namespaces", "polic"];

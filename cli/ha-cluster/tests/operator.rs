@@ -173,7 +173,11 @@ async fn check_standby_seal(cluster: &Cluster) {
     let operator = cluster.operator().unwrap();
     let (id, url) = find_standby(cluster).await;
     let node = operator.sys().at(&url).unwrap();
+    let leader = cluster.url(cluster.leader().await.unwrap()).unwrap();
+    // The standby usually lags behind this write. It must seal itself, and not forward the request to the leader.
+    operator.sys().at(&leader).unwrap().put_policy("before-seal", POLICY).await.unwrap();
     node.seal().await.unwrap();
+    assert!(!operator.sys().at(&leader).unwrap().health().await.unwrap().sealed, "the leader was sealed");
     until("it is sealed", async || node.health().await.unwrap().sealed).await;
     assert_eq!(code(node.leader().await), Code::ServerSealed);
     assert_eq!(code(operator.sys().at("https://127.0.0.1:1").map(drop)), Code::InvalidNode);

@@ -22,6 +22,32 @@ const KV2_ENDPOINTS: [&str; 4] = ["data", "metadata", "detailed-metadata", "subk
 /// Built-in mounts. Their paths contain user-chosen names, which could match [`CREDENTIAL_PATHS`] by accident.
 const SYSTEM_MOUNTS: [&str; 3] = ["sys/", "auth/", "cubbyhole/"];
 
+/// Endpoints below `sys/` that read or change only the node that executes the request. Each includes its subpaths.
+const NODE_LOCAL_ENDPOINTS: [&str; 15] = [
+    "config/state",
+    "health",
+    "host-info",
+    "in-flight-req",
+    "init",
+    "leader",
+    "loggers",
+    "metrics",
+    "monitor",
+    "pprof",
+    "seal",
+    "seal-status",
+    "storage/raft/bootstrap",
+    "storage/raft/join",
+    "unseal",
+];
+
+/// Returns `true` if a request to `path` reads or changes only the node that executes it.
+pub(crate) fn is_node_local(path: &str) -> bool {
+    let Some(path) = path.strip_prefix("sys/") else { return false };
+    let mut rests = NODE_LOCAL_ENDPOINTS.iter().filter_map(|endpoint| path.strip_prefix(endpoint));
+    rests.any(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
 /// Returns `true` if a `GET` of `path` creates a credential.
 pub(super) fn creates_credential(path: &str) -> bool {
     // An OIDC callback consumes its single-use authorization code.

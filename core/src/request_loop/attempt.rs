@@ -1,5 +1,6 @@
 //! Builds the HTTP request of one attempt, and records that it was sent.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::Step;
@@ -9,6 +10,7 @@ use crate::call::auth::RequestAuth;
 use crate::http::{Header, Method, Request};
 use crate::login::INLINE_NAMESPACE_HEADER;
 use crate::session::Session;
+use crate::session::index::ClusterIndex;
 use crate::session::nodes::NodeId;
 
 impl RetryingRequest {
@@ -74,7 +76,15 @@ impl RetryingRequest {
             headers.push(Header::plain("content-type", content_type));
         }
         self.required_index = None;
-        if let Some((index, text)) = self.routing.begin_attempt(session, &self.spec) {
+        if self.spec.is_node_local() {
+            // A standby must not forward this request: a forwarded `sys/seal` would seal the leader. Send the header
+            // even without an index, because a listener can be configured to forward all requests that lack it. Vault
+            // and older versions of OpenBao ignore this value.
+            headers.push(Header::plain("x-vault-inconsistent", "fail"));
+            if let Some(index) = self.index_for_node_local_request(session) {
+                headers.push(Header::shared("x-vault-index", index.text.clone()));
+            }
+        } else if let Some((index, text)) = self.routing.begin_attempt(session, &self.spec) {
             headers.push(Header::shared("x-vault-index", text));
             if index.is_openbao() {
                 // Without this header, a lagging standby rejects the request instead of forwarding it.
@@ -99,6 +109,15 @@ impl RetryingRequest {
             headers.push(header.clone());
         }
         headers
+    }
+
+    /// Returns the cluster index that a node should reach before it executes a node-local request.
+    ///
+    /// A lagging standby may not know a new token yet. The index makes it reject the attempt, and catch up during the
+    /// backoff. After that, no index is required, so that a node that never catches up can still be sealed.
+    fn index_for_node_local_request(&self, session: &Session) -> Option<Arc<ClusterIndex>> {
+        let checks_token = self.proof.is_some() && self.spec.depends_on_storage();
+        session.index.min_standby_index().filter(|_| checks_token && self.backoff.is_first_round())
     }
 
     /// Undoes the last attempt, which wasn't sent after all.

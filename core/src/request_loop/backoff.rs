@@ -21,6 +21,11 @@ impl Backoff {
         Self { rounds: 0, state: seed }
     }
 
+    /// Returns `true` if the request hasn't backed off yet.
+    pub fn is_first_round(&self) -> bool {
+        self.rounds == 0
+    }
+
     /// Returns the delay after a round in which every node failed.
     pub fn delay_after_failure(&mut self) -> Duration {
         self.next_delay(BASE_DELAY, MAX_DELAY)

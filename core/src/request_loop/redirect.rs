@@ -56,7 +56,9 @@ impl RetryingRequest {
         let Some(node) = node.cloned() else { return self.on_attempt_error(session, now, refused) };
         session.breaker.postpone_next_probe();
         self.refused_redirect = Some(refused);
-        let mut request = Request::new(Method::Get, node, "/v1/sys/leader").with_header("x-vault-request", "true");
+        let mut request = Request::new(Method::Get, node, "/v1/sys/leader")
+            .with_header("x-vault-request", "true")
+            .with_header("x-vault-inconsistent", "fail");
         request.headers.extend(session.headers.iter().cloned());
         let limit = next_attempt_limit(now.saturating_sub(self.sent));
         Progress::Next(Step::Send(request, left.min(limit)))

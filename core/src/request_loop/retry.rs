@@ -11,6 +11,8 @@
 //!   data from before the client's own write, reject a correct check-and-set version, or report success for a delete
 //!   that did nothing. If a response is stale despite that index, it comes from a leader that was deposed while it was
 //!   paused, so another node is tried.
+//! - A lagging standby forwards a request to the leader, unless it is node-local, like `sys/seal`. Such a request is
+//!   rejected instead, and retried without an index after one backoff.
 //! - During an outage, one request at a time probes the cluster for all others ([`crate::session::breaker`]).
 
 use std::sync::Arc;
@@ -50,7 +52,7 @@ pub(crate) struct RetryingRequest {
     /// The token or inline credential that authenticates the request.
     pub(super) proof: Option<RequestAuth>,
     pub deadline: Duration,
-    backoff: Backoff,
+    pub(super) backoff: Backoff,
     /// A number that distinguishes this request from all others, including those of other clients.
     pub(super) nonce: u64,
     /// The node of the last attempt.

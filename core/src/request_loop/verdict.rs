@@ -19,6 +19,9 @@ const HTTP_ON_TLS_PORT_MESSAGES: [&str; 3] = [
     "speaking plain HTTP to an SSL-enabled server port",
 ];
 
+/// How long to wait for a standby that lags behind the required index. A healthy one is about 80 ms behind the leader.
+const CATCH_UP_DELAY: Duration = Duration::from_millis(250);
+
 /// Whether the server may have executed the request, or may still do so.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Executed {
@@ -146,6 +149,11 @@ pub(super) fn classify_response(spec: &RequestSpec, response: &Response) -> Verd
         (472 | 473, _) => {
             let reason = format!("status {status}");
             AttemptError::at_node(executed, Error::new(Code::NoLeader).about(spec.path().to_owned()).because(reason))
+        }
+        // A lagging standby has rejected the request instead of forwarding it. Its `Retry-After` is a fixed second,
+        // which is far longer than it needs.
+        (429, _) if spec.is_node_local() && error_response == ErrorClass::NoMessage => {
+            AttemptError::new(executed, FailureScope::Throttled, error.with_retry_after(Some(CATCH_UP_DELAY)))
         }
         (429 | 503, _) if status == 429 || retry_after.is_some() => {
             AttemptError::new(executed, FailureScope::Throttled, error.with_retry_after(retry_after))

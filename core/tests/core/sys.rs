@@ -9,11 +9,11 @@ use crate::scenario;
 
 use std::io::{self, Cursor, Write};
 
-use baokit_core::Code;
 use baokit_core::config::Credential;
 use baokit_core::http::FailureKind;
 use baokit_core::sys::{Join, MountConfig};
-use scenario::{Reply, SECOND, SNAPSHOT, World, errors, json, raw, redirect, secret};
+use baokit_core::{Client, Code};
+use scenario::{Reply, SECOND, SNAPSHOT, World, at_index, errors, json, raw, redirect, retry_after, secret};
 
 const HEALTH: &str = r#"{"initialized":true,"sealed":true,"standby":true,"version":"2.7.2","server_time_utc":1}"#;
 const SEALED: &str = r#"{"type":"shamir","initialized":true,"sealed":true,"t":3,"n":5,"progress":1,"version":"2.7.2","storage_type":"raft"}"#;
@@ -63,6 +63,69 @@ fn pinned_call_does_not_follow_redirect() {
     let error = world.run(client.sys().at("http://127.0.0.1:2").unwrap().mounts()).unwrap_err();
     assert_eq!(error.code(), Code::RedirectRefused);
     assert!(world.seen().iter().all(|seen| seen.node == "http://127.0.0.1:2"));
+}
+
+/// Returns a client that has seen an index, and whose standby on port 2 never reaches it.
+fn client_with_lagging_standby() -> (World, Client<World>) {
+    let (world, client) = World::new(|seen| {
+        let is_lagging = seen.node.ends_with(":2") && seen.header("x-vault-index").is_some();
+        if is_lagging && seen.header("x-vault-inconsistent") == Some("fail") {
+            return retry_after(json(429, r#"{"errors":[]}"#), "1");
+        }
+        at_index(json(200, SEALED), "c", 7)
+    })
+    .and_client(2);
+    world.run(client.sys().put_policy("app", "")).unwrap();
+    (world, client)
+}
+
+#[test]
+fn node_local_requests_forbid_forwarding() {
+    let (world, client) = client_with_lagging_standby();
+    for (method, path, if_lagging) in [
+        ("POST", "sys/seal", "fail"),
+        ("GET", "sys/health", "fail"),
+        ("POST", "sys/loggers/core", "fail"),
+        ("GET", "sys/metrics", "fail"),
+        ("GET", "sys/host-info", "fail"),
+        ("GET", "sys/config/state/sanitized", "fail"),
+        ("GET", "sys/pprof/heap", "fail"),
+        // These are about the cluster, although their names resemble those above.
+        ("GET", "sys/config/cors", "forward-active-node"),
+        ("GET", "sys/sealwrap/rewrap", "forward-active-node"),
+        ("GET", "sys/storage/raft/configuration", "forward-active-node"),
+        ("POST", "sys/namespaces/team/seal", "forward-active-node"),
+    ] {
+        world.run(client.request(method, path, None)).unwrap();
+        assert_eq!(world.seen().last().unwrap().header("x-vault-inconsistent"), Some(if_lagging), "{path}");
+    }
+}
+
+#[test]
+fn standby_that_never_catches_up_can_be_sealed_and_unsealed() {
+    let (world, client) = client_with_lagging_standby();
+    let standby = client.sys().at("http://127.0.0.1:2").unwrap();
+    world.run(standby.seal()).unwrap();
+    world.run(standby.unseal("share")).unwrap();
+    let seen = world.seen();
+    let attempts: Vec<_> =
+        seen.iter().skip(1).map(|seen| (seen.target.as_str(), seen.header("x-vault-index").is_some())).collect();
+    assert_eq!(attempts, [("/v1/sys/seal", true), ("/v1/sys/seal", false), ("/v1/sys/unseal", false)]);
+    assert!(seen.iter().skip(1).all(|seen| seen.header("x-vault-inconsistent") == Some("fail")));
+    assert!(world.elapsed() < SECOND / 2, "the backoff ignores Retry-After");
+}
+
+#[test]
+fn metrics_require_index_at_every_node_before_backoff() {
+    let (world, client) = World::new(|seen| match seen.header("x-vault-index") {
+        Some(_) => json(429, r#"{"errors":[]}"#),
+        None => at_index(json(200, "{}"), "c", 7),
+    })
+    .and_client(3);
+    world.run(client.sys().put_policy("app", "")).unwrap();
+    world.run(client.request("GET", "sys/metrics", None)).unwrap();
+    let has_index: Vec<_> = world.seen().iter().skip(1).map(|seen| seen.header("x-vault-index").is_some()).collect();
+    assert_eq!(has_index, [true, true, true, false]);
 }
 
 #[test]

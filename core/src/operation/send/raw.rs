@@ -1,6 +1,6 @@
 //! Requests to endpoints that baokit doesn't model: as JSON in [`Client::request`], or as HTTP in [`Client::send`].
 
-use crate::call::{Bearer, Call, RequestSpec, ServerResponse};
+use crate::call::{Bearer, Call, RequestSpec, ServerResponse, is_node_local};
 use crate::error::{Code, RawResponse, Result};
 use crate::host::Host;
 use crate::http::{ApiRequest, Method, Response};
@@ -23,13 +23,14 @@ enum Destination {
 
 impl Destination {
     fn for_path(path: &str) -> Self {
-        let Some(path) = path.strip_prefix("sys/") else { return Self::Any };
-        match path {
+        let Some(endpoint) = path.strip_prefix("sys/") else { return Self::Any };
+        match endpoint {
             "health" | "init" | "leader" | "seal-status" | "unseal" => Self::FirstWithoutLogin,
             "storage/raft/bootstrap" | "storage/raft/join" => Self::FirstWithoutLogin,
             "storage/raft/snapshot" | "storage/raft/snapshot-force" => Self::Leader,
-            "host-info" | "in-flight-req" | "monitor" | "seal" => Self::First,
-            _ if matches!(path.split('/').next(), Some("loggers" | "pprof")) => Self::First,
+            // These fail over, so that monitoring continues while the first node is down.
+            "config/state/sanitized" | "metrics" => Self::Any,
+            _ if is_node_local(path) => Self::First,
             _ => Self::Any,
         }
     }

@@ -247,7 +247,7 @@ impl<H: Host> Sys<'_, H> {
     /// [`PermissionDenied`](crate::Code::PermissionDenied); [`Indeterminate`](crate::Code::Indeterminate);
     /// [`InvalidNode`](crate::Code::InvalidNode).
     pub async fn seal(self) -> Result<()> {
-        // Never retried: a delayed request could seal a node that has since been unsealed.
+        // Not retried if the response is lost: a delayed request could seal a node that has since been unsealed.
         let call = Call::post("sys/seal", RetrySafety::Unsafe, Value::Null, ServerResponse::discard_body)?;
         self.require_single_node()?.run_traced("sys.seal", call.without_namespace()).await
     }

@@ -290,6 +290,8 @@ async fn forwarding_listener(cluster: &Cluster, leader: NodeId, times: usize) ->
     let url = add_forwarding_listener(cluster, leader).await?;
     let (plain, path) = (PlainClient::new(cluster)?, new_folder("listener"));
     let client = Variables::new(cluster, std::slice::from_ref(&url), Consistency::Leader)?.builder().build()?;
+    // The listener must not forward node-local requests, or the standby would report the leader's health.
+    let is_own_health = client.sys().health().await?.standby;
     let (mut own, mut bare) = (0, 0);
     for _ in 0..times {
         let version = plain.write(&path, json!({ "key": "value" })).await?;
@@ -298,8 +300,9 @@ async fn forwarding_listener(cluster: &Cluster, leader: NodeId, times: usize) ->
         bare += usize::from(plain.version(&url, &path).await == Some(version));
     }
     let fell_back = client.stats().fallback_reads > 0;
-    let summary = format!("fresh of {times}: baokit {own}, plain HTTP {bare}");
-    let unless_election = Vec::from_iter((bare < times || (own < times && !fell_back)).then(|| summary.clone()));
+    let summary = format!("fresh of {times}: baokit {own}, plain HTTP {bare}; reports a standby: {is_own_health}");
+    let is_wrong = bare < times || (own < times && !fell_back) || !is_own_health;
+    let unless_election = Vec::from_iter(is_wrong.then(|| summary.clone()));
     Ok(Attempt { unless_election, inconclusive: fell_back.then_some(FELL_BACK), summary, ..Attempt::default() })
 }
 

@@ -174,7 +174,7 @@ async fn vault_enterprise_standby_412_is_retried() {
             count.fetch_add(1, Ordering::Relaxed);
             Reply { status, headers: Vec::new(), body: json!({ "errors": [text] }).to_string().into_bytes() }
         };
-        if request.header("x-vault-inconsistent").is_some() {
+        if request.header("x-vault-inconsistent") == Some("forward-active-node") {
             return refuse(400, "forwarding is not allowed");
         }
         if request.header("x-vault-index") == Some(INDEX) && is_behind.swap(false, Ordering::Relaxed) {
