@@ -83,7 +83,7 @@ impl<H: Host> Operation<'_, H> {
         }
         let host = &self.client.host;
         let usable_until = || self.with_session(|session| session.tokens.usable_until());
-        let mut token = self.look_up_token().await?;
+        let mut token = self.look_up_renewed_token(usable_until()).await?;
         for _ in 0..MAX_REFRESHES {
             let now = host.now().monotonic;
             let before = usable_until();
@@ -108,15 +108,7 @@ impl<H: Host> Operation<'_, H> {
                 // The session will renew or replace the token before the next request, which is the lookup below.
                 Some(RefreshStatus::Requested) => {}
             }
-            token = self.look_up_token().await?;
-            // The lookup may come from a standby that hasn't applied the renewal yet. So if the same token was renewed,
-            // use the expiry time from the renewal's response.
-            if let Some(((old_generation, old_until), (new_generation, new_until))) = before.zip(usable_until())
-                && old_generation == new_generation
-                && new_until > old_until
-            {
-                token.extend_to(new_until);
-            }
+            token = self.look_up_renewed_token(before).await?;
         }
         let now = host.now().monotonic;
         self.with_session(|session| session.leases.postpone_refresh(&token, now));
@@ -143,6 +135,21 @@ impl<H: Host> Operation<'_, H> {
         // Check this last: the lookup may have triggered a login, in which case `remaining` belongs to the new token.
         let is_current = self.with_session(|session| session.tokens.is_current(generation));
         if is_current { remaining } else { Some(Duration::ZERO) }
+    }
+
+    /// Looks up the client's token, and accounts for a renewal since `before`, an earlier result of `usable_until`.
+    async fn look_up_renewed_token(&self, before: Option<(Generation, Duration)>) -> Result<ParentToken> {
+        let mut token = self.look_up_token().await?;
+        let after = self.with_session(|session| session.tokens.usable_until());
+        // The lookup may have overtaken another call's renewal, or come from a standby that hasn't applied it yet. So
+        // if the same token was renewed, use the expiry time from the renewal's response.
+        if let Some(((old_generation, old_until), (new_generation, new_until))) = before.zip(after)
+            && old_generation == new_generation
+            && new_until > old_until
+        {
+            token.extend_to(new_until);
+        }
+        Ok(token)
     }
 
     /// Looks up the client's token. Fails if it has limited uses, which makes its lifetime unpredictable.

@@ -71,3 +71,9 @@ fn search_for_the_leader_waits_for_a_slow_connection() {
         assert_eq!(run(seed, &Plan { slow: true, ..Plan::default() }).violations, [], "seed {seed}");
     }
 }
+
+/// In this run, the token lookup before a new lease overtakes another call's renewal of the token.
+#[test]
+fn new_lease_accounts_for_concurrent_token_renewal() {
+    assert_eq!(run(2_026_123_144_860, &Plan { leases: true, ..Plan::default() }).violations, []);
+}
