@@ -160,17 +160,12 @@ fn difference(exchange: &Exchange, default: Option<&str>, node: usize, request: 
 fn headers(exchange: &Exchange, default: Option<&str>, request: &Request) -> Option<String> {
     // The headers implied by the exchange's fields. Its `headers` can override them.
     let token = exchange.token.as_ref().map_or(default, Option::as_deref);
-    // Node-local requests forbid forwarding, except in a browser, which can't send the header.
-    let no_forwarding = request.header("x-vault-inconsistent").filter(|value| *value == "fail");
     let mut headers = BTreeMap::from([
         ("x-vault-token".to_owned(), token),
         ("x-vault-namespace".to_owned(), exchange.namespace.as_deref()),
         ("x-vault-request".to_owned(), Some("true")),
         ("x-vault-index".to_owned(), exchange.index.as_deref()),
-        (
-            "x-vault-inconsistent".to_owned(),
-            exchange.index.as_ref().map_or(no_forwarding, |_| Some("forward-active-node")),
-        ),
+        ("x-vault-inconsistent".to_owned(), exchange.index.as_ref().map(|_| "forward-active-node")),
     ]);
     headers.extend(exchange.headers.iter().map(|(name, want)| (name.to_ascii_lowercase(), want.as_deref())));
     headers.iter().find_map(|(name, want)| header(request, name, *want)).or_else(|| {
