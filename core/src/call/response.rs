@@ -144,9 +144,6 @@ impl ErrorClass {
         let error = |code| Error::new(code).about(spec.path().to_owned());
         let (code, reason) = match (self, status) {
             (_, 412) => (Code::StaleRead, "the node lags behind what this client has seen".to_owned()),
-            (Self::NoMessage, 429) if spec.is_node_local() => {
-                (Code::RateLimited, "the standby lags behind what this client has seen".to_owned())
-            }
             (Self::NoMessage, 429) => {
                 let error = error(Code::RateLimited).because("the server returned 429");
                 return error.with_hint("a standby does that if a proxy removes X-Vault-Inconsistent");

@@ -153,6 +153,8 @@ pub(super) fn classify_response(spec: &RequestSpec, response: &Response) -> Verd
         // A lagging standby has rejected the request instead of forwarding it. Its `Retry-After` is a fixed second,
         // which is far longer than it needs.
         (429, _) if spec.is_node_local() && error_response == ErrorClass::NoMessage => {
+            let reason = "the standby lags behind what this client has seen";
+            let error = Error::new(Code::RateLimited).about(spec.path().to_owned()).because(reason);
             AttemptError::new(executed, FailureScope::Throttled, error.with_retry_after(Some(CATCH_UP_DELAY)))
         }
         (429 | 503, _) if status == 429 || retry_after.is_some() => {
