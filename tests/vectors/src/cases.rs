@@ -181,7 +181,12 @@ fn config(case: &Value, _: &BTreeMap<String, String>) -> ParsedCase {
 /// Returns an exchange that responds to a `GET` with 404.
 fn not_found(target: Option<String>) -> Exchange {
     let response = Some(Response::json(404, json!({"errors": []})));
-    Exchange { method: "GET".to_owned(), target, response, ..Exchange::default() }
+    let mut headers = BTreeMap::new();
+    // Some path cases use these node-local endpoints, whose requests forbid forwarding.
+    if matches!(target.as_deref(), Some("/v1/sys/health" | "/v1/sys/seal-status")) {
+        headers.insert("X-Vault-Inconsistent".to_owned(), Some("fail".to_owned()));
+    }
+    Exchange { method: "GET".to_owned(), target, headers, response, ..Exchange::default() }
 }
 
 /// Builds a path case: a read that must either send the expected target or fail before sending.
