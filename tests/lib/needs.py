@@ -63,7 +63,7 @@ INSTALL: dict[str, Callable[[], object]] = {
     "slapd": partial(tools.system_package, "slapd", "slapd", lambda: shutil.which("slapd", path="/usr/sbin")),
     "bubblewrap": partial(tools.system_package, "bwrap", "bubblewrap"),
     "systemd": partial(tools.system_package, "systemd-analyze", "systemd"),
-    **{name: partial(tools.system_package, name, name) for name in ("chromium", "curl", "gh", "gpg", "jq", "openssl")},
+    **{name: partial(tools.system_package, name, name) for name in ("chromium", "curl", "gh", "gpg", "jq", "openssl", "strace")},
 }
 
 

@@ -21,6 +21,7 @@ import part_kubernetes
 import part_lint
 import part_macos
 import part_mobile
+import part_overload
 import part_parity
 import part_pools
 import part_processors
@@ -91,6 +92,7 @@ USUAL = {
 MORE = {
     "swift-toolchain": Suite(part_swift.swift_toolchain, "swift", "", FFI, IDLE),
     "chaos": Suite(part_clusters.chaos, "clusters", "OpenBao HAProxy Go", CLUSTER + PYTHON, IDLE),
+    "overload-short": Suite(part_overload.overload_short, "clusters", "Linux OpenBao", PYTHON + "tests/overload", IDLE),
     "ha-cluster": Suite(part_clusters.ha_cluster, "clusters", "OpenBao HAProxy openssl", CLUSTER + "examples/quickstart", IDLE),
     "openbao": Suite(part_clusters.openbao, "clusters", "OpenBao OpenBao-2.6.1 HAProxy", RUST + "tests/vectors docs", IDLE),
     "identity": Suite(part_api.identity, "services", "Node curl", API + "tests/service/identity", IDLE),
@@ -163,6 +165,7 @@ NIGHTLY = {
     ),
     "simulation-long": Suite(part_rust.simulation_long, "simulation", "", CORE + "tests/simulation"),
     "chaos-long": Suite(part_clusters.chaos_long, "chaos", "OpenBao HAProxy Go", CLUSTER),
+    "overload": Suite(part_overload.overload, "overload", part_overload.NEEDS, PYTHON + "tests/overload"),
     "pythons": Suite(part_python.all_pythons, "python", "OpenBao", PYTHON),
     "runtimes": Suite(part_wasm.all_runtimes, "javascript", "OpenBao Node", JS),
     "install": Suite(part_install.install, "install", "Maven Node", EVERY_LANGUAGE + "docs/install"),

@@ -1,0 +1,84 @@
+"""One replica of an application, on baokit or on hvac. Both use their default settings, with a timeout of 30 s."""
+
+import time
+from collections.abc import Callable
+from typing import NamedTuple
+
+import hvac
+import servers
+from raft_cluster import Cluster
+
+from baokit import Client
+
+ROLE_ID = "app"
+SECRET_ID = "app-secret-id"
+PATH = "app"
+DATA = {"password": "first"}
+POLICY = 'path "secret/*" { capabilities = ["create", "read", "update"] }'
+
+
+def provision(cluster: Cluster) -> str:
+    """Creates the application's secret and role, and returns a token with its policy."""
+    cluster.request("sys/mounts/secret", {"type": "kv-v2"})
+    cluster.request("sys/policies/acl/app", {"policy": POLICY})
+    cluster.request("sys/auth/approle", {"type": "approle"})
+    cluster.request("auth/approle/role/app", {"token_policies": ["app"]})
+    cluster.request("auth/approle/role/app/role-id", {"role_id": ROLE_ID})
+    cluster.request("auth/approle/role/app/custom-secret-id", {"secret_id": SECRET_ID})
+    token = str(cluster.request("auth/token/create", {"policies": ["app"]})["auth"]["client_token"])
+    # A new mount rejects requests at first, and standbys lag. These reads are retried until they succeed.
+    cluster.request("secret/config")
+    cluster.request(f"secret/data/{PATH}", {"data": DATA})
+    for node in cluster.nodes:
+        servers.request(f"{node.url}/v1/secret/data/{PATH}", token=token)
+    return token
+
+
+class Baokit:
+    """Without a token, its first read logs in."""
+
+    def __init__(self, url: str, token: str = "") -> None:
+        login = {"OPENBAO_TOKEN": token} if token else {"OPENBAO_ROLE_ID": ROLE_ID, "OPENBAO_SECRET_ID": SECRET_ID}
+        self._client = Client.from_env({"OPENBAO_URL": url, "TENANT_ALLOWED_MOUNTS": "secret", **login})
+
+    def read(self) -> None:
+        self._client.read(f"openbao+kv2://secret/{PATH}")
+
+    def write(self) -> None:
+        self._client.write(f"openbao+kv2://secret/{PATH}", {"password": "second"})
+
+
+class Hvac:
+    """The control, which sends each request once. Without a token, its first read logs in."""
+
+    def __init__(self, url: str, token: str = "") -> None:
+        self._client = hvac.Client(url=url, token=token)
+        self._client.session.trust_env = False
+
+    def read(self) -> None:
+        if not self._client.token:
+            self._client.auth.approle.login(ROLE_ID, SECRET_ID)
+        self._client.secrets.kv.v2.read_secret_version(PATH, raise_on_deleted_version=True)
+
+    def write(self) -> None:
+        self._client.secrets.kv.v2.create_or_update_secret(PATH, {"password": "second"})
+
+
+Replica = Baokit | Hvac
+
+
+class Call(NamedTuple):
+    began: float
+    seconds: float
+    error: str
+    """The error's code or type. Empty after a success."""
+
+
+def timed(operation: Callable[[], None]) -> Call:
+    began = time.monotonic()
+    failure = ""
+    try:
+        operation()
+    except Exception as error:
+        failure = str(getattr(error, "code", type(error).__name__))
+    return Call(began, time.monotonic() - began, failure)
