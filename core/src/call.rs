@@ -164,7 +164,12 @@ impl RequestSpec {
         ["auth/token/lookup-self", "sys/internal/ui/mounts"].contains(&self.path())
     }
 
-    /// Returns `true` if a slow attempt may be abandoned to try another node. Reads are harmless to repeat, and only
+    /// Returns `true` if the request renews a lease or the client's token.
+    pub fn is_renewal(&self) -> bool {
+        ["auth/token/renew-self", "sys/leases/renew"].contains(&self.path())
+    }
+
+    /// Returns `true` if a slow attempt may soon be repeated at another node. Reads are harmless to repeat, and only
     /// one attempt at a check-and-set write can succeed.
     pub fn may_time_out_early(&self) -> bool {
         self.is_read() || self.replay == RetrySafety::Guarded

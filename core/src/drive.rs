@@ -1,24 +1,31 @@
 //! Runs the [request loop](crate::request_loop) on a host, and holds the lock on the session.
 //!
-//! The request loop decides what to send and when to retry. This module adds two things around each send. [`turn`]
+//! The request loop decides what to send and when to retry. This module adds three things around each send. [`turn`]
 //! coalesces and queues requests for the same secret. [`dpop`] signs requests, and resends a request that was rejected
-//! because of clock skew.
+//! because of clock skew. [`attempt`] keeps an overdue attempt open, and sends status queries beside a slow one.
 
+mod attempt;
 mod dpop;
 mod turn;
 
+use std::future::Future;
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
+use futures_util::future::{Either, select};
+
 use crate::call::ServerResponse;
 use crate::error::Result;
-use crate::host::{Host, Notice, Signal, within};
-use crate::http::{Failure, FailureKind};
+use crate::host::{Host, Notice, Now, Signal, within};
+use crate::http::{Failure, FailureKind, Request};
 use crate::observe::{ActiveAttempt, ActiveOperation, Initiator, Recorder};
 use crate::request_loop::{CallState, Input, Step};
 use crate::session::Session;
-use dpop::ClockSkew;
+use crate::timeouts::silence::QUERY_DELAY;
+use attempt::{ConnectionGuard, KeptAttempt, OpenAttempt, SendResult, Tracker, until};
+use dpop::{ClockSkew, Sending};
 use turn::QueueGuard;
 
 /// The session, protected by a mutex.
@@ -32,10 +39,12 @@ pub(crate) struct SharedSession {
     /// How many seeds were derived from `first_seed`.
     seed_count: AtomicUsize,
     clock_skew: ClockSkew,
+    /// Whether the client runs in a web page.
+    is_for_page: bool,
 }
 
 impl SharedSession {
-    pub fn new(session: Session) -> Self {
+    pub fn new(session: Session, is_for_page: bool) -> Self {
         Self {
             session: Mutex::new(session),
             closed: Signal::default(),
@@ -44,6 +53,7 @@ impl SharedSession {
             first_seed: OnceLock::new(),
             seed_count: AtomicUsize::new(0),
             clock_skew: ClockSkew::default(),
+            is_for_page,
         }
     }
 
@@ -96,89 +106,188 @@ impl SharedSession {
 
 /// Drives a call to completion, executing each step on the host and feeding back the result.
 pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut CallState) -> Result<ServerResponse> {
+    let _connection = ConnectionGuard::new(host, shared, run.request.deadline);
+    let send = |request| host.send(request);
+    let mut driver = Driver { host, shared, run, send, turn: QueueGuard::new(shared), login_span: None };
+    let mut kept = KeptAttempt::none();
     let mut input = Input::Start;
-    let mut turn = QueueGuard::new(shared);
-    let mut login_span = None;
     loop {
         let now = host.now();
-        let (step, must_wait, disconnect) = shared.with(|session| {
-            let step = run.step(session, now, input);
-            // Don't queue or coalesce requests on Cloudflare Workers. A task can be terminated there without releasing
-            // its slot in the queue.
-            let must_wait =
-                if host.wakes_across_tasks() { turn.claim(session, run, &step, now.monotonic) } else { false };
-            (step, must_wait, session.nodes.disconnect.take())
-        });
-        if let Some(node) = disconnect {
-            host.close_idle_connections(&node);
+        let step = driver.next_step(now, input);
+        kept.cancel_if_outdated(driver.run);
+        driver.update_login_span();
+        // Leave the queue if the call has no request at the server, so that it doesn't hold up other requests for the
+        // same secret while it sleeps or waits.
+        if !matches!(step, Step::Send(..)) && !kept.is_open() {
+            driver.turn.leave_queue();
         }
-        update_login_span(host, shared, run, &mut login_span);
-        // Leave the queue unless the call is about to send, so that it doesn't hold up other requests for the same
-        // secret while it sleeps or waits.
-        if !matches!(step, Step::Send(..)) {
-            turn.leave_queue();
-        }
-        input = match step {
+        let outcome = match step {
             Step::Done(result) => return result,
-            Step::Sleep(duration) => {
-                if host.wakes_across_tasks() {
-                    // Closing the client ends the sleep early.
-                    within(host, duration, shared.closed.wait_until_set()).await;
-                } else {
-                    host.sleep(duration).await;
-                }
-                Input::Elapsed
-            }
-            Step::Wait(waiter, limit) => {
-                if let Some(error) = shared.with(|session| session.first_outage.take()) {
-                    let left = run.request.deadline.saturating_sub(now.monotonic);
-                    host.notice(&Notice::NotReached { error: &error.to_string(), left });
-                }
-                waiter.wait(host, limit).await;
-                Input::Elapsed
-            }
-            // Boxed, so that loading a credential, which is rare, doesn't enlarge the future of every operation.
-            Step::Load(loader, limit) => Input::Loaded(Box::pin(loader.load(host, limit)).await),
-            Step::Send(..) if must_wait => turn.wait(host, run, now.monotonic).await,
-            Step::Send(mut request, limit) => {
-                let recorder = &shared.recorder;
-                let resends = run.resend_count();
-                let mut attempt =
-                    ActiveAttempt::start(host, recorder, login_span.as_deref(), &mut request, resends, now.monotonic);
-                let result = dpop::send(host, &shared.clock_skew, request, limit, run.request.deadline).await;
-                attempt.end(result.as_ref());
-                turn.end_flight(result.as_ref().and_then(|result| result.as_ref().ok()));
-                match result {
-                    Some(Ok(response)) => Input::Response(response),
-                    Some(Err(failure)) => Input::Failed(failure),
-                    None => timeout_input(limit),
-                }
+            Step::Listen(_) if !kept.is_open() => Outcome::Input(Input::Elapsed),
+            // Boxed, so that this rare path doesn't enlarge the future of every operation.
+            step if kept.is_open() => Box::pin(driver.execute_beside(&mut kept, step, now.monotonic)).await,
+            step => driver.execute(step, now.monotonic).await,
+        };
+        input = match outcome {
+            Outcome::Input(input) => input,
+            Outcome::TimedOut(mut attempt, time) => {
+                attempt.record_timeout();
+                kept.offer(host, shared, driver.run, attempt);
+                Input::Failed(Failure::new(FailureKind::Timeout, format!("no response within {} ms", time.as_millis())))
             }
         };
     }
 }
 
-/// Updates the tracing span for logins and token renewals after a step. Ends the span if the login or renewal has
-/// finished, and starts a span if a new one has begun.
-fn update_login_span<'a, H: Host>(
-    host: &'a H,
-    shared: &'a SharedSession,
-    run: &mut CallState,
-    span: &mut Option<Box<ActiveOperation<'a, H>>>,
-) {
-    if let Some(result) = run.login_result.take() {
-        let finished = span.take();
-        if let Some(mut finished) = finished {
-            finished.end(result.err());
-        }
-    }
-    if span.is_none()
-        && let Some(name) = run.login_span_name()
-    {
-        *span = Some(Box::new(ActiveOperation::start(host, &shared.recorder, name, "", Initiator::Operation)));
-    }
+/// The result of executing a step.
+enum Outcome<'a, H: Host, F> {
+    Input(Input),
+    /// The attempt got no response within this time, and is still open.
+    TimedOut(OpenAttempt<'a, H, F>, Duration),
 }
 
-fn timeout_input(limit: Duration) -> Input {
-    Input::Failed(Failure::new(FailureKind::Timeout, format!("no response within {} ms", limit.as_millis())))
+/// Executes the steps of one call.
+struct Driver<'a, H: Host, S> {
+    host: &'a H,
+    shared: &'a SharedSession,
+    run: &'a mut CallState,
+    /// Calls [`Host::send`]. A closure's bounds can name the type of that future, which open attempts must store.
+    send: S,
+    turn: QueueGuard<'a>,
+    login_span: Option<Box<ActiveOperation<'a, H>>>,
+}
+
+impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a, H, S> {
+    fn next_step(&mut self, now: Now, input: Input) -> Step {
+        let (step, disconnect) = self.shared.with(|session| {
+            let step = self.run.step(session, now, input);
+            // Don't queue or coalesce requests on Cloudflare Workers. A task can be terminated there without releasing
+            // its slot in the queue.
+            if self.host.wakes_across_tasks() {
+                self.turn.claim(session, self.run, &step, now.monotonic);
+            }
+            (step, session.nodes.disconnect.take())
+        });
+        if let Some(node) = disconnect {
+            self.host.close_idle_connections(&node);
+        }
+        step
+    }
+
+    /// Executes `step`, unless the `kept` attempt gets a usable response first.
+    async fn execute_beside(
+        &mut self,
+        kept: &mut KeptAttempt<'a, H, F>,
+        step: Step,
+        now: Duration,
+    ) -> Outcome<'a, H, F> {
+        let is_listening = matches!(step, Step::Listen(_));
+        match select(pin!(kept.late_response(self.shared)), pin!(self.execute(step, now))).await {
+            Either::Left((Some(late), _)) => Outcome::Input(late),
+            Either::Left((None, _)) if is_listening => Outcome::Input(Input::Elapsed),
+            Either::Left((None, execution)) => execution.await,
+            Either::Right((outcome, _)) => outcome,
+        }
+    }
+
+    async fn execute(&mut self, step: Step, now: Duration) -> Outcome<'a, H, F> {
+        let Self { host, shared, .. } = *self;
+        match step {
+            Step::Send(_, limit) if self.turn.must_wait() => {
+                if let Some(flight) = self.turn.wait(host, self.run.request.deadline).await {
+                    return Box::pin(self.wait_for_response(OpenAttempt::Joined(flight), now, limit)).await;
+                }
+                // Re-plan the request: the state may have changed while it waited.
+                self.run.request.undo_attempt();
+            }
+            Step::Send(request, limit) => return self.send(request, now, limit).await,
+            Step::Sleep(duration) | Step::Listen(duration) if host.wakes_across_tasks() => {
+                // Closing the client ends the sleep early.
+                within(host, duration, shared.closed.wait_until_set()).await;
+            }
+            Step::Sleep(duration) | Step::Listen(duration) => host.sleep(duration).await,
+            Step::Wait(waiter, limit) => {
+                if let Some(error) = shared.with(|session| session.first_outage.take()) {
+                    let left = self.run.request.deadline.saturating_sub(now);
+                    host.notice(&Notice::NotReached { error: &error.to_string(), left });
+                }
+                waiter.wait(host, limit).await;
+            }
+            // Boxed, so that loading a credential, which is rare, doesn't enlarge the future of every operation.
+            Step::Load(loader, limit) => {
+                return Outcome::Input(Input::Loaded(Box::pin(loader.load(host, limit)).await));
+            }
+            Step::Done(_) => {}
+        }
+        Outcome::Input(Input::Elapsed)
+    }
+
+    /// Sends an attempt, and waits for its response or its timeout.
+    async fn send(&mut self, mut request: Request, now: Duration, limit: Duration) -> Outcome<'a, H, F> {
+        let Self { host, shared, .. } = *self;
+        let deadline = self.run.request.deadline;
+        let resends = self.run.resend_count();
+        let mut tracker = Tracker {
+            span: ActiveAttempt::start(host, &shared.recorder, self.login_span.as_deref(), &mut request, resends, now),
+            flight: self.turn.take_flight(),
+        };
+        let sends_queries = self.sends_status_queries();
+        let first_wait = if sends_queries { limit.min(QUERY_DELAY) } else { limit };
+        match dpop::send(host, &shared.clock_skew, &self.send, request, first_wait, deadline).await {
+            Sending::Finished(result) => {
+                tracker.finish(&result);
+                Outcome::Input(result.map_or_else(Input::Failed, Input::Response))
+            }
+            Sending::Unanswered(response) => {
+                let attempt = OpenAttempt::Sent(response, Box::new(tracker));
+                if !sends_queries {
+                    return Outcome::TimedOut(attempt, limit);
+                }
+                Box::pin(self.wait_for_response(attempt, now, limit)).await
+            }
+        }
+    }
+
+    /// Returns `false` on Cloudflare Workers, which limit the number of requests, and for a Secrets API, which lacks
+    /// the endpoint.
+    fn sends_status_queries(&self) -> bool {
+        self.host.wakes_across_tasks() && !self.run.is_for_secrets_api()
+    }
+
+    /// Waits for the response to an attempt that began at `sent`: for `limit`, or longer if the server is only slow.
+    async fn wait_for_response(
+        &mut self,
+        mut attempt: OpenAttempt<'a, H, F>,
+        sent: Duration,
+        limit: Duration,
+    ) -> Outcome<'a, H, F> {
+        let limit_end = sent.saturating_add(limit);
+        let timeout = attempt::timeout(self.host, self.shared, self.run, self.login_span.as_deref(), limit_end);
+        match until(timeout, attempt.result()).await {
+            Some(Some(result)) => Outcome::Input(result.map_or_else(Input::Failed, Input::Response)),
+            // The read whose request this call has joined got no response, so the call needs its own.
+            Some(None) => {
+                self.run.request.undo_attempt();
+                Outcome::Input(Input::Elapsed)
+            }
+            None => Outcome::TimedOut(attempt, self.host.now().monotonic.saturating_sub(sent)),
+        }
+    }
+
+    /// Updates the tracing span for logins and token renewals after a step. Ends the span if the login or renewal has
+    /// finished, and starts a span if a new one has begun.
+    fn update_login_span(&mut self) {
+        if let Some(result) = self.run.login_result.take() {
+            let finished = self.login_span.take();
+            if let Some(mut finished) = finished {
+                finished.end(result.err());
+            }
+        }
+        if self.login_span.is_none()
+            && let Some(name) = self.run.login_span_name()
+        {
+            let span = ActiveOperation::start(self.host, &self.shared.recorder, name, "", Initiator::Operation);
+            self.login_span = Some(Box::new(span));
+        }
+    }
 }

@@ -88,7 +88,7 @@ impl<H: Host> Client<H> {
         let credential = settings.take_credential();
         Self {
             host,
-            shared: Arc::new(SharedSession::new(Session::new(&settings, credential))),
+            shared: Arc::new(SharedSession::new(Session::new(&settings, credential), settings.is_for_page())),
             slots: Arc::new(Semaphore::new(settings.max_concurrent())),
             searches: Arc::new(Semaphore::new((settings.max_concurrent() / 4).max(1))),
             timeout: settings.deadline(),

@@ -16,10 +16,12 @@ mod backoff;
 mod failure;
 mod login;
 mod login_attempts;
+mod overdue;
 mod redirect;
 mod refusal;
 mod response;
 mod retry;
+mod silence;
 mod timing;
 mod token;
 mod verdict;
@@ -45,7 +47,9 @@ use crate::shared_request::{Requester, Waiter};
 use crate::timeouts::ATTEMPT_TIMEOUT;
 use login::LoginState;
 use login_attempts::LoginAttempts;
+pub(crate) use overdue::Overdue;
 use retry::{Progress, RetryingRequest};
+pub(crate) use silence::{SilenceStep, StatusQuery};
 
 /// Returns the grace period for the calls that waited for a shared request, which timed out after `time`.
 ///
@@ -62,6 +66,8 @@ pub(crate) enum Input {
     Start,
     /// A response arrived.
     Response(Response),
+    /// An overdue attempt got a usable response. The last step was cancelled.
+    Late(Box<Overdue>, Response),
     /// The request failed or timed out.
     Failed(Failure),
     /// The sleep or wait has finished.
@@ -73,10 +79,12 @@ pub(crate) enum Input {
 /// What to do next.
 #[derive(Debug)]
 pub(crate) enum Step {
-    /// Send the request, with this timeout.
+    /// Send the request, with this timeout. [`CallState::on_silence`] may extend it.
     Send(Request, Duration),
     /// Sleep for this duration.
     Sleep(Duration),
+    /// Wait for the overdue attempt to end, with this timeout. Elapses immediately if none is open.
+    Listen(Duration),
     /// Wait for another call's request or for the end of an outage, with this timeout.
     Wait(Waiter, Duration),
     /// Load a credential from the source, with this timeout.
@@ -92,7 +100,7 @@ impl Step {
         match self {
             Self::Send(_, limit) => limit.saturating_sub(ATTEMPT_TIMEOUT),
             Self::Load(Loader::File(_), _) | Self::Done(_) => Duration::ZERO,
-            Self::Sleep(time) | Self::Wait(_, time) | Self::Load(_, time) => *time,
+            Self::Sleep(time) | Self::Listen(time) | Self::Wait(_, time) | Self::Load(_, time) => *time,
         }
     }
 }
@@ -215,9 +223,25 @@ impl CallState {
 
     /// Returns how many attempts of the same request came before the last [`Step::Send`].
     pub fn resend_count(&self) -> u32 {
-        let attempts =
-            if let Phase::GettingToken(login) = &self.phase { login.attempts() } else { self.request.attempts };
-        attempts.saturating_sub(1)
+        self.current_request().map_or(0, |request| request.attempts.saturating_sub(1))
+    }
+
+    pub fn is_for_secrets_api(&self) -> bool {
+        self.request.spec.is_for_secrets_api()
+    }
+
+    /// Returns the request in progress: the call's own, or one that gets its token.
+    fn current_request(&self) -> Option<&RetryingRequest> {
+        match &self.phase {
+            Phase::GettingToken(login) => login.request(),
+            Phase::Calling => Some(&self.request),
+            Phase::Start | Phase::Waiting(_) | Phase::Done => None,
+        }
+    }
+
+    /// Returns the request that the last [`Step::Send`] is an attempt of. The query after a redirect isn't an attempt.
+    fn active_request(&self) -> Option<&RetryingRequest> {
+        self.current_request().filter(|request| request.refused_redirect.is_none())
     }
 
     /// Advances the state machine and returns the next step. Must not be called after [`Step::Done`].
@@ -267,8 +291,8 @@ impl CallState {
     /// Completes the call after the client was closed. Uses a response that has arrived, but sends nothing more.
     fn on_client_closed(&mut self, session: &mut Session, now: Duration, input: Input) -> Step {
         self.login_result = Some(Err(Code::ClientClosed));
-        let has_outcome =
-            matches!(self.phase, Phase::Calling) && matches!(input, Input::Response(_) | Input::Failed(_));
+        let has_outcome = matches!(self.phase, Phase::Calling)
+            && matches!(input, Input::Response(_) | Input::Late(..) | Input::Failed(_));
         if has_outcome {
             let progress = self.request.step(session, now, input);
             if let Progress::Done(result) = progress {
@@ -321,9 +345,6 @@ impl CallState {
                 step
             }
             Progress::Done(result) => {
-                if self.request.has_expired && self.request.has_unanswered_attempt {
-                    session.timeouts.record_unanswered_read();
-                }
                 if let Ok(response) = &result {
                     self.record_token_accepted(session, response);
                 }

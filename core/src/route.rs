@@ -24,7 +24,8 @@
 //!
 //! A *fallback* is a read that is sent to any node because the leader is unavailable. A read gives up on the leader
 //! after 1 s with a list of nodes, or after 4 s with a single address. It waits longer if the link is
-//! [slow](crate::timeouts). All reads then treat the leader as unavailable, and only one read per second tries it. The
+//! [slow](crate::timeouts), or if the single address is [alive](crate::session::liveness) and has no standby.
+//! All reads then treat the leader as unavailable, and only one read per second tries it. The
 //! leader counts as available again when it responds to any request, or when no read has given up for 3 s.
 //!
 //! [`leader`] tracks the leader's availability, [`routing`] follows one request's attempts, and [`search`] finds the

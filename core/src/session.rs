@@ -5,11 +5,13 @@
 
 pub(crate) mod breaker;
 pub(crate) mod cache;
+pub(crate) mod connections;
 pub(crate) mod flights;
 pub(crate) mod index;
 pub(crate) mod kept;
 pub(crate) mod last_seen;
 pub(crate) mod leases;
+pub(crate) mod liveness;
 pub(crate) mod mounts;
 pub(crate) mod nodes;
 pub(crate) mod semaphore;
@@ -30,6 +32,7 @@ use crate::shared_request::Requester;
 use crate::timeouts::Timeouts;
 use breaker::CircuitBreaker;
 use cache::{Cache, ReadId};
+use connections::Connections;
 use flights::Flights;
 use index::IndexTracker;
 use kept::KeptEntries;
@@ -51,6 +54,7 @@ const RETRY_BUDGET: TokenBucket = TokenBucket::new(100, Duration::from_millis(50
 #[derive(Debug)]
 pub(crate) struct Session {
     pub nodes: Nodes,
+    pub connections: Connections,
     pub timeouts: Timeouts,
     pub tokens: Tokens,
     pub index: IndexTracker,
@@ -82,6 +86,7 @@ impl Session {
     pub fn new(settings: &Settings, credential: Option<Credential>) -> Self {
         Self {
             nodes: Nodes::new(settings.nodes().iter().cloned()),
+            connections: Connections::default(),
             timeouts: Timeouts::default(),
             tokens: Tokens::new(credential, settings.renewal_threshold()),
             index: IndexTracker::new(settings.is_for_page()),

@@ -179,6 +179,11 @@ impl<T: Clone> Waiter<T> {
         self.0.ended.wait(host, limit).await;
     }
 
+    /// Waits until the request completes or is abandoned. The host must be able to wake one task from another.
+    pub(crate) async fn ended(&self) {
+        self.0.ended.wait_until_set().await;
+    }
+
     /// Returns the result, if there is one and it applies to a waiter with this `deadline`.
     pub fn result(&self, deadline: Duration) -> Option<Result<T>> {
         match self.0.lock_result().as_ref()? {

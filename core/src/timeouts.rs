@@ -1,21 +1,29 @@
 //! The time limits of attempts and connections.
 //!
+//! A limit says when a request may be sent again. It doesn't cancel the oldest attempt, and it is extended while the
+//! server is only slow ([`silence`]).
+//!
 //! A node that hangs can only be detected by a timeout, so a first attempt gets little time. But a slow link also
-//! causes timeouts, and each retry starts from scratch. So the limits adapt, as TCP's retransmission timeout does: a
+//! causes timeouts, and retries compete for its bandwidth. So the limits adapt, as TCP's retransmission timeout does: a
 //! limit grows when it expires, and later requests get more time if recent ones needed it.
 //!
 //! | limit | first | after it expires |
 //! |---|---|---|
 //! | an attempt that another node can take over | 1 s at each of up to three nodes | 5 s, 10 s, 20 s… |
+//! | a read at the [`leader`] | 1 s | a fallback to a standby |
 //! | a wrapped read | 5 s, or half of the remaining time | 10 s, 20 s… |
 //! | any other attempt that can be repeated | 5 s | 10 s, 20 s… |
 //! | an attempt that can't be repeated, or is known to be slow | the deadline | |
 //! | connecting | 2 s, and less than its attempt | 6 s, 12 s… |
 //! | optional work, such as a renewal | 2 s | an [`Extension`] |
 
+pub(crate) mod leader;
+pub(crate) mod silence;
+
 use std::time::Duration;
 
 use crate::call::{NodeRequirement, RequestSpec, RetrySafety};
+use crate::error::Code;
 use crate::http::CONNECT_TIMEOUT;
 
 /// The default time limit of an attempt, before any timeout has raised it.
@@ -48,9 +56,6 @@ const EXTENSION_INTERVAL: Duration = Duration::from_secs(60);
 /// The time in which a remembered latency halves, once responses are faster again.
 const LATENCY_HALF_LIFE: Duration = Duration::from_secs(60);
 
-/// The largest request body that the server handles about as fast as a read: a batch of fewer than 100 items.
-const SMALL_BODY_BYTES: usize = 2048;
-
 /// The time limits of one attempt.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Limits {
@@ -80,10 +85,11 @@ pub(crate) enum InitialLimit {
     Wrapped,
     /// A read waits this long for the leader, and then falls back to a standby.
     UntilFallback(Duration),
-    /// The operation chose this limit, to keep time for checking or repeating the request.
+    /// The operation chose this limit, for example to keep time for checking or repeating the request.
     SetByOperation(Duration),
-    /// This is the call's only attempt; see [`Timeouts::claim_single_attempt`].
-    UntilDeadline,
+    /// Most or all of the read's time, because the previous read got no response. Keeping an attempt open doesn't help
+    /// if its connect limit ends it, or if retries take the bandwidth that its download needs.
+    Long,
 }
 
 /// How far a series of timeouts has raised the limits. `attempt` and `connect` are zero until they first grow.
@@ -240,7 +246,10 @@ impl Timeouts {
             InitialLimit::Wrapped => needed.max(SHORT_TIMEOUT).max(ATTEMPT_TIMEOUT.min(left / 2)),
             InitialLimit::UntilFallback(limit) => limit,
             InitialLimit::SetByOperation(limit) => needed.max(limit),
-            InitialLimit::UntilDeadline => return Limits { attempt: left, connect: left.saturating_sub(left / 10) },
+            InitialLimit::Long => {
+                let attempt = silence::latest_retry(Duration::ZERO, left).max(2 * LONG_TIMEOUT).min(left);
+                return Limits { attempt, connect: attempt.saturating_sub(attempt / 10) };
+            }
         };
 
         // Set no limit if cancelling the request would gain nothing: it can't be repeated, or the server would keep
@@ -286,18 +295,6 @@ impl Timeouts {
         // Leave time to open a new connection, even if recent requests reused one.
         let connecting = self.new_connection_latency.saturating_add(self.new_connection_latency / 2);
         with_headroom(peak).max(connecting.min(peak.saturating_mul(4)))
-    }
-
-    /// Returns how long to wait for the leader before `spec` is sent to a standby instead. This is the time that a
-    /// healthy leader may need.
-    pub fn limit_before_fallback(&self, spec: &RequestSpec) -> Duration {
-        // A request with a body can take much longer than a read, for example if transit has to process a large value
-        // or many signatures. So the latency of reads alone doesn't predict it.
-        match spec.body.as_ref().map(|body| body.as_ref().len()) {
-            None => self.allowance(RequestKind::Read),
-            Some(..=SMALL_BODY_BYTES) => self.allowance(RequestKind::Other),
-            Some(_) => self.allowance(RequestKind::Other).max(ATTEMPT_TIMEOUT),
-        }
     }
 
     /// Like [`Self::allowance`], for a read that has to open a connection.
@@ -378,19 +375,15 @@ impl Timeouts {
         self.shared_growth.record(expired, limits, nodes);
     }
 
-    /// Records that a read has reached its deadline without a response from any node.
-    pub fn record_unanswered_read(&mut self) {
-        self.has_unanswered_read = true;
+    /// Records that a read, which started at `began`, has failed with `code`.
+    pub fn record_failed_read(&mut self, began: Duration, code: Code) {
+        let got_no_response = matches!(code, Code::DeadlineExceeded | Code::ServerUnreachable);
+        self.has_unanswered_read |= got_no_response && self.last_expiry > Some(began);
     }
 
-    /// Returns `true` if a read should spend its whole `timeout` on one attempt, because the previous read got no
-    /// response to any of its shorter attempts. Only one read gets `true`; if it fails, the next read uses short
-    /// attempts again.
-    pub fn claim_single_attempt(&mut self, timeout: Duration) -> bool {
-        // A single long attempt isn't needed if the timeout is long enough for the limits to grow within one call.
-        if timeout >= 2 * LONG_TIMEOUT {
-            return false;
-        }
+    /// Returns `true` if a read should start with [`InitialLimit::Long`]. Only one read gets `true`, because a node that
+    /// hangs looks like a slow link.
+    pub fn claim_long_attempt(&mut self) -> bool {
         std::mem::take(&mut self.has_unanswered_read)
     }
 

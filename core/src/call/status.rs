@@ -1,9 +1,10 @@
-//! Requests without a token that tell the client how to reach the leader.
+//! Requests without a token that tell the client how to reach the leader, and whether a node is alive.
 
 use serde::Deserialize;
 
 use super::{Call, RetrySafety, ServerResponse};
-use crate::http::Method;
+use crate::config::Origin;
+use crate::http::{Header, Method, Request, Response};
 
 /// The fields of `sys/health` that describe a node's role.
 #[derive(Debug, Deserialize)]
@@ -45,6 +46,34 @@ impl NodeStatus {
         let mut numbers = self.version.split(['.', '-', '+']).map_while(|number| number.parse().ok());
         Some([numbers.next()?, numbers.next()?, numbers.next()?]).filter(|_| self.enterprise.is_none())
     }
+}
+
+/// The fields of `sys/leader` that describe a node's role.
+#[derive(Debug, Deserialize)]
+pub(crate) struct LeaderStatus {
+    ha_enabled: bool,
+    #[serde(default)]
+    is_self: bool,
+}
+
+impl LeaderStatus {
+    /// Returns `None` for an error, and for a response that isn't OpenBao's.
+    pub fn parse(response: &Response) -> Option<Self> {
+        if response.status() == 200 { response.deserialize() } else { None }
+    }
+
+    pub fn is_standby(&self) -> bool {
+        self.ha_enabled && !self.is_self
+    }
+}
+
+/// `GET sys/leader`, which `node` must not forward. `headers` are those that the client adds to every request.
+pub(crate) fn leader_request(node: Origin, headers: &[Header]) -> Request {
+    let mut request = Request::new(Method::Get, node, "/v1/sys/leader")
+        .with_header("x-vault-request", "true")
+        .with_header("x-vault-inconsistent", "fail");
+    request.headers.extend_from_slice(headers);
+    request
 }
 
 /// `GET sys/health`, which is sent once, to a given node. Every OpenBao node returns 200 for it.

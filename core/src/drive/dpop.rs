@@ -1,6 +1,7 @@
 //! Binds requests to the host's key (DPoP, RFC 9449), so that a Secrets API rejects the access token from anyone else.
 
-use std::pin::pin;
+use std::future::Future;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::{Duration, UNIX_EPOCH};
@@ -8,6 +9,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use base64ct::{Base64UrlUnpadded, Encoding};
 use sha2::{Digest, Sha256};
 
+use super::attempt::SendResult;
 use crate::host::{Host, within};
 use crate::http::{Failure, FailureKind, Header, Request, Response};
 
@@ -52,19 +54,39 @@ fn parse_date_header(response: &Response) -> Option<u64> {
     Some(date.duration_since(UNIX_EPOCH).ok()?.as_secs())
 }
 
-/// Sends a request, adding a DPoP proof if it has an access token and the host has a key. Returns `None` on timeout.
-pub(super) async fn send<H: Host>(
+/// The state of a request after waiting for it.
+pub(super) enum Sending<F> {
+    Finished(SendResult),
+    /// The request is still in flight. Dropping the future cancels it.
+    Unanswered(Pin<Box<F>>),
+}
+
+/// Waits at most `limit` for a `response`.
+async fn wait_for<F: Future<Output = SendResult>>(
+    host: &impl Host,
+    limit: Duration,
+    mut response: Pin<Box<F>>,
+) -> Sending<F> {
+    match within(host, limit, response.as_mut()).await {
+        Some(result) => Sending::Finished(result),
+        None => Sending::Unanswered(response),
+    }
+}
+
+/// Sends a request with `send`, and waits at most `limit`. Adds a DPoP proof if the request has an access token and the
+/// host has a key.
+pub(super) async fn send<H: Host, F: Future<Output = SendResult>>(
     host: &H,
     skew: &ClockSkew,
+    send: &impl Fn(Request) -> F,
     request: Request,
     limit: Duration,
     deadline: Duration,
-) -> Option<Result<Response, Failure>> {
+) -> Sending<F> {
     match request.headers.iter().position(|header| header.name() == "authorization") {
         // Boxed so that this doesn't enlarge the future of every request to OpenBao.
-        Some(index) => Box::pin(send_with_proof(host, skew, request, index, limit, deadline)).await,
-        // Pinned here, because `within` would otherwise hold two copies of this large future.
-        None => within(host, limit, pin!(host.send(request))).await,
+        Some(index) => Box::pin(send_with_proof(host, skew, send, request, index, limit, deadline)).await,
+        None => wait_for(host, limit, Box::pin(send(request))).await,
     }
 }
 
@@ -75,14 +97,15 @@ pub(super) async fn send<H: Host>(
 ///
 /// Signing may take until the operation's `deadline`, not just the attempt's `limit`, because the key store may prompt
 /// the user for a fingerprint.
-async fn send_with_proof<H: Host>(
+async fn send_with_proof<H: Host, F: Future<Output = SendResult>>(
     host: &H,
     skew: &ClockSkew,
+    send: &impl Fn(Request) -> F,
     request: Request,
     index: usize,
     limit: Duration,
     deadline: Duration,
-) -> Option<Result<Response, Failure>> {
+) -> Sending<F> {
     let left = || deadline.saturating_sub(host.now().monotonic);
     let signing_timed_out = || Err(Failure::new(FailureKind::NotSigned, "the signature took too long"));
     let mut is_first = true;
@@ -95,12 +118,14 @@ async fn send_with_proof<H: Host>(
             .unwrap_or_else(signing_timed_out)
         {
             Ok(is_bound) => is_bound,
-            Err(failure) => return Some(Err(failure)),
+            Err(failure) => return Sending::Finished(Err(failure)),
         };
-        let result = within(host, limit.min(left()), pin!(host.send(bound))).await;
+        let result = wait_for(host, limit.min(left()), Box::pin(send(bound))).await;
         let expected = issued_at.saturating_add(host.now().monotonic.saturating_sub(start).as_secs());
         let is_corrected = match &result {
-            Some(Ok(response)) if is_bound && is_first => skew.update_from_response(host, response, expected),
+            Sending::Finished(Ok(response)) if is_bound && is_first => {
+                skew.update_from_response(host, response, expected)
+            }
             _ => false,
         };
         if !is_corrected {

@@ -4,14 +4,15 @@
 
 use std::time::Duration;
 
-use super::{SharedSession, timeout_input};
+use super::SharedSession;
 use crate::host::Host;
 use crate::http::Response;
-use crate::request_loop::{CallState, Input, Step};
+use crate::request_loop::{CallState, Step};
 use crate::rules::Rule;
 use crate::session::Session;
 use crate::session::flights::{FlightId, JoinedFlight};
 use crate::session::semaphore::Slot;
+use crate::shared_request::Waiter;
 
 /// A call's place among the concurrent requests for one secret: its slot in the queue, and the in-flight read
 /// ("flight") that it has joined or started. Both are released on drop.
@@ -23,24 +24,25 @@ pub(super) struct QueueGuard<'a> {
     slot: Option<Slot>,
     /// Another read's flight, which this call waits for.
     joined: Option<JoinedFlight>,
-    /// The call's own flight, which other reads may join.
+    /// The flight of the request that the call is about to send.
     sender: Option<FlightId>,
+    must_wait: bool,
 }
 
 impl<'a> QueueGuard<'a> {
     pub fn new(shared: &'a SharedSession) -> Self {
-        Self { shared, earlier_flights: None, slot: None, joined: None, sender: None }
+        Self { shared, earlier_flights: None, slot: None, joined: None, sender: None, must_wait: false }
     }
 
     /// Decides whether the request in `step` can be sent now. The call joins an identical read that is in flight, or
-    /// enters the secret's queue. Returns `true` if it must [wait](Self::wait) for either. Otherwise, a read is
-    /// registered as a new flight that others can join.
-    pub fn claim(&mut self, session: &mut Session, run: &CallState, step: &Step, now: Duration) -> bool {
+    /// enters the secret's queue. Unless it [must wait](Self::must_wait) for either, a read is registered as a new
+    /// flight that others can join.
+    pub fn claim(&mut self, session: &mut Session, run: &CallState, step: &Step, now: Duration) {
         // Record how many flights had started when this read began. It must not use the response of any of them,
         // because that could miss a change that has completed since.
         let flights_so_far = if session.rules.is_active(Rule::SharedReadIsFresh) { session.flights.count() } else { 0 };
         let earlier_flights = *self.earlier_flights.get_or_insert(flights_so_far);
-        let Step::Send(request, limit) = step else { return false };
+        let Step::Send(request, limit) = step else { return };
 
         let key = run.flight_key();
         self.joined = key.as_ref().and_then(|key| session.flights.join(key, earlier_flights, now, *limit));
@@ -53,49 +55,69 @@ impl<'a> QueueGuard<'a> {
         }
 
         let is_queued = self.slot.as_ref().is_some_and(|slot| !slot.is_granted());
-        let must_wait = self.joined.is_some() || is_queued;
-        self.sender = match key {
-            Some(key) if !must_wait => Some(session.flights.start(key, now)),
-            _ => None,
-        };
-        must_wait
+        self.must_wait = self.joined.is_some() || is_queued;
+        self.sender = key.filter(|_| !self.must_wait).map(|key| session.flights.start(key, now));
     }
 
-    /// Waits for the in-flight read that the call has joined, or for a slot in the queue. `now` is when the wait
-    /// starts. Returns the next input for the request loop.
-    pub async fn wait(&mut self, host: &impl Host, run: &mut CallState, now: Duration) -> Input {
+    /// Returns `true` if the call must [wait](Self::wait) instead of sending its request.
+    pub fn must_wait(&self) -> bool {
+        self.must_wait
+    }
+
+    /// Waits for a slot in the queue, or for the end of a flight that began too early for this call. If the call can
+    /// use the response of the flight that it has joined, returns that flight immediately.
+    pub async fn wait(&mut self, host: &impl Host, deadline: Duration) -> Option<Waiter<Response>> {
         if let Some(JoinedFlight { waiter, limit, is_usable }) = self.joined.take() {
             self.leave_queue();
-            waiter.wait(host, limit).await;
-            match waiter.result(Duration::MAX) {
-                Some(Ok(response)) if is_usable => return Input::Response(response),
-                _ if is_usable && host.now().monotonic >= now.saturating_add(limit) => return timeout_input(limit),
-                _ => {}
+            if is_usable {
+                return Some(waiter);
             }
+            waiter.wait(host, limit).await;
         } else if let Some(slot) = &self.slot {
-            slot.wait_until_granted(host, run.request.deadline).await;
+            slot.wait_until_granted(host, deadline).await;
         }
-        // Re-plan the request: the state may have changed while it waited.
-        run.request.undo_attempt();
-        Input::Elapsed
+        None
     }
 
     pub fn leave_queue(&mut self) {
         self.slot = None;
     }
 
-    /// Marks the call's own read as no longer in flight, and passes its response to the reads that joined it.
-    pub fn end_flight(&mut self, response: Option<&Response>) {
-        if let Some(sender) = self.sender.take() {
-            let requester = self.shared.with(|session| session.flights.end(&sender, response));
+    /// Returns the flight of the request that the call is about to send.
+    pub fn take_flight(&mut self) -> Option<OwnFlight<'a>> {
+        self.sender.take().map(|id| OwnFlight { shared: self.shared, id: Some(id) })
+    }
+}
+
+impl Drop for QueueGuard<'_> {
+    fn drop(&mut self) {
+        drop(self.take_flight());
+    }
+}
+
+/// A call's own read in flight, which other reads may join. Dropping it ends the flight without a response.
+pub(super) struct OwnFlight<'a> {
+    shared: &'a SharedSession,
+    id: Option<FlightId>,
+}
+
+impl OwnFlight<'_> {
+    /// Ends the flight, and passes its response to the reads that joined it.
+    pub fn share(mut self, response: &Response) {
+        self.end(Some(response));
+    }
+
+    fn end(&mut self, response: Option<&Response>) {
+        if let Some(id) = self.id.take() {
+            let requester = self.shared.with(|session| session.flights.end(&id, response));
             // Dropping the requester wakes the waiting reads, which must happen outside the lock.
             drop(requester);
         }
     }
 }
 
-impl Drop for QueueGuard<'_> {
+impl Drop for OwnFlight<'_> {
     fn drop(&mut self) {
-        self.end_flight(None);
+        self.end(None);
     }
 }

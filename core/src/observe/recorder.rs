@@ -160,13 +160,14 @@ impl<H: Host> Drop for ActiveOperation<'_, H> {
     }
 }
 
-/// An attempt's span. If it is dropped before its end, it ends as cancelled.
+/// An attempt's span. If it is dropped before its end, it ends as cancelled, or as timed out if it is overdue.
 pub(crate) struct ActiveAttempt<'a, H: Host> {
     host: &'a H,
     recorder: &'a Recorder,
     span: Span<'static>,
     /// When the attempt started, or `None` once it has ended.
     started: Option<Duration>,
+    is_overdue: bool,
 }
 
 impl<'a, H: Host> ActiveAttempt<'a, H> {
@@ -192,26 +193,32 @@ impl<'a, H: Host> ActiveAttempt<'a, H> {
         {
             request.headers.push(Header::plain("traceparent", trace_parent.as_str().to_owned()));
         }
-        Self { host, recorder, span, started: Some(now) }
+        Self { host, recorder, span, started: Some(now), is_overdue: false }
     }
 
-    /// Ends the attempt with its result, or with `None` if it timed out.
-    pub fn end(&mut self, result: Option<&Result<Response, Failure>>) {
-        let (response, failure) = match result {
-            Some(Ok(response)) => (Some(response), None),
-            Some(Err(failure)) => (None, Some(failure.kind())),
-            None => (None, Some(FailureKind::Timeout)),
-        };
+    /// Records that the attempt has exceeded its time limit. Its span stays open, because a response may still arrive.
+    pub fn record_timeout(&mut self) {
+        self.is_overdue = true;
+        SCOPE.set(Scope { needs_failover: true, ..SCOPE.get() });
+    }
+
+    /// Ends the attempt with its result.
+    pub fn end(&mut self, result: &Result<Response, Failure>) {
         // A 307 counts as a failed attempt, because a standby redirects only if it can't forward to the leader.
-        let is_served = response.is_some_and(|response| !matches!(response.status(), 307 | 500..));
+        let is_served = result.as_ref().is_ok_and(|response| !matches!(response.status(), 307 | 500..));
         let scope = SCOPE.get();
         SCOPE.set(Scope { needs_failover: !is_served, ..scope });
-        self.report(Outcome {
-            response,
-            failure,
-            is_failover: is_served && scope.needs_failover,
-            ..Outcome::default()
-        });
+        self.report_result(result, is_served && scope.needs_failover && !self.is_overdue);
+    }
+
+    /// Ends a status query, which is sent beside another attempt and so has no part in a failover.
+    pub fn end_status_query(&mut self, result: &Result<Response, Failure>) {
+        self.report_result(result, false);
+    }
+
+    fn report_result(&mut self, result: &Result<Response, Failure>, is_failover: bool) {
+        let failure = result.as_ref().err().map(Failure::kind);
+        self.report(Outcome { response: result.as_ref().ok(), failure, is_failover, ..Outcome::default() });
     }
 
     fn report(&mut self, mut outcome: Outcome<'_>) {
@@ -225,6 +232,7 @@ impl<'a, H: Host> ActiveAttempt<'a, H> {
 
 impl<H: Host> Drop for ActiveAttempt<'_, H> {
     fn drop(&mut self) {
-        self.report(Outcome { is_cancelled: true, ..Outcome::default() });
+        let failure = self.is_overdue.then_some(FailureKind::Timeout);
+        self.report(Outcome { failure, is_cancelled: !self.is_overdue, ..Outcome::default() });
     }
 }

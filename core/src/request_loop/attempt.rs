@@ -43,7 +43,9 @@ impl RetryingRequest {
         self.node = Some(node);
         self.tried.push(node);
         self.attempts = self.attempts.saturating_add(1);
+        self.first_sent.get_or_insert(now);
         self.sent = now;
+        self.opens_connection = !session.nodes.is_connected(node) || self.growth.is_connecting_slowly();
         self.limits = self.next_limits(session, now);
         request.connect_timeout = self.limits.connect;
         Progress::Next(Step::Send(request, self.limits.attempt.min(left)))
@@ -124,6 +126,7 @@ impl RetryingRequest {
     pub fn undo_attempt(&mut self) {
         self.attempts = self.attempts.saturating_sub(1);
         self.tried.pop();
+        self.first_sent.take_if(|_| self.attempts == 0);
     }
 
     /// Sends the attempt that `undo_attempt` cancelled, to the same node. Choosing a node again would advance the

@@ -194,7 +194,8 @@ impl RetryingRequest {
             && now.saturating_sub(self.sent) >= ATTEMPT_TIMEOUT;
 
         // A proxy may drop every `PATCH`, or never respond to one. Stop while there is time to send a `POST` instead.
-        let long_attempt_timed_out = code == Code::DeadlineExceeded && self.limits.attempt >= LONG_TIMEOUT;
+        let long_attempt_timed_out =
+            code == Code::DeadlineExceeded && self.limits.attempt.max(now.saturating_sub(self.sent)) >= LONG_TIMEOUT;
         let is_patch_dropped =
             self.spec.has_fallback && (self.lost_attempts >= MAX_LOST_PATCHES || long_attempt_timed_out);
 

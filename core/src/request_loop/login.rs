@@ -202,11 +202,11 @@ impl LoginState {
         self.begin(session, now, parent, next)
     }
 
-    /// Returns the number of attempts of the current request.
-    pub fn attempts(&self) -> u32 {
+    /// Returns the request in progress.
+    pub fn request(&self) -> Option<&RetryingRequest> {
         match &self.stage {
-            Stage::FetchingIndex(_, request) | Stage::Requesting(_, request) => request.attempts,
-            Stage::Loading => 0,
+            Stage::FetchingIndex(_, request) | Stage::Requesting(_, request) => Some(request),
+            Stage::Loading => None,
         }
     }
 

@@ -12,11 +12,16 @@ use crate::http::{FailureKind, Response};
 use crate::login::backoff::{Attempt, LoginOutcome};
 use crate::login::refusal;
 use crate::session::Session;
+use crate::timeouts::silence::EARLIER_LOGIN_WAIT;
 
 /// The login attempts of one request.
 #[derive(Debug, Default)]
 pub(super) struct LoginAttempts {
     in_flight: Option<Attempt>,
+    /// The last attempt that got no response.
+    unanswered: Option<Attempt>,
+    /// The rejection of a retry, while the request waits for its overdue attempt.
+    rejection: Option<Box<Response>>,
     /// The number of attempts that got no response before the first rejection. If a rejection follows, they may have
     /// counted towards a lockout too.
     lost: u32,
@@ -32,17 +37,16 @@ impl LoginAttempts {
         now: Duration,
         input: Input,
     ) -> Progress {
-        if let Some(attempt) = self.in_flight.take() {
-            let outcome = match &input {
-                Input::Response(response) => login_result(request, response),
-                Input::Failed(failure) => match failure.kind() {
-                    FailureKind::AfterSend | FailureKind::Body | FailureKind::Timeout => LoginOutcome::Lost,
-                    _ => LoginOutcome::Unchecked,
-                },
-                _ => LoginOutcome::Unchecked,
-            };
-            self.lost = session.tokens.backoff.finish(now, attempt, outcome, self.lost);
-        }
+        let input = match (input, self.rejection.take()) {
+            // The overdue attempt may have spent a single-use credential. Then only its response has a token.
+            (Input::Response(response), _) if self.rejects_retry(request, &response) => {
+                self.rejection = Some(Box::new(response));
+                return Progress::Next(Step::Listen(EARLIER_LOGIN_WAIT.min(request.deadline.saturating_sub(now))));
+            }
+            (Input::Elapsed, Some(rejection)) => Input::Response(*rejection),
+            (input, _) => input,
+        };
+        self.finish_attempt(request, session, now, &input);
         let blocked =
             session.tokens.backoff.blocking_error(now).map(|error| error.about(request.spec.path().to_owned()));
         // Fail before a node is chosen. During an outage, choosing a node can mean a long wait, which is pointless if
@@ -61,6 +65,31 @@ impl LoginAttempts {
             self.in_flight = Some(session.tokens.backoff.begin(now));
         }
         progress
+    }
+
+    /// Returns `true` if `response` rejects the credential, and an earlier attempt got no response.
+    fn rejects_retry(&self, request: &RetryingRequest, response: &Response) -> bool {
+        let is_retry = self.unanswered.is_some() && self.in_flight.is_some();
+        is_retry && matches!(login_result(request, response), LoginOutcome::Refused(_))
+    }
+
+    /// Records the result of the attempt that `input` ends, if any.
+    fn finish_attempt(&mut self, request: &RetryingRequest, session: &mut Session, now: Duration, input: &Input) {
+        let overdue = self.unanswered.filter(|_| matches!(input, Input::Late(..)));
+        if let Some(attempt) = self.in_flight.take().or(overdue) {
+            let outcome = match input {
+                Input::Response(response) | Input::Late(_, response) => login_result(request, response),
+                Input::Failed(failure) => match failure.kind() {
+                    FailureKind::AfterSend | FailureKind::Body | FailureKind::Timeout => LoginOutcome::Lost,
+                    _ => LoginOutcome::Unchecked,
+                },
+                _ => LoginOutcome::Unchecked,
+            };
+            if matches!(outcome, LoginOutcome::Lost) {
+                self.unanswered = Some(attempt);
+            }
+            self.lost = session.tokens.backoff.finish(now, attempt, outcome, self.lost);
+        }
     }
 }
 

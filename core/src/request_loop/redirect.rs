@@ -14,11 +14,11 @@ use secrecy::ExposeSecret;
 use super::retry::{Progress, RetryingRequest};
 use super::verdict::{AttemptError, Executed, FailureScope};
 use super::{Input, Step};
-use crate::call::RetrySafety;
 use crate::call::auth::RequestAuth;
+use crate::call::{RetrySafety, status};
 use crate::config::Origin;
 use crate::error::Code;
-use crate::http::{Method, Request, Response};
+use crate::http::Response;
 use crate::rules::Rule;
 use crate::session::Session;
 use crate::session::nodes::NodeId;
@@ -56,10 +56,7 @@ impl RetryingRequest {
         let Some(node) = node.cloned() else { return self.on_attempt_error(session, now, refused) };
         session.breaker.postpone_next_probe();
         self.refused_redirect = Some(refused);
-        let mut request = Request::new(Method::Get, node, "/v1/sys/leader")
-            .with_header("x-vault-request", "true")
-            .with_header("x-vault-inconsistent", "fail");
-        request.headers.extend(session.headers.iter().cloned());
+        let request = status::leader_request(node, &session.headers);
         let limit = next_attempt_limit(now.saturating_sub(self.sent));
         Progress::Next(Step::Send(request, left.min(limit)))
     }

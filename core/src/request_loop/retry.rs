@@ -5,6 +5,7 @@
 //! - Each attempt goes to a different node, with backoff only after all have failed. An election or a dead node costs
 //!   one round trip, and an outage isn't made worse. A single address gets one immediate retry, because it may be a
 //!   load balancer.
+//! - Silence alone doesn't cause a retry ([`super::silence`]), and a late response still counts ([`super::overdue`]).
 //! - A non-idempotent write without check-and-set isn't retried once any byte of it may have been sent: a request that
 //!   got no response can still be executed at any later time.
 //! - Each request carries the newest cluster index that the client has seen. Otherwise a lagging standby could return
@@ -60,16 +61,18 @@ pub(crate) struct RetryingRequest {
     /// The nodes tried since the last backoff.
     pub(super) tried: Vec<NodeId>,
     pub attempts: u32,
+    /// When the first attempt was sent.
+    pub(super) first_sent: Option<Duration>,
     /// When the last attempt was sent.
     pub(super) sent: Duration,
+    /// Whether the last attempt probably needed a new connection.
+    pub(super) opens_connection: bool,
     /// The time limits of the last attempt.
     pub(super) limits: Limits,
     /// How far timeouts have raised the time limits.
     pub(super) growth: Growth,
     /// Whether the last attempt timed out in a way that suggests a slow network link.
     pub(super) may_be_slow: bool,
-    /// Whether an attempt that any node could have served has timed out, with no response since.
-    pub(super) has_unanswered_attempt: bool,
     /// The time limit for each attempt, if the operation overrides the default.
     pub attempt_limit: Option<Duration>,
     /// The cluster index that the last attempt required.
@@ -116,11 +119,12 @@ impl RetryingRequest {
             node: None,
             tried: Vec::new(),
             attempts: 0,
+            first_sent: None,
             sent: Duration::ZERO,
+            opens_connection: false,
             limits: Limits::default(),
             growth: Growth::default(),
             may_be_slow: false,
-            has_unanswered_attempt: false,
             attempt_limit: None,
             required_index: None,
             is_current: false,
@@ -166,16 +170,18 @@ impl RetryingRequest {
     }
 
     pub(super) fn step(&mut self, session: &mut Session, now: Duration, input: Input) -> Progress {
-        if let Some(refused) = self.refused_redirect.take() {
+        if let Some(refused) = self.refused_redirect.take().filter(|_| !matches!(input, Input::Late(..))) {
             return self.on_leader_status(session, now, refused, input);
         }
         match input {
             Input::Start => {
                 self.tried.clear();
                 self.refusal = None;
+                self.has_expired = false;
                 self.routing.restart_timer();
                 self.try_next_node(session, now)
             }
+            Input::Elapsed if self.has_expired => self.give_up(session),
             Input::Elapsed => {
                 // Keep the list of tried nodes while a rejection is pending, so that a different node confirms it.
                 if self.refusal.is_none() {
@@ -184,6 +190,7 @@ impl RetryingRequest {
                 self.try_next_node(session, now)
             }
             Input::Response(response) => self.on_response(session, now, response),
+            Input::Late(overdue, response) => self.on_late_response(session, now, *overdue, response),
             Input::Failed(failure) => self.on_transport_failure(session, now, failure),
             Input::Loaded(_) => {
                 Progress::Done(Err(Error::new(Code::Internal).because("a request received an unexpected input")))
@@ -205,7 +212,7 @@ impl RetryingRequest {
             return match untried {
                 Some(node) => self.send_within_budget(session, now, node),
                 None if self.spec.is_node_status => self.give_up(session),
-                None => self.back_off(session, now),
+                None => self.back_off(now),
             };
         }
         self.routing.fall_back_if_due(session, now, self.deadline);
@@ -219,7 +226,7 @@ impl RetryingRequest {
         match session.breaker.admit(self.node_requirement(session), now) {
             Admission::Send => {
                 let Some(node) = self.routing.choose(session, now, &self.tried, self.nonce) else {
-                    return self.back_off(session, now);
+                    return self.back_off(now);
                 };
                 // When an outage ends, all the calls that waited for it resume together. Bypass the retry budget, which
                 // would delay most of them.
@@ -269,24 +276,24 @@ impl RetryingRequest {
         }
         match session.retry_budget.take(now) {
             Ok(()) => self.send_attempt(session, now, node),
-            Err(wait) => self.sleep(session, now, wait),
+            Err(wait) => self.sleep(now, wait),
         }
     }
 
     /// Backs off before the next round of attempts.
-    fn back_off(&mut self, session: &Session, now: Duration) -> Progress {
+    fn back_off(&mut self, now: Duration) -> Progress {
         let wait = match self.throttled.take() {
             Some(retry_after) => self.backoff.delay_after_throttling(retry_after),
             None => self.backoff.delay_after_failure(),
         };
-        self.sleep(session, now, wait)
+        self.sleep(now, wait)
     }
 
-    fn sleep(&mut self, session: &Session, now: Duration, wait: Duration) -> Progress {
-        // Fail now instead of sleeping past the deadline.
+    fn sleep(&mut self, now: Duration, wait: Duration) -> Progress {
+        // Don't sleep past the deadline. Only an overdue attempt can still succeed, so fail now unless one is open.
         if now.saturating_add(wait) >= self.deadline {
             self.has_expired = true;
-            return self.give_up(session);
+            return Progress::Next(Step::Listen(self.deadline.saturating_sub(now)));
         }
         Progress::Next(Step::Sleep(wait))
     }

@@ -22,8 +22,8 @@ impl RetryingRequest {
         let has_other_nodes = session.nodes.len() > 1 && self.affects_node_health();
         let first = if let Some(limit) = self.attempt_limit {
             InitialLimit::SetByOperation(limit)
-        } else if self.is_only_attempt() && self.spec.has_typical_latency() {
-            InitialLimit::UntilDeadline
+        } else if self.routing.has_long_attempt && self.attempts == 1 && self.spec.has_typical_latency() {
+            InitialLimit::Long
         } else if let Some(limit) = until_fallback {
             InitialLimit::UntilFallback(limit)
         } else if has_other_nodes && self.spec.is_read() && self.spec.wrap_ttl.is_some() {
@@ -36,11 +36,6 @@ impl RetryingRequest {
         timeouts.limits(&self.spec, first, &self.growth, self.deadline.saturating_sub(now))
     }
 
-    /// Returns `true` if the current attempt may use the read's whole timeout, leaving no time for a retry.
-    fn is_only_attempt(&self) -> bool {
-        self.routing.is_single_attempt && self.attempts == 1
-    }
-
     /// Returns how long the last attempt took. The result is capped at the attempt's limit, because a process that was
     /// suspended may see its response much later.
     pub(super) fn attempt_duration(&self, now: Duration) -> Duration {
@@ -50,11 +45,8 @@ impl RetryingRequest {
     /// Records that the last attempt got a response, even an error.
     pub(super) fn record_any_response(&mut self, session: &mut Session, now: Duration) {
         self.may_be_slow = false;
-        self.has_unanswered_attempt = false;
         let elapsed = self.attempt_duration(now);
-        let was_connected = self.node.is_none_or(|node| session.nodes.is_connected(node));
-        let opened_connection = !was_connected || self.growth.is_connecting_slowly();
-        if opened_connection && self.spec.has_typical_latency() {
+        if self.opens_connection && self.spec.has_typical_latency() {
             session.timeouts.record_connection(elapsed);
         }
         session.nodes.record_any_response(self.node);
@@ -77,20 +69,6 @@ impl RetryingRequest {
             session.nodes.close_idle_connections(node, self.sent, now);
         }
         self.may_be_slow = false;
-
-        // Blame a timeout on a slow link only if a hung leader can't be the cause. After a sign of a slow link, the
-        // next read spends its whole timeout on one attempt. If a hung leader made a write time out, that read would
-        // wait for the same leader instead of falling back to a standby.
-        let any_node_could_serve =
-            self.affects_node_health() && self.node_requirement(session) == NodeRequirement::AnyNode;
-        let is_unexplained = failure.kind() == FailureKind::Timeout && !self.routing.may_fall_back();
-        let suggests_slow_link = any_node_could_serve && (is_unexplained || expired == Some(ExpiredLimit::Connect));
-        // Don't record the timeout if this attempt already had the read's whole timeout. A long attempt didn't help, so
-        // the next read should use short attempts again, which can fail over.
-        if suggests_slow_link && !self.is_only_attempt() {
-            self.has_unanswered_attempt = true;
-        }
-
         if expired == Some(ExpiredLimit::Connect) {
             failure.advice.get_or_insert(CONNECT_TIMEOUT_ADVICE);
         }
@@ -100,6 +78,8 @@ impl RetryingRequest {
             session.timeouts.last_expiry = Some(now);
             let nodes = self.node_count(session);
             let has_grown = self.growth.record(expired, self.limits, nodes);
+            let any_node_could_serve =
+                self.affects_node_health() && self.node_requirement(session) == NodeRequirement::AnyNode;
             // Let only some timeouts raise the limits of other calls. When one node hangs, the first attempts of many
             // calls time out there together. Sharing them all would raise the limits although the link is fast.
             if self.is_probe || (has_grown && any_node_could_serve && !self.routing.may_fall_back()) {

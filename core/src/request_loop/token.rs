@@ -97,7 +97,9 @@ impl CallState {
             // Continue the trial while the request is sending or backing off. If it starts to wait for a leader, end
             // the trial so that it doesn't hold up reads, unless letting other calls send the credential risks a
             // lockout.
-            Progress::Next(step) if matches!(step, Step::Send(..) | Step::Sleep(_)) || risks_lockout => {
+            Progress::Next(step)
+                if matches!(step, Step::Send(..) | Step::Sleep(_) | Step::Listen(_)) || risks_lockout =>
+            {
                 // Some attempts may run until the deadline. Don't make other calls wait that long, unless they would
                 // risk a lockout.
                 let is_unlimited = matches!(step, Step::Send(..)) && !self.request.spec.has_typical_latency();

@@ -7,11 +7,8 @@ use super::search::HealthSearch;
 use crate::call::status::NodeStatus;
 use crate::config::{Consistency, Settings};
 use crate::host::Notice;
-use crate::timeouts::SHORT_TIMEOUT;
+use crate::timeouts::leader::LEADER_TIMEOUT;
 use crate::uri::Provider;
-
-/// How long a request waits for one node that may be the leader or forward to it, unless the link is slow.
-pub(crate) const LEADER_TIMEOUT: Duration = SHORT_TIMEOUT;
 
 /// After a read has given up on the leader, how long all reads go to standbys before one tries the leader again.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_secs(1);

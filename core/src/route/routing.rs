@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::leader::{LEADER_TIMEOUT, StandbyMode};
+use super::leader::StandbyMode;
 use super::{LeaderAccess, Route, ServedBy};
 use crate::call::{NodeRequirement, RequestSpec, ServerResponse};
 use crate::config::Consistency;
@@ -13,22 +13,7 @@ use crate::session::Session;
 use crate::session::cache::Partition;
 use crate::session::index::{ClusterIndex, Freshness};
 use crate::session::nodes::NodeId;
-use crate::timeouts::RequestKind;
-
-/// The time and attempts that a read may spend on the leader before it falls back to a standby.
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct LeaderBudget {
-    time: Duration,
-    attempts: u8,
-}
-
-/// The budget if several nodes are configured. It allows a second attempt, because the first may have failed only
-/// because of the node that it was sent to.
-const NODE_LIST_BUDGET: LeaderBudget = LeaderBudget { time: LEADER_TIMEOUT, attempts: 2 };
-
-/// The budget for a single address, which may be a load balancer. It is larger, because each attempt may happen to
-/// reach a standby that is cut off from the leader.
-const LOAD_BALANCER_BUDGET: LeaderBudget = LeaderBudget { time: Duration::from_secs(4), attempts: 8 };
+use crate::timeouts::leader::{LEADER_TIMEOUT, LeaderBudget, share_behind_load_balancer};
 
 /// A request's route, and its progress on it.
 #[derive(Clone, Copy, Debug, Default)]
@@ -37,9 +22,8 @@ pub(crate) struct Routing {
     phase: Phase,
     /// The configured node that reported being the leader, if a search found one.
     pub leader: Option<NodeId>,
-    /// Whether the first attempt may use the read's whole timeout, because the link seems too slow for shorter
-    /// attempts.
-    pub is_single_attempt: bool,
+    /// Whether the first attempt gets [most of the time](crate::timeouts::InitialLimit::Long).
+    pub has_long_attempt: bool,
     /// The number of attempts that found no leader.
     leader_misses: u8,
     /// Whether the last attempt made standbys forward it to the leader, by requiring a cluster index that no node can
@@ -88,16 +72,7 @@ pub(crate) enum ReviewAction {
 
 fn leader_budget(session: &Session) -> LeaderBudget {
     let may_be_load_balancer = session.nodes.len() == 1 && session.rules.is_active(Rule::SilentNodeIsRetried);
-    if may_be_load_balancer { LOAD_BALANCER_BUDGET } else { NODE_LIST_BUDGET }
-}
-
-/// Returns how much of its remaining time a read may spend on the leader. It normally keeps half for the fallback to a
-/// standby, even if a login or a queue has already used most of the timeout.
-fn time_for_leader(session: &Session, now: Duration, deadline: Duration) -> Duration {
-    let left = deadline.saturating_sub(now);
-    // If there is only time for one read, splitting it would make both the leader's attempt and the fallback time out.
-    let fits_two_reads = left / 2 >= session.timeouts.expected_latency(RequestKind::Read);
-    if fits_two_reads { left / 2 } else { left }
+    if may_be_load_balancer { LeaderBudget::LOAD_BALANCER } else { LeaderBudget::NODE_LIST }
 }
 
 impl Routing {
@@ -115,7 +90,7 @@ impl Routing {
         if route != Route::Read {
             return routing;
         }
-        routing.is_single_attempt = session.timeouts.claim_single_attempt(timeout);
+        routing.has_long_attempt = session.timeouts.claim_long_attempt();
 
         let prefers_leader =
             session.leader.consistency() == Consistency::Leader && session.rules.is_active(Rule::ReadsGoToLeader);
@@ -196,30 +171,23 @@ impl Routing {
             return None;
         }
         let wanted = budget.max(needed);
-        let granted = wanted.min(time_for_leader(session, now, deadline));
+        let granted = wanted.min(session.timeouts.time_for_leader(deadline.saturating_sub(now)));
         let until = if let Phase::AwaitingLeader { budget, until, .. } = &mut self.phase {
             *budget = wanted;
             *until
         } else {
             // A read that is close to its deadline can time out even at a healthy leader. Mark such a short wait as
             // inconclusive, so that its timeout doesn't send all other reads to standbys.
-            let expected = session.timeouts.expected_latency(RequestKind::Read);
-            let conclusive_wait = (expected + expected / 2).max(wanted.min(LEADER_TIMEOUT) / 2);
+            let is_inconclusive = granted < session.timeouts.conclusive_wait(wanted);
             let until = now.saturating_add(granted);
-            self.phase = Phase::AwaitingLeader { budget: wanted, until, is_inconclusive: granted < conclusive_wait };
+            self.phase = Phase::AwaitingLeader { budget: wanted, until, is_inconclusive };
             until
         };
 
-        // Behind a load balancer, one attempt may hang at a standby that is cut off from the leader. Short attempts
-        // leave time to reach another node.
-        let splits_budget = leader_budget(session) == LOAD_BALANCER_BUDGET && !session.leader.is_unavailable(now);
-        let share = if !splits_budget {
-            LEADER_TIMEOUT
-        } else if self.leader_misses == 0 {
-            LEADER_TIMEOUT.min(granted / 2)
-        } else {
-            LEADER_TIMEOUT / 2
-        };
+        let splits_budget =
+            leader_budget(session) == LeaderBudget::LOAD_BALANCER && !session.leader.is_unavailable(now);
+        let share =
+            if splits_budget { share_behind_load_balancer(granted, self.leader_misses) } else { LEADER_TIMEOUT };
         let left = until.saturating_sub(now);
         Some(left.min(share.max(needed)))
     }
@@ -229,14 +197,27 @@ impl Routing {
         matches!(self.phase, Phase::AwaitingLeader { .. })
     }
 
+    /// Returns when the fallback timer expires, if it is running.
+    fn timer_end(&self, session: &Session, now: Duration, deadline: Duration) -> Option<Duration> {
+        let Phase::AwaitingLeader { budget, until, .. } = self.phase else { return None };
+        let budget = session.timeouts.time_for_leader(deadline.saturating_sub(now)).min(budget);
+        // A leader that responds to other requests is available, so each such response restarts the timer.
+        Some(until.max(session.leader.last_response_at().saturating_add(budget)))
+    }
+
+    /// Returns the time from which a timeout of the current attempt leads to a fallback, and not to a retry at the
+    /// leader. Returns `None` if the request can't fall back.
+    pub fn fallback_time(&self, session: &Session, now: Duration, deadline: Duration) -> Option<Duration> {
+        let end = self.timer_end(session, now, deadline)?;
+        Some(if session.leader.is_unavailable(now) { now } else { end })
+    }
+
     /// Falls back to a standby if the read has waited long enough for the leader.
     pub fn fall_back_if_due(&mut self, session: &mut Session, now: Duration, deadline: Duration) {
-        let Phase::AwaitingLeader { budget, until, .. } = &mut self.phase else { return };
-        let budget = time_for_leader(session, now, deadline).min(*budget);
-        // A leader that responds to other requests is available, so each such response restarts the timer.
-        *until = (*until).max(session.leader.last_response_at().saturating_add(budget));
-        if now >= *until {
-            self.fall_back(session, now);
+        match (self.timer_end(session, now, deadline), &mut self.phase) {
+            (Some(end), _) if now >= end => self.fall_back(session, now),
+            (Some(end), Phase::AwaitingLeader { until, .. }) => *until = end,
+            _ => {}
         }
     }
 

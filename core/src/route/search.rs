@@ -5,13 +5,14 @@
 use std::time::Duration;
 
 use super::LeaderAccess;
-use super::leader::{LEADER_TIMEOUT, RETRY_INTERVAL, StandbyMode};
+use super::leader::{RETRY_INTERVAL, StandbyMode};
 use crate::call::status::NodeStatus;
 use crate::error::{Code, Error, Result};
 use crate::session::Session;
 use crate::session::nodes::NodeId;
 use crate::shared_request::{Requester, SharedRequest, Waiter};
-use crate::timeouts::{ATTEMPT_TIMEOUT, RequestKind, next_attempt_limit};
+use crate::timeouts::leader::LEADER_TIMEOUT;
+use crate::timeouts::{RequestKind, next_attempt_limit};
 
 /// How long a node's report that it is the leader is trusted. A new leader needs at least 0.6 s to take over, so there
 /// can't be one within this time.
@@ -242,17 +243,13 @@ impl ProbeSearch {
         Self { standby_deadline, ..Self::default() }
     }
 
-    /// Begins a round among `nodes` nodes, and returns the time limit of a probe, which is at least `allowance`.
-    pub fn begin_round(&mut self, nodes: usize, allowance: Duration) -> Duration {
+    /// Begins a round among `nodes` nodes.
+    pub fn begin_round(&mut self, nodes: usize) {
         self.rounds += 1;
         self.nodes = nodes;
         self.denials = 0;
         self.unavailable = 0;
         self.pause = ROUND_PAUSE;
-
-        // Keep probes short, so that a hanging node leaves time for the others.
-        let limit = if nodes > 1 { ATTEMPT_TIMEOUT.min(LEADER_TIMEOUT * self.rounds) } else { ATTEMPT_TIMEOUT };
-        limit.max(allowance)
     }
 
     /// Returns the time limit for the read that follows a successful probe. `probe_limit` was the probe's own limit.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::liveness::Liveness;
 use crate::config::{Origin, Scheme};
 use crate::error::Error;
 
@@ -50,6 +51,7 @@ struct Node {
     disconnected_at: Duration,
     /// Whether the node has responded since `disconnected_at`, so that a connection is probably open.
     is_connected: bool,
+    liveness: Liveness,
 }
 
 impl Nodes {
@@ -61,6 +63,7 @@ impl Nodes {
             has_responded: false,
             disconnected_at: Duration::ZERO,
             is_connected: false,
+            liveness: Liveness::default(),
         };
         let list: Vec<_> = origins.map(node).collect();
         let order = (0..list.len()).map(NodeId).collect();
@@ -117,6 +120,10 @@ impl Nodes {
         }
     }
 
+    pub fn liveness(&mut self, id: NodeId) -> Option<&mut Liveness> {
+        self.list.get_mut(id.0).map(|node| &mut node.liveness)
+    }
+
     pub fn origin(&self, id: NodeId) -> Option<&Origin> {
         self.list.get(id.0).map(|node| &node.origin)
     }
@@ -153,10 +160,18 @@ impl Nodes {
 
     /// Records that a node responded, even if with an error.
     pub fn record_any_response(&mut self, id: Option<NodeId>) {
+        self.record_reachable(id);
+        if let Some(node) = id.and_then(|id| self.list.get_mut(id.0)) {
+            node.is_connected = true;
+        }
+    }
+
+    /// Records a response whose connection may be closed by now. It still shows that the address and its certificate
+    /// are right.
+    pub fn record_reachable(&mut self, id: Option<NodeId>) {
         self.never_responded = false;
         if let Some(node) = id.and_then(|id| self.list.get_mut(id.0)) {
             node.has_responded = true;
-            node.is_connected = true;
         }
     }
 

@@ -163,6 +163,16 @@ pub fn health(standby: bool, mode: &str) -> Reply {
     json(200, status.to_string())
 }
 
+/// The leader's response to `sys/leader`.
+pub fn leader_status() -> Reply {
+    json(200, r#"{"ha_enabled":true,"is_self":true,"leader_address":"https://leader"}"#)
+}
+
+/// A standby's response to `sys/leader`.
+pub fn standby_status() -> Reply {
+    json(200, r#"{"ha_enabled":true,"leader_address":"https://leader"}"#)
+}
+
 /// The response for a missing secret.
 pub fn nothing() -> Reply {
     json(404, r#"{"errors":[]}"#)
@@ -236,6 +246,8 @@ struct Inner {
     files: RefCell<BTreeMap<String, String>>,
     loads: Cell<usize>,
     server: RefCell<Server>,
+    /// Responds to `sys/leader` instead of `server`.
+    status: Cell<Option<fn() -> Reply>>,
 }
 
 /// A simulated host: a virtual clock, a server, and a log of all requests.
@@ -304,6 +316,7 @@ impl World {
             files: RefCell::default(),
             loads: Cell::default(),
             server: RefCell::new(Box::new(server)),
+            status: Cell::default(),
         }))
     }
 
@@ -348,6 +361,12 @@ impl World {
     /// without standbys.
     pub fn with_health(self) -> Self {
         self.0.forwards_health_checks.set(true);
+        self
+    }
+
+    /// Responds to `sys/leader` with `reply`, without recording these queries or passing them to the server.
+    pub fn with_status(self, reply: fn() -> Reply) -> Self {
+        self.0.status.set(Some(reply));
         self
     }
 
@@ -470,6 +489,22 @@ impl Drop for InFlight<'_> {
     }
 }
 
+/// Completes `request` with the server's `reply`.
+async fn deliver(request: &Request, reply: Reply) -> Result<Response, Failure> {
+    match reply {
+        Reply::Response(response) | Reply::Gone(response) => match request.transfer() {
+            Some(Transfer::Download(sink)) if response.status() == 200 => {
+                let is_json = response.body().first() == Some(&b'{');
+                let body = if is_json || response.body().is_empty() { SNAPSHOT } else { response.body() };
+                sink.write(body).map(|()| response)
+            }
+            _ => Ok(response),
+        },
+        Reply::Fail(kind) => Err(Failure::new(kind, "injected failure")),
+        Reply::Never => std::future::pending().await,
+    }
+}
+
 impl Host for World {
     fn now(&self) -> Now {
         Now { monotonic: self.elapsed(), wall: START + self.elapsed() }
@@ -514,6 +549,9 @@ impl Host for World {
         {
             return Ok(response);
         }
+        if let Some(reply) = self.0.status.get().filter(|_| request.target() == "/v1/sys/leader") {
+            return deliver(&request, reply()).await;
+        }
         let has_token = request.headers().iter().any(|header| header.name() == "x-vault-token");
         if !self.0.forwards_health_checks.get()
             && !has_token
@@ -542,18 +580,7 @@ impl Host for World {
         self.0.seen.borrow_mut().push(seen.clone());
         let (after, reply) = (self.0.server.borrow_mut())(&seen);
         self.sleep(after).await;
-        match reply {
-            Reply::Response(response) | Reply::Gone(response) => match request.transfer() {
-                Some(Transfer::Download(sink)) if response.status() == 200 => {
-                    let is_json = response.body().first() == Some(&b'{');
-                    let body = if is_json || response.body().is_empty() { SNAPSHOT } else { response.body() };
-                    sink.write(body).map(|()| response)
-                }
-                _ => Ok(response),
-            },
-            Reply::Fail(kind) => Err(Failure::new(kind, "injected failure")),
-            Reply::Never => std::future::pending().await,
-        }
+        deliver(&request, reply).await
     }
 
     async fn load(&self, path: &str) -> Result<SecretString, Failure> {

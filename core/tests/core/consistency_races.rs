@@ -58,7 +58,8 @@ fn reads_around_recreation(settings: SettingsBuilder, between: ReadOptions) -> V
             (_, 1) => (3 * SECOND, holding(5, "old", EPOCH)),
             _ => (Duration::ZERO, holding(5, "old", EPOCH)),
         }
-    });
+    })
+    .with_status(crate::scenario::leader_status);
     let client = world.client(settings);
     write(&world, &client, 4);
     let mut versions = world.run_all((0..2).map(|i| {

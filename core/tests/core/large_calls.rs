@@ -65,7 +65,7 @@ fn batch_keeps_its_order_and_respects_max_concurrent() {
 
 #[test]
 fn slow_requests_of_a_batch_do_not_overlap() {
-    let world = World::slow(|seen| (3 * SECOND, echo(seen)));
+    let world = World::slow(|seen| (3 * SECOND, echo(seen))).with_status(crate::scenario::leader_status);
     rewrap(&world, &transit_client(&world, 50), &ciphertexts(500)).unwrap();
     assert_eq!(world.most_in_flight(), 1);
 }
@@ -94,7 +94,8 @@ fn batch_that_stalls_blames_the_node() {
 
 #[test]
 fn slow_start_does_not_excuse_a_long_stall() {
-    let world = World::slow(|seen| (4 * SECOND, if seen.at < SECOND { echo(seen) } else { Reply::Never }));
+    let world = World::slow(|seen| (4 * SECOND, if seen.at < SECOND { echo(seen) } else { Reply::Never }))
+        .with_status(crate::scenario::leader_status);
     let error = rewrap(&world, &transit_client(&world, 50).timeout(11 * SECOND), &ciphertexts(200)).unwrap_err();
     assert!(error.to_string().contains("check that the node responds"), "{error}");
 }

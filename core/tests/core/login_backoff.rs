@@ -302,7 +302,8 @@ fn late_inline_success_does_not_end_the_backoff() {
     let world = World::slow(move |_| {
         let (seconds, behaviour) = replies.next().unwrap();
         (seconds * SECOND, behaviour().unwrap_or_else(|| secret(1)))
-    });
+    })
+    .with_status(crate::scenario::leader_status);
     let client = world.client(World::app_role(1).credential(app_role().inline()));
     world.run(client.read(URI)).unwrap();
     world.run_all([client.read(URI), client.read("openbao+kv2://secret/other")]);

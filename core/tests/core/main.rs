@@ -48,6 +48,7 @@ mod servers;
 mod session;
 mod slow_links;
 mod slow_nodes;
+mod slow_servers;
 mod sys;
 mod timeout;
 mod token_from;

@@ -294,7 +294,7 @@ fn supplied_token_has_a_ttl_once_it_is_kept_alive() {
 
 #[test]
 fn concurrent_operations_keep_their_own_attempts() {
-    let (world, client) = World::slow(|_| (SECOND, scenario::secret(1))).and_client(1);
+    let (world, client) = World::slow(|_| (SECOND / 10, scenario::secret(1))).and_client(1);
     let spans = Spans::of(&client);
     let uris = ["openbao+kv2://secret/a", "openbao+kv2://secret/b"];
     let reads = join_all([client.read("openbao+kv2://secret/c"), client.read("openbao+kv2://other/d")]);
@@ -302,8 +302,8 @@ fn concurrent_operations_keep_their_own_attempts() {
     assert_eq!(spans.tree(None), "read_many(GET GET) read(GET) read!TENANT_MOUNT_MISMATCH");
     assert_eq!(
         client.stats().operations.iter().map(|it| it.microseconds).sum::<u64>(),
-        3_000_000,
-        "read_many takes 2 s"
+        300_000,
+        "read_many takes 0.2 s"
     );
 }
 
@@ -322,7 +322,7 @@ fn cancellation_ends_every_open_span_without_an_error() {
 
 #[test]
 fn operation_in_flight_is_not_reported_to_a_new_observer() {
-    let (world, client) = World::slow(|_| (SECOND, scenario::secret(1))).and_client(1);
+    let (world, client) = World::slow(|_| (SECOND / 10, scenario::secret(1))).and_client(1);
     let mut read = Box::pin(client.read(URI));
     world.poll_once(&mut read);
     let spans = Spans::of(&client);
@@ -421,7 +421,7 @@ fn request_id_comes_only_from_the_start_of_a_response() {
 
 #[test]
 fn propagated_header_reaches_only_its_own_requests() {
-    let (world, client) = World::slow(|_| (SECOND, scenario::secret(1))).and_client(1);
+    let (world, client) = World::slow(|_| (SECOND / 10, scenario::secret(1))).and_client(1);
     let own = ApiRequest::new("GET", "plugin/check").header("TraceParent", "own");
     let traced = TraceParent::propagate(TraceParent::parse(HEADER), join(client.read(URI), client.send(&own)));
     let _ = world.run(join(traced, client.read("openbao+kv2://secret/other")));

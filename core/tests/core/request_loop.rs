@@ -19,7 +19,7 @@ fn data() -> SecretValue {
 #[test]
 fn unresponsive_server_fails_call_at_deadline() {
     for seconds in [1, 4, 12, 30] {
-        let world = World::new(|_| Reply::Never);
+        let world = World::new(|_| Reply::Never).with_status(|| Reply::Never);
         let client = world.client(World::settings(1).deadline(seconds * SECOND));
         let error = world.run(client.read(URI)).unwrap_err();
         assert_eq!(error.code(), Code::DeadlineExceeded);
@@ -31,7 +31,7 @@ fn unresponsive_server_fails_call_at_deadline() {
 }
 
 #[test]
-fn read_and_cas_write_fail_over_from_hanging_node_after_one_second() {
+fn read_and_cas_write_fail_over_quickly_from_hanging_node() {
     let hangs = |seen: &Seen, response: fn() -> Reply| if seen.node_index() == 1 { Reply::Never } else { response() };
     let (world, client) = World::new(move |seen| hangs(seen, || secret(1))).and_client(2);
     world.run(client.read(URI)).unwrap();
@@ -41,7 +41,7 @@ fn read_and_cas_write_fail_over_from_hanging_node_after_one_second() {
 
     let world = World::new(move |seen| hangs(seen, || written(2)));
     world.run(world.client(World::settings(2)).kv2_write("secret", "app", &data(), Some(1))).unwrap();
-    assert_eq!(world.elapsed(), SECOND + Duration::from_millis(1));
+    assert_eq!(world.elapsed(), Duration::from_millis(1501), "the write also waits for a status query");
 }
 
 #[test]
@@ -50,7 +50,9 @@ fn non_idempotent_request_waits_for_the_deadline_unless_a_read_can_check_it() {
     let error = world.run(world.client(World::settings(3)).kv2_write("secret", "app", &data(), None)).unwrap_err();
     assert_eq!((error.code(), world.seen().len(), world.elapsed()), (Code::Indeterminate, 1, 30 * SECOND));
 
-    let (world, client) = World::new(|seen| if seen.at.is_zero() { secret(1) } else { Reply::Never }).and_client(3);
+    let (world, client) = World::new(|seen| if seen.at.is_zero() { secret(1) } else { Reply::Never })
+        .with_status(|| Reply::Never)
+        .and_client(3);
     world.run(client.read("openbao+kv2://secret/app")).unwrap();
     let error = world.run(client.kv2_write("secret", "app", &data(), None)).unwrap_err();
     assert_eq!((error.code(), world.writes()), (Code::Indeterminate, 1));
@@ -75,9 +77,9 @@ fn attempt_timeout_adapts_to_slow_nodes() {
     for _ in 0..20 {
         world.run(client.read(URI)).unwrap();
     }
-    // The first attempt on each node times out after a second. Later timeouts allow for the nodes' latency.
-    assert_eq!(world.seen().len(), 20 + 3);
-    assert!(world.elapsed() <= SECOND * 35, "{:?}", world.elapsed());
+    // Only the first attempt times out. Later timeouts allow for the nodes' latency.
+    assert_eq!(world.seen().len(), 20 + 1);
+    assert!(world.elapsed() <= SECOND * 30, "{:?}", world.elapsed());
 }
 
 #[test]

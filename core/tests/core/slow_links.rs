@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
+mod link;
+
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
@@ -50,7 +52,7 @@ fn notices(world: &World, code: &str) -> usize {
 #[test]
 fn slow_read_succeeds_and_the_next_takes_one_request() {
     for (nodes, seconds, timeout) in [(1, 8, 30), (3, 8, 30), (64, 8, 30), (1, 12, 30), (3, 35, 120)] {
-        let world = World::slow(move |_| (seconds * SECOND, secret(1)));
+        let world = World::slow(move |_| (seconds * SECOND, secret(1))).with_status(|| Reply::Never);
         let client = world.client(World::settings(nodes).deadline(timeout * SECOND));
         world.run(client.read(URI)).unwrap();
         world.forget();
@@ -59,7 +61,7 @@ fn slow_read_succeeds_and_the_next_takes_one_request() {
 }
 
 #[test]
-fn slow_login_is_shared_and_sent_twice() {
+fn slow_login_is_shared_and_sent_twice_if_status_queries_fail() {
     let world = World::slow(|seen| match seen.target.ends_with("/login") {
         true => (8 * SECOND, logged_in(1, 3600)),
         false => (MILLISECOND, secret(1)),
@@ -372,7 +374,7 @@ fn second_read_succeeds_if_the_timeout_allows_only_one_attempt() {
 
 #[test]
 fn connection_of_a_slow_retry_stays_open() {
-    let (world, client) = World::slow(|_| (6 * SECOND, secret(1))).and_client(1);
+    let (world, client) = World::slow(|_| (6 * SECOND, secret(1))).with_status(|| Reply::Never).and_client(1);
     world.run(client.read(URI)).unwrap();
     assert_eq!(Vec::from_iter(world.seen().iter().map(|seen| seen.closes)), [false, false]);
 }

@@ -44,12 +44,13 @@ fn hanging_cluster_is_probed_at_limited_rate_and_no_operation_fails() {
             (true, _) => Reply::Never,
             (_, Method::Get) => secret(1),
             _ => written(2),
-        });
+        })
+        .with_status(|| Reply::Never);
         let client = world.client(World::settings(3).max_concurrent(10_000));
         let results =
             world.run_all((0..300).map(|_| async { if writes { write(&client).await } else { read(&client).await } }));
         assert_eq!(failures(&results), []);
-        let most = world.most_in_a_second(SECOND + SECOND / 10, OUTAGE);
+        let most = world.most_in_a_second(SECOND * if writes { 16 } else { 11 } / 10, OUTAGE);
         assert!(most <= 4, "{most} requests in a second");
     }
 }
@@ -166,7 +167,8 @@ fn redirects_to_dead_leader_are_limited_to_three_requests_per_second() {
             _ if seen.at >= OUTAGE => written(2),
             1 => reply(),
             _ => redirect(&format!("http://127.0.0.1:1{}", seen.target)),
-        });
+        })
+        .with_status(|| Reply::Never);
         let client = world.client(World::settings(3).max_concurrent(10_000));
         let results = world.run_all((0..50).map(|_| write(&client)));
         assert_eq!(failures(&results), []);

@@ -12,13 +12,14 @@ use crate::call::{Call, RequestSpec, ServerResponse};
 use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
 use crate::observe::count_fallback_read;
-use crate::route::leader::{LEADER_TIMEOUT, StandbyMode};
+use crate::route::leader::StandbyMode;
 use crate::route::search::{HealthSearch, SearchReason, SearchStep};
 use crate::route::{LeaderAccess, ReviewAction, Route, Routing, ServedBy};
 use crate::session::cache::Partition;
 use crate::session::nodes::NodeId;
 use crate::shared_request::Requester;
-use crate::timeouts::{ATTEMPT_TIMEOUT, RequestKind};
+use crate::timeouts::ATTEMPT_TIMEOUT;
+use crate::timeouts::leader::{default_search_limit, slow_search_limit};
 
 /// The result of querying one node's health during the search for the leader.
 struct HealthReport {
@@ -34,8 +35,7 @@ struct HealthReport {
 impl<H: Host> Operation<'_, H> {
     /// Returns how long the operation may spend on finding the leader.
     pub(crate) fn leader_search_timeout(&self) -> Duration {
-        let needed = self.with_session(|session| session.timeouts.allowance(RequestKind::Read));
-        LEADER_TIMEOUT.max(needed.saturating_mul(2)).min(self.client.timeout / 2)
+        self.with_session(|session| session.timeouts.search_limit(self.client.timeout))
     }
 
     /// Sends a request along `route`. The request must be safe to repeat. If `partition` is given, concurrent reads in
@@ -55,10 +55,13 @@ impl<H: Host> Operation<'_, H> {
             routing.leader = Box::pin(self.find_listed_leader(SearchReason::BeforeRead, began)).await;
             routing.deduct_search_time(self.now().saturating_sub(began));
         }
-        let (mut response, mut run) = self
-            .send_request(spec.clone(), routing)
-            .await
-            .inspect_err(|_| self.record_served_by(ServedBy::Unknown, began))?;
+        let (mut response, mut run) = self.send_request(spec.clone(), routing).await.inspect_err(|error| {
+            // If a long attempt didn't help, the next read should use short ones again, which can fail over.
+            if route == Route::Read && !routing.has_long_attempt {
+                self.with_session(|session| session.timeouts.record_failed_read(began, error.code()));
+            }
+            self.record_served_by(ServedBy::Unknown, began);
+        })?;
         routing.served_by = run.served_by;
         loop {
             let now = self.now();
@@ -189,20 +192,14 @@ impl<H: Host> Operation<'_, H> {
 
     /// Returns the deadline for a leader search that started at `began`, without any extension for a slow link.
     fn default_search_deadline(&self, began: Duration) -> Duration {
-        // If standbys forward reads, the read can reach the leader even if the search fails. In that case the search
-        // gets only half of the time, and the read keeps the rest.
-        let divisor = if self.with_session(|session| LeaderAccess::for_session(session)) == LeaderAccess::Forwarded {
-            2
-        } else {
-            1
-        };
-        self.deadline.min(began.saturating_add(LEADER_TIMEOUT.min(self.client.timeout / 2) / divisor))
+        let is_optional = self.with_session(|session| LeaderAccess::for_session(session)) == LeaderAccess::Forwarded;
+        self.deadline.min(began.saturating_add(default_search_limit(self.client.timeout, is_optional)))
     }
 
     /// Returns the deadline for a leader search that started at `began`, extended if earlier responses were slow.
     fn search_deadline(&self, reason: SearchReason, began: Duration) -> Duration {
-        let needed = self.with_session(|session| HealthSearch::allowance(session, reason, None)).saturating_mul(2);
-        let on_slow_link = began.saturating_add(needed.min(self.client.timeout / 2));
+        let allowance = self.with_session(|session| HealthSearch::allowance(session, reason, None));
+        let on_slow_link = began.saturating_add(slow_search_limit(self.client.timeout, allowance));
         self.default_search_deadline(began).max(on_slow_link.min(self.deadline))
     }
 

@@ -19,7 +19,7 @@ use crate::route::{LeaderAccess, Route, Routing};
 use crate::rules::Rule;
 use crate::secret::SecretValue;
 use crate::session::nodes::NodeId;
-use crate::timeouts::{ATTEMPT_TIMEOUT, RequestKind, next_attempt_limit};
+use crate::timeouts::{ATTEMPT_TIMEOUT, next_attempt_limit};
 
 /// The TTL of a strong read's wrapping token. The token is unwrapped immediately, so the TTL hardly matters. An unusual
 /// value distinguishes this token from one that a control group returns with its own TTL.
@@ -311,8 +311,8 @@ impl<'a, H: Host> StrongRead<'a, H> {
         let to_leader = Routing::new(Route::Leader);
         loop {
             let nodes = operation.with_session(|session| session.nodes.in_order());
-            let allowance = operation.with_session(|session| session.timeouts.allowance(RequestKind::Other));
-            let limit = self.probes.begin_round(nodes.len(), allowance);
+            self.probes.begin_round(nodes.len());
+            let limit = operation.with_session(|session| session.timeouts.probe_limit(self.probes.rounds, nodes.len()));
             let probe_sent_at = operation.now();
             for &node in &nodes {
                 let probe = wrapping::leader_probe_call(WRAP_TTL_SECONDS)?.spec;

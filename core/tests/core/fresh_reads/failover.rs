@@ -105,6 +105,8 @@ fn cut_off_standby_behind_the_balancer_causes_no_fallback() {
     let no_leader = || errors(503, "local node not active but active cluster node not found");
     for (timeout, attempts, is_silent) in [(30, 6, true), (2, 1, true), (2, 7, false)] {
         let (cluster, client) = lagging(Server::V2_7, 1);
+        // Silent attempts are retried only without status queries, which this proxy blocks.
+        cluster.world.clone().with_status(error_page);
         cluster.intercept((0..attempts).map(|_| if is_silent { Reply::Never } else { no_leader() }));
         assert_fresh(&cluster, &client.timeout(timeout * SECOND), &format!("{timeout} s, {attempts} attempts"));
         assert!(cluster.world.seen()[1].closes, "later attempts use new connections");

@@ -40,6 +40,7 @@ fn write(cluster: &Cluster, client: &Client<World>, key: &str, value: Value) -> 
 fn requests(cluster: &Cluster) -> String {
     let kind = |seen: &Seen| match seen.target.rsplit('/').next() {
         Some("capabilities-self") => "capabilities",
+        Some("leader") => "status",
         Some("unwrap") => "unwrap",
         _ if seen.is_wrapped() => "wrapped",
         _ => seen.method.as_str(),
@@ -391,7 +392,7 @@ fn wrapped_read_is_unwrapped_although_commits_stall() {
     let (cluster, client) = warm(3, WITHOUT_PATCH);
     cluster.delay(|seen| if seen.is_wrapped() { Duration::from_millis(1300) } else { Duration::ZERO });
     write(&cluster, &client, "b", json!("1")).unwrap();
-    assert_eq!(requests(&cluster), "GET capabilities wrapped unwrap POST");
+    assert_eq!(requests(&cluster), "GET capabilities wrapped status unwrap POST");
 }
 
 #[test]

@@ -1,0 +1,89 @@
+//! Late responses. An attempt that has timed out is *overdue*: the server may still be executing it. A request's oldest
+//! overdue attempt stays open beside its retries, because a slow server responds to that one first.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::CallState;
+use super::retry::{Progress, RetryingRequest};
+use super::verdict::{self, Verdict};
+use crate::call::RequestSpec;
+use crate::http::Response;
+use crate::route::Routing;
+use crate::session::Session;
+use crate::session::index::ClusterIndex;
+use crate::session::nodes::NodeId;
+use crate::session::token::Generation;
+
+/// The state of a request when it sent an attempt that is now overdue. A late response is validated against this state,
+/// and not against that of a later retry.
+#[derive(Debug)]
+pub(crate) struct Overdue {
+    spec: Arc<RequestSpec>,
+    /// The request's nonce, which tells it from the call's other requests.
+    nonce: u64,
+    generation: Option<Generation>,
+    carries_credential: bool,
+    pub node: Option<NodeId>,
+    sent: Duration,
+    opens_connection: bool,
+    routing: Routing,
+    required_index: Option<Arc<ClusterIndex>>,
+}
+
+impl Overdue {
+    /// Returns `true` if this late response should replace the outcome of the retries.
+    pub fn accepts(&self, response: &Response) -> bool {
+        match verdict::classify_response(&self.spec, response) {
+            Verdict::Success | Verdict::Deferred(_) => true,
+            // A change or a login may be rejected only because its own retry was executed first.
+            Verdict::Refused(_) => self.spec.is_read() && !self.carries_credential,
+            Verdict::TokenRejected(_) | Verdict::Redirect | Verdict::AttemptError(_) => false,
+        }
+    }
+}
+
+impl CallState {
+    /// Returns the state of the last [`Step::Send`](super::Step::Send), which has just timed out. Call it before the
+    /// next step.
+    pub fn overdue(&self) -> Option<Box<Overdue>> {
+        let request = self.active_request()?;
+        Some(Box::new(Overdue {
+            spec: request.spec.clone(),
+            nonce: request.nonce,
+            generation: self.generation,
+            carries_credential: request.carries_credential(),
+            node: request.node,
+            sent: request.sent,
+            opens_connection: request.opens_connection,
+            routing: request.routing,
+            required_index: request.required_index.clone(),
+        }))
+    }
+
+    /// Returns `true` if the call is still sending the request of the `overdue` attempt, with the same token.
+    pub fn awaits(&self, overdue: &Overdue) -> bool {
+        self.generation == overdue.generation && self.current_request().is_some_and(|it| it.nonce == overdue.nonce)
+    }
+}
+
+impl RetryingRequest {
+    /// Handles the response to an overdue attempt.
+    pub(super) fn on_late_response(
+        &mut self,
+        session: &mut Session,
+        now: Duration,
+        overdue: Overdue,
+        response: Response,
+    ) -> Progress {
+        self.node = overdue.node;
+        self.sent = overdue.sent;
+        self.opens_connection = overdue.opens_connection;
+        self.routing = overdue.routing;
+        self.required_index = overdue.required_index;
+        // The attempt could run until the deadline, so all of its time counts as latency.
+        self.limits.attempt = self.deadline.saturating_sub(self.sent);
+        self.has_expired = false;
+        self.on_response(session, now, response)
+    }
+}

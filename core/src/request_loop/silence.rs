@@ -1,0 +1,118 @@
+//! Decides how long to wait for an unanswered attempt.
+//!
+//! OpenBao executes a request even if its client has abandoned it. So retrying at a slow server multiplies its load, and
+//! with many clients a short stall becomes a lasting outage. An attempt therefore outlasts its time limit for as long as
+//! [status queries](crate::session::liveness) show that the server is alive.
+
+use std::time::Duration;
+
+use super::retry::RetryingRequest;
+use super::{CallState, Phase};
+use crate::call::{NodeRequirement, status};
+use crate::http::Request;
+use crate::session::Session;
+use crate::session::liveness::Status;
+use crate::session::nodes::NodeId;
+use crate::shared_request::Requester;
+use crate::timeouts::silence::{FIRST_QUERY_WAIT, QUERY_TIMEOUT, latest_retry};
+
+/// What to do while an attempt is unanswered.
+#[derive(Debug)]
+pub(crate) enum SilenceStep {
+    /// Send this query beside the attempt.
+    Query(StatusQuery),
+    /// Check again after this time, or when the call's own query has finished.
+    Wait(Duration),
+    /// Report the attempt as timed out.
+    TimedOut,
+}
+
+/// A status query that one call sends on behalf of all.
+#[derive(Debug)]
+pub(crate) struct StatusQuery {
+    pub node: NodeId,
+    pub request: Request,
+    pub requester: Requester,
+}
+
+impl CallState {
+    /// Returns the next step while the last [`Step::Send`](super::Step::Send) is unanswered. Its time limit ends at
+    /// `limit_end`.
+    pub fn on_silence(&self, session: &mut Session, now: Duration, limit_end: Duration) -> SilenceStep {
+        let Some(request) = self.active_request().filter(|request| request.waits_for_slow_server(session)) else {
+            return wait_until(limit_end, now);
+        };
+        let step = request.on_silence(session, now, limit_end);
+        // Keep the calls that wait for this login from starting their own.
+        let login = if let Phase::GettingToken(login) = &self.phase { Some(&login.requester) } else { None };
+        if let (Some(requester), SilenceStep::Wait(time)) = (login.or(self.trial.as_ref()), &step) {
+            session.tokens.extend_login_wait(requester, now.saturating_add(*time));
+        }
+        step
+    }
+}
+
+impl RetryingRequest {
+    /// Returns `true` if status queries may extend the last attempt's time limit.
+    fn waits_for_slow_server(&self, session: &Session) -> bool {
+        let is_read = self.node_requirement(session) == NodeRequirement::AnyNode || self.routing.may_fall_back();
+        let other_node_can_serve = is_read && self.node_count(session) > 1;
+        // Waiting for a renewal that was lost could outlast the lease.
+        let is_urgent = self.spec.is_renewal();
+        let has_long_limit = self.sent.saturating_add(self.limits.attempt) >= self.latest_retry();
+        let can_query = !self.spec.is_node_status && !self.spec.is_for_secrets_api() && !session.closed;
+        can_query && !other_node_can_serve && !is_urgent && !has_long_limit
+    }
+
+    fn latest_retry(&self) -> Duration {
+        latest_retry(self.first_sent.unwrap_or(self.sent), self.deadline)
+    }
+
+    fn on_silence(&self, session: &mut Session, now: Duration, limit_end: Duration) -> SilenceStep {
+        let Some(node) = self.node else { return wait_until(limit_end, now) };
+        let first_query = self.sent.saturating_add(session.timeouts.query_delay(&self.spec, self.limits.attempt));
+        let fallback = self.routing.fallback_time(session, now, self.deadline);
+        let status = session.nodes.liveness(node).map_or(Status::Failed, |liveness| liveness.status(self.sent, now));
+        let extended = match (status, fallback) {
+            (Status::Failed, _) => return wait_until(limit_end, now),
+            (Status::Unknown, None) => first_query.saturating_add(FIRST_QUERY_WAIT),
+            (Status::Unknown | Status::Alive { has_reached_standby: true, .. }, Some(fallback)) => fallback,
+            // Without a standby, a read's fallback would only be another request to the same slow server.
+            (Status::Alive { until, .. }, _) => until,
+        };
+        let end = extended.min(self.latest_retry()).max(limit_end);
+        if now >= end {
+            return SilenceStep::TimedOut;
+        }
+        if now >= limit_end {
+            // The attempt may have taken a connection that a NAT has dropped, and the queries another one. Don't let
+            // further requests wait on dead connections too.
+            session.nodes.close_idle_connections(node, self.sent, now);
+        }
+        let next_check = if now < limit_end { limit_end } else { end };
+        if now < first_query {
+            return wait_until(first_query.min(next_check), now);
+        }
+        match begin_query(session, node, now) {
+            Ok(query) => SilenceStep::Query(query),
+            Err(due) => wait_until(due.min(next_check), now),
+        }
+    }
+}
+
+/// Starts a status query at `node` if one is due. Otherwise returns the time at which to check again.
+fn begin_query(session: &mut Session, node: NodeId, now: Duration) -> Result<StatusQuery, Duration> {
+    let may_be_load_balancer = session.nodes.len() == 1;
+    let (Some(origin), Some(liveness)) = (session.nodes.origin(node).cloned(), session.nodes.liveness(node)) else {
+        return Err(Duration::MAX);
+    };
+    let requester = liveness.begin_query(now)?;
+    let mut request = status::leader_request(origin, &session.headers);
+    request.closes = may_be_load_balancer && liveness.seeks_other_nodes();
+    request.connect_timeout = QUERY_TIMEOUT;
+    Ok(StatusQuery { node, request, requester })
+}
+
+fn wait_until(time: Duration, now: Duration) -> SilenceStep {
+    if now < time { SilenceStep::Wait(time - now) } else { SilenceStep::TimedOut }
+}
