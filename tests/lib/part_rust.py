@@ -148,6 +148,8 @@ def simulation_long(part: Part) -> None:
     command += [f"--first-seed={first}", f"--seeds={count}"]
     for title, options in WORKLOADS.items():
         part.check(title, [*command, *options], expect=says(f"{count} seeds, 0 violations"), timeout=2 * built.LIMIT)
+    overload = [*command[:-1], "--seeds=2000", "--overload"]
+    part.check("overload", overload, expect=says("2000 seeds, 0 violations"), timeout=2 * built.LIMIT)
     search = [*command[: command.index("--") + 1], "--exhaustive=2"]
     part.check("every placement of two faults", search, timeout=2 * built.LIMIT)
 
@@ -160,6 +162,7 @@ def simulation(part: Part) -> None:
     part.check("simulation", [*command, "1000"], expect=says("1000 seeds, 0 violations"), env=env, timeout=2 * built.LIMIT)
     part.check("kept credentials", [*command, "3000", "--leases"], expect=says("3000 seeds, 0 violations"), env=env)
     part.check("slow links", [*command, "1000", "--slow"], expect=says("1000 seeds, 0 violations"), env=env)
+    part.check("overload", [*command, "100", "--overload"], expect=says("100 seeds, 0 violations"), env=env)
     search = [*command[:-1], "--exhaustive=1"]
     part.check("every placement of one fault", search, env=env)
     # Each rule stops at the first seed that notices it.

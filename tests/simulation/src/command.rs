@@ -32,6 +32,9 @@ struct Arguments {
     /// Use a healthy cluster behind a slow link, instead of injecting faults
     #[arg(long, conflicts_with_all = ["variants", "leases"])]
     slow: bool,
+    /// Run many clients on nodes that stall, instead of injecting faults
+    #[arg(long, conflicts_with_all = ["variants", "leases", "slow", "exhaustive"])]
+    overload: bool,
     /// Instead of random seeds, try every placement of up to this many faults in one change
     #[arg(long, value_name = "FAULTS", conflicts_with_all = ["seeds", "first_seed", "seed", "leases", "slow", "variants"])]
     exhaustive: Option<usize>,
@@ -70,7 +73,14 @@ pub(crate) fn main() -> ExitCode {
         }
         return ExitCode::SUCCESS;
     }
-    let plan = Plan { leases: all.leases, slow: all.slow, without: all.without, all: all.all, traced: false };
+    let plan = Plan {
+        leases: all.leases,
+        slow: all.slow,
+        overload: all.overload,
+        without: all.without,
+        all: all.all,
+        traced: false,
+    };
     if let Some(seed) = all.seed {
         return replay(seed, plan);
     }
@@ -129,9 +139,9 @@ fn replay(seed: u64, mut plan: Plan) -> ExitCode {
     let every = if plan.all { " --all" } else { "" };
     let leases = if plan.leases { " --leases" } else { "" };
     let slow = if plan.slow { " --slow" } else { "" };
-    println!(
-        "replay it with: cargo run --release -p simulation{features} -- --seed {seed}{leases}{slow}{every}{without}"
-    );
+    let overload = if plan.overload { " --overload" } else { "" };
+    let options = format!("{leases}{slow}{overload}{every}{without}");
+    println!("replay it with: cargo run --release -p simulation{features} -- --seed {seed}{options}");
     ExitCode::FAILURE
 }
 

@@ -240,6 +240,11 @@ impl Sent {
         self.request_line.starts_with("GET /v1/sys/")
     }
 
+    /// Returns `true` if the request only checks why another one is unanswered or was redirected.
+    pub(crate) fn is_side_query(&self) -> bool {
+        self.request_line == "GET /v1/sys/leader"
+    }
+
     /// Returns the ending as of `time`. A request that is still in flight is silent.
     pub(crate) fn ending_at(&self, time: Duration) -> Ending {
         if self.ended.is_some_and(|ended| ended <= time) { self.ending } else { Ending::Silent }
@@ -313,6 +318,8 @@ pub(crate) enum Invariant {
     NeedlessReplacement,
     SlowFailure,
     SlowToAdapt,
+    OverloadFailure,
+    AddedLoad,
 }
 
 /// A violation of an invariant.

@@ -12,6 +12,7 @@
 //! | `workload`, `operations`, `rotations`, `watches` | client behaviour |
 //! | `leases` | a separate workload that keeps database credentials valid, and its checks |
 //! | `slow` | a separate workload on a healthy cluster behind a slow link, and its checks |
+//! | `overload` | a separate workload of many clients on nodes that stall, and its checks |
 //! | `exhaustive` | a search of every placement of a few faults in one change |
 //! | `history`, `tally` | recorded operations and event counts |
 //! | `checker` | the invariants and their checks |
@@ -30,6 +31,7 @@ mod history;
 mod leases;
 mod network;
 mod operations;
+mod overload;
 mod profile;
 mod random;
 mod rotations;

@@ -18,7 +18,7 @@ use crate::cluster::node::{ProcessState, address};
 use crate::cluster::responses;
 use crate::cluster::serve::{Inbound, Reply, serve};
 use crate::exhaustive::schedule;
-use crate::history::{ClientId, Ending, Invariant, SendId, Sent};
+use crate::history::{ClientId, Ending, Invariant, OpId, SendId, Sent};
 use crate::random::Random;
 use crate::tally::{Event, Fault};
 use crate::world::World;
@@ -126,30 +126,36 @@ impl Delivery {
 }
 
 /// A guard that counts a login as in flight until it is dropped.
-pub(crate) struct LoggingIn<'a>(&'a World, ClientId);
+pub(crate) struct LoggingIn<'a>(&'a World, ClientId, Option<OpId>);
 
 impl<'a> LoggingIn<'a> {
     pub(crate) fn begin(world: &'a World, client: ClientId) -> Self {
         world.note(Event::LoggedIn);
-        let others = world.state_of(client, |state| {
-            state.logging_in += 1;
-            state.logging_in - 1
+        let call = world.current.get();
+        let is_allowed = world.state_of(client, |state| {
+            // A call's overdue attempt stays open beside its retry.
+            let is_allowed = state.logging_in.is_empty() || state.logging_in == [call];
+            state.logging_in.push(call);
+            is_allowed
         });
         let now = world.now();
         let good = world.state_of(client, |state| state.token.as_ref().is_some_and(|(_, until)| now < *until));
         if good == Some(true) {
             world.violate(Invariant::NeedlessLogin, format!("client {} logs in although its token is valid", client.0));
         }
-        if others.is_some_and(|others| others > 0) {
+        if is_allowed == Some(false) {
             world.violate(Invariant::ConcurrentLogins, format!("client {} starts a second concurrent login", client.0));
         }
-        Self(world, client)
+        Self(world, client, call)
     }
 }
 
 impl Drop for LoggingIn<'_> {
     fn drop(&mut self) {
-        self.0.state_of(self.1, |state| state.logging_in = state.logging_in.saturating_sub(1));
+        self.0.state_of(self.1, |state| {
+            let position = state.logging_in.iter().position(|call| *call == self.2);
+            position.map(|position| state.logging_in.remove(position))
+        });
     }
 }
 

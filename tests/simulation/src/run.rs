@@ -13,6 +13,7 @@ use crate::cluster::effect::Phase;
 use crate::faults;
 use crate::history::{Kind, Outcome, Violation};
 use crate::leases;
+use crate::overload;
 use crate::profile::Profile;
 use crate::random::Random;
 use crate::slow;
@@ -51,6 +52,8 @@ pub(crate) struct Plan {
     pub(crate) leases: bool,
     /// Whether to run the slow workload instead.
     pub(crate) slow: bool,
+    /// Whether to run the overload workload instead.
+    pub(crate) overload: bool,
     /// The rule that clients disable.
     pub(crate) without: Option<Rule>,
     /// Whether to also check invariants that core isn't expected to uphold yet.
@@ -90,6 +93,8 @@ pub(crate) fn run(seed: u64, plan: &Plan) -> Report {
         leases::play(profile.without_kv_faults(), random, plan)
     } else if plan.slow {
         slow::play(profile, random, plan)
+    } else if plan.overload {
+        overload::play(profile, random, plan)
     } else {
         play(profile, random, plan)
     };

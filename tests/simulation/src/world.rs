@@ -22,8 +22,8 @@ use crate::tally::{Event, Fault, Tally};
 pub(crate) struct ClientState {
     pub(crate) tasks: Vec<TaskId>,
     pub(crate) dead: bool,
-    /// The number of logins in flight.
-    pub(crate) logging_in: usize,
+    /// The call of each login attempt in flight.
+    pub(crate) logging_in: Vec<Option<OpId>>,
     /// The client's latest token, and the time until which another login counts as needless.
     pub(crate) token: Option<(String, Duration)>,
     /// The node behind the client's load balancer connection, or `None` if there is no open connection.

@@ -52,13 +52,20 @@ const TABLE: &[(Invariant, bool, &str, &str)] = &[
     (Invariant::LateDelete, true, "late-delete", "a delete doesn't execute after it was acknowledged"),
     (Invariant::FalseRefusal, false, "false-refusal", "a denial from one node is confirmed with another, if possible"),
     (Invariant::EarlyTlsFailure, true, "early-tls-failure", "a TLS failure is retried if the address verified before"),
-    (Invariant::ConcurrentLogins, true, "concurrent-logins", "a client has at most one login in flight"),
+    (
+        Invariant::ConcurrentLogins,
+        true,
+        "concurrent-logins",
+        "one call at a time logs in, with up to two open attempts",
+    ),
     (Invariant::NeedlessLogin, true, "needless-login", "a client doesn't log in while its token is valid"),
     (Invariant::StepAfterDone, true, "step-after-done", "no state machine is stepped after it finishes"),
     (Invariant::LateEnd, true, "late-end", "an operation finishes by its deadline"),
     (Invariant::WaitPastDeadline, true, "wait-past-deadline", "no sleep extends past the deadline"),
     (Invariant::NoAgreement, true, "no-agreement", "after healing, every client reads the current state"),
     (Invariant::NeverSettles, true, "never-settles", "after healing, a repeated read takes one request"),
+    (Invariant::OverloadFailure, true, "overload-failure", "no read fails in a stall of up to 12 s, or a mass start"),
+    (Invariant::AddedLoad, true, "added-load", "a slow server gets each request once, and a cluster recovers"),
     (Invariant::RotatedTwice, true, "rotated-twice", "an operation ID creates one version, even if resumed"),
     (Invariant::IntentLast, true, "intent-last", "a rotation records its intent before writing the version"),
     (Invariant::RotationLost, true, "rotation-lost", "a rotation wrote the version that it reports"),
@@ -170,10 +177,14 @@ impl<'c, 'a> CheckedOp<'c, 'a> {
         self.case.found.borrow_mut().push(Violation { invariant, text });
     }
 
-    /// Returns the operation's requests, excluding token requests.
+    /// Returns the operation's requests, excluding token requests and status queries.
     fn requests(&self) -> impl Iterator<Item = &'a Sent> + use<'a> {
         let id = self.id;
-        self.case.history.sent.iter().filter(move |sent| !sent.of_token && sent.op.is_some_and(|op| op.0 == id))
+        self.case
+            .history
+            .sent
+            .iter()
+            .filter(move |sent| !sent.of_token && !sent.is_side_query() && sent.op.is_some_and(|op| op.0 == id))
     }
 
     /// Returns the log entries that the operation's requests created, as `(position, send ID, entry)`.

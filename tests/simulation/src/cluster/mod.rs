@@ -6,6 +6,7 @@
 
 pub(crate) mod effect;
 pub(crate) mod node;
+pub(crate) mod queue;
 pub(crate) mod responses;
 pub(crate) mod serve;
 

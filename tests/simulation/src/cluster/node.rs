@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use super::queue::Queue;
+
 /// The state of a node's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ProcessState {
@@ -61,6 +63,7 @@ pub(crate) struct Node {
     pub(crate) linked: Duration,
     /// Extra latency for every request.
     pub(crate) slow: Duration,
+    pub(crate) queue: Queue,
     pub(crate) storm: Option<Storm>,
     /// The times until which the node lacks the clients' policy and mount, respectively.
     pub(crate) no_policy: Duration,
@@ -86,6 +89,7 @@ impl Node {
             lag,
             linked: Duration::ZERO,
             slow: Duration::ZERO,
+            queue: Queue::default(),
             storm: None,
             no_policy: Duration::ZERO,
             no_mount: Duration::ZERO,

@@ -81,7 +81,7 @@ pub(crate) fn serve(
         let Some(starts) = world.wait_until_running(node_id).await else { return Reply::Closed };
         let slow = world.cluster.borrow().node(node_id).map_or(Duration::ZERO, |node| node.slow);
         let work = world.draw(|random| random.millis(0, 2));
-        world.clock.sleep(slow + work).await;
+        world.clock.sleep(slow + work + enter_queue(&world, node_id, &inbound)).await;
         if world.wait_until_running(node_id).await != Some(starts) {
             return Reply::Closed;
         }
@@ -106,6 +106,16 @@ pub(crate) fn serve(
         // A frozen process responds when it resumes. A restarted one never does.
         if world.wait_until_running(node_id).await == Some(starts) { reply } else { Reply::Closed }
     })
+}
+
+/// Returns how long the request waits in the node's queue. Only audited requests wait: neither status queries, nor
+/// requests that a standby forwards because of their index.
+fn enter_queue(world: &World, node_id: usize, inbound: &Inbound) -> Duration {
+    let mut cluster = world.cluster.borrow_mut();
+    let Some(node) = cluster.nodes.get_mut(node_id) else { return Duration::ZERO };
+    let is_status = matches!(inbound.path(), "sys/health" | "sys/seal-status" | "sys/leader");
+    let is_forwarded = inbound.must_be_forwarded() && node.view != LeaderView::Leads;
+    if is_status || is_forwarded { Duration::ZERO } else { node.queue.enter(world.now()) }
 }
 
 fn decide(world: &World, node_id: usize, inbound: &Inbound) -> Decision {

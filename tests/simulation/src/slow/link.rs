@@ -21,7 +21,7 @@ pub(crate) struct Delays {
     /// DNS, a proxy and the TLS handshake.
     pub(crate) connect: Duration,
     pub(crate) round_trip: Duration,
-    /// The server's work, which a health check doesn't need.
+    /// The server's work, which a status query doesn't need.
     pub(crate) storage: Duration,
 }
 
@@ -112,7 +112,8 @@ impl Host for Link {
         let State { world, host, delays, idle, .. } = &*self.0;
         self.connect(&request).await?;
         let Delays { round_trip, storage, .. } = delays.get();
-        let storage = if request.target().starts_with("/v1/sys/health") { Duration::ZERO } else { storage };
+        let is_status = ["/v1/sys/health", "/v1/sys/leader"].iter().any(|path| request.target().starts_with(path));
+        let storage = if is_status { Duration::ZERO } else { storage };
         let kept = Some(request.node().clone()).filter(|_| !request.closes_connection());
         world.clock.sleep(round_trip / 2).await;
         let response = host.send(request).await;

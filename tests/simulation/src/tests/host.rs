@@ -32,12 +32,17 @@ fn concurrent_logins_are_reported() {
     let world = world();
     drop(LoggingIn::begin(&world, ME));
     let first = LoggingIn::begin(&world, ME);
+    let retry = LoggingIn::begin(&world, ME);
     assert_eq!(violations(&world), []);
     drop(LoggingIn::begin(&world, ME));
-    assert_eq!(violations(&world), [Invariant::ConcurrentLogins]);
+    assert_eq!(violations(&world), [Invariant::ConcurrentLogins], "a third attempt");
+    drop(retry);
+    world.current.set(Some(crate::history::OpId(1)));
+    drop(LoggingIn::begin(&world, ME));
+    assert_eq!(violations(&world).len(), 2, "another call's login");
     drop(first);
     drop(LoggingIn::begin(&world, ME));
-    assert_eq!(violations(&world).len(), 1);
+    assert_eq!(violations(&world).len(), 2);
 }
 
 #[test]
