@@ -13,7 +13,7 @@ LIMIT = 3600
 
 
 def overload(part: Part) -> None:
-    """100 to 150 clients beside hvac, on a node and behind HAProxy: audit stalls, a disk stall, and a simultaneous start"""
+    """100 to 150 clients beside hvac, on a node and behind HAProxy: audit stalls, disk stalls, and a simultaneous start"""
     _run(part, [])
 
 

@@ -29,7 +29,6 @@ WARM_UP_READS = 3
 # The remaining constants are in seconds.
 READ_INTERVAL = READERS / READS_PER_SECOND
 TIME_BEFORE_STALL = 2
-DISK_STALL = 6
 # A server has recovered if the reads of the last `RECOVERY_WINDOW` succeed, and their median is below `RECOVERED_LATENCY`.
 RECOVERY_WINDOW = 5
 RECOVERED_LATENCY = 1
@@ -68,11 +67,11 @@ def audit_stall(seconds: int, cluster: Cluster, library: type[Replica], token: s
     yield Figure(f"their median is {median:.2f} s", median < RECOVERED_LATENCY)
 
 
-def disk_stall(cluster: Cluster, library: type[Replica], token: str) -> Iterator[Figure]:
-    """Stalls the leader's disk during one write, while every reader requests that secret."""
-    writer, *readers = [_warmed_up(library(cluster.url, token)) for _ in range(1 + READERS)]
-    with ThreadPoolExecutor(1 + READERS) as pool, cluster.stalled_disk():
-        end = time.monotonic() + DISK_STALL
+def disk_stall(seconds: int, count: int, cluster: Cluster, library: type[Replica], token: str) -> Iterator[Figure]:
+    """Stalls the leader's disk during one write, while `count` readers request that secret."""
+    writer, *readers = [_warmed_up(library(cluster.url, token)) for _ in range(1 + count)]
+    with ThreadPoolExecutor(1 + count) as pool, cluster.stalled_disk():
+        end = time.monotonic() + seconds
         writing = pool.submit(timed, writer.write)
         # The readers must arrive after the write has locked the secret.
         time.sleep(0.5)
@@ -80,7 +79,7 @@ def disk_stall(cluster: Cluster, library: type[Replica], token: str) -> Iterator
         _sleep_until(end)
     write = writing.result()
 
-    yield Figure(f"the stall delayed the write by {write.seconds:.1f} s", write.seconds > DISK_STALL / 2)
+    yield Figure(f"the stall delayed the write by {write.seconds:.1f} s", write.seconds > seconds / 2)
     yield _failures("writes", [write])
     yield _failures("reads", [read.result() for read in reading])
     # A deadlocked node still passes its health check.
@@ -141,7 +140,9 @@ def _failures(name: str, calls: list[Call]) -> Figure:
 
 CASES: dict[str, Callable[[Cluster, type[Replica], str], Iterator[Figure]]] = {
     **{f"audit-{seconds}": partial(audit_stall, seconds) for seconds in (3, 6, 12)},
-    "disk": disk_stall,
+    **{f"disk-{seconds}": partial(disk_stall, seconds, READERS) for seconds in (6, 12)},
+    # On a busy machine, the retries of 100 readers can delay the write's retry beyond a short stall, which hides the deadlock.
+    "disk-6-few": partial(disk_stall, 6, 40),
     "start": mass_start,
 }
 TOPOLOGIES = ["node", "balancer"]
