@@ -6,26 +6,28 @@
 
 mod attempt;
 mod dpop;
+mod race;
 mod turn;
 
 use std::future::Future;
-use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use futures_util::future::{Either, select};
+use futures_util::future::Either;
 
 use crate::call::ServerResponse;
 use crate::error::Result;
 use crate::host::{Host, Notice, Now, Signal, within};
 use crate::http::{Failure, FailureKind, Request};
 use crate::observe::{ActiveAttempt, ActiveOperation, Initiator, Recorder};
-use crate::request_loop::{CallState, Input, Step};
+use crate::request_loop::{CallState, Input, SilenceStep, Step};
 use crate::session::Session;
+use crate::shared_request::Waiter;
 use crate::timeouts::silence::QUERY_DELAY;
-use attempt::{ConnectionGuard, KeptAttempt, OpenAttempt, SendResult, Tracker, until};
+use attempt::{ConnectionGuard, KeptAttempt, OpenAttempt, OwnQuery, SendResult, Tracker};
 use dpop::{ClockSkew, Sending};
+use race::race;
 use turn::QueueGuard;
 
 /// The session, protected by a mutex.
@@ -109,7 +111,7 @@ pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut C
     let _connection = ConnectionGuard::new(host, shared, run.request.deadline);
     let send = |request| host.send(request);
     let mut driver = Driver { host, shared, run, send, turn: QueueGuard::new(shared), login_span: None };
-    let mut kept = KeptAttempt::none();
+    let mut kept = KeptAttempt::none(shared);
     let mut input = Input::Start;
     loop {
         let now = host.now();
@@ -121,25 +123,31 @@ pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut C
         if !matches!(step, Step::Send(..)) && !kept.is_open() {
             driver.turn.leave_queue();
         }
-        let outcome = match step {
+        input = match step {
             Step::Done(result) => return result,
-            Step::Listen(_) if !kept.is_open() => Outcome::Input(Input::Elapsed),
-            // Boxed, so that this rare path doesn't enlarge the future of every operation.
-            step if kept.is_open() => Box::pin(driver.execute_beside(&mut kept, step, now.monotonic)).await,
-            step => driver.execute(step, now.monotonic).await,
-        };
-        input = match outcome {
-            Outcome::Input(input) => input,
-            Outcome::TimedOut(mut attempt, time) => {
-                attempt.record_timeout();
-                kept.offer(host, shared, driver.run, attempt);
-                Input::Failed(Failure::new(FailureKind::Timeout, format!("no response within {} ms", time.as_millis())))
+            Step::Send(request, limit) => {
+                let outcome = race(kept.usable_response(), driver.send(request, now.monotonic, limit)).await;
+                match outcome {
+                    Either::Left(input) | Either::Right(Outcome::Input(input)) => input,
+                    Either::Right(Outcome::TimedOut(attempt, time)) => {
+                        kept.offer(host, driver.run, attempt);
+                        let reason = format!("no response within {} ms", time.as_millis());
+                        Input::Failed(Failure::new(FailureKind::Timeout, reason))
+                    }
+                }
             }
+            Step::Sleep(duration) => race(kept.usable_response(), driver.sleep(duration)).await.into_inner(),
+            Step::Listen(limit) => race(kept.end(), driver.sleep(limit)).await.into_inner(),
+            Step::Wait(waiter, limit) => {
+                race(kept.usable_response(), driver.wait(waiter, now.monotonic, limit)).await.into_inner()
+            }
+            // Boxed, so that loading a credential, which is rare, doesn't enlarge the future of every operation.
+            Step::Load(loader, limit) => Input::Loaded(Box::pin(loader.load(host, limit)).await),
         };
     }
 }
 
-/// The result of executing a step.
+/// The result of a [`Step::Send`].
 enum Outcome<'a, H: Host, F> {
     Input(Input),
     /// The attempt got no response within this time, and is still open.
@@ -159,119 +167,105 @@ struct Driver<'a, H: Host, S> {
 
 impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a, H, S> {
     fn next_step(&mut self, now: Now, input: Input) -> Step {
-        let (step, disconnect) = self.shared.with(|session| {
+        decide(self.host, self.shared, |session| {
             let step = self.run.step(session, now, input);
             // Don't queue or coalesce requests on Cloudflare Workers. A task can be terminated there without releasing
             // its slot in the queue.
             if self.host.wakes_across_tasks() {
                 self.turn.claim(session, self.run, &step, now.monotonic);
             }
-            (step, session.nodes.disconnect.take())
-        });
-        if let Some(node) = disconnect {
-            self.host.close_idle_connections(&node);
-        }
-        step
+            step
+        })
     }
 
-    /// Executes `step`, unless the `kept` attempt gets a usable response first.
-    async fn execute_beside(
-        &mut self,
-        kept: &mut KeptAttempt<'a, H, F>,
-        step: Step,
-        now: Duration,
-    ) -> Outcome<'a, H, F> {
-        let is_listening = matches!(step, Step::Listen(_));
-        match select(pin!(kept.late_response(self.shared)), pin!(self.execute(step, now))).await {
-            Either::Left((Some(late), _)) => Outcome::Input(late),
-            Either::Left((None, _)) if is_listening => Outcome::Input(Input::Elapsed),
-            Either::Left((None, execution)) => execution.await,
-            Either::Right((outcome, _)) => outcome,
+    async fn sleep(&self, duration: Duration) -> Input {
+        if self.host.wakes_across_tasks() {
+            // Closing the client ends the sleep early.
+            within(self.host, duration, self.shared.closed.wait_until_set()).await;
+        } else {
+            self.host.sleep(duration).await;
         }
+        Input::Elapsed
     }
 
-    async fn execute(&mut self, step: Step, now: Duration) -> Outcome<'a, H, F> {
-        let Self { host, shared, .. } = *self;
-        match step {
-            Step::Send(_, limit) if self.turn.must_wait() => {
-                if let Some(flight) = self.turn.wait(host, self.run.request.deadline).await {
-                    return Box::pin(self.wait_for_response(OpenAttempt::Joined(flight), now, limit)).await;
-                }
-                // Re-plan the request: the state may have changed while it waited.
-                self.run.request.undo_attempt();
-            }
-            Step::Send(request, limit) => return self.send(request, now, limit).await,
-            Step::Sleep(duration) | Step::Listen(duration) if host.wakes_across_tasks() => {
-                // Closing the client ends the sleep early.
-                within(host, duration, shared.closed.wait_until_set()).await;
-            }
-            Step::Sleep(duration) | Step::Listen(duration) => host.sleep(duration).await,
-            Step::Wait(waiter, limit) => {
-                if let Some(error) = shared.with(|session| session.first_outage.take()) {
-                    let left = self.run.request.deadline.saturating_sub(now);
-                    host.notice(&Notice::NotReached { error: &error.to_string(), left });
-                }
-                waiter.wait(host, limit).await;
-            }
-            // Boxed, so that loading a credential, which is rare, doesn't enlarge the future of every operation.
-            Step::Load(loader, limit) => {
-                return Outcome::Input(Input::Loaded(Box::pin(loader.load(host, limit)).await));
-            }
-            Step::Done(_) => {}
+    async fn wait(&self, waiter: Waiter, now: Duration, limit: Duration) -> Input {
+        if let Some(error) = self.shared.with(|session| session.first_outage.take()) {
+            let left = self.run.request.deadline.saturating_sub(now);
+            self.host.notice(&Notice::NotReached { error: &error.to_string(), left });
         }
-        Outcome::Input(Input::Elapsed)
+        waiter.wait(self.host, limit).await;
+        Input::Elapsed
     }
 
-    /// Sends an attempt, and waits for its response or its timeout.
+    /// Sends an attempt when it is the call's turn, and waits for its response or its timeout.
     async fn send(&mut self, mut request: Request, now: Duration, limit: Duration) -> Outcome<'a, H, F> {
         let Self { host, shared, .. } = *self;
         let deadline = self.run.request.deadline;
-        let resends = self.run.resend_count();
-        let mut tracker = Tracker {
-            span: ActiveAttempt::start(host, &shared.recorder, self.login_span.as_deref(), &mut request, resends, now),
-            flight: self.turn.take_flight(),
-        };
-        let sends_queries = self.sends_status_queries();
-        let first_wait = if sends_queries { limit.min(QUERY_DELAY) } else { limit };
-        match dpop::send(host, &shared.clock_skew, &self.send, request, first_wait, deadline).await {
-            Sending::Finished(result) => {
-                tracker.finish(&result);
-                Outcome::Input(result.map_or_else(Input::Failed, Input::Response))
-            }
-            Sending::Unanswered(response) => {
-                let attempt = OpenAttempt::Sent(response, Box::new(tracker));
-                if !sends_queries {
-                    return Outcome::TimedOut(attempt, limit);
+        // Cloudflare Workers limit the number of requests, and a Secrets API has no status endpoint.
+        let sends_queries = host.wakes_across_tasks() && !self.run.is_for_secrets_api();
+        let attempt = if self.turn.must_wait() {
+            let Some(flight) = self.turn.wait(host, deadline).await else { return self.replan() };
+            OpenAttempt::Joined(flight)
+        } else {
+            let span = self.start_span(&mut request, self.run.resend_count(), now);
+            let mut tracker = Tracker { span, flight: self.turn.take_flight() };
+            let first_wait = if sends_queries { limit.min(QUERY_DELAY) } else { limit };
+            let attempt = match dpop::send(host, &shared.clock_skew, &self.send, request, first_wait, deadline).await {
+                Sending::Finished(result) => {
+                    tracker.finish(&result);
+                    return Outcome::Input(result.map_or_else(Input::Failed, Input::Response));
                 }
-                Box::pin(self.wait_for_response(attempt, now, limit)).await
+                Sending::Unanswered(response) => OpenAttempt::Sent(response, Box::new(tracker)),
+            };
+            if !sends_queries {
+                return Outcome::TimedOut(attempt, limit);
             }
-        }
+            attempt
+        };
+        self.wait_for_response(attempt, now, limit).await
     }
 
-    /// Returns `false` on Cloudflare Workers, which limit the number of requests, and for a Secrets API, which lacks
-    /// the endpoint.
-    fn sends_status_queries(&self) -> bool {
-        self.host.wakes_across_tasks() && !self.run.is_for_secrets_api()
-    }
-
-    /// Waits for the response to an attempt that began at `sent`: for `limit`, or longer if the server is only slow.
+    /// Waits for the response to an attempt that began at `sent`: for `limit`, or longer if status queries show that
+    /// the server is only slow.
     async fn wait_for_response(
         &mut self,
         mut attempt: OpenAttempt<'a, H, F>,
         sent: Duration,
         limit: Duration,
     ) -> Outcome<'a, H, F> {
-        let limit_end = sent.saturating_add(limit);
-        let timeout = attempt::timeout(self.host, self.shared, self.run, self.login_span.as_deref(), limit_end);
-        match until(timeout, attempt.result()).await {
-            Some(Some(result)) => Outcome::Input(result.map_or_else(Input::Failed, Input::Response)),
-            // The read whose request this call has joined got no response, so the call needs its own.
-            Some(None) => {
-                self.run.request.undo_attempt();
-                Outcome::Input(Input::Elapsed)
+        let Self { host, shared, .. } = *self;
+        let mut own_query = OwnQuery::none();
+        loop {
+            let now = host.now().monotonic;
+            let time =
+                match decide(host, shared, |session| self.run.on_silence(session, now, sent.saturating_add(limit))) {
+                    SilenceStep::TimedOut => return Outcome::TimedOut(attempt, now.saturating_sub(sent)),
+                    SilenceStep::Query(query, mut request) => {
+                        let span = self.start_span(&mut request, 0, now);
+                        own_query = OwnQuery::new(query, span, (self.send)(request));
+                        continue;
+                    }
+                    SilenceStep::Wait(time) => time,
+                };
+            match race(attempt.result(), race(own_query.finish(host, shared), host.sleep(time))).await {
+                Either::Left(Some(result)) => {
+                    return Outcome::Input(result.map_or_else(Input::Failed, Input::Response));
+                }
+                // The read whose request this call has joined got no response, so the call needs its own.
+                Either::Left(None) => return self.replan(),
+                Either::Right(_) => {}
             }
-            None => Outcome::TimedOut(attempt, self.host.now().monotonic.saturating_sub(sent)),
         }
+    }
+
+    /// Re-plans an attempt that wasn't sent: the state may have changed while it waited.
+    fn replan(&mut self) -> Outcome<'a, H, F> {
+        self.run.request.undo_attempt();
+        Outcome::Input(Input::Elapsed)
+    }
+
+    fn start_span(&self, request: &mut Request, resends: u32, now: Duration) -> ActiveAttempt<'a, H> {
+        ActiveAttempt::start(self.host, &self.shared.recorder, self.login_span.as_deref(), request, resends, now)
     }
 
     /// Updates the tracing span for logins and token renewals after a step. Ends the span if the login or renewal has
@@ -290,4 +284,13 @@ impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a
             self.login_span = Some(Box::new(span));
         }
     }
+}
+
+/// Runs `decision` under the session's lock, and then closes the idle connections that it wants closed.
+fn decide<T>(host: &impl Host, shared: &SharedSession, decision: impl FnOnce(&mut Session) -> T) -> T {
+    let (result, disconnect) = shared.with(|session| (decision(session), session.nodes.disconnect.take()));
+    if let Some(node) = disconnect {
+        host.close_idle_connections(&node);
+    }
+    result
 }

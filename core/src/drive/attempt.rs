@@ -1,18 +1,15 @@
 //! The attempts that a call has open, and the status queries that it sends while they are unanswered.
 
-use std::future::Future;
-use std::pin::{Pin, pin};
+use std::future::{Future, pending};
+use std::pin::Pin;
 use std::time::Duration;
-
-use futures_util::future::{Either, select};
 
 use super::SharedSession;
 use super::turn::OwnFlight;
-use crate::call::status::LeaderStatus;
-use crate::host::{Host, within};
+use crate::host::Host;
 use crate::http::{Failure, Response};
-use crate::observe::{ActiveAttempt, ActiveOperation};
-use crate::request_loop::{CallState, Input, Overdue, SilenceStep, StatusQuery};
+use crate::observe::ActiveAttempt;
+use crate::request_loop::{CallState, Input, Overdue, StatusQuery};
 use crate::shared_request::Waiter;
 
 /// What [`Host::send`] returns.
@@ -81,16 +78,13 @@ impl<H: Host, F: Future<Output = SendResult>> OpenAttempt<'_, H, F> {
             }
         }
     }
-
-    pub fn record_timeout(&mut self) {
-        if let Self::Sent(_, tracker) = self {
-            tracker.span.record_timeout();
-        }
-    }
 }
 
 /// The call's oldest [overdue](Overdue) attempt, if it is still open.
-pub(super) struct KeptAttempt<'a, H: Host, F>(Option<Kept<'a, H, F>>);
+pub(super) struct KeptAttempt<'a, H: Host, F> {
+    shared: &'a SharedSession,
+    open: Option<Kept<'a, H, F>>,
+}
 
 struct Kept<'a, H: Host, F> {
     attempt: OpenAttempt<'a, H, F>,
@@ -99,94 +93,69 @@ struct Kept<'a, H: Host, F> {
 }
 
 impl<'a, H: Host, F: Future<Output = SendResult>> KeptAttempt<'a, H, F> {
-    pub fn none() -> Self {
-        Self(None)
+    pub fn none(shared: &'a SharedSession) -> Self {
+        Self { shared, open: None }
     }
 
     pub fn is_open(&self) -> bool {
-        self.0.is_some()
+        self.open.is_some()
     }
 
     /// Keeps the call's last attempt, which has timed out, unless an older one is open. Otherwise cancels it.
-    pub fn offer(&mut self, host: &H, shared: &'a SharedSession, run: &CallState, attempt: OpenAttempt<'a, H, F>) {
-        if !self.is_open() && shared.with(|session| session.connections.has_spare()) {
-            let _connection = ConnectionGuard::new(host, shared, run.request.deadline);
-            self.0 = run.overdue().map(|overdue| Kept { attempt, overdue, _connection });
+    pub fn offer(&mut self, host: &H, run: &CallState, mut attempt: OpenAttempt<'a, H, F>) {
+        if let OpenAttempt::Sent(_, tracker) = &mut attempt {
+            tracker.span.record_timeout();
+        }
+        if !self.is_open() && self.shared.with(|session| session.connections.has_spare()) {
+            let _connection = ConnectionGuard::new(host, self.shared, run.request.deadline);
+            self.open = run.overdue().map(|overdue| Kept { attempt, overdue, _connection });
         }
     }
 
     /// Cancels the attempt if the call has moved on to another request or token.
     pub fn cancel_if_outdated(&mut self, run: &CallState) {
-        self.0.take_if(|kept| !run.awaits(&kept.overdue));
+        self.open.take_if(|kept| !run.awaits(&kept.overdue));
     }
 
-    /// Waits for the attempt to end, and returns its response if the call can use it.
-    pub async fn late_response(&mut self, shared: &SharedSession) -> Option<Input> {
-        let result = self.0.as_mut()?.attempt.result().await;
-        let overdue = self.0.take()?.overdue;
-        let response = result?.ok()?;
-        shared.with(|session| session.nodes.record_reachable(overdue.node));
-        overdue.accepts(&response).then(|| Input::Late(overdue, response))
+    /// Waits for a response that the call can use. Never completes if the attempt ends in another way.
+    pub async fn usable_response(&mut self) -> Input {
+        match self.end().await {
+            Input::Elapsed => pending().await,
+            late => late,
+        }
+    }
+
+    /// Waits for the attempt to end. Returns its response if the call can use it, and [`Input::Elapsed`] otherwise.
+    pub async fn end(&mut self) -> Input {
+        let Some(kept) = &mut self.open else { return Input::Elapsed };
+        let result = kept.attempt.result().await;
+        let (Some(Ok(response)), Some(Kept { overdue, .. })) = (result, self.open.take()) else {
+            return Input::Elapsed;
+        };
+        self.shared.with(|session| session.nodes.record_reachable(overdue.node));
+        if overdue.accepts(&response) { Input::Late(overdue, response) } else { Input::Elapsed }
     }
 }
 
-/// Waits until the call's unanswered attempt times out, and sends the status queries that can postpone that. The
-/// attempt's own time limit ends at `limit_end`.
-pub(super) async fn timeout<H: Host>(
-    host: &H,
-    shared: &SharedSession,
-    run: &CallState,
-    login_span: Option<&ActiveOperation<'_, H>>,
-    limit_end: Duration,
-) {
-    let mut own_query = pin!(None);
-    loop {
+/// The status query that the call is sending, if any.
+pub(super) struct OwnQuery<'a, H: Host, F>(Option<(Pin<Box<F>>, StatusQuery, ActiveAttempt<'a, H>)>);
+
+impl<'a, H: Host, F: Future<Output = SendResult>> OwnQuery<'a, H, F> {
+    pub fn none() -> Self {
+        Self(None)
+    }
+
+    pub fn new(query: StatusQuery, span: ActiveAttempt<'a, H>, response: F) -> Self {
+        Self(Some((Box::pin(response), query, span)))
+    }
+
+    /// Waits for the query's result, and stores it in the session. Never completes if there is no query.
+    pub async fn finish(&mut self, host: &H, shared: &SharedSession) {
+        let Some((response, query, span)) = &mut self.0 else { return pending().await };
+        let result = response.await;
+        span.end_status_query(&result);
         let now = host.now().monotonic;
-        let (step, disconnect) =
-            shared.with(|session| (run.on_silence(session, now, limit_end), session.nodes.disconnect.take()));
-        if let Some(node) = disconnect {
-            host.close_idle_connections(&node);
-        }
-        match (step, own_query.as_mut().as_pin_mut()) {
-            (SilenceStep::TimedOut, _) => return,
-            (SilenceStep::Query(query), _) => own_query.set(Some(query_status(host, shared, login_span, query))),
-            (SilenceStep::Wait(time), None) => host.sleep(time).await,
-            (SilenceStep::Wait(time), Some(query)) => {
-                if within(host, time, query).await.is_some() {
-                    own_query.set(None);
-                }
-            }
-        }
-    }
-}
-
-/// Sends a status query, and stores its result in the session.
-async fn query_status<H: Host>(
-    host: &H,
-    shared: &SharedSession,
-    login_span: Option<&ActiveOperation<'_, H>>,
-    query: StatusQuery,
-) {
-    let StatusQuery { node, mut request, requester } = query;
-    let mut span = ActiveAttempt::start(host, &shared.recorder, login_span, &mut request, 0, host.now().monotonic);
-    let result = host.send(request).await;
-    span.end_status_query(&result);
-    let status = result.as_ref().ok().and_then(LeaderStatus::parse);
-    let now = host.now().monotonic;
-    shared.with(|session| {
-        if result.is_ok() {
-            session.nodes.record_reachable(Some(node));
-        }
-        if let Some(liveness) = session.nodes.liveness(node) {
-            liveness.finish_query(&requester, status, now);
-        }
-    });
-}
-
-/// Runs `work` until `stop` completes. Returns `None` if that happens first.
-pub(super) async fn until<T>(stop: impl Future<Output = ()>, work: impl Future<Output = T>) -> Option<T> {
-    match select(pin!(work), pin!(stop)).await {
-        Either::Left((result, _)) => Some(result),
-        Either::Right(_) => None,
+        shared.with(|session| query.record(session, result.as_ref().ok(), now));
+        self.0 = None;
     }
 }

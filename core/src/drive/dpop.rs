@@ -7,10 +7,12 @@ use std::sync::atomic::{AtomicI32, Ordering};
 use std::time::{Duration, UNIX_EPOCH};
 
 use base64ct::{Base64UrlUnpadded, Encoding};
+use futures_util::future::Either;
 use sha2::{Digest, Sha256};
 
 use super::attempt::SendResult;
-use crate::host::{Host, within};
+use super::race::race;
+use crate::host::Host;
 use crate::http::{Failure, FailureKind, Header, Request, Response};
 
 /// The smallest clock skew that is corrected, in seconds. A smaller difference may be a measurement error, because the
@@ -67,26 +69,27 @@ async fn wait_for<F: Future<Output = SendResult>>(
     limit: Duration,
     mut response: Pin<Box<F>>,
 ) -> Sending<F> {
-    match within(host, limit, response.as_mut()).await {
-        Some(result) => Sending::Finished(result),
-        None => Sending::Unanswered(response),
+    let outcome = race(&mut response, host.sleep(limit)).await;
+    match outcome {
+        Either::Left(result) => Sending::Finished(result),
+        Either::Right(()) => Sending::Unanswered(response),
     }
 }
 
 /// Sends a request with `send`, and waits at most `limit`. Adds a DPoP proof if the request has an access token and the
 /// host has a key.
-pub(super) async fn send<H: Host, F: Future<Output = SendResult>>(
+pub(super) fn send<H: Host, F: Future<Output = SendResult>>(
     host: &H,
     skew: &ClockSkew,
     send: &impl Fn(Request) -> F,
     request: Request,
     limit: Duration,
     deadline: Duration,
-) -> Sending<F> {
+) -> impl Future<Output = Sending<F>> {
     match request.headers.iter().position(|header| header.name() == "authorization") {
         // Boxed so that this doesn't enlarge the future of every request to OpenBao.
-        Some(index) => Box::pin(send_with_proof(host, skew, send, request, index, limit, deadline)).await,
-        None => wait_for(host, limit, Box::pin(send(request))).await,
+        Some(index) => Either::Left(Box::pin(send_with_proof(host, skew, send, request, index, limit, deadline))),
+        None => Either::Right(wait_for(host, limit, Box::pin(send(request)))),
     }
 }
 
@@ -113,12 +116,10 @@ async fn send_with_proof<H: Host, F: Future<Output = SendResult>>(
         let mut bound = request.clone();
         let issued_at = skew.server_time(host);
         let start = host.now().monotonic;
-        let is_bound = match within(host, left(), add_proof(host, &mut bound, index, issued_at))
-            .await
-            .unwrap_or_else(signing_timed_out)
-        {
-            Ok(is_bound) => is_bound,
-            Err(failure) => return Sending::Finished(Err(failure)),
+        let is_bound = match race(add_proof(host, &mut bound, index, issued_at), host.sleep(left())).await {
+            Either::Left(Ok(is_bound)) => is_bound,
+            Either::Left(Err(failure)) => return Sending::Finished(Err(failure)),
+            Either::Right(()) => return Sending::Finished(signing_timed_out()),
         };
         let result = wait_for(host, limit.min(left()), Box::pin(send(bound))).await;
         let expected = issued_at.saturating_add(host.now().monotonic.saturating_sub(start).as_secs());

@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use super::retry::RetryingRequest;
 use super::{CallState, Phase};
-use crate::call::{NodeRequirement, status};
-use crate::http::Request;
+use crate::call::NodeRequirement;
+use crate::call::status::{self, LeaderStatus};
+use crate::http::{Request, Response};
 use crate::session::Session;
 use crate::session::liveness::Status;
 use crate::session::nodes::NodeId;
@@ -20,7 +21,7 @@ use crate::timeouts::silence::{FIRST_QUERY_WAIT, QUERY_TIMEOUT, latest_retry};
 #[derive(Debug)]
 pub(crate) enum SilenceStep {
     /// Send this query beside the attempt.
-    Query(StatusQuery),
+    Query(StatusQuery, Request),
     /// Check again after this time, or when the call's own query has finished.
     Wait(Duration),
     /// Report the attempt as timed out.
@@ -30,9 +31,20 @@ pub(crate) enum SilenceStep {
 /// A status query that one call sends on behalf of all.
 #[derive(Debug)]
 pub(crate) struct StatusQuery {
-    pub node: NodeId,
-    pub request: Request,
-    pub requester: Requester,
+    node: NodeId,
+    requester: Requester,
+}
+
+impl StatusQuery {
+    /// Records the query's result. `response` is `None` if the request failed.
+    pub fn record(&self, session: &mut Session, response: Option<&Response>, now: Duration) {
+        if response.is_some() {
+            session.nodes.record_reachable(Some(self.node));
+        }
+        if let Some(liveness) = session.nodes.liveness(self.node) {
+            liveness.finish_query(&self.requester, response.and_then(LeaderStatus::parse), now);
+        }
+    }
 }
 
 impl CallState {
@@ -93,15 +105,12 @@ impl RetryingRequest {
         if now < first_query {
             return wait_until(first_query.min(next_check), now);
         }
-        match begin_query(session, node, now) {
-            Ok(query) => SilenceStep::Query(query),
-            Err(due) => wait_until(due.min(next_check), now),
-        }
+        begin_query(session, node, now).unwrap_or_else(|due| wait_until(due.min(next_check), now))
     }
 }
 
 /// Starts a status query at `node` if one is due. Otherwise returns the time at which to check again.
-fn begin_query(session: &mut Session, node: NodeId, now: Duration) -> Result<StatusQuery, Duration> {
+fn begin_query(session: &mut Session, node: NodeId, now: Duration) -> Result<SilenceStep, Duration> {
     let may_be_load_balancer = session.nodes.len() == 1;
     let (Some(origin), Some(liveness)) = (session.nodes.origin(node).cloned(), session.nodes.liveness(node)) else {
         return Err(Duration::MAX);
@@ -110,7 +119,7 @@ fn begin_query(session: &mut Session, node: NodeId, now: Duration) -> Result<Sta
     let mut request = status::leader_request(origin, &session.headers);
     request.closes = may_be_load_balancer && liveness.seeks_other_nodes();
     request.connect_timeout = QUERY_TIMEOUT;
-    Ok(StatusQuery { node, request, requester })
+    Ok(SilenceStep::Query(StatusQuery { node, requester }, request))
 }
 
 fn wait_until(time: Duration, now: Duration) -> SilenceStep {

@@ -8,7 +8,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use super::strong::StrongRead;
 use super::{CallResponse, Operation};
 use crate::call::status::{self, NodeStatus};
-use crate::call::{Call, RequestSpec, ServerResponse};
+use crate::call::{RequestSpec, ServerResponse};
 use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
 use crate::observe::count_fallback_read;
@@ -178,12 +178,6 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Sends a status request. Returns `None` if no node responds, and an error if the response is unusable.
-    async fn query_status<T>(&self, call: Call<T>) -> Option<Result<T>> {
-        let (response, _) = self.send_request(call.spec.clone(), Routing::default()).await.ok()?;
-        (!response.is_truncated()).then(|| call.parse(response))
-    }
-
     /// Returns `true` if the deadline leaves too little time for a leader search that starts at `began`. Such a search
     /// can fail although the leader is available, so its failure must not make other reads fall back to standbys.
     fn is_search_cut_short(&self, began: Duration) -> bool {
@@ -273,7 +267,11 @@ impl<H: Host> Operation<'_, H> {
     async fn query_health(&self, node: NodeId, limit: Duration) -> HealthReport {
         let sent = self.now();
         let operation = self.sub_operation(Some(node), limit).with_attempt_limit(limit.max(ATTEMPT_TIMEOUT));
-        let status = operation.query_status(status::node_status_call()).await;
+        let call = status::node_status_call();
+        let status = match operation.send_request(call.spec.clone(), Routing::default()).await {
+            Ok((response, _)) if !response.is_truncated() => Some(call.parse(response)),
+            _ => None,
+        };
         let timed_out = status.is_none() && self.now().saturating_sub(sent) >= limit / 2;
         HealthReport { node, sent, status, timed_out }
     }
