@@ -10,7 +10,9 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use baokit::Code;
+use baokit::http::{Method, Request};
+use baokit::{Code, NativeHost, Provider, Settings};
+use baokit_core::Host;
 use baokit_devserver::DevServer;
 use rcgen::KeyPair;
 use rustls::ServerConfig;
@@ -82,6 +84,34 @@ async fn request_in_flight_completes_before_its_connection_closes() {
     };
     let ((), response) = tokio::join!(server, client.request("GET", "sys/mounts", None));
     assert!(response.unwrap().expose()["data"].is_object());
+}
+
+#[tokio::test]
+async fn request_in_flight_blocks_no_other_and_outlives_the_idle_connections() {
+    let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
+    let settings = Settings::builder(Provider::OpenBao).url(format!("http://{}", listener.local_addr().unwrap()));
+    let settings = settings.token("unused").pool_size(1).max_concurrent(1).build().unwrap();
+    let host = NativeHost::new(&settings).unwrap();
+    let node = &settings.nodes()[0];
+    let send = async || host.send(Request::new(Method::Get, node.clone(), "/v1/sys/leader")).await.unwrap().status();
+    let send_on_new_connection = async || {
+        let serve = async {
+            let mut stream = accept_request(&listener).await;
+            respond(&mut stream).await;
+            stream
+        };
+        tokio::join!(serve, send()).0
+    };
+    let others = async {
+        let mut stalled = accept_request(&listener).await;
+        let idle = send_on_new_connection().await;
+        host.close_idle_connections(node);
+        send_on_new_connection().await;
+        respond(&mut stalled).await;
+        assert_closed_by_client(idle, "close_idle_connections").await;
+    };
+    let status = tokio::time::timeout(Duration::from_secs(60), async { tokio::join!(send(), others).0 }).await;
+    assert_eq!(status, Ok(200));
 }
 
 /// Accepts one `CONNECT` and tunnels it to the local `port`, regardless of its target. Returns the request head.

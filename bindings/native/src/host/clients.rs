@@ -2,7 +2,7 @@
 //! connections or to raise its connect timeout.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use baokit_core::config::{ClientCertificate, Origin, Proxy, Scheme, Tls};
 use baokit_core::http::CONNECT_TIMEOUT;
@@ -14,6 +14,13 @@ use secrecy::ExposeSecret;
 
 use super::connect::WithTimeout;
 use crate::tls::{self, Reloading};
+
+/// How long a connection may be idle and still be reused. A NAT may drop it silently, and a request on it would then look
+/// like one to a slow server.
+const MAX_IDLE_TIME: Duration = Duration::from_secs(60);
+
+/// The smallest difference between two clocks that counts as a suspension of the system.
+const MIN_SUSPENSION: Duration = Duration::from_secs(1);
 
 /// A client for each node, and one for all other addresses.
 pub(super) struct HttpClients {
@@ -32,6 +39,22 @@ struct Pool {
     /// The longest connect timeout that it can apply. hyper divides this time among the addresses of a host, so a
     /// generous one would delay the step from a dead address to the next.
     connect_timeout: Duration,
+    /// When it was created, by hyper's clock, which stops while the system is suspended.
+    created: Instant,
+    /// The same moment, by the clock that keeps running.
+    created_uptime: Duration,
+}
+
+impl Pool {
+    fn new(client: Client, connect_timeout: Duration) -> Self {
+        Self { client, connect_timeout, created: Instant::now(), created_uptime: baokit_os::now().monotonic }
+    }
+
+    /// Returns `true` if the system has been suspended, so that hyper underestimates how long connections were idle.
+    fn was_suspended(&self) -> bool {
+        let age = baokit_os::now().monotonic.saturating_sub(self.created_uptime);
+        age.saturating_sub(self.created.elapsed()) > MIN_SUSPENSION
+    }
 }
 
 impl HttpClients {
@@ -68,7 +91,8 @@ impl HttpClients {
         let has_named_certificate = own_pool.is_some() && node.scheme() == Scheme::Https && node.socket().is_none();
         let server_name = self.server_name.as_deref().filter(|_| has_named_certificate);
         let pool = own_pool.unwrap_or(&self.others);
-        if let Some(pool) = lock(pool).as_ref().filter(|pool| pool.connect_timeout >= connect_timeout) {
+        let is_usable = |pool: &&Pool| pool.connect_timeout >= connect_timeout && !pool.was_suspended();
+        if let Some(pool) = lock(pool).as_ref().filter(is_usable) {
             return Ok((pool.client.clone(), server_name));
         }
         let connect_timeout = connect_timeout.max(CONNECT_TIMEOUT);
@@ -78,7 +102,7 @@ impl HttpClients {
             None if server_name.is_some() => builder.dns_resolver(NodeResolver::of(node)),
             None => builder,
         })?;
-        let replaced = lock(pool).replace(Pool { client: client.clone(), connect_timeout });
+        let replaced = lock(pool).replace(Pool::new(client.clone(), connect_timeout));
         // Dropped after the lock is released: the HTTP libraries may log, and the application's logger may block.
         drop(replaced);
         Ok((client, server_name))
@@ -114,6 +138,7 @@ impl HttpClients {
             .connect_timeout(connect_timeout)
             .connector_layer(tower_layer::layer_fn(WithTimeout))
             .pool_max_idle_per_host(self.pool_size)
+            .pool_idle_timeout(MAX_IDLE_TIME)
             // Without this header, a gateway may compress the response.
             .default_headers([(ACCEPT_ENCODING, HeaderValue::from_static("identity"))].into_iter().collect())
             .user_agent(concat!("baokit/", env!("CARGO_PKG_VERSION")));
@@ -168,5 +193,26 @@ impl Resolve for NodeResolver {
             let found: Vec<_> = tokio::net::lookup_host((host, 0)).await?.collect();
             Ok(Box::new(found.into_iter()) as Addrs)
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pool_is_replaced_after_a_suspension() {
+        let settings = Settings::builder(baokit_core::Provider::OpenBao).url("http://127.0.0.1:1").token("unused");
+        let settings = settings.build().unwrap();
+        let clients = HttpClients::of(&settings).unwrap().current();
+        let node = &settings.nodes()[0];
+        let pool = || lock(clients.pool_of(node).unwrap());
+
+        // The uptime advances, while hyper's clock hasn't reached this moment yet.
+        let stopped = Instant::now() + Duration::from_secs(3600);
+        pool().as_mut().unwrap().created = stopped;
+        std::thread::sleep(MIN_SUSPENSION + Duration::from_millis(50));
+        clients.for_node(node, CONNECT_TIMEOUT).unwrap();
+        assert!(pool().as_ref().unwrap().created < stopped);
     }
 }
