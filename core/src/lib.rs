@@ -29,6 +29,7 @@
 //! | `shared_request` | coalesces concurrent requests (single flight) |
 //! | `rules` | named safety rules, which the simulator can disable one at a time |
 //! | `hash` | a deterministic, portable hash function |
+//! | `jitter` | random delays that spread the requests of many clients over time |
 //! | `secret` | values that are wiped on drop and accessible only through `expose` |
 //! | [`error`] | the error type and the table of error codes |
 
@@ -45,6 +46,7 @@ mod call;
 mod drive;
 mod hash;
 mod host;
+mod jitter;
 mod login;
 mod operation;
 mod request_loop;

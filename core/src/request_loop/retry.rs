@@ -223,7 +223,7 @@ impl RetryingRequest {
                 None => self.give_up(session),
             };
         }
-        match session.breaker.admit(self.node_requirement(session), now) {
+        match session.breaker.admit(self.node_requirement(session), now, self.deadline) {
             Admission::Send => {
                 let Some(node) = self.routing.choose(session, now, &self.tried, self.nonce) else {
                     return self.back_off(now);
@@ -282,9 +282,12 @@ impl RetryingRequest {
 
     /// Backs off before the next round of attempts.
     fn back_off(&mut self, now: Duration) -> Progress {
+        let left = self.deadline.saturating_sub(now);
+        let is_rate_limited = self.last_error.as_ref().is_some_and(|error| error.code() == Code::RateLimited);
         let wait = match self.throttled.take() {
-            Some(retry_after) => self.backoff.delay_after_throttling(retry_after),
-            None => self.backoff.delay_after_failure(),
+            Some(Some(retry_after)) if is_rate_limited => self.backoff.delay_after_rate_limit(retry_after, left),
+            Some(retry_after) => self.backoff.delay_after_throttling(retry_after, left),
+            None => self.backoff.delay_after_failure(left),
         };
         self.sleep(now, wait)
     }

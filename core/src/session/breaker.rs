@@ -4,6 +4,7 @@
 //! the circuit. Each other node is then tried once immediately; a single address is tried once more, because it may be
 //! a load balancer. After that, operations wait, and every 500 ms one of them sends its request as a probe, rotating
 //! through the nodes. The first success closes the circuit for all, so the end of an election is noticed immediately.
+//! Once the outage has outlasted an election, the probes slow down.
 
 use std::time::Duration;
 
@@ -15,6 +16,18 @@ use crate::shared_request::{Requester, SharedRequest, Waiter};
 /// The interval between probes, the requests that test whether an outage has ended. Both circuits share this rate
 /// limit.
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The longest time that an election is expected to take. With Raft's default settings, it takes 8 to 22 s.
+pub(crate) const ELECTION_TIME: Duration = Duration::from_secs(25);
+
+/// The pause between attempts once an outage has outlasted an election.
+pub(crate) const LONG_OUTAGE_PAUSE: Duration = Duration::from_secs(3);
+
+/// A long pause ends this much before a call's deadline, so that the call can make a last attempt.
+pub(crate) const LAST_ATTEMPT_TIME: Duration = Duration::from_millis(500);
+
+/// After this long without a probe, the outage may have ended unnoticed. The next failure may then be a new election.
+const MAX_PROBE_GAP: Duration = Duration::from_secs(60);
 
 /// Whether a request may be sent.
 #[derive(Debug)]
@@ -34,6 +47,26 @@ struct Outage {
     immediate_probes_left: usize,
     /// The last failure and its node. It is reported to operations that time out before they may send a request.
     last_failure: (Code, Option<NodeId>),
+    /// The number of probes, not counting the immediate ones.
+    probes: u32,
+    probed_at: Duration,
+}
+
+impl Outage {
+    /// Returns until when a call with this `deadline` holds its probe back because the outage is a long one.
+    fn paused_until(&self, deadline: Duration) -> Duration {
+        // Measure the outage in probes and not in time, because a circuit also stays open while the client is idle.
+        if PROBE_INTERVAL.saturating_mul(self.probes) < ELECTION_TIME {
+            return Duration::ZERO;
+        }
+        self.probed_at.saturating_add(LONG_OUTAGE_PAUSE).min(deadline.saturating_sub(LAST_ATTEMPT_TIME))
+    }
+
+    fn record_probe(&mut self, now: Duration) {
+        let is_same_outage = now.saturating_sub(self.probed_at) < MAX_PROBE_GAP;
+        self.probes = if is_same_outage { self.probes.saturating_add(1) } else { 1 };
+        self.probed_at = now;
+    }
 }
 
 /// The circuit breakers of one client: one for requests that need the leader, and one for all other requests.
@@ -55,8 +88,8 @@ impl CircuitBreaker {
         }
     }
 
-    /// Decides whether a request may be sent now.
-    pub fn admit(&mut self, needs: NodeRequirement, now: Duration) -> Admission {
+    /// Decides whether a request with this `deadline` may be sent now.
+    pub fn admit(&mut self, needs: NodeRequirement, now: Duration, deadline: Duration) -> Admission {
         let are_both_open = self.any_node.is_some() && self.leader.is_some();
         // If both circuits are open, alternate their probes, so that neither starves.
         let pause = if are_both_open && self.last_probe == Some(needs) { PROBE_INTERVAL } else { Duration::ZERO };
@@ -66,9 +99,11 @@ impl CircuitBreaker {
             outage.immediate_probes_left = left;
             return Admission::SendAsProbe;
         }
+        let next_probe = next_probe.max(outage.paused_until(deadline));
         if now < next_probe {
             return Admission::Wait(outage.end.waiter(), next_probe);
         }
+        outage.record_probe(now);
         self.next_probe = now.saturating_add(PROBE_INTERVAL);
         self.last_probe = Some(needs);
         Admission::SendAsProbe
@@ -89,7 +124,13 @@ impl CircuitBreaker {
             outage => {
                 // A single address may be a load balancer, so it gets one immediate retry.
                 let immediate_probes_left = nodes.saturating_sub(1).max(1);
-                *outage = Some(Outage { end: SharedRequest::default(), immediate_probes_left, last_failure });
+                *outage = Some(Outage {
+                    end: SharedRequest::default(),
+                    immediate_probes_left,
+                    last_failure,
+                    probes: 0,
+                    probed_at: now,
+                });
                 if were_both_closed {
                     // The two circuits share `next_probe`, so set it only when the first of them opens. Otherwise,
                     // intermittent read failures would keep postponing the probe for the leader.
@@ -128,6 +169,10 @@ impl CircuitBreaker {
         if any_node.is_some() {
             // Nodes are responding again, so probe for the leader immediately.
             self.next_probe = Duration::ZERO;
+            // An election follows when a cluster is restarted or unsealed.
+            if let Some(outage) = &mut self.leader {
+                outage.probes = 0;
+            }
         }
         let ended = any_node.into_iter().chain(leader);
         finished.extend(ended.filter_map(|mut outage| outage.end.stop()));
@@ -141,12 +186,12 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
     const SEALED: (Code, Option<NodeId>) = (Code::ServerSealed, None);
 
-    /// Counts the probes of each kind over 1000 calls in 50 s.
+    /// Counts the probes of each kind over 400 calls in 20 s.
     fn probes(breaker: &mut CircuitBreaker, start: Duration, kinds: &[NodeRequirement]) -> Vec<usize> {
         let mut count = vec![0; kinds.len()];
-        for tick in 0..1000 {
+        for tick in 0..400 {
             for (count, needs) in count.iter_mut().zip(kinds) {
-                let admission = breaker.admit(*needs, start + PROBE_INTERVAL * tick / 10);
+                let admission = breaker.admit(*needs, start + PROBE_INTERVAL * tick / 10, Duration::MAX);
                 *count += usize::from(matches!(admission, Admission::SendAsProbe));
             }
         }
@@ -160,11 +205,19 @@ mod tests {
         breaker.open_after_failure(NodeRequirement::Leader, SECOND, 1, SEALED);
         assert_eq!(
             probes(&mut breaker, SECOND, &[NodeRequirement::AnyNode, NodeRequirement::Leader]),
-            [51, 50],
+            [21, 20],
             "one is immediate"
         );
         breaker.close_after_success(NodeRequirement::AnyNode, &mut Vec::new());
-        assert_eq!(probes(&mut breaker, 60 * SECOND, &[NodeRequirement::Leader]), [100], "one kind gets the full rate");
+        assert_eq!(probes(&mut breaker, 60 * SECOND, &[NodeRequirement::Leader]), [40], "one kind gets the full rate");
+    }
+
+    #[test]
+    fn probes_slow_down_after_an_election_and_speed_up_after_a_gap() {
+        let mut breaker = CircuitBreaker::default();
+        breaker.open_after_failure(NodeRequirement::Leader, Duration::ZERO, 1, SEALED);
+        let counts = [0, 20, 40, 600].map(|start| probes(&mut breaker, start * SECOND, &[NodeRequirement::Leader]));
+        assert_eq!(counts, [[40], [15], [7], [40]]);
     }
 
     #[test]
@@ -174,21 +227,24 @@ mod tests {
         breaker.open_after_failure(NodeRequirement::AnyNode, SECOND, 1, SEALED);
         probes(&mut breaker, SECOND, &[NodeRequirement::Leader, NodeRequirement::AnyNode]);
         let now = 60 * SECOND;
-        assert!(matches!(breaker.admit(NodeRequirement::AnyNode, now), Admission::SendAsProbe));
-        assert!(matches!(breaker.admit(NodeRequirement::Leader, now), Admission::Wait(..)));
+        assert!(matches!(breaker.admit(NodeRequirement::AnyNode, now, Duration::MAX), Admission::SendAsProbe));
+        assert!(matches!(breaker.admit(NodeRequirement::Leader, now, Duration::MAX), Admission::Wait(..)));
         breaker.close_after_success(NodeRequirement::AnyNode, &mut Vec::new());
-        assert!(matches!(breaker.admit(NodeRequirement::Leader, now), Admission::SendAsProbe));
+        assert!(matches!(breaker.admit(NodeRequirement::Leader, now, Duration::MAX), Admission::SendAsProbe));
     }
 
     #[test]
     fn intermittent_read_failures_do_not_delay_leader_probe() {
         let mut breaker = CircuitBreaker::default();
         breaker.open_after_failure(NodeRequirement::Leader, SECOND, 1, SEALED);
-        assert!(matches!(breaker.admit(NodeRequirement::Leader, SECOND), Admission::SendAsProbe));
+        assert!(matches!(breaker.admit(NodeRequirement::Leader, SECOND, Duration::MAX), Admission::SendAsProbe));
         for step in 1..50 {
             breaker.open_after_failure(NodeRequirement::AnyNode, SECOND + step * Duration::from_millis(10), 3, SEALED);
             breaker.close_after_success(NodeRequirement::AnyNode, &mut Vec::new());
         }
-        assert!(matches!(breaker.admit(NodeRequirement::Leader, SECOND + PROBE_INTERVAL), Admission::SendAsProbe));
+        assert!(matches!(
+            breaker.admit(NodeRequirement::Leader, SECOND + PROBE_INTERVAL, Duration::MAX),
+            Admission::SendAsProbe
+        ));
     }
 }
