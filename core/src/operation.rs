@@ -35,6 +35,7 @@ use crate::config::{DAY, Settings};
 use crate::drive::SharedSession;
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
+use crate::jitter::Jitter;
 use crate::session::Session;
 use crate::session::cache::ReadId;
 use crate::session::nodes::NodeId;
@@ -233,6 +234,10 @@ impl<H: Host> Client<H> {
             }
         }
         false
+    }
+
+    fn jitter(&self) -> Jitter {
+        Jitter::from_seed(self.shared.next_seed(&self.host))
     }
 }
 

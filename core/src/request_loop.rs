@@ -218,7 +218,7 @@ impl CallState {
     /// Returns the operation name of the login or token renewal in progress.
     pub fn login_span_name(&self) -> Option<&'static str> {
         let Phase::GettingToken(login) = &self.phase else { return None };
-        Some(if login.purpose == LoginPurpose::Renewal { "token.renew" } else { "login" })
+        Some(if matches!(login.purpose, LoginPurpose::Renewal | LoginPurpose::Check) { "token.renew" } else { "login" })
     }
 
     /// Returns how many attempts of the same request came before the last [`Step::Send`].

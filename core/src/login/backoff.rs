@@ -171,20 +171,27 @@ impl LoginBackoff {
 
     /// Sets the time of the next attempt from the failures so far.
     fn schedule_next_attempt(&mut self, now: Duration) {
-        let seconds = if self.risks_lockout() {
-            match self.counted_failures {
+        let delay = if self.risks_lockout() {
+            Duration::from_secs(match self.counted_failures {
                 // Retry soon after the first failure: a standby may have rejected a secret ID that it didn't know yet.
                 1 => 2,
                 2 => 118,
                 // Wait longer than the 15 minutes after which OpenBao resets its counter and ends a lockout.
                 _ => 16 * 60,
-            }
+            })
         } else {
-            // 1 s after the first refusal, doubling with each further one.
-            let exponential = (1 << self.uncounted_refusals.min(6)) / 2;
-            MAX_UNCOUNTED_DELAY_SECONDS.min(exponential)
+            uncounted_delay(self.uncounted_refusals)
         };
-        self.next_attempt = now.saturating_add(Duration::from_secs(seconds));
+        self.next_attempt = now.saturating_add(delay);
+    }
+
+    /// Makes logins fail with `error` until `time`, although the server accepts the credential.
+    pub fn pause_until(&mut self, time: Duration, error: Error) {
+        // Keep the delay of a refused login, which may be preventing a lockout.
+        if self.refusal.is_none() {
+            self.refusal = Some(Refusal { error, is_counted: false, is_forbidden: false });
+            self.next_attempt = time;
+        }
     }
 
     /// Adds to a login error how long the client waits before its next attempt, and whether a lockout is involved.
@@ -207,4 +214,10 @@ impl LoginBackoff {
         let reason = format!("{reason}; the next login attempt is in {seconds} s{lockout}");
         error.because(reason).with_retry_after(Some(wait))
     }
+}
+
+/// Returns the delay after `refusals` that don't count towards a lockout: 1 s after the first, and then doubling.
+pub(crate) fn uncounted_delay(refusals: u32) -> Duration {
+    let exponential = (1 << refusals.min(6)) / 2;
+    Duration::from_secs(MAX_UNCOUNTED_DELAY_SECONDS.min(exponential))
 }

@@ -76,7 +76,9 @@ impl<H: Host> Client<H> {
             let (response, run) = operation.route_and_send(&call.spec).await?;
             let (renewal, run) = operation.annotate_result(call.parse(response), run)?;
             if let Some(generation) = run.generation {
-                self.shared.with(|session| session.tokens.record_renewal_by_caller(generation, renewal.clone(), sent));
+                let jitter = self.jitter();
+                self.shared
+                    .with(|session| session.tokens.record_renewal_by_caller(generation, renewal.clone(), sent, jitter));
             }
             Ok(renewal)
         };

@@ -114,7 +114,7 @@ impl LoginState {
         }
         let mut request = parent.sub_request(call.spec.clone(), self.deadline);
         request.growth = growth;
-        if !call.spec.method.is_read() {
+        if !call.spec.method.is_read() || self.purpose == LoginPurpose::Check {
             // Send the login to the leader, because a standby would reject a credential that it hasn't replicated yet.
             request.routing = Routing::new(Route::Leader);
         }

@@ -10,6 +10,7 @@ use super::{CallState, Phase, Step, grace_period};
 use crate::call::auth::{LeasedAuth, RequestAuth};
 use crate::call::{Bearer, ServerResponse};
 use crate::error::{Code, Error, Result};
+use crate::jitter::Jitter;
 use crate::login::LoginStep;
 use crate::session::Session;
 use crate::session::token::{Generation, LoginPurpose, RenewalOutcome, TokenAction};
@@ -34,6 +35,8 @@ impl CallState {
                     let mut deadline = self.request.deadline;
                     if let Some((proof, generation)) = token {
                         self.use_token(session, proof, generation);
+                    }
+                    if purpose != LoginPurpose::Login {
                         deadline = now.saturating_add(self.renewal_limit(session, now));
                     }
                     let login = Box::new(LoginState::new(requester, purpose, now, deadline));
@@ -57,9 +60,9 @@ impl CallState {
         self.start_request(session, now)
     }
 
-    /// Returns the time limit for renewing or replacing a token that is still valid.
+    /// Returns the time limit for renewing or replacing a token that is still valid, or for checking a rejected one.
     fn renewal_limit(&self, session: &mut Session, now: Duration) -> Duration {
-        // The request can succeed with the old token, so keep at least half of the time for it.
+        // The request can succeed even if this step fails, so keep at least half of the time for it.
         let half = self.request.deadline.saturating_sub(now) / 2;
         let usual = half.min(session.timeouts.optional_work_limit(RequestKind::Other, 1));
         // Only the leader can renew a token. While reads find the leader unavailable, extra time wouldn't help the
@@ -133,14 +136,14 @@ impl CallState {
             ControlFlow::Break(result) => result,
         };
         self.login_result.get_or_insert(result.as_ref().map(drop).map_err(Error::code));
-        if login.purpose != LoginPurpose::Login {
+        if matches!(login.purpose, LoginPurpose::Renewal | LoginPurpose::Replacement) {
             session.tokens.record_renewal_end(result.as_ref().err().map(Error::code));
         }
         // After a login, the call goes back to the session to pick up the new token. After a renewal or replacement, it
         // already has a token that it can use.
         let must_recheck_token = match (login.purpose, result) {
             (LoginPurpose::Login, Ok((grant, sent))) => {
-                session.tokens.complete_login(&login.requester, grant, sent);
+                session.tokens.complete_login(&login.requester, grant, sent, self.jitter());
                 true
             }
             (LoginPurpose::Login, Err(error)) => {
@@ -149,7 +152,7 @@ impl CallState {
                 return self.finish(session, Err(error));
             }
             (LoginPurpose::Replacement, Ok((grant, sent))) => {
-                session.tokens.complete_login(&login.requester, grant, sent);
+                session.tokens.complete_login(&login.requester, grant, sent, self.jitter());
                 // The old token is still valid, so most requests can use it. Requests that are tied to their token
                 // need the new one: a lease, for example, would expire with the old token.
                 if self.request.spec.is_tied_to_token() {
@@ -160,10 +163,19 @@ impl CallState {
                 }
                 false
             }
+            (LoginPurpose::Check, result) => {
+                session.tokens.complete_check(&login.requester, result.err());
+                true
+            }
             (_, result) => self.record_renewal(session, now, &login, result),
         };
         session.finished.push(login.requester);
         if must_recheck_token { self.get_token_then_send(session, now) } else { self.start_request(session, now) }
+    }
+
+    /// Returns the jitter for the next refresh of a token that this call has obtained or renewed.
+    fn jitter(&self) -> Jitter {
+        Jitter::from_seed(self.request.nonce)
     }
 
     /// Shares the failure of a login with the calls that wait for it. Returns the error, with likely causes and the
@@ -201,7 +213,7 @@ impl CallState {
             Err(_) => RenewalOutcome::Refused,
         };
         let Some(generation) = self.generation else { return false };
-        session.tokens.complete_renewal(&login.requester, generation, outcome, now)
+        session.tokens.complete_renewal(&login.requester, generation, outcome, now, self.jitter())
     }
 
     /// Records what a `response` shows about the client's token, if the request used it.
@@ -215,14 +227,14 @@ impl CallState {
         // the user supplied a wrapping token by mistake.
         let needs_policy = !self.request.spec.path().starts_with("sys/internal/ui/");
         if needs_policy && response.response.status() != 403 {
-            session.tokens.was_accepted = true;
+            session.tokens.record_accepted(self.generation);
         }
     }
 
     /// Evicts a token that the server has rejected, and restarts the request with a new one if possible.
     pub(super) fn on_token_rejected(&mut self, session: &mut Session, now: Duration, error: Error) -> Step {
         let is_replaceable = match self.generation {
-            Some(generation) => session.tokens.evict(generation, session.rules),
+            Some(generation) => session.tokens.evict(generation, now, session.rules),
             None => false,
         };
         // Replace the token only once, or a server that rejects every token would cause an endless series of logins.

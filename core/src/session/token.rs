@@ -2,6 +2,7 @@
 
 mod credential;
 mod lease;
+mod rejections;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,9 +10,11 @@ use std::time::Duration;
 use secrecy::SecretString;
 
 use self::lease::{Lease, LookupSchedule};
+use self::rejections::Rejections;
 use crate::call::auth::{LeasedAuth, Renewal, RequestAuth, lookup_token_lease, renew_token};
 use crate::config::Credential;
 use crate::error::{Code, Error, Result};
+use crate::jitter::Jitter;
 use crate::login::backoff::LoginBackoff;
 use crate::login::{Login, LoginStep, Method};
 use crate::rules::{Rule, Rules};
@@ -38,6 +41,8 @@ struct Token {
     uses_left: Option<u64>,
     /// The number of requests that have reserved a use.
     uses: u32,
+    /// Whether a server has accepted this token.
+    was_accepted: bool,
     /// Whether the next request must renew or replace the token, even if its lease isn't due yet.
     is_refresh_requested: bool,
     /// The expiry time that `keep_token_alive` looked up, possibly before `lease` is known. It is only used for the
@@ -69,6 +74,8 @@ pub(crate) enum LoginPurpose {
     Renewal,
     /// The token expires soon and can't be renewed.
     Replacement,
+    /// A rejected token is looked up, to [decide](rejections) whether the next login must wait.
+    Check,
 }
 
 /// The result of [`Tokens::request_refresh`].
@@ -98,6 +105,7 @@ pub(crate) struct Tokens {
     /// The login, renewal, replacement or [trial](TokenAction::Trial) in flight, which concurrent calls share.
     request: SharedRequest,
     pub backoff: LoginBackoff,
+    rejections: Rejections,
     /// How long before expiry a token is renewed.
     renewal_threshold: Duration,
     /// Whether the last renewal or replacement ran out of time.
@@ -114,7 +122,7 @@ pub(crate) struct Tokens {
     /// itself, so a spent token doesn't imply theft.
     pub lost_unwraps: u32,
     /// Whether a server has accepted any token of this client.
-    pub was_accepted: bool,
+    was_accepted: bool,
     /// The error and time of the last failure: either a login failed, or the server rejected a token that can't be
     /// replaced.
     pub failure: Option<(Error, Duration)>,
@@ -133,6 +141,7 @@ impl Tokens {
         let needs_lookup = login.supplied_token().is_some() && !renewal_threshold.is_zero();
         let mut tokens = Self {
             backoff: LoginBackoff::new(&login.method),
+            rejections: Rejections::default(),
             login,
             token: None,
             generations: 0,
@@ -162,10 +171,12 @@ impl Tokens {
             lease,
             uses_left: grant.num_uses,
             uses: 0,
+            was_accepted: false,
             is_refresh_requested: false,
             reported_expiry: None,
         });
         self.rejected_token = None;
+        self.rejections.unchecked = None;
         self.failure = None;
     }
 
@@ -240,9 +251,12 @@ impl Tokens {
         {
             return Ok(TokenAction::Wait(waiter, left));
         }
-        let step = self.login.begin()?;
+        let (step, purpose) = match self.rejections.token_to_check(now) {
+            Some(token) => (LoginStep::Send(lookup_token_lease(token)), LoginPurpose::Check),
+            None => (self.login.begin()?, LoginPurpose::Login),
+        };
         let requester = self.request.begin(now, LEASE);
-        Ok(TokenAction::Get(requester, step, LoginPurpose::Login, None))
+        Ok(TokenAction::Get(requester, step, purpose, None))
     }
 
     /// Makes the next request renew the token, or replace it if it can't be renewed.
@@ -339,11 +353,11 @@ impl Tokens {
     }
 
     /// Completes a login or replacement with a token that was requested at `sent`.
-    pub fn complete_login(&mut self, requester: &Requester, grant: LeasedAuth, sent: Duration) {
+    pub fn complete_login(&mut self, requester: &Requester, grant: LeasedAuth, sent: Duration, jitter: Jitter) {
         let is_owner = self.request.finish(requester, None);
         // If this login stalled and another call took over, keep that call's token and discard this one.
         if is_owner {
-            let lease = self.compute_lease(&grant, sent);
+            let lease = self.compute_lease(&grant, sent, jitter);
             self.set_token(grant, lease);
         }
     }
@@ -368,6 +382,7 @@ impl Tokens {
         generation: Generation,
         outcome: RenewalOutcome,
         now: Duration,
+        jitter: Jitter,
     ) -> bool {
         let token = self.token.as_ref().filter(|token| token.generation == generation);
         let old_lease = token.map(|token| token.lease);
@@ -389,7 +404,7 @@ impl Tokens {
             (RenewalOutcome::NoResponse, Some(old_lease)) => Some(old_lease.after_no_response(now)),
             (RenewalOutcome::Refused, _) => old_lease.map(|lease| lease.after_refusal(now)),
             (RenewalOutcome::Lease(grant, sent), _) => {
-                self.compute_lease(&grant, sent).map(|lease| lease.as_renewal_of(old_lease))
+                self.compute_lease(&grant, sent, jitter).map(|lease| lease.as_renewal_of(old_lease))
             }
         };
         self.set_lease(lease);
@@ -397,13 +412,19 @@ impl Tokens {
     }
 
     /// Updates the lease after the application renewed the token `generation` with a request sent at `sent`.
-    pub fn record_renewal_by_caller(&mut self, generation: Generation, renewal: Renewal, sent: Duration) {
+    pub fn record_renewal_by_caller(
+        &mut self,
+        generation: Generation,
+        renewal: Renewal,
+        sent: Duration,
+        jitter: Jitter,
+    ) {
         let Some(token) = self.token.as_ref().filter(|token| token.generation == generation) else { return };
         // Update the lease only if the client manages it. Storing a lease would otherwise make the client renew a token
         // that it must leave alone, such as one from a file.
         let is_lease_tracked = token.lease.is_some() || self.lookup.is_some();
         if is_lease_tracked {
-            let lease = self.compute_lease(&renewal.with_auth(token.proof.clone()), sent);
+            let lease = self.compute_lease(&renewal.with_auth(token.proof.clone()), sent, jitter);
             self.set_lease(lease);
         }
     }
@@ -417,7 +438,7 @@ impl Tokens {
     }
 
     /// Computes the lease of a token that was requested at `sent`. Returns `None` if it doesn't expire.
-    fn compute_lease(&self, grant: &LeasedAuth, sent: Duration) -> Option<Lease> {
+    fn compute_lease(&self, grant: &LeasedAuth, sent: Duration, jitter: Jitter) -> Option<Lease> {
         let length = Duration::from_secs(grant.initial_lease_duration);
         let refresh_window = if self.is_supplied() {
             // A token that the application supplied can't be replaced, so renew it halfway through its lease. With a
@@ -428,22 +449,25 @@ impl Tokens {
             // renewed before every request.
             self.renewal_threshold.min(length / 3)
         };
-        Lease::new(grant, sent, refresh_window)
+        // Without jitter, clients that started together would renew and log in together in every cycle.
+        let head_start = jitter.up_to((length / 10).min(refresh_window / 2));
+        Lease::new(grant, sent, refresh_window.saturating_add(head_start))
     }
 
     /// Drops the rejected token `generation` if it can be replaced. Returns `true` if a new token can be obtained by a
     /// login or a reload.
-    pub fn evict(&mut self, generation: Generation, rules: Rules) -> bool {
+    pub fn evict(&mut self, generation: Generation, now: Duration, rules: Rules) -> bool {
         let is_replaceable = self.has_token_loader() || self.logs_in();
         // Concurrent requests with the same token are rejected one after another. A late rejection must not evict the
         // replacement token, or each rejection would cause another login.
         let is_rejected =
             |token: &Token| token.generation == generation || !rules.is_active(Rule::OnlyRejectedTokenIsEvicted);
-        if is_replaceable && self.token.as_ref().is_some_and(is_rejected) {
-            let evicted = self.token.take();
-            // A login always creates a new token, but a file or function may return the rejected one again.
-            if !self.logs_in() {
-                self.rejected_token = evicted.map(|token| token.proof);
+        if let Some(evicted) = self.token.take_if(|token| is_replaceable && is_rejected(token)) {
+            if self.logs_in() {
+                self.rejections.record(&evicted, now);
+            } else {
+                // A login always creates a new token, but a file or function may return the rejected one again.
+                self.rejected_token = Some(evicted.proof);
             }
         }
         is_replaceable
@@ -467,6 +491,7 @@ impl Tokens {
     pub fn forget(&mut self) -> Option<Requester> {
         self.token = None;
         self.rejected_token = None;
+        self.rejections.unchecked = None;
         self.login = Login::default();
         self.request.stop()
     }

@@ -59,16 +59,17 @@ fn last_token(world: &World) -> String {
 }
 
 #[test]
-fn token_is_renewed_at_threshold_and_not_before() {
+fn token_is_renewed_shortly_before_threshold() {
     let world = server(|seen| renewed(seen, 300, true));
     let client = client(&world);
     read_at(&world, &client, 0).unwrap();
-    read_at(&world, &client, 239).unwrap();
+    // The threshold is at 240 s, and jitter moves the renewal up to 30 s earlier.
+    read_at(&world, &client, 209).unwrap();
     assert_eq!(count(&world, RENEW), 0);
     read_at(&world, &client, 241).unwrap();
     assert_eq!(count(&world, RENEW), 1);
     // The new lease starts at the renewal, and is renewed at the same threshold.
-    read_at(&world, &client, 241 + 239).unwrap();
+    read_at(&world, &client, 241 + 209).unwrap();
     assert_eq!(count(&world, RENEW), 1);
     read_at(&world, &client, 241 + 241).unwrap();
     assert_eq!((count(&world, RENEW), count(&world, LOGIN), last_token(&world).as_str()), (2, 1, "-1"));
@@ -101,10 +102,10 @@ fn lease_shorter_than_threshold_is_not_renewed_on_every_call() {
         _ => secret(1),
     });
     let client = client(&world);
-    for at in 0..100 {
+    for at in 0..85 {
         read_at(&world, &client, at).unwrap();
     }
-    assert_eq!((count(&world, RENEW), count(&world, LOGIN)), (4, 1), "every 20 s");
+    assert_eq!((count(&world, RENEW), count(&world, LOGIN)), (4, 1), "every 17 to 20 s");
 }
 
 #[test]

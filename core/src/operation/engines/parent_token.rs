@@ -26,8 +26,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 const MAX_ERROR_INTERVAL: Duration = Duration::from_secs(30);
 
 impl<H: Host> Client<H> {
-    /// Logs in, and then renews or replaces the token halfway through its TTL, even if the client is idle. Hosts run it
-    /// in the background if the setting `keep_token_alive` is on.
+    /// Logs in, and then renews or replaces the token after 40 to 50% of its TTL, even if the client is idle. Hosts run
+    /// it in the background if the setting `keep_token_alive` is on.
     ///
     /// It returns when the client is closed, or if its credential has no token to renew. Failures are reported as
     /// [`Notice::UpkeepFailed`], and retried.
@@ -46,7 +46,9 @@ impl<H: Host> Client<H> {
                     let remaining = token.remaining(now);
                     let expiry = remaining.map(|remaining| now.saturating_add(remaining));
                     self.shared.with(|session| session.tokens.record_expiry(expiry));
-                    remaining.map_or(MAX_CHECK_INTERVAL, |remaining| remaining / 2)
+                    let pause = (remaining.unwrap_or(Duration::MAX) / 2).min(MAX_CHECK_INTERVAL);
+                    // Keep the jitter small: a check refreshes the token only after a third of its TTL has passed.
+                    pause.saturating_sub(self.jitter().up_to(pause / 5))
                 }
                 Err(error) if error.code() == Code::ClientClosed => return,
                 Err(error) => {
@@ -66,7 +68,7 @@ impl<H: Host> Client<H> {
                     }
                 }
             };
-            due = now.saturating_add(pause.clamp(MIN_CHECK_INTERVAL, MAX_CHECK_INTERVAL));
+            due = now.saturating_add(pause.max(MIN_CHECK_INTERVAL));
         }
     }
 }

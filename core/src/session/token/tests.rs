@@ -23,7 +23,7 @@ fn logged_in() -> Tokens {
     let Ok(TokenAction::Get(requester, ..)) = tokens.token_for_request(Duration::ZERO, Rules::default()) else {
         panic!("expected a login")
     };
-    tokens.complete_login(&requester, grant("one", 300), Duration::ZERO);
+    tokens.complete_login(&requester, grant("one", 300), Duration::ZERO, Jitter::default());
     tokens
 }
 
@@ -42,7 +42,7 @@ fn renew(tokens: &mut Tokens, seconds: u32, outcome: RenewalOutcome) {
     else {
         panic!("expected a renewal")
     };
-    tokens.complete_renewal(&requester, generation, outcome, SECOND * seconds);
+    tokens.complete_renewal(&requester, generation, outcome, SECOND * seconds, Jitter::default());
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn late_renewal_does_not_restore_evicted_token() {
     else {
         panic!("expected a renewal")
     };
-    assert!(tokens.evict(generation, Rules::default()));
+    assert!(tokens.evict(generation, 240 * SECOND, Rules::default()));
     let Ok(TokenAction::Wait(waiter, _)) = tokens.token_for_request(241 * SECOND, Rules::default()) else {
         panic!("expected to wait for the renewal")
     };
@@ -78,6 +78,7 @@ fn late_renewal_does_not_restore_evicted_token() {
         generation,
         RenewalOutcome::Lease(grant("one", 3000), 240 * SECOND),
         242 * SECOND,
+        Jitter::default(),
     );
     assert!(waiter.result(SECOND).is_none());
     assert_eq!(purpose(&mut tokens, 242), Some(LoginPurpose::Login), "the renewed token was evicted");
