@@ -4,12 +4,17 @@
 //! another writer won: the first attempt may have succeeded, or a lagging standby or deposed leader may have rejected a
 //! correct `cas`. So a mismatch is checked with a strong read, which no stale node can serve. If that read is
 //! inconclusive, the result is [`Code::Indeterminate`].
+//!
+//! A strong read writes to storage, which is expensive if many writers conflict. So a plain read that shows a newer
+//! version is enough if no attempt is in doubt and the change [starts over](OnConflict::StartOver).
 
 use std::borrow::Cow;
 
 use serde_json::Value;
 
 use super::Operation;
+use super::guarantee::Guarantee;
+use super::read::Read;
 use crate::call::kv2::{self, SecretLocation, VersionState, WriteResponse, Written};
 use crate::call::size::check_response_size;
 use crate::call::{Call, Observation};
@@ -29,12 +34,23 @@ pub(super) struct CasState {
     pub base: Observation,
     /// Whether a request with this `cas` got no response. It may have been applied, or may still be.
     pub in_doubt: bool,
+    pub on_conflict: OnConflict,
 }
 
 impl CasState {
     pub const fn new(base: Observation) -> Self {
-        Self { base, in_doubt: false }
+        Self { base, in_doubt: false, on_conflict: OnConflict::Fail }
     }
+}
+
+/// What a change does if another writer came first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum OnConflict {
+    /// It reports the conflict, which must therefore be certain. Even a higher version is no proof: a stale node may
+    /// have it from before the secret was recreated.
+    Fail,
+    /// It reads the secret again and retries, so a false conflict only costs a round.
+    StartOver,
 }
 
 /// The result of a write or patch with `cas`.
@@ -199,7 +215,7 @@ impl<H: Host> Operation<'_, H> {
         &self,
         at: SecretLocation<'_>,
         data: &SecretValue,
-        CasState { base, in_doubt }: CasState,
+        CasState { base, in_doubt, on_conflict }: CasState,
         mismatch: Error,
     ) -> Result<Option<Written>> {
         let rules = self.with_session(|session| session.rules);
@@ -207,13 +223,20 @@ impl<H: Host> Operation<'_, H> {
             return Err(mismatch);
         }
         let cas = base.version;
+        let conflict = |newest| format!("the newest version is {newest}, not {cas}");
+        if !in_doubt && on_conflict == OnConflict::StartOver {
+            let (plain, _) = self.read_monotonic(&Read::for_base(at, None, Guarantee::Version)).await?;
+            let version = plain.observation().version;
+            if version > cas {
+                return Err(mismatch.because(conflict(version)));
+            }
+        }
         let newest = match self.read_version_strong(at, None).await {
             // Without read permission, the mismatch can't be verified.
             Err(error) if is_read_denied(&error) && !in_doubt => return Err(mismatch),
             Err(error) if in_doubt => return Err(error.into_indeterminate()),
             newest => newest?,
         };
-        let conflict = |newest| format!("the newest version is {newest}, not {cas}");
         let version = newest.version();
         if version == cas {
             return Ok(None);

@@ -37,10 +37,6 @@ pub(super) enum Guarantee {
     Keys,
     /// Like `Keys`, but "not found" is accepted from any node.
     KeysOrMissing,
-    /// Like `KeysOrMissing`, for the retry right after a strong read has confirmed a conflict. Any node that has caught
-    /// up with that strong read may respond. A second strong read would take long enough for another writer to cause a
-    /// new conflict.
-    KeysAfterConflict,
     /// The state is current, even if a deposed leader still responds.
     Strong,
     /// Like `Strong`, but if no standby can reach the leader, a standby that has caught up with the client may respond.
@@ -67,11 +63,6 @@ impl Guarantee {
             Self::VersionOrMissing => ReadStrategy::plain(Route::LeaderIfFound),
             Self::Keys => ReadStrategy { confirms_keys: true, ..ReadStrategy::plain(Route::Leader) },
             Self::KeysOrMissing => ReadStrategy { confirms_keys: true, ..ReadStrategy::plain(Route::LeaderIfFound) },
-            Self::KeysAfterConflict => ReadStrategy {
-                confirms_keys: true,
-                accepts_caught_up: true,
-                ..ReadStrategy::plain(Route::LeaderIfFound)
-            },
             Self::Strong => STRONG,
             Self::StrongOrCaughtUp => ReadStrategy { accepts_caught_up: true, ..STRONG },
         }
@@ -134,7 +125,7 @@ impl<H: Host> Operation<'_, H> {
         let now = self.now();
         let has_data = matches!(plain.0, ReadResponse::Version(VersionState::Data(_)));
         let is_blocked = self.with_session(|session| session.leader.is_wrapping_blocked(now));
-        if self.meets_guarantee(read, &plain) || (has_data && strategy.accepts_caught_up) || is_blocked {
+        if self.meets_guarantee(read, &plain) || is_blocked {
             return Ok(plain);
         }
         // A strong read is a wrapped read, which standbys forward to the leader since OpenBao 2.6.2. On those versions,
@@ -143,7 +134,7 @@ impl<H: Host> Operation<'_, H> {
         let standbys_wrap = self.with_session(|session| session.leader.version()) >= Some([2, 6, 2]);
         let needs_leader =
             plain.1.served_by == ServedBy::Leader || (standbys_wrap && has_data && strategy.confirms_keys);
-        let accepts_standby = !needs_leader || strategy.accepts_caught_up;
+        let accepts_standby = !needs_leader;
         let confirmed = self.read_confirmed(read, accepts_standby, None).await;
         let (result, blocked_for) = match confirmed {
             // Use the plain read, but don't block strong reads for later changes: the denial may apply only to this

@@ -30,7 +30,7 @@ impl<H: Host> Operation<'_, H> {
     ) -> Result<()> {
         change.check(mode, at.metadata_path())?;
         let mut guarantee = if mode == UpdateMode::Merge { Guarantee::Version } else { Guarantee::VersionOrMissing };
-        let mut rounds = Rounds::default();
+        let mut rounds = Rounds::new(self.now());
         loop {
             let (held, run) = match self.read_metadata(at, guarantee).await {
                 // The token may be allowed to change metadata but not to read it.
@@ -66,7 +66,7 @@ impl<H: Host> Operation<'_, H> {
             };
             match done {
                 Err(error) if cas.is_none() => {
-                    rounds.retry_on_conflict(error)?;
+                    rounds.retry_on_conflict(self, error).await?;
                     // Retry with a strong read. A plain read could return the same stale metadata again, because the
                     // client detects stale responses only by their data version.
                     guarantee = Guarantee::Strong;

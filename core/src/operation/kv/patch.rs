@@ -5,7 +5,7 @@
 
 use std::fmt::Display;
 
-use super::cas::{CasState, CasWriteResult, is_read_denied};
+use super::cas::{CasState, CasWriteResult, OnConflict, is_read_denied};
 use super::guarantee::Guarantee;
 use super::merge::{apply_patch, patch_between};
 use super::read::{Read, require_data};
@@ -38,6 +38,7 @@ impl<H: Host> Patch<'_, H> {
         let Self { operation, at, changes, cas, .. } = *self;
         let mut guarantee = Guarantee::Version;
         let mut confirmed = None;
+        let on_conflict = if cas.is_none() { OnConflict::StartOver } else { OnConflict::Fail };
         loop {
             let result = match confirmed.take() {
                 Some(confirmed) => Ok(confirmed),
@@ -73,7 +74,8 @@ impl<H: Host> Patch<'_, H> {
             // OpenBao can only patch an object, and the stored data may be `null`.
             let patch = Some(changes).filter(|_| !skips_patch && secret.expose().is_object());
             let base = (ReadResponse::Version(VersionState::Data(secret)), run);
-            match operation.patch_or_post(&Read::for_base(at, None, Guarantee::Keys), base, patch, &merged).await {
+            let read = Read::for_base(at, None, Guarantee::Keys);
+            match operation.patch_or_post(&read, base, patch, &merged, on_conflict).await {
                 Ok(PatchOrPostResult::Written(written)) => return Ok(written),
                 Ok(PatchOrPostResult::Outdated(current)) => confirmed = Some(current),
                 Ok(PatchOrPostResult::DeletedInDoubt((_, run))) => {
@@ -96,7 +98,7 @@ impl<H: Host> Patch<'_, H> {
                 // The POST was denied. PATCH was skipped because the mount had rejected one, but possibly for another
                 // secret. This secret's policy may allow only PATCH, so try it.
                 Err(error) if skips_patch && error.code() == Code::PermissionDenied => self.forces_patch = true,
-                Err(error) if cas.is_none() => self.rounds.retry_on_conflict(error)?,
+                Err(error) if cas.is_none() => self.rounds.retry_on_conflict(operation, error).await?,
                 Err(error) => return Err(error),
             }
         }
@@ -113,7 +115,7 @@ impl<H: Host> Operation<'_, H> {
         name: &(dyn Display + Sync),
     ) -> Result<Change> {
         let mut patch =
-            Patch { operation: self, at, changes, cas, name, forces_patch: false, rounds: Rounds::default() };
+            Patch { operation: self, at, changes, cas, name, forces_patch: false, rounds: Rounds::new(self.now()) };
         let new_version = patch.run().await.map_err(|error| patch.rounds.final_error(error))?.version();
         Ok(Change { old_version: new_version.saturating_sub(1), new_version, created: None })
     }

@@ -18,14 +18,14 @@
 //!
 //! A write takes 2 requests and 1 Raft entry with the `PATCH`, and 4 requests and 14 entries with the strong read. A
 //! `PATCH` counts as rejected if the policy, the server or a proxy refuses it, or if it keeps getting no response. The
-//! strong read is skipped if there are no standbys, if a proxy blocks it, or if a strong read has just confirmed a
-//! conflict. A write goes through the loop [at most 8 times](super::rounds).
+//! strong read is skipped if there are no standbys, or if a proxy blocks it. A write goes through the loop
+//! [at most 8 times](super::rounds), with a pause after each conflict.
 //!
 //! The `PATCH` and the `POST` both carry the version that was read as `cas`, so only one can succeed, however often
 //! they are retried. If a response is lost, [`super::cas`] determines whether the request was applied. Callers
 //! [queue](super::turn) a client's writes to the same secret.
 
-use super::cas::{CasState, CasWriteResult};
+use super::cas::{CasState, CasWriteResult, OnConflict};
 use super::change::{Created, require_existing};
 use super::guarantee::Guarantee;
 use super::merge::patch_for_key;
@@ -59,6 +59,10 @@ pub(crate) enum WriteKind {
 impl WriteKind {
     const fn is_rotation(self) -> bool {
         matches!(self, Self::Rotate | Self::RotateExisting)
+    }
+
+    const fn on_conflict(self) -> OnConflict {
+        if self.is_rotation() { OnConflict::Fail } else { OnConflict::StartOver }
     }
 
     /// Returns the guarantee that the read before the write needs. `is_key` is `true` for a change of one key, and
@@ -111,7 +115,7 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
             let may_have_missed_secret = plain.0.is_missing() && plain.1.served_by < ServedBy::Leader;
             match self.run_round(plain).await {
                 Ok(change) => return Ok(change),
-                Err(error) => self.prepare_retry(error, may_have_missed_secret)?,
+                Err(error) => self.prepare_retry(error, may_have_missed_secret).await?,
             }
         }
     }
@@ -125,7 +129,7 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
         };
         let draft = self.build_draft(VersionState::Data(secret.clone()), &plain.1)?;
         let changes = read.replaced_key.and_then(|key| patch_for_key(secret.expose(), draft.data.expose(), key));
-        match operation.patch_or_post(read, plain, changes.as_ref(), &draft.data).await? {
+        match operation.patch_or_post(read, plain, changes.as_ref(), &draft.data, self.purpose.on_conflict()).await? {
             PatchOrPostResult::Written(written) => Ok(draft.to_change(&written)),
             PatchOrPostResult::Outdated(current) => self.post(current).await,
             // If the version is undeleted, this call's lost PATCH may still be applied, so any error here is
@@ -137,7 +141,8 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
     /// Writes the whole secret with a `POST`, based on a confirmed read.
     async fn post(&self, (response, run): ReadResult) -> Result<Change> {
         let draft = self.build_draft(response.version_state(), &run)?;
-        let written = self.operation.write(self.read.at, &draft.data, Some(CasState::new(draft.base))).await?;
+        let cas = CasState { on_conflict: self.purpose.on_conflict(), ..CasState::new(draft.base) };
+        let written = self.operation.write(self.read.at, &draft.data, Some(cas)).await?;
         Ok(draft.to_change(&written))
     }
 
@@ -168,7 +173,7 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
     }
 
     /// Prepares another round after `error`, or returns the error if it is final.
-    fn prepare_retry(&mut self, error: Error, may_have_missed_secret: bool) -> Result<()> {
+    async fn prepare_retry(&mut self, error: Error, may_have_missed_secret: bool) -> Result<()> {
         let is_key = self.read.replaced_key.is_some();
         if self.may_patch && is_nothing_to_patch(&error) {
             // A deleted or destroyed version can't be patched. Write a new version that contains only this key.
@@ -177,11 +182,7 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
             return Ok(());
         }
         if !self.purpose.is_rotation() {
-            self.rounds.retry_on_conflict(error)?;
-            if is_key {
-                self.read.guarantee = Guarantee::KeysAfterConflict;
-            }
-            return Ok(());
+            return self.rounds.retry_on_conflict(self.operation, error).await;
         }
         // A lagging standby may have reported an existing secret as missing. The mismatch is then not a real conflict,
         // so retry once with a read from the leader.
@@ -215,7 +216,8 @@ impl<H: Host> Operation<'_, H> {
     ) -> Result<Change> {
         let key = uri.fragment();
         let read = Read::for_base(SecretLocation::from_uri(uri), key.as_deref(), purpose.guarantee(key.is_some()));
-        let mut write = Write { operation: self, uri, purpose, make, read, may_patch: true, rounds: Rounds::default() };
+        let mut write =
+            Write { operation: self, uri, purpose, make, read, may_patch: true, rounds: Rounds::new(self.now()) };
         write.run().await.map_err(|error| write.rounds.final_error(error))
     }
 
@@ -227,10 +229,11 @@ impl<H: Host> Operation<'_, H> {
         plain: ReadResult,
         changes: Option<&SecretValue>,
         data: &SecretValue,
+        on_conflict: OnConflict,
     ) -> Result<PatchOrPostResult> {
         let at = read.at;
         let mount = read.at.parts().0;
-        let mut cas = CasState::new(plain.0.observation());
+        let mut cas = CasState { on_conflict, ..CasState::new(plain.0.observation()) };
         let version = cas.base.version;
         let Some(changes) = changes else { return self.confirm_and_post(read, plain, data, cas).await };
         let call = || kv2::patch_call(at, changes, Some(version));

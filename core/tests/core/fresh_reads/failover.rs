@@ -168,7 +168,7 @@ fn throttled_first_read_of_a_new_secret_waits_for_the_leader() {
 }
 
 #[test]
-fn key_write_needs_no_further_strong_read_after_a_confirmed_conflict() {
+fn key_write_without_patch_needs_one_strong_read_per_round() {
     let (cluster, client) = lagging(Server::V2_7, 1);
     cluster.conflict_with_next_write(json!({"a": "3"}));
     cluster.world.run(client.write(format!("{URI}#b"), json!(null))).unwrap();
