@@ -19,6 +19,7 @@ mod kv1;
 mod kv2;
 mod kv2_lists;
 mod large_calls;
+mod load;
 mod login_backoff;
 mod login_from;
 mod login_outage;
