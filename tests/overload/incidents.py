@@ -24,11 +24,13 @@ READS_PER_SECOND = 9
 STARTS = 150
 MAX_REQUESTS_PER_READ = 1.1
 # These reads teach a client that the server is fast, which gives it its shortest time limits.
-WARM_UP_READS = 3
+WARM_UP_READS = 5
 
 # The remaining constants are in seconds.
 READ_INTERVAL = READERS / READS_PER_SECOND
 TIME_BEFORE_STALL = 2
+# baokit looks up a supplied token once: when it has used it for this long, and for five requests.
+TOKEN_LOOKUP_DELAY = 2
 # A server has recovered if the reads of the last `RECOVERY_WINDOW` succeed, and their median is below `RECOVERED_LATENCY`.
 RECOVERY_WINDOW = 5
 RECOVERED_LATENCY = 1
@@ -42,7 +44,8 @@ class Figure(NamedTuple):
 
 def audit_stall(seconds: int, cluster: Cluster, library: type[Replica], token: str) -> Iterator[Figure]:
     """Stalls the audit device while readers use 60 % of a node's capacity."""
-    readers = [_warmed_up(library(cluster.url, token)) for _ in range(READERS)]
+    readers = [library(cluster.url, token) for _ in range(READERS)]
+    _warm_up(readers)
     audited_before = cluster.drain()
     cluster.limit(CAPACITY)
     start = time.monotonic()
@@ -69,7 +72,8 @@ def audit_stall(seconds: int, cluster: Cluster, library: type[Replica], token: s
 
 def disk_stall(seconds: int, count: int, cluster: Cluster, library: type[Replica], token: str) -> Iterator[Figure]:
     """Stalls the leader's disk during one write, while `count` readers request that secret."""
-    writer, *readers = [_warmed_up(library(cluster.url, token)) for _ in range(1 + count)]
+    writer, *readers = [library(cluster.url, token) for _ in range(1 + count)]
+    _warm_up([writer, *readers])
     with ThreadPoolExecutor(1 + count) as pool, cluster.stalled_disk():
         end = time.monotonic() + seconds
         writing = pool.submit(timed, writer.write)
@@ -107,10 +111,13 @@ def mass_start(cluster: Cluster, library: type[Replica], _token: str) -> Iterato
     yield Figure(f"the longest start took {max(start.seconds for start in starts):.1f} s")
 
 
-def _warmed_up(replica: Replica) -> Replica:
-    for _ in range(WARM_UP_READS):
+def _warm_up(replicas: list[Replica]) -> None:
+    """Brings the clients into the state of an application that has been running for a while."""
+    for replica in replicas * WARM_UP_READS:
         replica.read()
-    return replica
+    time.sleep(TOKEN_LOOKUP_DELAY)
+    for replica in replicas:
+        replica.read()
 
 
 def _read_until(replica: Replica, first: float, end: float) -> list[Call]:
