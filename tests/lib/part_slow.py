@@ -1,6 +1,7 @@
 """The `slow-links` suites: each language's transport on a real OpenBao, behind a link that `shaping` makes slow.
 
-They use the runners of tests/parity with default settings. All cases mostly wait, so they overlap and use real times.
+They use the runners of tests/parity with default settings, unless a case has a timeout. All cases mostly wait, so they
+overlap and use real times.
 """
 
 import json
@@ -36,7 +37,9 @@ class Case(NamedTuple):
     shape: Shape
     size: int = 10
     """The length of the secret's value."""
-    logs_in: bool = False
+    secret_id_uses: int | None = None
+    """Logs in with a secret ID that has this many uses, or no limit if it is 0. `None` supplies a token instead."""
+    timeout: int | None = None
     writes: bool = False
     needs_tls: bool = False
 
@@ -45,7 +48,9 @@ CASES = {
     "a handshake of 2.5 s": Case(Shape(setup=2.5), needs_tls=True),
     "5 s until a connection carries anything": Case(Shape(setup=5.1)),
     "a round trip of 700 ms": Case(Shape(setup=1.4, latency=0.35), writes=True),
-    "a login and a read of 6 s each": Case(Shape(server=6), logs_in=True),
+    "a login and a read of 6 s each": Case(Shape(server=6), secret_id_uses=0),
+    "a login of 6 s with a single-use secret ID": Case(Shape(server=6), secret_id_uses=1),
+    "a read of 6 s with a timeout of 10 s": Case(Shape(server=6), timeout=10),
     "a read of 100 KB at 128 kbit/s": Case(Shape(bits_per_second=128_000), size=100_000),
     "a write of 200 KB at 256 kbit/s": Case(Shape(bits_per_second=256_000), size=200_000, writes=True),
 }
@@ -106,10 +111,17 @@ class _Server:
         self.request("sys/auth/approle", {"type": "approle"})
         self.request("auth/approle/role/slow", {"token_policies": ["slow"]})
         self.request("auth/approle/role/slow/role-id", {"role_id": "slow"})
-        self.request("auth/approle/role/slow/custom-secret-id", {"secret_id": "slow-secret-id"})
 
     def request(self, path: str, body: Json | None = None) -> str:
         return servers.request(f"{self.url}/v1/{path}", body, ca=self.ca)
+
+    def settings(self, case: Case) -> dict[str, str]:
+        """Returns the variables with the case's credential and timeout."""
+        timeout = {"OPENBAO_TIMEOUT": str(case.timeout)} if case.timeout else {}
+        if case.secret_id_uses is None:
+            return {"OPENBAO_TOKEN": "root", **timeout}
+        issued = json.loads(self.request("auth/approle/role/slow/secret-id", {"num_uses": case.secret_id_uses}))["data"]
+        return {"OPENBAO_ROLE_ID": "slow", "OPENBAO_SECRET_ID": issued["secret_id"], **timeout}
 
     def run(self, runner: Runner, case: Case, name: str) -> str:
         """Runs a case on the secret `name`. Returns what went wrong, if anything."""
@@ -117,11 +129,11 @@ class _Server:
         self.request(f"secret/data/{name}", {"data": {"a": "old"} if case.writes else value})
         steps = self.folder / f"{name}.json"
         steps.write_text(json.dumps([{"op": "write", "args": [uri, value]} if case.writes else {"op": "read", "args": [uri]}]))
-        login = {"OPENBAO_ROLE_ID": "slow", "OPENBAO_SECRET_ID": "slow-secret-id"} if case.logs_in else {"OPENBAO_TOKEN": "root"}
+        settings = self.settings(case)
         trust = {runner.ca_variable: str(self.ca)} if self.ca else {}
         address = urlsplit(self.url)
         with shaping.proxy(address.port or 0, case.shape) as port:
-            env = {"OPENBAO_URL": f"{address.scheme}://127.0.0.1:{port}", "TENANT_ALLOWED_MOUNTS": "secret", **login, **trust}
+            env = {"OPENBAO_URL": f"{address.scheme}://127.0.0.1:{port}", "TENANT_ALLOWED_MOUNTS": "secret", **settings, **trust}
             status, output = run([*runner.command, "direct", steps], timeout=RUN_LIMIT, env=env, quiet=True)
         results = [json.loads(line) for line in output.splitlines() if line.startswith("{")]
         field, expected = ("new_version", 2) if case.writes else ("value", value)
