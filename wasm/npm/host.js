@@ -315,7 +315,8 @@ export function run(task, signal, token, isBackground = isNextInBackground) {
     let hasSentChange = false;
     const settled = (outcome, isChange) => {
       // Core must report a change that may have been applied.
-      if (outcome.failure === "interrupted" && hasSentChange && !isBackground) outcome.failure = "thrown";
+      const isOtherChangeOpen = own.effects[CHANGE] > (isChange ? 1 : 0);
+      if (outcome.failure === "interrupted" && (hasSentChange || isOtherChangeOpen) && !isBackground) outcome.failure = "thrown";
       hasSentChange ||= isChange;
       if (outcome.exception) thrown = outcome;
       // A background task has no caller, and retries.

@@ -1,5 +1,6 @@
 // Sends requests with `node:http` and `node:https`. Their plain events cost much less than the streams and abort signal of `fetch`.
 
+import { monotonic } from "./clock.js";
 import { isNode, mustPollSockets, pollSockets } from "./exchange.js";
 import { bodyFailure, classify, tooLarge } from "./failure.js";
 
@@ -13,6 +14,8 @@ export class NodeTransport {
   #open;
   #agents;
   #isShared;
+  /** When the latest request was sent. */
+  #sentAt = 0;
 
   /**
    * @param {(options: { protocol: string }) => any} open Chooses the agent, and creates the `http.ClientRequest`.
@@ -38,6 +41,13 @@ export class NodeTransport {
     for (const [name, sockets] of pools) if (name.startsWith(prefix)) for (const socket of [...sockets]) socket.destroy();
   }
 
+  /** Closes the idle connections after a long pause. Their own timers stop while the system sleeps or the process is frozen. */
+  #closeIdleAfterPause() {
+    const now = monotonic();
+    if (now - this.#sentAt > MAX_IDLE_TIME) for (const agent of this.#agents()) closeFreeSockets(agent);
+    this.#sentAt = now;
+  }
+
   /**
    * Sends a request, and passes its outcome to `settle`. Returns a function that cancels it.
    * @param {Request} request @param {(outcome: Outcome) => void} settle Ignores all but its first call.
@@ -49,6 +59,7 @@ export class NodeTransport {
     const start = () => {
       if (isCancelled) return;
       try {
+        this.#closeIdleAfterPause();
         outgoing = this.#open(requestOptions(request));
         // Once the response has begun, it reports the failures that affect it.
         let hasResponse = false;
@@ -143,7 +154,8 @@ function read(message, { method, limit }, settle) {
 }
 
 const IDLE_TIME = 4000;
-const SHARED_IDLE_TIME = 600_000;
+/** A NAT may drop an idle connection silently, and a request on it would then look like one to a slow server. */
+const MAX_IDLE_TIME = 60_000;
 
 /** How long each connection may stay idle, in milliseconds. @type {WeakMap<object, number>} */
 const idleTimes = new WeakMap();
@@ -204,6 +216,11 @@ export function createAgent(module, options, longest = IDLE_TIME) {
  */
 function closeWhenIdle(agent) {
   agent.keepSocketAlive = () => false;
+  closeFreeSockets(agent);
+}
+
+/** @param {any} agent */
+function closeFreeSockets(agent) {
   for (const socket of Object.values(agent.freeSockets).flat()) socket.destroy();
 }
 
@@ -214,7 +231,7 @@ let shared;
 export function sharedTransport() {
   if (!shared && loadBuiltin) {
     const [http, https] = ["node:http", "node:https"].map(loadBuiltin);
-    const [plain, secure] = [http, https].map((module) => createAgent(module, { rejectUnauthorized: true }, SHARED_IDLE_TIME));
+    const [plain, secure] = [http, https].map((module) => createAgent(module, { rejectUnauthorized: true }, MAX_IDLE_TIME));
     const open = (/** @type {{ protocol: string }} */ options) =>
       options.protocol === "http:" ? http.request({ ...options, agent: plain }) : https.request({ ...options, agent: secure });
     shared = new NodeTransport(open, () => [plain, secure], true);

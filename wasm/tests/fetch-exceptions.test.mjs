@@ -176,3 +176,20 @@ test("Next's signal is rethrown from a token function", async () => {
   const client = Client.fromEnv(env, { fetch, token: () => Promise.reject(dynamicUsage()) });
   await assert.rejects(read(client), { digest: "DYNAMIC_SERVER_USAGE" });
 });
+
+test("an interrupted status query doesn't hide the result of a write in flight", async () => {
+  const { client, state } = await setUp({ urls: [URLS[0]], timeout: 60 });
+  await read(client);
+  let release;
+  const interrupted = new Promise((resolve) => {
+    release = resolve;
+  });
+  state.before = (url, { method }) => {
+    if (method !== "GET") return interrupted;
+    if (!url.endsWith("/sys/leader")) return undefined;
+    setTimeout(release);
+    throw dynamicUsage();
+  };
+  await client.write(URI, { token: "late" });
+  assert.equal(await read(client), "late");
+});

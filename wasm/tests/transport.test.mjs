@@ -120,6 +120,33 @@ test("node reuses a connection, and closes it before the announced timeout", asy
   await requests[2].closed;
 });
 
+test("node reuses no connection after the system has slept for over a minute", async (t) => {
+  const { url, requests } = await serve(t, (response) => response.writeHead(200, { ...JSON_TYPE, "keep-alive": "timeout=600" }).end("{}"));
+  const client = connect(url, { token: undefined, authMethod: "none" });
+  const { now } = Date;
+  let slept = 0;
+  t.mock.method(Date, "now", () => now() + slept);
+  for (slept of [0, 10_000, 71_000]) await post(client);
+  assert.deepEqual(requests.map(({ socket }) => socket === requests[0].socket), [true, true, false]);
+});
+
+for (const transport of [undefined, "node"]) {
+  test(`${transport ?? "fetch"} sends status queries beside a stalled read, which stays open`, async (t) => {
+    let stalled;
+    let queries = 0;
+    const { url } = await serve(t, (response) => {
+      if (response.req.url.startsWith("/v1/secret/")) {
+        stalled ??= response;
+        return;
+      }
+      response.writeHead(200, JSON_TYPE).end('{"ha_enabled":false,"is_self":false,"leader_address":""}');
+      // By then, the read's first time limit has expired.
+      if (stalled && ++queries === 6) stalled.writeHead(200, JSON_TYPE).end(secret("late"));
+    });
+    assert.equal((await connect(url, { transport, maxConcurrent: 1, timeout: 60 }).read(URI)).exposeString(), "late");
+  });
+}
+
 test("node's clients share their connections, and request no compression", async (t) => {
   const { url, requests } = await serve(t, (response) => response.writeHead(200, { ...JSON_TYPE, "keep-alive": "timeout=600" }).end("{}"));
   for (const client of [connect(url), connect(url)]) {
