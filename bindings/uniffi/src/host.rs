@@ -5,9 +5,7 @@ use std::time::Duration;
 
 #[cfg(feature = "rust-transport")]
 use async_compat::Compat;
-use baokit_core::config::DpopKey;
-#[cfg(feature = "rust-transport")]
-use baokit_core::config::Origin;
+use baokit_core::config::{DpopKey, Origin};
 use baokit_core::http::{Failure, FailureKind, Request, Response};
 use baokit_core::identity::AwsCredentials;
 #[cfg(feature = "rust-transport")]
@@ -173,11 +171,15 @@ impl Host for FfiHost {
         log::warn!("{notice}");
     }
 
-    // OkHttp's transport replaces its connections when a request is cancelled.
-    #[cfg(feature = "rust-transport")]
     fn close_idle_connections(&self, node: &Origin) {
-        if let Io::Rust(host) = &self.io {
-            host.close_idle_connections(node);
+        match &self.io {
+            Io::App(app) => {
+                if let Ok(transport) = app.get() {
+                    crate::sender::retire_connections(transport.as_ref(), node);
+                }
+            }
+            #[cfg(feature = "rust-transport")]
+            Io::Rust(host) => host.close_idle_connections(node),
         }
     }
 

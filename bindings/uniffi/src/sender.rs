@@ -3,11 +3,13 @@
 //! UniFFI's async callbacks also take a call when they are dropped, and return through a function pointer with nested
 //! structures, which JNA handles by reflection.
 
+use std::any::Any;
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 
+use baokit_core::config::Origin;
 use futures_util::task::AtomicWaker;
 
 use crate::transport::{FailureKind, HttpRequest, HttpResponse, Transport, TransportError};
@@ -22,6 +24,10 @@ pub trait RequestSender: Send + Sync {
 
     /// Aborts a request that the client has abandoned. It may have just ended.
     fn cancel(&self, id: u64);
+
+    /// Keeps later requests to `origin`, such as `https://openbao:8200`, off its present connections, which may be dead.
+    /// Requests in flight continue.
+    fn retire_connections(&self, origin: String);
 
     /// Reports that the client is closed or collected, and that its last request has ended.
     fn release(&self);
@@ -67,6 +73,15 @@ impl Reply {
 #[uniffi::export]
 pub fn sender_transport(sender: Box<dyn RequestSender>) -> Arc<dyn Transport> {
     Arc::new(Bridge { sender, next_id: AtomicU64::new(0) })
+}
+
+/// Retires the connections to `node`, if `transport` has a [`RequestSender`]. This can't be a method of [`Transport`],
+/// because the applications that implement it would no longer compile.
+pub(crate) fn retire_connections(transport: &dyn Transport, node: &Origin) {
+    if let Some(bridge) = (transport as &dyn Any).downcast_ref::<Bridge>() {
+        let origin = node.base().strip_suffix(node.prefix()).unwrap_or(node.base());
+        bridge.sender.retire_connections(origin.to_owned());
+    }
 }
 
 struct Bridge {

@@ -1,5 +1,6 @@
 //! The application's HTTP stack, such as OkHttp or URLSession, as the client's transport.
 
+use std::any::Any;
 use std::fmt;
 
 use baokit_core::http::{self, Failure, MAX_ANSWER_BYTES, Request, Response, Source, Transfer};
@@ -23,7 +24,7 @@ const PROXY_DENIED: [&str; 2] = ["Failed to authenticate with proxy", "CONNECT t
 /// Sends HTTP requests for a client.
 #[uniffi::export(with_foreign)]
 #[async_trait::async_trait]
-pub trait Transport: Send + Sync {
+pub trait Transport: Any + Send + Sync {
     /// Sends the request once. It must not retry, follow a redirect, cache the response or change the target. The task
     /// is cancelled if the client abandons the request.
     async fn send(&self, request: HttpRequest) -> Result<HttpResponse, TransportError>;

@@ -15,6 +15,7 @@ import okhttp3.mockwebserver.MockWebServer
 import okhttp3.mockwebserver.SocketPolicy
 import okhttp3.tls.HandshakeCertificates
 import okhttp3.tls.HeldCertificate
+import org.baokit.Client
 import org.baokit.FailureKind
 import org.baokit.HttpRequest
 import org.baokit.OkHttpTransport
@@ -68,6 +69,18 @@ class OkHttpConnectionTest {
                 assertEquals(it, server.takeRequest().sequenceNumber)
             }
             assertEquals("whole", download.body!!.string())
+        }
+    }
+
+    @Test
+    fun `retry doesn't share the connection of an attempt that is still open`(): Unit = runBlocking {
+        server.enqueue(MockResponse().setSocketPolicy(SocketPolicy.NO_RESPONSE))
+        repeat(5) { server.enqueue(MockResponse().setResponseCode(403)) }
+        // This client sends no status query, whose cancellation would also retire the connection.
+        Client.viaSecretsApi("$origin/prefix", transport = OkHttpTransport(app.build())) { "token" }.use { client ->
+            val read = launch(Dispatchers.IO) { runCatching { client.read("openbao+kv2://secret/a") } }
+            assertEquals(listOf(0, 0), List(2) { server.takeRequest().sequenceNumber })
+            read.cancelAndJoin()
         }
     }
 

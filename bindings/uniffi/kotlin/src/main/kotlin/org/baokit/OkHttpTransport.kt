@@ -41,13 +41,14 @@ import kotlin.time.Duration.Companion.milliseconds
  * twice, even if an interceptor tries to.
  */
 public class OkHttpTransport(private val client: OkHttpClient = OkHttpClient()) : Transport {
-    /** The resolver of each origin that has had an abandoned request. */
+    /** The resolver of each origin whose connections have been retired. */
     private val resolvers = ConcurrentHashMap<String, Resolver>()
 
     private val idleConnections = IdleConnections()
 
     override suspend fun send(request: HttpRequest): HttpResponse = coroutineScope {
         val origin = request.url.removeSuffix(request.target)
+        if (idleConnections.recordRequest(origin)) retireConnections(origin)
         val resolver = resolvers[origin]
         val attempt = Attempt(client, resolver ?: client.dns, idleConnections, request)
         val timer = launch(start = CoroutineStart.UNDISPATCHED) { attempt.failUnlessConnectedWithin(connectTimeout(request)) }
@@ -59,6 +60,12 @@ public class OkHttpTransport(private val client: OkHttpClient = OkHttpClient()) 
             // `enqueue` would allow only five calls per host, keep the JVM alive, and crash Android if an interceptor throws.
             threads.asExecutor().execute { continuation.resumeWith(runCatching(attempt::execute)) }
         }.also { timer.cancel() }
+    }
+
+    /** Keeps later requests to [origin] off its present connections. Requests in flight continue. */
+    @JvmSynthetic
+    internal fun retireConnections(origin: String) {
+        resolvers[origin] = Resolver(client.dns, resolvers[origin]?.offset ?: 0)
     }
 
     /** Empties the pool in the background, because Android forbids closing a TLS socket on the main thread. */
@@ -166,7 +173,7 @@ private class Attempt(client: OkHttpClient, dns: Dns, private val idle: IdleConn
     private fun hideOutcome(chain: Interceptor.Chain): Response {
         val connection = chain.connection()
         // OkHttp discards the connection of an exchange that fails.
-        if (suspects > 0 && connection != null && idle.isClosed(connection)) throw ClosedWhileIdle()
+        if (suspects > 0 && connection != null && idle.isUnusable(connection)) throw ClosedWhileIdle()
         if (!isPending.getAndSet(false)) throw Unrecoverable(TransportFailure(FailureKind.CONNECT, "connected too late"))
         mayBeSent = true
         try {
@@ -197,7 +204,7 @@ private class Attempt(client: OkHttpClient, dns: Dns, private val idle: IdleConn
 /** Wraps an exception in a type that OkHttp never retries. */
 private class Unrecoverable(val original: IOException) : ProtocolException()
 
-/** The server had closed a pooled connection, so nothing was sent on it. OkHttp never retries this type. */
+/** A pooled connection was closed or idle for too long, so nothing was sent on it. OkHttp never retries this type. */
 private class ClosedWhileIdle : ProtocolException()
 
 private fun HttpRequest.toOkHttp(): Request {

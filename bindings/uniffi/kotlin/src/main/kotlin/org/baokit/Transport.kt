@@ -93,6 +93,10 @@ private class TransportSender(private val transport: Transport, private val onRe
         running[id]?.cancel()
     }
 
+    override fun retireConnections(origin: String) {
+        if (transport is OkHttpTransport) transport.retireConnections(origin)
+    }
+
     override fun release() = onRelease()
 }
 
