@@ -18,6 +18,10 @@ public final class URLSessionTransport: Transport {
     /// Longer than any of the client's own timeouts, which are at most a day.
     fileprivate static let timeout: TimeInterval = 25 * 3600
 
+    /// Replaces URLSession's default of a few connections, which would queue a status query behind stalled requests.
+    /// Each client's `maxConcurrent` limits their number instead.
+    private static let connectionsPerHost = 1024
+
     /// `nil` for a background configuration.
     private let session: URLSession?
 
@@ -38,6 +42,10 @@ public final class URLSessionTransport: Transport {
         configuration.httpShouldSetCookies = false
         configuration.timeoutIntervalForRequest = Self.timeout
         configuration.timeoutIntervalForResource = Self.timeout
+        let defaultLimit = URLSessionConfiguration.default.httpMaximumConnectionsPerHost
+        if configuration.httpMaximumConnectionsPerHost == defaultLimit {
+            configuration.httpMaximumConnectionsPerHost = Self.connectionsPerHost
+        }
         #if canImport(FoundationNetworking)
             session = Libcurl.session(configuration: configuration, delegate: delegate)
         #else

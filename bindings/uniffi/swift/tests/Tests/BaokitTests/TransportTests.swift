@@ -156,6 +156,17 @@ final class TransportTests: XCTestCase {
         XCTAssertTrue(error.localizedDescription.contains("background session"), error.localizedDescription)
     }
 
+    func testStalledRequestsDoNotQueueAnother() async throws {
+        let server = try await Server()
+        let stalled = request("GET", server.url, "/v1/silent")
+        let tasks = (0..<10).map { _ in Task { try await URLSessionTransport.shared.send(request: stalled) } }
+        defer {
+            for task in tasks { task.cancel() }
+        }
+        try await eventually { try await server.events.count == 10 }
+        try await server.client().send(method: "GET", path: "ok")
+    }
+
     func testCancellationClosesTheConnection() async throws {
         let calls: [@Sendable (Client) async throws -> Void] = [
             { _ = try await $0.read(uri: "openbao+kv2://secret/a") },
