@@ -164,6 +164,16 @@ impl RequestSpec {
         ["auth/token/lookup-self", "sys/internal/ui/mounts"].contains(&self.path())
     }
 
+    /// Returns `true` for a strong read's probe for the leader. Unlike other status requests, it writes to storage.
+    pub fn is_leader_probe(&self) -> bool {
+        self.is_node_status && self.wrap_ttl.is_some()
+    }
+
+    /// Returns `true` if the request only reads a node's status.
+    pub fn reads_node_status(&self) -> bool {
+        self.is_node_status && !self.is_leader_probe()
+    }
+
     /// Returns `true` if the request renews a lease or the client's token.
     pub fn is_renewal(&self) -> bool {
         ["auth/token/renew-self", "sys/leases/renew"].contains(&self.path())

@@ -2,7 +2,7 @@
 //!
 //! The request loop decides what to send and when to retry. This module adds three things around each send. [`turn`]
 //! coalesces and queues requests for the same secret. [`dpop`] signs requests, and resends a request that was rejected
-//! because of clock skew. [`attempt`] keeps an overdue attempt open, and sends status queries beside a slow one.
+//! because of clock skew. [`attempt`] keeps an overdue attempt open, and sends liveness queries beside a slow one.
 
 mod attempt;
 mod dpop;
@@ -18,7 +18,7 @@ use futures_util::future::Either;
 
 use crate::call::ServerResponse;
 use crate::error::Result;
-use crate::host::{Host, Notice, Now, Signal, within};
+use crate::host::{Host, Notice, Now, Signal};
 use crate::http::{Failure, FailureKind, Request};
 use crate::observe::{ActiveAttempt, ActiveOperation, Initiator, Recorder};
 use crate::request_loop::{CallState, Input, SilenceStep, Step};
@@ -41,12 +41,10 @@ pub(crate) struct SharedSession {
     /// How many seeds were derived from `first_seed`.
     seed_count: AtomicUsize,
     clock_skew: ClockSkew,
-    /// Whether the client runs in a web page.
-    is_for_page: bool,
 }
 
 impl SharedSession {
-    pub fn new(session: Session, is_for_page: bool) -> Self {
+    pub fn new(session: Session) -> Self {
         Self {
             session: Mutex::new(session),
             closed: Signal::default(),
@@ -55,7 +53,6 @@ impl SharedSession {
             first_seed: OnceLock::new(),
             seed_count: AtomicUsize::new(0),
             clock_skew: ClockSkew::default(),
-            is_for_page,
         }
     }
 
@@ -108,9 +105,9 @@ impl SharedSession {
 
 /// Drives a call to completion, executing each step on the host and feeding back the result.
 pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut CallState) -> Result<ServerResponse> {
-    let _connection = ConnectionGuard::new(host, shared, run.request.deadline);
     let send = |request| host.send(request);
-    let mut driver = Driver { host, shared, run, send, turn: QueueGuard::new(shared), login_span: None };
+    let mut driver =
+        Driver { host, shared, run, send, turn: QueueGuard::new(shared), connection: None, login_span: None };
     let mut kept = KeptAttempt::none(shared);
     let mut input = Input::Start;
     loop {
@@ -159,9 +156,10 @@ struct Driver<'a, H: Host, S> {
     host: &'a H,
     shared: &'a SharedSession,
     run: &'a mut CallState,
-    /// Calls [`Host::send`]. A closure's bounds can name the type of that future, which open attempts must store.
+    /// Calls [`Host::send`]. Open attempts store its future, whose type can be named only as this closure's output.
     send: S,
     turn: QueueGuard<'a>,
+    connection: Option<ConnectionGuard<'a>>,
     login_span: Option<Box<ActiveOperation<'a, H>>>,
 }
 
@@ -181,7 +179,7 @@ impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a
     async fn sleep(&self, duration: Duration) -> Input {
         if self.host.wakes_across_tasks() {
             // Closing the client ends the sleep early.
-            within(self.host, duration, self.shared.closed.wait_until_set()).await;
+            race(self.shared.closed.wait_until_set(), self.host.sleep(duration)).await;
         } else {
             self.host.sleep(duration).await;
         }
@@ -193,20 +191,24 @@ impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a
             let left = self.run.request.deadline.saturating_sub(now);
             self.host.notice(&Notice::NotReached { error: &error.to_string(), left });
         }
-        waiter.wait(self.host, limit).await;
+        Box::pin(waiter.wait(self.host, limit)).await;
         Input::Elapsed
     }
 
-    /// Sends an attempt when it is the call's turn, and waits for its response or its timeout.
+    /// Sends an attempt when it is the call's turn, and waits for its response or its timeout. The rare waits are
+    /// boxed, so that they don't enlarge the future of every operation.
     async fn send(&mut self, mut request: Request, now: Duration, limit: Duration) -> Outcome<'a, H, F> {
         let Self { host, shared, .. } = *self;
         let deadline = self.run.request.deadline;
         // Cloudflare Workers limit the number of requests, and a Secrets API has no status endpoint.
         let sends_queries = host.wakes_across_tasks() && !self.run.is_for_secrets_api();
         let attempt = if self.turn.must_wait() {
-            let Some(flight) = self.turn.wait(host, deadline).await else { return self.replan() };
+            let Some(flight) = Box::pin(self.turn.wait(host, deadline)).await else { return self.replan() };
             OpenAttempt::Joined(flight)
         } else {
+            if self.connection.is_none() {
+                self.connection = ConnectionGuard::new(host, shared, deadline);
+            }
             let span = self.start_span(&mut request, self.run.resend_count(), now);
             let mut tracker = Tracker { span, flight: self.turn.take_flight() };
             let first_wait = if sends_queries { limit.min(QUERY_DELAY) } else { limit };
@@ -222,10 +224,10 @@ impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a
             }
             attempt
         };
-        self.wait_for_response(attempt, now, limit).await
+        Box::pin(self.wait_for_response(attempt, now, limit)).await
     }
 
-    /// Waits for the response to an attempt that began at `sent`: for `limit`, or longer if status queries show that
+    /// Waits for the response to an attempt that began at `sent`: for `limit`, or longer if liveness queries show that
     /// the server is only slow.
     async fn wait_for_response(
         &mut self,
@@ -253,6 +255,10 @@ impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a
                 }
                 // The read whose request this call has joined got no response, so the call needs its own.
                 Either::Left(None) => return self.replan(),
+                // A test host may have a constant clock, and sleeps that return immediately. Don't loop forever there.
+                Either::Right(Either::Right(())) if host.now().monotonic == sent => {
+                    return Outcome::TimedOut(attempt, limit);
+                }
                 Either::Right(_) => {}
             }
         }

@@ -72,7 +72,7 @@ pub trait Host {
 
     /// Sends the request once. It must not follow redirects, retry, add credentials or modify the target.
     ///
-    /// Dropping the future must cancel the request.
+    /// Dropping the future must cancel the request. One call may have up to three of these futures at a time.
     fn send(&self, request: Request) -> impl Future<Output = Result<Response, Failure>>;
 
     /// Returns the contents of a credential file, such as a service account token. The limit is
@@ -149,6 +149,12 @@ pub trait Host {
     /// connection. A firewall may have dropped all of them silently, and each dead connection would waste an attempt.
     fn close_idle_connections(&self, node: &Origin) {
         let _ = node;
+    }
+
+    /// Returns `true` if the platform opens at most six connections and queues further requests, as browsers and
+    /// Cloudflare Workers do. An attempt that has timed out then stays open only if a connection remains free.
+    fn limits_connections(&self) -> bool {
+        !self.wakes_across_tasks()
     }
 
     /// Returns `true` if one task may wake another, as a finished login wakes the tasks waiting for it.

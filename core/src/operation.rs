@@ -89,7 +89,7 @@ impl<H: Host> Client<H> {
         let credential = settings.take_credential();
         Self {
             host,
-            shared: Arc::new(SharedSession::new(Session::new(&settings, credential), settings.is_for_page())),
+            shared: Arc::new(SharedSession::new(Session::new(&settings, credential))),
             slots: Arc::new(Semaphore::new(settings.max_concurrent())),
             searches: Arc::new(Semaphore::new((settings.max_concurrent() / 4).max(1))),
             timeout: settings.deadline(),
@@ -324,7 +324,7 @@ impl<H: Host> Operation<'_, H> {
         Self { client: self.client, node, shared_read: ReadId::default(), deadline, attempt_limit: None, slot: None }
     }
 
-    /// Returns a sub-operation whose attempts time out after `limit`. This also applies to a request that can't be
+    /// Returns a sub-operation whose attempts have the time limit `limit`. It also applies to a request that can't be
     /// repeated, which would otherwise run until the deadline. The sub-operation runs in this operation's slot, which
     /// must already be [acquired](Self::acquire_slot).
     fn with_attempt_limit(&self, limit: Duration) -> Self {

@@ -49,7 +49,7 @@ use login::LoginState;
 use login_attempts::LoginAttempts;
 pub(crate) use overdue::Overdue;
 use retry::{Progress, RetryingRequest};
-pub(crate) use silence::{SilenceStep, StatusQuery};
+pub(crate) use silence::{LivenessQuery, SilenceStep};
 
 /// Returns the grace period for the calls that waited for a shared request, which timed out after `time`.
 ///

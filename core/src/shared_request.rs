@@ -180,8 +180,8 @@ impl<T: Clone> Waiter<T> {
     }
 
     /// Waits until the request completes or is abandoned. The host must be able to wake one task from another.
-    pub(crate) async fn ended(&self) {
-        self.0.ended.wait_until_set().await;
+    pub(crate) fn ended(&self) -> impl Future<Output = ()> {
+        self.0.ended.wait_until_set()
     }
 
     /// Returns the result, if there is one and it applies to a waiter with this `deadline`.

@@ -87,7 +87,7 @@ pub(crate) enum InitialLimit {
     UntilFallback(Duration),
     /// The operation chose this limit, for example to keep time for checking or repeating the request.
     SetByOperation(Duration),
-    /// Most or all of the read's time, because the previous read got no response. Keeping an attempt open doesn't help
+    /// Up to 20 s of the read's time, because the previous read got no response. Keeping an attempt open doesn't help
     /// if its connect limit ends it, or if retries take the bandwidth that its download needs.
     Long,
 }
@@ -222,6 +222,8 @@ pub(crate) struct Timeouts {
     has_unanswered_read: bool,
     /// When a limit last expired.
     pub last_expiry: Option<Duration>,
+    /// Until when attempts wait for a server that is slow but alive.
+    pub slow_server_until: Duration,
 }
 
 impl Timeouts {
@@ -247,7 +249,7 @@ impl Timeouts {
             InitialLimit::UntilFallback(limit) => limit,
             InitialLimit::SetByOperation(limit) => needed.max(limit),
             InitialLimit::Long => {
-                let attempt = silence::latest_retry(Duration::ZERO, left).max(2 * LONG_TIMEOUT).min(left);
+                let attempt = left.min(2 * LONG_TIMEOUT);
                 return Limits { attempt, connect: attempt.saturating_sub(attempt / 10) };
             }
         };
@@ -260,6 +262,8 @@ impl Timeouts {
 
         let remembered = self.slow_connect_limit.min(if is_set_by_operation { attempt } else { allowance });
         let connect = self.raised_connect_limit(growth).min(before_last_attempt).max(remembered).max(CONNECT_TIMEOUT);
+        // A probe has only one attempt, so its connect limit has no chance to grow.
+        let connect = if spec.is_leader_probe() { attempt } else { connect };
         // The connect timeout must fire before the attempt's limit and the deadline. Only a connect timeout proves that
         // a change was never sent; after any other timeout, its outcome must be reported as indeterminate.
         let end = if spec.replay == RetrySafety::Harmless { attempt } else { attempt.min(left) };

@@ -48,22 +48,33 @@ impl NodeStatus {
     }
 }
 
-/// The fields of `sys/leader` that describe a node's role.
-#[derive(Debug, Deserialize)]
-pub(crate) struct LeaderStatus {
-    ha_enabled: bool,
-    #[serde(default)]
-    is_self: bool,
+/// The role of the node that responded to `sys/leader`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    /// The leader, or a server without high availability.
+    Active,
+    Standby,
+    /// A rate limit quota rejected the request. By default, `sys/leader` isn't exempt.
+    Unknown,
 }
 
-impl LeaderStatus {
-    /// Returns `None` for an error, and for a response that isn't OpenBao's.
+impl Role {
+    /// Returns `None` if the node can't serve requests, or if the response isn't OpenBao's.
     pub fn parse(response: &Response) -> Option<Self> {
-        if response.status() == 200 { response.deserialize() } else { None }
-    }
-
-    pub fn is_standby(&self) -> bool {
-        self.ha_enabled && !self.is_self
+        #[derive(Deserialize)]
+        struct Leader {
+            ha_enabled: bool,
+            #[serde(default)]
+            is_self: bool,
+        }
+        match response.status() {
+            200 => {
+                let Leader { ha_enabled, is_self } = response.deserialize()?;
+                Some(if ha_enabled && !is_self { Self::Standby } else { Self::Active })
+            }
+            429 if response.body_contains("rate limit quota exceeded") => Some(Self::Unknown),
+            _ => None,
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! The attempts that a call has open, and the status queries that it sends while they are unanswered.
+//! The attempts that a call has open, and the liveness queries that it sends while they are unanswered.
 
 use std::future::{Future, pending};
 use std::pin::Pin;
@@ -9,10 +9,10 @@ use super::turn::OwnFlight;
 use crate::host::Host;
 use crate::http::{Failure, Response};
 use crate::observe::ActiveAttempt;
-use crate::request_loop::{CallState, Input, Overdue, StatusQuery};
+use crate::request_loop::{CallState, Input, LivenessQuery, Overdue};
 use crate::shared_request::Waiter;
 
-/// What [`Host::send`] returns.
+/// The result of [`Host::send`].
 pub(super) type SendResult = Result<Response, Failure>;
 
 /// Records and shares the result of a request in flight.
@@ -39,7 +39,7 @@ pub(super) struct ConnectionGuard<'a> {
 impl<'a> ConnectionGuard<'a> {
     /// Returns `None` unless the platform limits connections.
     pub fn new(host: &impl Host, shared: &'a SharedSession, deadline: Duration) -> Option<Self> {
-        if host.wakes_across_tasks() && !shared.is_for_page {
+        if !host.limits_connections() {
             return None;
         }
         let now = host.now().monotonic;
@@ -73,7 +73,7 @@ impl<H: Host, F: Future<Output = SendResult>> OpenAttempt<'_, H, F> {
                 Some(result)
             }
             Self::Joined(waiter) => {
-                waiter.ended().await;
+                Box::pin(waiter.ended()).await;
                 waiter.result(Duration::MAX)?.ok().map(Ok)
             }
         }
@@ -137,15 +137,15 @@ impl<'a, H: Host, F: Future<Output = SendResult>> KeptAttempt<'a, H, F> {
     }
 }
 
-/// The status query that the call is sending, if any.
-pub(super) struct OwnQuery<'a, H: Host, F>(Option<(Pin<Box<F>>, StatusQuery, ActiveAttempt<'a, H>)>);
+/// The liveness query that the call is sending, if any.
+pub(super) struct OwnQuery<'a, H: Host, F>(Option<(Pin<Box<F>>, LivenessQuery, ActiveAttempt<'a, H>)>);
 
 impl<'a, H: Host, F: Future<Output = SendResult>> OwnQuery<'a, H, F> {
     pub fn none() -> Self {
         Self(None)
     }
 
-    pub fn new(query: StatusQuery, span: ActiveAttempt<'a, H>, response: F) -> Self {
+    pub fn new(query: LivenessQuery, span: ActiveAttempt<'a, H>, response: F) -> Self {
         Self(Some((Box::pin(response), query, span)))
     }
 
@@ -153,7 +153,7 @@ impl<'a, H: Host, F: Future<Output = SendResult>> OwnQuery<'a, H, F> {
     pub async fn finish(&mut self, host: &H, shared: &SharedSession) {
         let Some((response, query, span)) = &mut self.0 else { return pending().await };
         let result = response.await;
-        span.end_status_query(&result);
+        span.end_liveness_query(&result);
         let now = host.now().monotonic;
         shared.with(|session| query.record(session, result.as_ref().ok(), now));
         self.0 = None;

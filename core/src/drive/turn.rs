@@ -67,11 +67,9 @@ impl<'a> QueueGuard<'a> {
     /// Waits for a slot in the queue, or for the end of a flight that began too early for this call. If the call can
     /// use the response of the flight that it has joined, returns that flight immediately.
     pub async fn wait(&mut self, host: &impl Host, deadline: Duration) -> Option<Waiter<Response>> {
-        if let Some(JoinedFlight { waiter, limit, is_usable }) = self.joined.take() {
+        if let Some(JoinedFlight { waiter, stale_wait }) = self.joined.take() {
             self.leave_queue();
-            if is_usable {
-                return Some(waiter);
-            }
+            let Some(limit) = stale_wait else { return Some(waiter) };
             waiter.wait(host, limit).await;
         } else if let Some(slot) = &self.slot {
             slot.wait_until_granted(host, deadline).await;

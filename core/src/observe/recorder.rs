@@ -211,8 +211,8 @@ impl<'a, H: Host> ActiveAttempt<'a, H> {
         self.report_result(result, is_served && scope.needs_failover && !self.is_overdue);
     }
 
-    /// Ends a status query, which is sent beside another attempt and so has no part in a failover.
-    pub fn end_status_query(&mut self, result: &Result<Response, Failure>) {
+    /// Ends a liveness query, which is sent beside another attempt and so has no part in a failover.
+    pub fn end_liveness_query(&mut self, result: &Result<Response, Failure>) {
         self.report_result(result, false);
     }
 

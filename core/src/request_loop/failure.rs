@@ -46,7 +46,7 @@ impl RetryingRequest {
         }
         // A status query normally tries each node once. On a slow link, all those attempts time out, so try the nodes
         // again with the time limits that the timeouts have raised.
-        if self.spec.is_node_status && expired.is_some() && self.may_be_slow_link(session) {
+        if self.spec.reads_node_status() && expired.is_some() && self.may_be_slow_link(session) {
             let is_last_node = self.pinned_node.is_some() || session.nodes.choose(&self.tried).is_none();
             if is_last_node {
                 self.tried.clear();

@@ -20,8 +20,8 @@ pub(super) struct LoginAttempts {
     in_flight: Option<Attempt>,
     /// The last attempt that got no response.
     unanswered: Option<Attempt>,
-    /// The rejection of a retry, while the request waits for its overdue attempt.
-    rejection: Option<Box<Response>>,
+    /// The request's failure, which is held back while its overdue attempt may still succeed.
+    rejection: Option<Box<Progress>>,
     /// The number of attempts that got no response before the first rejection. If a rejection follows, they may have
     /// counted towards a lockout too.
     lost: u32,
@@ -37,15 +37,31 @@ impl LoginAttempts {
         now: Duration,
         input: Input,
     ) -> Progress {
-        let input = match (input, self.rejection.take()) {
-            // The overdue attempt may have spent a single-use credential. Then only its response has a token.
-            (Input::Response(response), _) if self.rejects_retry(request, &response) => {
-                self.rejection = Some(Box::new(response));
-                return Progress::Next(Step::Listen(EARLIER_LOGIN_WAIT.min(request.deadline.saturating_sub(now))));
-            }
-            (Input::Elapsed, Some(rejection)) => Input::Response(*rejection),
-            (input, _) => input,
+        if let (Input::Elapsed, Some(rejection)) = (&input, self.rejection.take()) {
+            return *rejection;
+        }
+        let progress = self.step_request(request, session, now, input);
+        let has_failed = match &progress {
+            Progress::Next(_) => false,
+            Progress::Done(Ok(response)) => !response.is_success(),
+            Progress::Done(Err(_)) | Progress::TokenRejected(_) => true,
         };
+        let is_rejected = has_failed && session.tokens.backoff.blocking_error(now).is_some();
+        // The overdue attempt may have spent a single-use credential. Then only its response has a token.
+        if is_rejected && self.unanswered.is_some() {
+            self.rejection = Some(Box::new(progress));
+            return Progress::Next(Step::Listen(EARLIER_LOGIN_WAIT.min(request.deadline.saturating_sub(now))));
+        }
+        progress
+    }
+
+    fn step_request(
+        &mut self,
+        request: &mut RetryingRequest,
+        session: &mut Session,
+        now: Duration,
+        input: Input,
+    ) -> Progress {
         self.finish_attempt(request, session, now, &input);
         let blocked =
             session.tokens.backoff.blocking_error(now).map(|error| error.about(request.spec.path().to_owned()));
@@ -67,16 +83,15 @@ impl LoginAttempts {
         progress
     }
 
-    /// Returns `true` if `response` rejects the credential, and an earlier attempt got no response.
-    fn rejects_retry(&self, request: &RetryingRequest, response: &Response) -> bool {
-        let is_retry = self.unanswered.is_some() && self.in_flight.is_some();
-        is_retry && matches!(login_result(request, response), LoginOutcome::Refused(_))
-    }
-
     /// Records the result of the attempt that `input` ends, if any.
     fn finish_attempt(&mut self, request: &RetryingRequest, session: &mut Session, now: Duration, input: &Input) {
-        let overdue = self.unanswered.filter(|_| matches!(input, Input::Late(..)));
-        if let Some(attempt) = self.in_flight.take().or(overdue) {
+        let attempt = match (self.in_flight.take(), input) {
+            // The login has succeeded, so end the backoff that the rejection of its own retry has started.
+            (None, Input::Late(..)) if request.proof.is_none() => Some(session.tokens.backoff.begin(now)),
+            (None, Input::Late(..)) => self.unanswered,
+            (attempt, _) => attempt,
+        };
+        if let Some(attempt) = attempt {
             let outcome = match input {
                 Input::Response(response) | Input::Late(_, response) => login_result(request, response),
                 Input::Failed(failure) => match failure.kind() {

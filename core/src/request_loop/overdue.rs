@@ -20,12 +20,13 @@ use crate::session::token::Generation;
 #[derive(Debug)]
 pub(crate) struct Overdue {
     spec: Arc<RequestSpec>,
-    /// The request's nonce, which tells it from the call's other requests.
+    /// The request's nonce, which distinguishes it from the call's other requests.
     nonce: u64,
     generation: Option<Generation>,
     carries_credential: bool,
     pub node: Option<NodeId>,
     sent: Duration,
+    limit: Duration,
     opens_connection: bool,
     routing: Routing,
     required_index: Option<Arc<ClusterIndex>>,
@@ -55,6 +56,7 @@ impl CallState {
             carries_credential: request.carries_credential(),
             node: request.node,
             sent: request.sent,
+            limit: request.limits.attempt,
             opens_connection: request.opens_connection,
             routing: request.routing,
             required_index: request.required_index.clone(),
@@ -81,8 +83,11 @@ impl RetryingRequest {
         self.opens_connection = overdue.opens_connection;
         self.routing = overdue.routing;
         self.required_index = overdue.required_index;
-        // The attempt could run until the deadline, so all of its time counts as latency.
-        self.limits.attempt = self.deadline.saturating_sub(self.sent);
+        // The limit caps the latency that is recorded. One stall must not raise later limits more than a retry's success
+        // would, or the next failover would be slow.
+        self.limits.attempt = self.limits.attempt.max(overdue.limit);
+        // If the response is a rejection or stale, another node must be tried, even the one whose retry was cancelled.
+        self.tried = Vec::from_iter(overdue.node);
         self.has_expired = false;
         self.on_response(session, now, response)
     }

@@ -2,47 +2,48 @@
 //!
 //! OpenBao executes a request even if its client has abandoned it. So retrying at a slow server multiplies its load, and
 //! with many clients a short stall becomes a lasting outage. An attempt therefore outlasts its time limit for as long as
-//! [status queries](crate::session::liveness) show that the server is alive.
+//! [liveness queries](crate::session::liveness) show that the server is alive.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::retry::RetryingRequest;
 use super::{CallState, Phase};
 use crate::call::NodeRequirement;
-use crate::call::status::{self, LeaderStatus};
+use crate::call::status::{self, Role};
 use crate::http::{Request, Response};
+use crate::route::leader::StandbyMode;
 use crate::session::Session;
-use crate::session::liveness::Status;
+use crate::session::liveness::{Query, Status};
 use crate::session::nodes::NodeId;
-use crate::shared_request::Requester;
-use crate::timeouts::silence::{FIRST_QUERY_WAIT, QUERY_TIMEOUT, latest_retry};
+use crate::timeouts::silence::{FIRST_QUERY_WAIT, QUERY_CONNECT_TIMEOUT, latest_retry};
 
-/// What to do while an attempt is unanswered.
+/// The next step while an attempt is unanswered.
 #[derive(Debug)]
 pub(crate) enum SilenceStep {
     /// Send this query beside the attempt.
-    Query(StatusQuery, Request),
+    Query(LivenessQuery, Request),
     /// Check again after this time, or when the call's own query has finished.
     Wait(Duration),
     /// Report the attempt as timed out.
     TimedOut,
 }
 
-/// A status query that one call sends on behalf of all.
+/// A liveness query that one call sends on behalf of all.
 #[derive(Debug)]
-pub(crate) struct StatusQuery {
+pub(crate) struct LivenessQuery {
     node: NodeId,
-    requester: Requester,
+    query: Arc<Query>,
 }
 
-impl StatusQuery {
+impl LivenessQuery {
     /// Records the query's result. `response` is `None` if the request failed.
     pub fn record(&self, session: &mut Session, response: Option<&Response>, now: Duration) {
         if response.is_some() {
             session.nodes.record_reachable(Some(self.node));
         }
         if let Some(liveness) = session.nodes.liveness(self.node) {
-            liveness.finish_query(&self.requester, response.and_then(LeaderStatus::parse), now);
+            liveness.finish_query(&self.query, response.and_then(Role::parse), now);
         }
     }
 }
@@ -65,30 +66,32 @@ impl CallState {
 }
 
 impl RetryingRequest {
-    /// Returns `true` if status queries may extend the last attempt's time limit.
+    /// Returns `true` if liveness queries may extend the last attempt's time limit.
     fn waits_for_slow_server(&self, session: &Session) -> bool {
         let is_read = self.node_requirement(session) == NodeRequirement::AnyNode || self.routing.may_fall_back();
-        let other_node_can_serve = is_read && self.node_count(session) > 1;
+        // Standbys that forward every request, as Vault's do, would pass a retry to the same slow leader.
+        let has_other_nodes = self.node_count(session) > 1 && session.leader.standbys() != StandbyMode::Forward;
+        let other_node_can_serve = is_read && has_other_nodes;
         // Waiting for a renewal that was lost could outlast the lease.
         let is_urgent = self.spec.is_renewal();
         let has_long_limit = self.sent.saturating_add(self.limits.attempt) >= self.latest_retry();
-        let can_query = !self.spec.is_node_status && !self.spec.is_for_secrets_api() && !session.closed;
+        let can_query = !self.spec.reads_node_status() && !self.spec.is_for_secrets_api() && !session.closed;
         can_query && !other_node_can_serve && !is_urgent && !has_long_limit
     }
 
     fn latest_retry(&self) -> Duration {
-        latest_retry(self.first_sent.unwrap_or(self.sent), self.deadline)
+        latest_retry(self.first_sent.unwrap_or(self.sent), self.sent, self.deadline)
     }
 
     fn on_silence(&self, session: &mut Session, now: Duration, limit_end: Duration) -> SilenceStep {
         let Some(node) = self.node else { return wait_until(limit_end, now) };
         let first_query = self.sent.saturating_add(session.timeouts.query_delay(&self.spec, self.limits.attempt));
-        let fallback = self.routing.fallback_time(session, now, self.deadline);
+        let fallback = self.routing.fallback_time(session, now);
         let status = session.nodes.liveness(node).map_or(Status::Failed, |liveness| liveness.status(self.sent, now));
         let extended = match (status, fallback) {
             (Status::Failed, _) => return wait_until(limit_end, now),
-            (Status::Unknown, None) => first_query.saturating_add(FIRST_QUERY_WAIT),
-            (Status::Unknown | Status::Alive { has_reached_standby: true, .. }, Some(fallback)) => fallback,
+            (Status::Unknown, _) => first_query.saturating_add(FIRST_QUERY_WAIT).min(fallback.unwrap_or(Duration::MAX)),
+            (Status::Alive { has_standby: true, .. }, Some(fallback)) => fallback,
             // Without a standby, a read's fallback would only be another request to the same slow server.
             (Status::Alive { until, .. }, _) => until,
         };
@@ -96,30 +99,32 @@ impl RetryingRequest {
         if now >= end {
             return SilenceStep::TimedOut;
         }
+        if matches!(status, Status::Alive { .. }) {
+            session.timeouts.slow_server_until = session.timeouts.slow_server_until.max(end);
+        }
         if now >= limit_end {
-            // The attempt may have taken a connection that a NAT has dropped, and the queries another one. Don't let
-            // further requests wait on dead connections too.
+            // A connection that a NAT has dropped looks like a slow server, because the queries use another one. Keep
+            // further requests from waiting on dead connections too.
             session.nodes.close_idle_connections(node, self.sent, now);
         }
         let next_check = if now < limit_end { limit_end } else { end };
         if now < first_query {
             return wait_until(first_query.min(next_check), now);
         }
-        begin_query(session, node, now).unwrap_or_else(|due| wait_until(due.min(next_check), now))
+        self.begin_query(session, node, now).unwrap_or_else(|due| wait_until(due.min(next_check), now))
     }
-}
 
-/// Starts a status query at `node` if one is due. Otherwise returns the time at which to check again.
-fn begin_query(session: &mut Session, node: NodeId, now: Duration) -> Result<SilenceStep, Duration> {
-    let may_be_load_balancer = session.nodes.len() == 1;
-    let (Some(origin), Some(liveness)) = (session.nodes.origin(node).cloned(), session.nodes.liveness(node)) else {
-        return Err(Duration::MAX);
-    };
-    let requester = liveness.begin_query(now)?;
-    let mut request = status::leader_request(origin, &session.headers);
-    request.closes = may_be_load_balancer && liveness.seeks_other_nodes();
-    request.connect_timeout = QUERY_TIMEOUT;
-    Ok(SilenceStep::Query(StatusQuery { node, requester }, request))
+    /// Starts a liveness query at `node` if one is due. Otherwise returns the time at which to check again.
+    fn begin_query(&self, session: &mut Session, node: NodeId, now: Duration) -> Result<SilenceStep, Duration> {
+        let (Some(origin), Some(liveness)) = (session.nodes.origin(node).cloned(), session.nodes.liveness(node)) else {
+            return Err(Duration::MAX);
+        };
+        let query = liveness.begin_query(now, self.routing.may_fall_back())?;
+        let mut request = status::leader_request(origin, &session.headers);
+        request.closes = query.closes_connection;
+        request.connect_timeout = self.limits.connect.max(QUERY_CONNECT_TIMEOUT);
+        Ok(SilenceStep::Query(LivenessQuery { node, query }, request))
+    }
 }
 
 fn wait_until(time: Duration, now: Duration) -> SilenceStep {

@@ -197,27 +197,20 @@ impl Routing {
         matches!(self.phase, Phase::AwaitingLeader { .. })
     }
 
-    /// Returns when the fallback timer expires, if it is running.
-    fn timer_end(&self, session: &Session, now: Duration, deadline: Duration) -> Option<Duration> {
-        let Phase::AwaitingLeader { budget, until, .. } = self.phase else { return None };
-        let budget = session.timeouts.time_for_leader(deadline.saturating_sub(now)).min(budget);
-        // A leader that responds to other requests is available, so each such response restarts the timer.
-        Some(until.max(session.leader.last_response_at().saturating_add(budget)))
-    }
-
-    /// Returns the time from which a timeout of the current attempt leads to a fallback, and not to a retry at the
-    /// leader. Returns `None` if the request can't fall back.
-    pub fn fallback_time(&self, session: &Session, now: Duration, deadline: Duration) -> Option<Duration> {
-        let end = self.timer_end(session, now, deadline)?;
-        Some(if session.leader.is_unavailable(now) { now } else { end })
+    /// Returns when the read's wait for the leader ends, or `None` if the request can't fall back to a standby.
+    pub fn fallback_time(&self, session: &Session, now: Duration) -> Option<Duration> {
+        let Phase::AwaitingLeader { until, .. } = self.phase else { return None };
+        Some(if session.leader.is_unavailable(now) { now } else { until })
     }
 
     /// Falls back to a standby if the read has waited long enough for the leader.
     pub fn fall_back_if_due(&mut self, session: &mut Session, now: Duration, deadline: Duration) {
-        match (self.timer_end(session, now, deadline), &mut self.phase) {
-            (Some(end), _) if now >= end => self.fall_back(session, now),
-            (Some(end), Phase::AwaitingLeader { until, .. }) => *until = end,
-            _ => {}
+        let Phase::AwaitingLeader { budget, until, .. } = &mut self.phase else { return };
+        let budget = session.timeouts.time_for_leader(deadline.saturating_sub(now)).min(*budget);
+        // A leader that responds to other requests is available, so each such response restarts the timer.
+        *until = (*until).max(session.leader.last_response_at().saturating_add(budget));
+        if now >= *until {
+            self.fall_back(session, now);
         }
     }
 

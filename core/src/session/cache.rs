@@ -187,7 +187,9 @@ impl Cache {
             }
         }
 
-        let left = record.started.saturating_add(stall_limit(has_fallback)).saturating_sub(now);
+        // Taking over from a read that waits for a slow server would only send that server a copy.
+        let stalls_at = record.started.saturating_add(stall_limit(has_fallback)).max(timeouts.slow_server_until);
+        let left = stalls_at.saturating_sub(now);
         let head_start = query.began.saturating_sub(record.started);
         let has_stalled = left.is_zero();
         // Don't join a read in flight that may return outdated data: a strong read needs its own request, the client

@@ -7,8 +7,8 @@ use std::time::Duration;
 /// The number of concurrent connections that a Worker may open, and that a browser opens to one host.
 const PLATFORM_LIMIT: usize = 6;
 
-/// One reservation for each call and each overdue attempt, stored as its deadline. A plain counter would leak: if a
-/// visitor disconnects, a Worker stops its task without dropping it.
+/// One reservation for each call that has sent a request and each overdue attempt, stored as its deadline. A plain
+/// counter would leak: if a visitor disconnects, a Worker stops its task without dropping it.
 #[derive(Debug, Default)]
 pub(crate) struct Connections(VecDeque<Duration>);
 

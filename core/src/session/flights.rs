@@ -59,10 +59,9 @@ pub(crate) struct FlightId {
 #[derive(Debug)]
 pub(crate) struct JoinedFlight {
     pub waiter: Waiter<Response>,
-    /// The longest time to wait.
-    pub limit: Duration,
-    /// Whether the request was sent after the read began, so that the read may use its response.
-    pub is_usable: bool,
+    /// Set if the request was sent before the read began. The read then can't use its response, and waits at most this
+    /// long to share the next request.
+    pub stale_wait: Option<Duration>,
 }
 
 #[derive(Debug, Default)]
@@ -90,19 +89,13 @@ impl Flights {
         }
         let matching = self.table.iter_hash_mut(key.hash()).filter(|flight| flight.key == *key);
         let flight = matching.max_by_key(|flight| flight.number)?;
-        let is_usable = flight.number > earlier;
-        let limit = if is_usable {
-            limit
-        } else {
-            // This read can't use the response in flight, and waits only to share the next request. Limit the wait,
-            // because the request in flight may be stuck.
-            let wait_until = flight.sent.saturating_add(MAX_STALE_FLIGHT_WAIT.min(limit / 4));
-            wait_until.saturating_sub(now)
-        };
-        if limit.is_zero() {
+        // Limit the wait for a response that this read can't use, because the request in flight may be stuck.
+        let wait_until = flight.sent.saturating_add(MAX_STALE_FLIGHT_WAIT.min(limit / 4));
+        let stale_wait = (flight.number <= earlier).then(|| wait_until.saturating_sub(now));
+        if stale_wait == Some(Duration::ZERO) {
             return None;
         }
-        Some(JoinedFlight { waiter: flight.request.waiter(), limit, is_usable })
+        Some(JoinedFlight { waiter: flight.request.waiter(), stale_wait })
     }
 
     /// Records that a read sends its request now.

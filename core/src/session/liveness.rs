@@ -1,23 +1,22 @@
-//! Tells a slow server from a dead one. While requests to an address are unanswered, one call at a time queries
-//! `sys/leader` there, and all calls of the client share the result.
+//! Distinguishes a slow server from a dead one. While requests to an address are unanswered, one call at a time sends a
+//! *liveness query*, `GET sys/leader`, and all calls of the client share the result.
 //!
 //! The query needs no token and isn't audited, so OpenBao responds to it even while its disk or audit device stalls.
 
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use crate::call::status::LeaderStatus;
-use crate::shared_request::{Requester, SharedRequest};
-use crate::timeouts::silence::{QUERY_DELAY, QUERY_TIMEOUT, pause_after_query};
+use crate::call::status::Role;
+use crate::timeouts::silence::{QUERY_DELAY, QUERY_INTERVAL, QUERY_TIMEOUT, STANDBY_SEARCH_INTERVAL};
 
 /// How many queries of a series close their connection, so that a load balancer routes the next one to another node.
-const RECONNECTING_QUERIES: u32 = 3;
+const MAX_RECONNECTS: u8 = 3;
 
-/// The status queries to one address.
+/// The liveness queries to one address.
 #[derive(Debug, Default)]
 pub(crate) struct Liveness {
-    query: SharedRequest,
-    /// When the query in flight times out.
-    query_deadline: Duration,
+    /// The query in flight. The call that sends it owns it, so it disappears if that call ends first.
+    query: Weak<Query>,
     /// The earliest time for the next query.
     next_query: Duration,
     /// When a query last failed or timed out.
@@ -25,23 +24,29 @@ pub(crate) struct Liveness {
     series: Series,
 }
 
+#[derive(Debug)]
+pub(crate) struct Query {
+    deadline: Duration,
+    pub closes_connection: bool,
+}
+
 /// Consecutive queries with valid responses.
 #[derive(Debug, Default)]
 struct Series {
-    count: u32,
-    /// Whether a standby has responded to one of them.
-    has_reached_standby: bool,
+    reconnects: u8,
+    /// Whether a query may have reached a standby.
+    has_standby: bool,
     /// When the series ends, unless another query succeeds.
     valid_until: Duration,
 }
 
-/// What the queries show about an address.
+/// The state of an address, according to the queries.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Status {
     /// No recent query has completed.
     Unknown,
-    /// Queries succeed. This holds `until` the next response is overdue.
-    Alive { until: Duration, has_reached_standby: bool },
+    /// Queries succeed. The status expires at `until`, unless another one does.
+    Alive { until: Duration, has_standby: bool },
     /// A query has failed or timed out.
     Failed,
 }
@@ -49,61 +54,54 @@ pub(crate) enum Status {
 impl Liveness {
     /// Returns the status of the address for a request that was sent at `sent`.
     pub fn status(&mut self, sent: Duration, now: Duration) -> Status {
-        let is_awaited = !self.query.is_idle() && !self.query.is_abandoned();
-        if is_awaited && now >= self.query_deadline {
-            self.query = SharedRequest::default();
-            self.record_failure(self.query_deadline);
-        }
-        if now >= self.series.valid_until {
-            self.series = Series::default();
+        if let Some(query) = self.query.upgrade().filter(|query| now >= query.deadline) {
+            self.finish_query(&query, None, query.deadline);
         }
         // A later success doesn't undo a failure: a load balancer may have removed the node that has the request.
         if self.failed_at > sent {
             return Status::Failed;
         }
-        match self.series {
-            Series { count: 0, .. } => Status::Unknown,
-            Series { valid_until, has_reached_standby, .. } => {
-                Status::Alive { until: valid_until, has_reached_standby }
-            }
+        if now >= self.series.valid_until {
+            self.series = Series::default();
+            return Status::Unknown;
         }
+        Status::Alive { until: self.series.valid_until, has_standby: self.series.has_standby }
     }
 
-    /// Starts a query if one is due. Otherwise returns the time at which to check again.
-    pub fn begin_query(&mut self, now: Duration) -> Result<Requester, Duration> {
+    /// Starts a query if one is due. Otherwise returns the time at which to check again. `seeks_standby` is set for a
+    /// read that could fall back to a standby behind this address.
+    pub fn begin_query(&mut self, now: Duration, seeks_standby: bool) -> Result<Arc<Query>, Duration> {
         if now < self.next_query {
             return Err(self.next_query);
         }
         // A query is cancelled when its call ends, so the other calls check regularly whether one must take over.
         let next_check = now.saturating_add(QUERY_DELAY);
-        if self.query.is_in_flight(now) {
-            return Err(next_check.min(self.query_deadline));
+        if let Some(query) = self.query.upgrade() {
+            return Err(next_check.min(query.deadline));
         }
+        let closes_connection = seeks_standby && !self.series.has_standby && self.series.reconnects < MAX_RECONNECTS;
+        let query = Arc::new(Query { deadline: now.saturating_add(QUERY_TIMEOUT), closes_connection });
+        self.query = Arc::downgrade(&query);
         self.next_query = next_check;
-        self.query_deadline = now.saturating_add(QUERY_TIMEOUT);
-        Ok(self.query.begin(now, QUERY_TIMEOUT))
+        Ok(query)
     }
 
-    /// Returns `true` if a query should close its connection, in case the address is a load balancer.
-    pub fn seeks_other_nodes(&self) -> bool {
-        self.series.count < RECONNECTING_QUERIES
-    }
-
-    /// Records the result of a query, which is `None` unless it got a valid response.
-    pub fn finish_query(&mut self, requester: &Requester, result: Option<LeaderStatus>, now: Duration) {
-        let is_current = self.query.finish(requester, None);
+    /// Records the result of a query. `role` is `None` unless it got a valid response.
+    pub fn finish_query(&mut self, query: &Arc<Query>, role: Option<Role>, now: Duration) {
+        let is_current = self.query.as_ptr() == Arc::as_ptr(query);
         if !is_current {
             return;
         }
-        let Some(status) = result else { return self.record_failure(now) };
-        self.next_query = now.saturating_add(pause_after_query(self.series.count));
-        self.series.count = self.series.count.saturating_add(1);
-        self.series.has_reached_standby |= status.is_standby();
+        self.query = Weak::new();
+        let Some(role) = role else {
+            self.failed_at = now;
+            self.series = Series::default();
+            return;
+        };
+        self.series.reconnects += u8::from(query.closes_connection);
+        self.series.has_standby |= role != Role::Active;
+        let seeks_standby = query.closes_connection && !self.series.has_standby;
+        self.next_query = now.saturating_add(if seeks_standby { STANDBY_SEARCH_INTERVAL } else { QUERY_INTERVAL });
         self.series.valid_until = self.next_query.saturating_add(QUERY_TIMEOUT);
-    }
-
-    fn record_failure(&mut self, at: Duration) {
-        self.failed_at = at;
-        self.series = Series::default();
     }
 }

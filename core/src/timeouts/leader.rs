@@ -28,14 +28,14 @@ impl LeaderBudget {
     pub const LOAD_BALANCER: Self = Self { time: Duration::from_secs(4), attempts: 8 };
 }
 
-/// Returns one attempt's share of the time that a read was `granted` for the leader behind a load balancer, after
-/// `misses` attempts. The attempt may hang at a cut-off standby, so it leaves time to reach another node.
+/// Returns the limit of one attempt behind a load balancer. `granted` is the read's whole time for the leader. The
+/// attempt may hang at a cut-off standby, so it leaves time to reach another node.
 pub(crate) fn share_behind_load_balancer(granted: Duration, misses: u8) -> Duration {
     if misses == 0 { LEADER_TIMEOUT.min(granted / 2) } else { LEADER_TIMEOUT / 2 }
 }
 
 /// Returns how long a call with this `timeout` searches the listed nodes for the leader, on a fast link. If standbys
-/// forward reads, the search `is_optional`. It then gets only half of the time, and the read keeps the rest.
+/// forward reads, the search is optional. It then gets only half of the time, and the read keeps the rest.
 pub(crate) fn default_search_limit(timeout: Duration, is_optional: bool) -> Duration {
     let limit = LEADER_TIMEOUT.min(timeout / 2);
     if is_optional { limit / 2 } else { limit }
@@ -59,7 +59,7 @@ impl Timeouts {
         limit.max(self.allowance(RequestKind::Other))
     }
 
-    /// Returns how much of the time that is `left` a read may spend on the leader. It normally keeps half for the
+    /// Returns how much of its remaining time a read may spend on the leader. It normally keeps half for the
     /// fallback to a standby, even if a login or a queue has already used most of the timeout.
     pub fn time_for_leader(&self, left: Duration) -> Duration {
         // If there is only time for one download, a fallback would take the bandwidth that the leader's response needs.
@@ -67,7 +67,7 @@ impl Timeouts {
         if fits_two_reads { left / 2 } else { left }
     }
 
-    /// Returns the shortest wait whose timeout shows that the leader is unavailable, if the read `wanted` a longer one.
+    /// Returns the shortest wait whose timeout shows that the leader is unavailable. `wanted` is the usual wait.
     pub fn conclusive_wait(&self, wanted: Duration) -> Duration {
         let expected = self.expected_latency(RequestKind::Read);
         (expected + expected / 2).max(wanted.min(LEADER_TIMEOUT) / 2)

@@ -1,44 +1,49 @@
-//! The timing of the [status queries](crate::session::liveness), and of the wait that they justify.
+//! The timing of [liveness queries](crate::session::liveness), and of the wait that they justify.
 
 use std::time::Duration;
 
-use super::{ATTEMPT_TIMEOUT, LONG_TIMEOUT, RequestKind, SHORT_TIMEOUT, Timeouts};
+use super::{ATTEMPT_TIMEOUT, LONG_TIMEOUT, RequestKind, Timeouts};
 use crate::call::RequestSpec;
 
 /// How long a request is unanswered before the first query, unless such requests are usually slow.
 pub(crate) const QUERY_DELAY: Duration = Duration::from_millis(500);
 
+/// The pause after a successful query.
+pub(crate) const QUERY_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The pause between queries that look for a standby behind a load balancer, before a read has to fall back.
+pub(crate) const STANDBY_SEARCH_INTERVAL: Duration = Duration::from_millis(60);
+
 /// The time limit of a query. A server whose processors are overloaded can take 3 s.
 pub(crate) const QUERY_TIMEOUT: Duration = ATTEMPT_TIMEOUT;
 
-/// How long the first query may delay the retry of an attempt with a short limit.
-pub(crate) const FIRST_QUERY_WAIT: Duration = SHORT_TIMEOUT;
+/// The lowest connect limit of a query. At such an overloaded server, the TLS handshake takes most of the time.
+pub(crate) const QUERY_CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long an attempt with a short limit waits for the first query. A node that hangs costs this much time.
+pub(crate) const FIRST_QUERY_WAIT: Duration = Duration::from_millis(2500);
 
 /// How long the rejection of a repeated login waits for the response to the earlier attempt.
 pub(crate) const EARLIER_LOGIN_WAIT: Duration = LONG_TIMEOUT;
 
-/// The first pauses are short, so that queries reach each node behind a load balancer before a read has to fall back.
-const FIRST_PAUSE: Duration = Duration::from_millis(60);
-const MAX_PAUSE: Duration = Duration::from_secs(2);
+/// OpenBao's default `max_request_duration`, after which it cancels a request.
+const MAX_REQUEST_DURATION: Duration = Duration::from_secs(90);
 
-/// Returns the pause after a successful query that had `earlier` successful ones before it.
-pub(crate) fn pause_after_query(earlier: u32) -> Duration {
-    FIRST_PAUSE.saturating_mul(1 << earlier.min(16)).min(MAX_PAUSE)
-}
-
-/// Returns when a request that was first sent at `began` is retried although its server is alive. The request or its
-/// response may have been lost, so the last third of the time is kept for retries.
-pub(crate) fn latest_retry(began: Duration, deadline: Duration) -> Duration {
-    deadline.saturating_sub(deadline.saturating_sub(began) / 3)
+/// Returns when an attempt is retried although its server is alive, because it or its response may have been lost.
+/// `began` is when the request's first attempt was sent. The last third of the time is kept for retries.
+pub(crate) fn latest_retry(began: Duration, sent: Duration, deadline: Duration) -> Duration {
+    let last_third = deadline.saturating_sub(deadline.saturating_sub(began) / 3);
+    last_third.min(sent.saturating_add(MAX_REQUEST_DURATION))
 }
 
 impl Timeouts {
-    /// Returns how long an attempt with this `limit` is unanswered before the first query. On a slow link, a fixed delay
-    /// would add queries to every request.
+    /// Returns how long an attempt with this `limit` is unanswered before the first query.
     pub fn query_delay(&self, spec: &RequestSpec, limit: Duration) -> Duration {
+        // On a slow link, a fixed delay would add a query to every request.
         let allowance = self.allowance(RequestKind::for_request(spec)).min(limit);
         let usual_latency = allowance.saturating_sub(allowance / 3);
-        // No result is needed before the limit expires.
-        QUERY_DELAY.max(usual_latency).max(limit.saturating_sub(QUERY_TIMEOUT))
+        // A query that is sent this late still ends before the attempt's limit expires.
+        let latest = limit.saturating_sub(QUERY_TIMEOUT);
+        QUERY_DELAY.max(usual_latency).max(latest)
     }
 }

@@ -41,7 +41,7 @@ fn read_and_cas_write_fail_over_quickly_from_hanging_node() {
 
     let world = World::new(move |seen| hangs(seen, || written(2)));
     world.run(world.client(World::settings(2)).kv2_write("secret", "app", &data(), Some(1))).unwrap();
-    assert_eq!(world.elapsed(), Duration::from_millis(1501), "the write also waits for a status query");
+    assert_eq!(world.elapsed(), Duration::from_millis(3001), "the write also waits for a status query");
 }
 
 #[test]

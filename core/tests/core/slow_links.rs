@@ -61,7 +61,7 @@ fn slow_read_succeeds_and_the_next_takes_one_request() {
 }
 
 #[test]
-fn slow_login_is_shared_and_sent_twice_if_status_queries_fail() {
+fn slow_login_is_shared_and_sent_twice_if_liveness_queries_fail() {
     let world = World::slow(|seen| match seen.target.ends_with("/login") {
         true => (8 * SECOND, logged_in(1, 3600)),
         false => (MILLISECOND, secret(1)),

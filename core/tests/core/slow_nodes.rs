@@ -50,7 +50,7 @@ fn hanging_cluster_is_probed_at_limited_rate_and_no_operation_fails() {
         let results =
             world.run_all((0..300).map(|_| async { if writes { write(&client).await } else { read(&client).await } }));
         assert_eq!(failures(&results), []);
-        let most = world.most_in_a_second(SECOND * if writes { 16 } else { 11 } / 10, OUTAGE);
+        let most = world.most_in_a_second(SECOND * if writes { 31 } else { 11 } / 10, OUTAGE);
         assert!(most <= 4, "{most} requests in a second");
     }
 }
@@ -172,7 +172,7 @@ fn redirects_to_dead_leader_are_limited_to_three_requests_per_second() {
         let client = world.client(World::settings(3).max_concurrent(10_000));
         let results = world.run_all((0..50).map(|_| write(&client)));
         assert_eq!(failures(&results), []);
-        let most = world.most_in_a_second(3 * SECOND, OUTAGE);
+        let most = world.most_in_a_second(5 * SECOND, OUTAGE);
         assert!(most <= 3, "{most} requests in a second");
     }
 }

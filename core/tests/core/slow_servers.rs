@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use baokit_core::config::{CacheConfig, Consistency};
 use baokit_core::http::{FailureKind, Method};
 use baokit_core::{Client, Code, Host, ReadOptions, Result, SecretValue};
 use baokit_devserver::model::Model;
@@ -12,8 +13,8 @@ use serde_json::json as value;
 
 use crate::fresh_reads::cluster::is_forwarded;
 use crate::scenario::{
-    CANARY_TOKEN, MISMATCH, Reply, SECOND, Seen, World, at_index, errors, json, leader_status, logged_in, modelled,
-    nothing, raw, retry_after, secret, standby_status, written,
+    CANARY_TOKEN, MISMATCH, Reply, SECOND, Seen, World, at_index, errors, health, json, leader_status, logged_in,
+    modelled, nothing, permission_denied, raw, retry_after, secret, standby_status, wrap_info, written,
 };
 
 const URI: &str = "openbao+kv2://secret/app";
@@ -54,8 +55,9 @@ fn warm(status: fn() -> Reply, server: fn(&Seen) -> (Duration, Reply)) -> (World
 
 #[test]
 fn slow_write_is_sent_once() {
-    for nodes in [1, 3] {
-        let (world, client) = scripted([(19, written(2))]).with_status(standby_status).and_client(nodes);
+    let throttled = || errors(429, "rate limit quota exceeded");
+    for (nodes, status) in [(1, standby_status as fn() -> Reply), (3, standby_status), (1, throttled)] {
+        let (world, client) = scripted([(19, written(2))]).with_status(status).and_client(nodes);
         world.run(write(&client)).unwrap();
         assert_eq!(send_times(&world), [0]);
     }
@@ -109,10 +111,12 @@ fn late_response_of_the_leader_is_neither_a_fallback_nor_a_failover() {
 }
 
 #[test]
-fn lost_request_is_retried_after_two_thirds_of_the_timeout() {
-    let (world, client) = scripted([(0, Reply::Never), (0, written(2))]).with_status(leader_status).and_client(1);
-    world.run(write(&client)).unwrap();
-    assert_eq!(send_times(&world), [0, 20]);
+fn lost_request_is_retried_after_two_thirds_of_the_timeout_or_90_seconds() {
+    for (timeout, retry) in [(30, 20), (3600, 90)] {
+        let (world, client) = scripted([(0, Reply::Never), (0, written(2))]).with_status(leader_status).and_client(1);
+        world.run(write(&client.timeout(timeout * SECOND))).unwrap();
+        assert_eq!(send_times(&world), [0, retry]);
+    }
 }
 
 #[test]
@@ -124,7 +128,7 @@ fn lost_renewal_is_retried_at_its_time_limit() {
 }
 
 #[test]
-fn failed_status_query_leaves_the_usual_time_limit() {
+fn failed_liveness_query_leaves_the_usual_time_limit() {
     let replies: [fn() -> Reply; 6] = [
         blocked,
         || json(200, "{}"),
@@ -153,7 +157,7 @@ fn request_is_retried_when_a_slow_node_stops_responding() {
 }
 
 #[test]
-fn status_queries_are_shared_and_carry_no_token() {
+fn liveness_queries_are_shared_and_carry_no_token() {
     for status in [leader_status, blocked, || Reply::Never] {
         let world = World::new(move |seen| if seen.target == STATUS { status() } else { Reply::Never });
         let client = world.client(World::settings(1).option("headers", r#"{"gateway": "key"}"#));
@@ -262,4 +266,76 @@ fn client_of_a_secrets_api_sends_no_queries() {
     let client = world.client(World::settings(1).secrets_api("https://api.example"));
     world.run_all((0..3).map(|_| async { client.read(URI).await.unwrap_err() }));
     assert!(world.seen().len() > 1 && world.targets().iter().all(|target| target.starts_with("/api/")));
+}
+
+#[test]
+fn calls_that_wait_for_a_login_leave_its_attempt_open_on_a_worker() {
+    let world = World::slow(|seen| match seen.method {
+        Method::Post if seen.at < SECOND => (6 * SECOND, logged_in(1, 3600)),
+        Method::Post => (MILLISECOND, errors(400, "invalid role or secret ID")),
+        _ => (MILLISECOND, secret(1)),
+    });
+    world.isolate_tasks();
+    let client = world.client(World::app_role(1));
+    assert!(world.run_all((0..10).map(|_| client.read(URI))).iter().all(Result::is_ok));
+}
+
+#[test]
+fn rejected_retry_of_a_login_starts_the_backoff_even_if_the_call_is_cancelled() {
+    let world = scripted([(0, Reply::Never), (0, errors(400, "invalid role or secret ID"))]).with_status(blocked);
+    let client = world.client(World::app_role(1));
+    assert!(world.run(baokit_core::within(&world, 6 * SECOND, client.read(URI))).is_none());
+    assert_eq!((world.run(client.read(URI)).unwrap_err().code(), world.seen().len()), (Code::AuthenticationFailed, 2));
+}
+
+#[test]
+fn slow_read_is_sent_once_if_the_listed_standbys_forward_everything() {
+    let world = World::slow(|seen| match seen.target.contains("health") {
+        true => (MILLISECOND, health(true, "disabled")),
+        false => (12 * SECOND, secret(1)),
+    });
+    let (world, client) = world.with_health().with_status(standby_status).and_client(3);
+    world.run(client.read(URI)).unwrap();
+    assert_eq!(world.seen().len(), 2);
+}
+
+#[test]
+fn slow_probe_for_the_leader_is_sent_once() {
+    let is_probe = |seen: &Seen| seen.method == Method::Post;
+    let world = World::slow(move |seen| match is_probe(seen) {
+        true => (12 * SECOND, json(200, wrap_info("nothing"))),
+        false => (MILLISECOND, nothing()),
+    });
+    let (world, client) = world.with_status(leader_status).and_client(3);
+    let error = world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap_err();
+    assert_eq!((error.code(), world.seen().into_iter().filter(is_probe).count()), (Code::SecretNotFound, 1));
+}
+
+#[test]
+fn slow_cache_miss_is_sent_once_for_all_readers() {
+    let world = World::slow(|_| (12 * SECOND, secret(1))).with_status(leader_status);
+    let client = world.client(World::settings(1).cache(CacheConfig::new(SECOND)));
+    assert!(world.run_all((0..30).map(|_| client.read(URI))).iter().all(Result::is_ok));
+    assert_eq!(send_times(&world), [0]);
+}
+
+#[test]
+fn late_denial_is_confirmed_by_another_node() {
+    let mut lagging = None;
+    let world = World::slow(move |seen| {
+        let is_lagging = *lagging.get_or_insert(seen.node_index()) == seen.node_index();
+        (SECOND * 3 / 2, if is_lagging { permission_denied() } else { secret(1) })
+    });
+    world.run(world.client(World::settings(2).consistency(Consistency::Session)).read(URI)).unwrap();
+}
+
+#[test]
+fn timed_out_cache_refresh_does_not_delay_the_failover_of_the_next_read() {
+    let world = World::new(|seen| if (1..6).contains(&seen.at.as_secs()) { Reply::Never } else { secret(1) });
+    let client = world.client(World::settings(3).cache(CacheConfig::new(SECOND).stale_if_error(60 * SECOND)));
+    world.run(client.read(URI)).unwrap();
+    world.pass(3);
+    world.run(client.read(URI)).unwrap();
+    world.run(client.read(format!("{URI}/other"))).unwrap();
+    assert_eq!(world.elapsed().as_secs(), 6);
 }

@@ -241,7 +241,7 @@ impl Sent {
     }
 
     /// Returns `true` if the request only checks why another one is unanswered or was redirected.
-    pub(crate) fn is_side_query(&self) -> bool {
+    pub(crate) fn is_liveness_query(&self) -> bool {
         self.request_line == "GET /v1/sys/leader"
     }
 

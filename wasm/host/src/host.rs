@@ -239,6 +239,10 @@ impl Host for FetchHost {
         close_idle_connections(&self.transport, node.as_str());
     }
 
+    fn limits_connections(&self) -> bool {
+        self.is_page || !wakes_across_tasks()
+    }
+
     fn wakes_across_tasks(&self) -> bool {
         wakes_across_tasks()
     }

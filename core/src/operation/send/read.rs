@@ -58,7 +58,7 @@ impl<H: Host> Operation<'_, H> {
         let (mut response, mut run) = self.send_request(spec.clone(), routing).await.inspect_err(|error| {
             // If a long attempt didn't help, the next read should use short ones again, which can fail over.
             if route == Route::Read && !routing.has_long_attempt {
-                self.with_session(|session| session.timeouts.record_failed_read(began, error.code()));
+                self.record_failed_read(spec, began, error);
             }
             self.record_served_by(ServedBy::Unknown, began);
         })?;
@@ -100,6 +100,15 @@ impl<H: Host> Operation<'_, H> {
         run.served_by = routing.served_by;
         self.record_served_by(run.served_by, began);
         Ok((response, run))
+    }
+
+    /// Records a failure that may show that the link is too slow for short attempts. That excludes a failed login, and a
+    /// read that had little time, such as a cache refresh.
+    fn record_failed_read(&self, spec: &RequestSpec, began: Duration, error: &Error) {
+        let was_sent = error.tries() > 0 && error.subject() == Some(spec.path());
+        if was_sent && self.deadline.saturating_sub(began) > self.client.timeout / 2 {
+            self.with_session(|session| session.timeouts.record_failed_read(began, error.code()));
+        }
     }
 
     /// Counts a read that fell back to any node because the leader was unavailable. Also notifies the host when reads

@@ -380,7 +380,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
         }
     }
 
-    /// Returns the operation that probes `node` within `limit`, or in more time if it has to open a slow connection.
+    /// Returns the operation that probes `node` with the attempt limit `limit`, or a longer one for a slow connection.
     ///
     /// Otherwise a connected standby could keep the search from ever reaching the leader: each of its quick responses
     /// resets the limits that the other nodes' timeouts have raised.
@@ -390,10 +390,8 @@ impl<'a, H: Host> StrongRead<'a, H> {
         });
         // The link may have become fast again, and the node may hang. So leave half of the time for the other nodes.
         let max_limit = self.operation.deadline.saturating_sub(self.operation.now()) / 2;
-        match time_to_connect.map(|needed| needed.min(max_limit).max(limit)) {
-            Some(limit) => self.operation.sub_operation(Some(node), limit).with_attempt_limit(limit),
-            None => self.operation.sub_operation(Some(node), limit),
-        }
+        let limit = time_to_connect.map_or(limit, |needed| needed.min(max_limit).max(limit));
+        self.operation.sub_operation(Some(node), Duration::MAX).with_attempt_limit(limit)
     }
 
     /// Sends the read to `node`, which has just passed a probe. `probe_limit` was that probe's timeout.

@@ -59,7 +59,7 @@ impl<'a> Reader<'a> {
     pub(super) fn new(case: &Case<'a>, client: ClientId, timeout: Duration) -> Self {
         let history = case.history;
         let requests = history.sent.iter().filter_map(|sent| Some((sent, history.get(sent.op?)?)));
-        let requests: Vec<_> = requests.filter(|(sent, op)| op.client == client && !sent.is_side_query()).collect();
+        let requests: Vec<_> = requests.filter(|(sent, op)| op.client == client && !sent.is_liveness_query()).collect();
         let has_list = requests.iter().any(|(sent, _)| sent.node.is_some());
         let mut reader = Self { era: case.era, nodes: case.nodes, timeout, has_list, requests, periods: Vec::new() };
         // A read gives up before a request to any node. A client's first read may return an earlier response instead.

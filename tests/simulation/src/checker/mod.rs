@@ -184,7 +184,7 @@ impl<'c, 'a> CheckedOp<'c, 'a> {
             .history
             .sent
             .iter()
-            .filter(move |sent| !sent.of_token && !sent.is_side_query() && sent.op.is_some_and(|op| op.0 == id))
+            .filter(move |sent| !sent.of_token && !sent.is_liveness_query() && sent.op.is_some_and(|op| op.0 == id))
     }
 
     /// Returns the log entries that the operation's requests created, as `(position, send ID, entry)`.
