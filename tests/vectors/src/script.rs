@@ -48,7 +48,8 @@ impl Script {
 
     /// Returns the exchange that matches `request`. Otherwise records a problem and returns `None`.
     pub fn arrive(&mut self, node: usize, request: &Request) -> Option<Exchange> {
-        if let Some(exchange) = self.mount(request).or_else(|| self.health(request)).or_else(|| self.index(request)) {
+        let defaults = [Self::mount, Self::health, Self::index, Self::liveness];
+        if let Some(exchange) = defaults.iter().find_map(|default| default(self, request)) {
             return Some(exchange);
         }
         self.seen += 1;
@@ -115,11 +116,21 @@ impl Script {
     /// login, and the flow doesn't script that request itself.
     fn index(&self, request: &Request) -> Option<Exchange> {
         const INDEX: &str = "/v1/sys/internal/ui/mounts";
-        let mut targets = self.expected.iter().filter_map(|expected| expected.exchange.target.as_ref());
-        if request.target != INDEX || targets.any(|target| target == INDEX) {
+        self.unless_scripted(request, INDEX, &json!({"status": 200, "json": {"data": {}}}))
+    }
+
+    /// Returns a default exchange that fails a liveness query, which the client sends beside any slow request.
+    fn liveness(&self, request: &Request) -> Option<Exchange> {
+        self.unless_scripted(request, "/v1/sys/leader", &json!({"status": 404, "json": {"errors": []}}))
+    }
+
+    /// Returns an exchange with `response`, if `request` is for `target` and the flow doesn't script that target.
+    fn unless_scripted(&self, request: &Request, target: &str, response: &serde_json::Value) -> Option<Exchange> {
+        let mut scripted = self.expected.iter().filter_map(|expected| expected.exchange.target.as_ref());
+        if request.target != target || scripted.any(|scripted| scripted == target) {
             return None;
         }
-        serde_json::from_value(json!({"method": "GET", "answer": {"status": 200, "json": {"data": {}}}})).ok()
+        serde_json::from_value(json!({"method": "GET", "answer": response})).ok()
     }
 
     pub fn problem(&mut self, problem: String) {
