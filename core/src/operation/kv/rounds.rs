@@ -9,10 +9,8 @@ use crate::host::Host;
 /// The maximum number of rounds (a read followed by a write) of one change.
 const MAX_ROUNDS: u32 = 8;
 
-/// The bounds of the longest pause after the first conflict, which doubles with each further one.
-const MIN_BASE_PAUSE: Duration = Duration::from_millis(50);
-const MAX_BASE_PAUSE: Duration = Duration::from_secs(1);
-
+/// The range of a random pause's upper bound.
+const MIN_PAUSE: Duration = Duration::from_millis(50);
 const MAX_PAUSE: Duration = Duration::from_secs(8);
 
 /// Returns `true` if the version that a write would have created already exists with a different value.
@@ -26,13 +24,15 @@ pub(super) struct Rounds {
     failed: u32,
     /// When the current round began.
     began: Duration,
+    /// The upper bound of the last pause.
+    longest_pause: Duration,
     /// Whether the write of an earlier round may have been applied, or still may be.
     in_doubt: bool,
 }
 
 impl Rounds {
     pub const fn new(now: Duration) -> Self {
-        Self { failed: 0, began: now, in_doubt: false }
+        Self { failed: 0, began: now, longest_pause: Duration::ZERO, in_doubt: false }
     }
 
     /// Starts another round. Returns `false` if there is none left.
@@ -50,7 +50,8 @@ impl Rounds {
         self.in_doubt |= error.code() == Code::Indeterminate;
         if self.try_start_next() {
             let now = operation.now();
-            let pause = operation.client.jitter().up_to(self.longest_pause(now, operation.deadline));
+            self.longest_pause = self.next_longest_pause(now, operation.deadline);
+            let pause = operation.client.jitter().up_to(self.longest_pause);
             operation.client.sleep_until(now.saturating_add(pause)).await;
             self.began = operation.now();
             return Ok(());
@@ -64,14 +65,13 @@ impl Rounds {
     }
 
     /// Returns the upper bound of the random pause after the round that has just failed.
-    fn longest_pause(&self, now: Duration, deadline: Duration) -> Duration {
+    fn next_longest_pause(&self, now: Duration, deadline: Duration) -> Duration {
         // Of several overlapping rounds only one succeeds, so slower rounds must be spread over more time.
         let round_time = now.saturating_sub(self.began);
-        let base = round_time.saturating_mul(8).clamp(MIN_BASE_PAUSE, MAX_BASE_PAUSE);
-        let doubled = base.saturating_mul(1 << self.failed.saturating_sub(1));
+        let wanted = round_time.saturating_mul(8).max(self.longest_pause.saturating_mul(2));
         // Leave time for the later rounds: a write that the deadline interrupts has an unknown outcome.
         let spare = deadline.saturating_sub(now).saturating_sub(round_time) / 3;
-        doubled.min(MAX_PAUSE).min(spare)
+        wanted.clamp(MIN_PAUSE, MAX_PAUSE).min(spare)
     }
 
     /// Converts the last round's error into the change's error, which is indeterminate if an earlier round may have
