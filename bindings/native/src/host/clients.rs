@@ -202,7 +202,7 @@ mod tests {
 
     #[test]
     fn pool_is_replaced_after_a_suspension() {
-        let settings = Settings::builder(baokit_core::Provider::OpenBao).url("http://127.0.0.1:1").token("unused");
+        let settings = Settings::builder(crate::Provider::OpenBao).url("http://127.0.0.1:1").token("unused");
         let settings = settings.build().unwrap();
         let clients = HttpClients::of(&settings).unwrap().current();
         let node = &settings.nodes()[0];
