@@ -22,7 +22,7 @@ use crate::http::Response;
 use crate::rules::Rule;
 use crate::session::Session;
 use crate::session::nodes::NodeId;
-use crate::timeouts::next_attempt_limit;
+use crate::timeouts::{ATTEMPT_TIMEOUT, RequestKind};
 
 /// The reason given in `NoLeader` errors after a redirect.
 pub(super) const LEADER_UNREACHABLE_REASON: &str = "a node redirected to the leader, which can't be reached";
@@ -57,7 +57,8 @@ impl RetryingRequest {
         session.breaker.postpone_next_probe();
         self.refused_redirect = Some(refused);
         let request = status::leader_request(node, &session.headers);
-        let limit = next_attempt_limit(now.saturating_sub(self.sent));
+        // Ignore how long the redirect took: the standby may have waited for a leader that hangs.
+        let limit = session.timeouts.allowance(RequestKind::Read).max(ATTEMPT_TIMEOUT);
         Progress::Next(Step::Send(request, left.min(limit)))
     }
 

@@ -14,7 +14,7 @@ use serde_json::json as value;
 use crate::fresh_reads::cluster::is_forwarded;
 use crate::scenario::{
     CANARY_TOKEN, MISMATCH, Reply, SECOND, Seen, World, at_index, errors, health, json, leader_status, logged_in,
-    modelled, nothing, permission_denied, raw, retry_after, secret, standby_status, wrap_info, written,
+    modelled, nothing, permission_denied, raw, redirect, retry_after, secret, standby_status, wrap_info, written,
 };
 
 const URI: &str = "openbao+kv2://secret/app";
@@ -338,4 +338,17 @@ fn timed_out_cache_refresh_does_not_delay_the_failover_of_the_next_read() {
     world.run(client.read(URI)).unwrap();
     world.run(client.read(format!("{URI}/other"))).unwrap();
     assert_eq!(world.elapsed().as_secs(), 6);
+}
+
+#[test]
+fn query_after_a_slow_redirect_leaves_time_for_a_retry() {
+    let (world, client) = World::slow(|seen| match (seen.target == STATUS, seen.at.as_secs()) {
+        (true, ..12) => (MILLISECOND, standby_status()),
+        (true, _) => (MILLISECOND, Reply::Never),
+        (false, 0) => (12 * SECOND, redirect(&format!("https://leader{}", seen.target))),
+        (false, _) => (MILLISECOND, written(2)),
+    })
+    .and_client(1);
+    world.run(write(&client)).unwrap();
+    assert_eq!(world.elapsed().as_secs(), 17);
 }
