@@ -4,6 +4,7 @@
 //! nor can copies made by serde_json (of strings with escapes), a TLS library, the operating system or the caller.
 
 mod deserialize;
+mod finite;
 mod json;
 mod redacted;
 
@@ -68,18 +69,25 @@ impl SecretValue {
     /// `write` replaces the whole secret: it drops the keys that your type lacks, and overwrites a concurrent change. To
     /// keep them, `patch` only the fields that you changed.
     ///
-    /// As with `json!`, a `None`, NaN or infinity becomes `null`, **which makes `patch` remove that key**. To leave a
+    /// As with `json!`, a `None` becomes `null`, **which makes `patch` remove that key**. To leave a
     /// key unchanged, skip its field with `#[serde(skip_serializing_if = "Option::is_none")]`.
     ///
     /// Every `Redacted` that this thread serialises during the call is exposed, so a handwritten `Serialize` must not
     /// also log one.
     ///
     /// # Errors
-    /// [`Code::InvalidValue`] if the value can't be represented as JSON. The error doesn't quote the value.
+    /// [`Code::InvalidValue`] if the value can't be represented as JSON, as with NaN or infinity. The error doesn't
+    /// quote the value.
     #[doc(alias("to_value", "from_struct"))]
     pub fn from_serialize<T: Serialize + ?Sized>(value: &T) -> Result<Self> {
         let _exposure = redacted::ExposeGuard::begin();
-        serde_json::to_value(value).map(Self).map_err(|_| json::serialisation_error())
+        let converted = serde_json::to_value(value).map(Self).map_err(|_| json::serialisation_error())?;
+        let has_null = find_leaf(converted.expose(), Value::is_null).is_some();
+        if has_null && !finite::has_only_finite_floats(value) {
+            return Err(Error::new(Code::InvalidValue)
+                .because("the value contains NaN or infinity, which JSON can't represent"));
+        }
+        Ok(converted)
     }
 
     /// Returns the underlying JSON value.

@@ -205,3 +205,16 @@ fn common_types_convert_into_secret_value() {
     ];
     assert!(values.iter().all(|other| *other == value));
 }
+
+#[test]
+fn from_serialize_rejects_floats_that_would_become_null() {
+    #[derive(serde::Serialize)]
+    struct Limits {
+        rates: Vec<Option<f32>>,
+    }
+    let convert = |rate| baokit_core::SecretValue::from_serialize(&Limits { rates: vec![None, Some(rate)] });
+    assert_eq!(*convert(0.5).unwrap().expose(), json!({"rates": [null, 0.5]}));
+    for rate in [f32::NAN, f32::INFINITY] {
+        assert_eq!(convert(rate).unwrap_err().code(), baokit_core::Code::InvalidValue);
+    }
+}
