@@ -45,7 +45,7 @@ pub struct ApiRequest {
 impl ApiRequest {
     /// Creates a request. `method` is `GET`, `HEAD`, `LIST`, `SCAN`, `POST`, `PUT`, `PATCH` or `DELETE`, in any case.
     ///
-    /// Write `path` as in OpenBao's documentation. The leading `/v1/` is optional.
+    /// Write `path` as in OpenBao's documentation. A leading `/v1/` or `/` is optional.
     #[must_use]
     pub fn new(method: impl Into<String>, path: impl Into<String>) -> Self {
         Self {
@@ -148,7 +148,7 @@ impl ApiRequest {
                 return Err(Error::new(Code::NotSupported).about("method").because(reason));
             }
         };
-        let path = self.path.strip_prefix("/v1/").unwrap_or(&self.path);
+        let path = self.path.strip_prefix("/v1/").or_else(|| self.path.strip_prefix('/')).unwrap_or(&self.path);
         // A trailing slash is optional for lists, because the server adds it.
         let path = if query.is_empty() { path } else { path.strip_suffix('/').unwrap_or(path) };
         let path = ApiPath::parse(path)?;

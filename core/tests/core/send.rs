@@ -294,3 +294,15 @@ fn without_leader_snapshot_succeeds_but_restore_fails() {
     assert!(world.targets().iter().all(|target| target == "/v1/sys/leader"));
     assert_eq!(send("GET").unwrap().status(), 200);
 }
+
+#[test]
+fn raw_path_may_start_with_one_slash() {
+    let (world, client) = World::new(|_| crate::scenario::secret(1)).and_client(1);
+    for path in ["kv/app", "/kv/app", "/v1/kv/app"] {
+        world.run(client.request("GET", path, None)).unwrap();
+    }
+    for path in ["/", "//kv/app", "/v1//kv/app"] {
+        assert_eq!(world.run(client.request("GET", path, None)).unwrap_err().code(), Code::IllegalSegment);
+    }
+    assert_eq!(world.targets(), ["/v1/kv/app"; 3]);
+}
