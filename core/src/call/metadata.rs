@@ -277,7 +277,7 @@ impl MetadataChange {
     }
 
     /// Sets the time until a version is deleted automatically: at most 292 years, rounded up to whole seconds. With
-    /// zero, the mount's setting applies.
+    /// zero, the mount's setting applies. A patch to zero needs the capabilities `read` and `update`.
     pub fn delete_version_after(mut self, time: Duration) -> Self {
         self.delete_version_after = Some(time);
         self
@@ -320,6 +320,11 @@ impl MetadataChange {
     pub fn allow_unguarded(mut self) -> Self {
         self.unguarded = true;
         self
+    }
+
+    /// Returns `true` if the change sets `delete_version_after` to zero, which OpenBao ignores in a `PATCH`.
+    pub(crate) fn resets_expiry(&self) -> bool {
+        self.delete_version_after == Some(Duration::ZERO)
     }
 
     pub(crate) fn is_unguarded(&self) -> bool {

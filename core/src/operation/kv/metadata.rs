@@ -18,6 +18,9 @@ use crate::request_loop::CallSummary;
 use crate::route::Route;
 use crate::uri::path::{Mount, SecretPath};
 
+const RESET_ADVICE: &str =
+    "grant read and update on that path: OpenBao ignores a PATCH that resets delete_version_after";
+
 impl<H: Host> Operation<'_, H> {
     /// Changes the metadata, which must be at version `cas` if that is given. Without `cas`, a conflict with another
     /// writer restarts the change.
@@ -33,6 +36,10 @@ impl<H: Host> Operation<'_, H> {
         let mut rounds = Rounds::new(self.now());
         loop {
             let (held, run) = match self.read_metadata(at, guarantee).await {
+                // Without the stored metadata, a `POST` could discard custom keys or create the secret.
+                Err(error) if is_read_denied(&error) && mode == UpdateMode::Merge && change.resets_expiry() => {
+                    return Err(error.with_advice(RESET_ADVICE));
+                }
                 // The token may be allowed to change metadata but not to read it.
                 Err(error) if is_read_denied(&error) => {
                     self.check_mount(at).await?;
@@ -89,7 +96,7 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Merges `change` into the current metadata, `base`. Normally sends a `PATCH`. If the mount has recently rejected
-    /// a metadata `PATCH`, merges locally and sends a `POST` instead.
+    /// a metadata `PATCH`, or would ignore this one, merges locally and sends a `POST` instead.
     async fn merge_metadata(
         &self,
         at: SecretLocation<'_>,
@@ -100,9 +107,13 @@ impl<H: Host> Operation<'_, H> {
         // Policies grant `patch` separately for data and metadata.
         let endpoint = [at.parts().0, "/metadata"].concat();
         let now = self.now();
-        if self.with_session(|session| session.mounts.patches.is_allowed(&endpoint, now)) == Some(false) {
+        let needs_post = change.resets_expiry() && !base.delete_version_after().is_zero();
+        if needs_post || self.with_session(|session| session.mounts.patches.is_allowed(&endpoint, now)) == Some(false) {
             let merged = change.merge_with(base.custom_metadata());
             match self.change_metadata_with_cas(at, &merged, UpdateMode::Replace, cas).await {
+                Err(error) if error.code() == Code::PermissionDenied && needs_post => {
+                    return Err(error.with_advice(RESET_ADVICE));
+                }
                 // The POST was denied. PATCH was skipped because the mount had rejected one, but possibly for another
                 // secret. This secret's policy may allow only PATCH, so try it.
                 Err(error) if error.code() == Code::PermissionDenied => {}

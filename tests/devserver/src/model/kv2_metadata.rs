@@ -140,7 +140,12 @@ impl Store {
             ));
         }
         let Some(key) = self.keys.get_mut(path).map(Arc::make_mut) else { return Ok(Reply::NotFoundNoBody) };
+        let expiry = key.config.delete_after;
         key.config.update(&call.fields);
+        // OpenBao merges a zero duration as an empty object, which changes nothing.
+        if key.config.delete_after == 0 {
+            key.config.delete_after = expiry;
+        }
         match custom {
             None => {}
             Some(None) => key.custom = None,

@@ -92,6 +92,21 @@ async fn patches(server: AnyServer) {
     assert_error(blind.read("app").await, Code::PermissionDenied, &["secret/data/app"]);
 }
 
+async fn expiry_reset(server: AnyServer) {
+    let root = server.root().kv2("secret");
+    let expiring = MetadataChange::new().custom("owner", "a").delete_version_after(Duration::from_secs(60));
+    root.write_metadata("app", expiring).await.unwrap();
+    let reset = MetadataChange::new().custom("team", "b").delete_version_after(Duration::ZERO);
+    let patcher = server.limited(r#"path "secret/*" { capabilities = ["read", "patch"] }"#).await.kv2("secret");
+    assert_error(patcher.patch_metadata("app", reset.clone()).await, Code::PermissionDenied, &["delete_version_after"]);
+
+    root.patch_metadata("app", reset.clone()).await.unwrap();
+    let held = root.metadata("app").await.unwrap();
+    assert_eq!((held.delete_version_after(), held.custom_metadata().len()), (Duration::ZERO, 2));
+    // With nothing to reset, a PATCH is enough.
+    patcher.patch_metadata("app", reset).await.unwrap();
+}
+
 async fn metadata(server: AnyServer) {
     for (round, client) in [server.root(), server.limited(GUIDE_POLICY).await].into_iter().enumerate() {
         let (kv2, path) = (client.kv2("secret"), format!("app{round}"));
@@ -443,6 +458,7 @@ on_each! { AnyServer::all() =>
     versions: reads_distinguish_deleted_and_destroyed_versions
     patches: patch_merges_with_or_without_patch_capability
     metadata: metadata_updates_apply_unless_cas_is_stale
+    expiry_reset: patch_resets_the_expiry_or_fails
     metadata_limits: metadata_validation_matches_server
     lists: lists_are_paginated_and_scans_are_complete
     list_denied: list_without_capability_is_denied
