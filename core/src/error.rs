@@ -236,14 +236,14 @@ codes! {
     /// The server redirected to an address that isn't one of the client's nodes. baokit didn't follow it.
     RedirectRefused = "REDIRECT_REFUSED", Server, 502, final, "add the node to the list of URLs if it belongs to the cluster";
     /// The server or a proxy redirected to another path. baokit didn't follow it.
-    PathRewritten = "PATH_REWRITTEN", Server, 502, final, "check whether a proxy in front of OpenBao rewrites paths";
+    PathRewritten = "PATH_REWRITTEN", Server, 502, final, "check whether a proxy in front of OpenBao rewrites paths, or a gateway redirects to its login page because its credentials (headers, OPENBAO_HEADERS) are missing or wrong";
     /// The server doesn't support the operation.
     NotSupported = "NOT_SUPPORTED", Server, 501, final, "check the method and the server's version";
 
     /// No node accepted a connection.
     ServerUnreachable = "SERVER_UNREACHABLE", Transport, 502, retryable, "check the address and the port, and that the server is running";
     /// The TLS handshake failed: unknown CA, host name mismatch, expired certificate, or TLS on only one side.
-    TlsFailed = "TLS_FAILED", Transport, 502, final, "check the address and port, the private CA (OPENBAO_CACERT), and the certificate's names and dates";
+    TlsFailed = "TLS_FAILED", Transport, 502, final, "check the address and port, and the certificate's names and dates; pass a private CA as ca_path, or in OPENBAO_CACERT if the client is configured from the environment";
     /// The connection was lost before the response was complete.
     ConnectionLost = "CONNECTION_LOST", Transport, 502, retryable, "check the network and whether the node restarted";
     /// The operation timed out.

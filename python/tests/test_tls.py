@@ -4,6 +4,7 @@ import http.server
 import json
 import ssl
 import subprocess
+import sys
 import threading
 from collections.abc import Iterator
 from pathlib import Path
@@ -90,3 +91,21 @@ def test_client_reloads_changed_ca_file(server: Server, tmp_path: Path, caplog: 
         assert [client.read(URI).version for _ in range(3)] == [1, 1, 1]
     (warning,) = [record.getMessage() for record in caplog.records if "stay in use" in record.getMessage()]
     assert "REQUESTS_CA_BUNDLE" in warning
+
+
+def test_advice_for_an_unknown_ca_works_without_variables(server, tmp_path):
+    ca = tmp_path / "ca.crt"
+    ca.write_text(server.certify("private"))
+    settings = {"url": f"https://127.0.0.1:{server.server_port}", "token": "t", "allowed_mounts": ["secret"]}
+    with Client(**settings) as client, pytest.raises(BaokitError, match=r"TLS_FAILED.*ca_path"):
+        client.read(URI)
+    with Client(**settings, ca_path=ca) as client:
+        assert client.read(URI).version == 1
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="other systems don't load their CAs from files")
+def test_missing_system_cas_come_with_advice(tmp_path, monkeypatch):
+    monkeypatch.delenv("SSL_CERT_FILE", raising=False)
+    monkeypatch.setenv("SSL_CERT_DIR", str(tmp_path))
+    with pytest.raises(BaokitError, match=r"ca-certificates.*ca_path"):
+        Client(url="https://127.0.0.1:1", token="t")

@@ -179,7 +179,7 @@ fn unusable_pair(error: &rustls::Error, certificate: &PemText, key: &PemText) ->
 fn trusted(tls: &Tls) -> Result<Reloading<TrustRoots>> {
     let Some(ca) = tls.ca().cloned() else {
         return Reloading::new([], || {
-            let verifier = Verifier::new(Arc::new(provider())).map_err(tls_error)?;
+            let verifier = Verifier::new(Arc::new(provider())).map_err(no_system_cas)?;
             Ok(TrustRoots { verifier: Arc::new(verifier), user_certificates: Vec::new() })
         });
     };
@@ -193,6 +193,13 @@ fn trusted(tls: &Tls) -> Result<Reloading<TrustRoots>> {
         let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::new(provider())).build();
         Ok(TrustRoots { verifier: verifier.map_err(|_| ca.invalid("it can't be used"))?, user_certificates })
     })
+}
+
+fn no_system_cas(error: rustls::Error) -> Error {
+    Error::new(Code::InvalidSetting).about("TLS").because(format!(
+        "the system's CAs can't be loaded ({error}); install the package ca-certificates, or pass the server's CA as \
+         ca_path, or in OPENBAO_CACERT if the client is configured from the environment"
+    ))
 }
 
 fn tls_error(error: rustls::Error) -> Error {

@@ -163,7 +163,8 @@ async fn tls_server_name_overrides_url_host() {
     let ca = TestCa::new();
     let server = MockServer::serve(json(200, SECRET), Some(sni_server(&ca, "openbao.test"))).await;
     let builder = builder(&server.url).ca_pem(ca.pem());
-    assert_eq!(builder.clone().build().unwrap().read(URI).await.unwrap_err().code(), Code::TlsFailed);
+    let error = builder.clone().build().unwrap().read(URI).await.unwrap_err();
+    assert!(error.code() == Code::TlsFailed && error.advice().contains("ca_path"), "{error}");
     builder.clone().tls_server_name("openbao.test").build().unwrap().read(URI).await.unwrap();
     let host = format!("\r\nhost: 127.0.0.1:{}\r\n", server.port);
     assert!(server.seen()[0].contains(&host), "{}", server.seen()[0]);

@@ -115,7 +115,9 @@ impl Host for FfiHost {
             #[cfg(feature = "rust-transport")]
             Io::Rust(host) => {
                 let host = host.clone();
-                crate::runtime::spawn(async move { host.send(request).await }).await
+                crate::runtime::spawn(async move { host.send(request).await })
+                    .await
+                    .map_err(crate::tls_advice::with_jvm_advice)
             }
         }
     }

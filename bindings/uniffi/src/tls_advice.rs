@@ -1,7 +1,22 @@
-//! The advice for a TLS failure of the application's HTTP stack, to which `OPENBAO_CACERT` doesn't apply.
+//! The advice for a TLS failure in Kotlin and Swift, where each transport trusts other CAs.
 
-/// Returns the advice for a request to `url` on the operating system `os`. For an `http://` URL, the failure means that
-/// the platform forbids cleartext.
+#[cfg(feature = "rust-transport")]
+use baokit_core::http::{Failure, FailureKind};
+
+/// Adds advice to a TLS failure of the desktop jar's built-in transport.
+#[cfg(feature = "rust-transport")]
+pub(crate) fn with_jvm_advice(failure: Failure) -> Failure {
+    if failure.kind() != FailureKind::Tls {
+        return failure;
+    }
+    failure.with_advice(
+        "check the address and port, and the certificate's names and dates; the JDK's cacerts isn't used, so pass a \
+         private CA's PEM file as caPath (ca_path in a builder, OPENBAO_CACERT with fromEnv), or use OkHttpTransport",
+    )
+}
+
+/// Returns the advice for the application's HTTP stack, for a request to `url` on the operating system `os`. For an
+/// `http://` URL, the failure means that the platform forbids cleartext.
 pub(crate) fn tls_advice(os: &str, url: &str) -> &'static str {
     match (os, url.starts_with("http://")) {
         ("android", true) => "use https://, or permit cleartext for this host in the network security configuration",

@@ -190,3 +190,14 @@ fn redirect_is_followed_only_if_path_prefix_is_absent_or_matches() {
         }
     }
 }
+
+#[test]
+fn redirect_to_the_login_page_of_a_gateway_names_the_headers_setting() {
+    let (world, client) = World::new(|_| {
+        let response = baokit_core::http::Response::new(302, Vec::new().into());
+        crate::scenario::Reply::Response(response.header("Location", b"https://team.example/cdn-cgi/access/login/bao"))
+    })
+    .and_client(1);
+    let error = world.run(client.read("openbao+kv2://secret/app")).unwrap_err();
+    assert!(error.code() == Code::PathRewritten && error.advice().contains("headers"), "{error}");
+}
