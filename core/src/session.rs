@@ -17,6 +17,7 @@ pub(crate) mod nodes;
 pub(crate) mod semaphore;
 pub(crate) mod token;
 pub(crate) mod token_bucket;
+pub(crate) mod warned;
 pub(crate) mod watches;
 
 use std::sync::Arc;
@@ -43,6 +44,7 @@ use nodes::Nodes;
 use semaphore::Queues;
 use token::Tokens;
 use token_bucket::TokenBucket;
+use warned::Warned;
 use watches::Watches;
 
 /// Limits immediate retries, so that widespread failures don't double the load on an overloaded cluster. Each
@@ -65,6 +67,7 @@ pub(crate) struct Session {
     pub cache: Cache,
     pub breaker: CircuitBreaker,
     pub retry_budget: TokenBucket,
+    pub warned: Warned,
     pub watches: Watches,
     pub leases: Leases,
     pub kept: KeptEntries,
@@ -97,6 +100,7 @@ impl Session {
             cache: Cache::default(),
             breaker: CircuitBreaker::default(),
             retry_budget: RETRY_BUDGET,
+            warned: Warned::default(),
             watches: Watches::default(),
             leases: Leases::default(),
             kept: KeptEntries::default(),

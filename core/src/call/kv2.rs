@@ -105,6 +105,11 @@ pub(crate) enum VersionState {
 }
 
 impl VersionState {
+    /// Returns the version number if the version can be undeleted.
+    pub fn deleted_version(&self) -> Option<u64> {
+        if let Self::Deleted { version, .. } = self { Some(*version) } else { None }
+    }
+
     /// The version number, or 0 if the version doesn't exist. A subsequent write passes this number as `cas`.
     pub fn version(&self) -> u64 {
         match self {

@@ -160,6 +160,23 @@ notices! {
         /// How many objects it owns.
         objects: u64,
     },
+    /// One key was written while the secret's newest version was deleted or expired, so the new version lacks any other
+    /// keys. A client reports it once per secret.
+    ///
+    /// If the secret had other keys, undelete the version that the message names, and write them again.
+    KeysDropped = "KEYS_DROPPED" {
+        /// The secret; see [`Client::hide_names`](crate::Client::hide_names).
+        uri: &'a str,
+        /// The deleted version.
+        version: u64,
+    },
+    /// A rotation set a key to null, which often comes from an unset variable. A client reports it once per key.
+    ///
+    /// Rotate the key to the intended value. To store null on purpose, use `write`.
+    RotatedToNull = "ROTATED_TO_NULL" {
+        /// The key's URI; see [`Client::hide_names`](crate::Client::hide_names).
+        uri: &'a str,
+    },
 }
 
 impl fmt::Display for Notice<'_> {
@@ -180,6 +197,14 @@ impl fmt::Display for Notice<'_> {
                 "{uri}: the rotation created it, as it didn't exist; if the name is misspelt, the old value is still \
                  in use"
             ),
+            Self::KeysDropped { uri, version } => write!(
+                f,
+                "{uri}: version {version} is deleted or expired, so the new version has only the written key; to \
+                 recover other keys, undelete version {version} and write them again"
+            ),
+            Self::RotatedToNull { uri } => {
+                write!(f, "{uri}: the rotation stored null; if a variable was unset, rotate again with its value")
+            }
             Self::NotReached { error, left } => {
                 write!(f, "{error}; retrying for up to {} s ({})", left.as_secs(), self.code())
             }

@@ -65,3 +65,51 @@ fn copy_reports_renumbered_versions() {
     assert!(notices[0].starts_with(&format!("VERSIONS_RENUMBERED: {TO}: ")), "{notices:?}");
     assert!(notices[0].contains("version 3 of the source is now version 2"), "{notices:?}");
 }
+
+fn with_code(world: &World, code: &str) -> Vec<String> {
+    world.notices().into_iter().filter(|notice| notice.starts_with(code)).collect()
+}
+
+#[test]
+fn key_change_over_a_deleted_version_warns_once_and_names_it() {
+    let key = &format!("{FROM}#key");
+    for change in 0..3 {
+        let (world, client) = with_versions(2);
+        for _ in 0..2 {
+            world.run(client.delete(FROM)).unwrap();
+            match change {
+                0 => drop(world.run(client.write(key, "canary")).unwrap()),
+                1 => drop(world.run(client.rotate(key, "canary")).unwrap()),
+                _ => drop(world.run(client.rotate_with(key, &client.rotation().value("canary"))).unwrap()),
+            }
+        }
+        let [notice] = &with_code(&world, "KEYS_DROPPED")[..] else { panic!("{:?}", world.notices()) };
+        assert!(notice.contains(&format!("{FROM}: version 2 is deleted")) && !notice.contains("canary"), "{notice}");
+    }
+}
+
+#[test]
+fn write_that_drops_no_recoverable_keys_does_not_warn() {
+    let (world, client) = with_versions(1);
+    world.run(client.delete(FROM)).unwrap();
+    world.run(client.write(FROM, json!({"a": "1"}))).unwrap();
+    world.run(client.destroy(FROM, &[2])).unwrap();
+    world.run(client.write(format!("{FROM}#a"), "1")).unwrap();
+    world.run(client.write(format!("{TO}#a"), json!(null))).unwrap();
+    assert_eq!(world.notices(), [""; 0]);
+}
+
+#[test]
+fn rotation_to_null_warns_once() {
+    let key = &format!("{FROM}#version");
+    for is_recorded in [false, true] {
+        let (world, client) = with_versions(1);
+        for _ in 0..2 {
+            match is_recorded {
+                true => drop(world.run(client.rotate_with(key, &client.rotation().value(json!(null)))).unwrap()),
+                false => drop(world.run(client.rotate(key, json!(null))).unwrap()),
+            }
+        }
+        assert_eq!((with_code(&world, &format!("ROTATED_TO_NULL: {key}")).len(), world.notices().len()), (1, 1));
+    }
+}

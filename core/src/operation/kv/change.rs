@@ -96,6 +96,24 @@ impl<H: Host> Client<H> {
             None => {}
         }
     }
+
+    /// Warns if the write to `uri` has replaced a `deleted` version with a single key.
+    pub(super) fn warn_if_keys_dropped(&self, uri: &SecretUri, deleted: Option<u64>) {
+        if let Some(version) = deleted.filter(|_| uri.fragment().is_some()) {
+            let secret = uri.whole();
+            self.warn_once(secret.as_str(), Notice::KeysDropped { uri: self.shared.name(secret.as_str()), version });
+        }
+    }
+
+    pub(super) fn warn_of_null_rotation(&self, uri: &SecretUri) {
+        self.warn_once(uri.as_str(), Notice::RotatedToNull { uri: self.shared.name(uri.as_str()) });
+    }
+
+    fn warn_once(&self, uri: &str, notice: Notice<'_>) {
+        if self.shared.with(|session| session.warned.insert(notice.code(), uri)) {
+            self.host.notice(&notice);
+        }
+    }
 }
 
 /// Checks that the secret and key that `uri` names exist in `held`, the newest version, and returns `held`. If the key

@@ -315,7 +315,12 @@ impl<H: Host> Client<H> {
             let admitted = self.parse_unversioned_uri(uri)?;
             let uri = admitted.uri();
             self.check_value(uri, &value)?;
-            on_backend!(self, change(purpose, uri, value))
+            let rotates_to_null = purpose.is_rotation() && value.expose().is_null();
+            let change = on_backend!(self, change(purpose, uri, value))?;
+            if rotates_to_null {
+                self.warn_of_null_rotation(uri);
+            }
+            Ok(change)
         };
         self.span(name, uri).run(work).await
     }

@@ -57,7 +57,7 @@ pub(crate) enum WriteKind {
 }
 
 impl WriteKind {
-    const fn is_rotation(self) -> bool {
+    pub(super) const fn is_rotation(self) -> bool {
         matches!(self, Self::Rotate | Self::RotateExisting)
     }
 
@@ -140,9 +140,12 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
 
     /// Writes the whole secret with a `POST`, based on a confirmed read.
     async fn post(&self, (response, run): ReadResult) -> Result<Change> {
-        let draft = self.build_draft(response.version_state(), &run)?;
+        let held = response.version_state();
+        let deleted = held.deleted_version();
+        let draft = self.build_draft(held, &run)?;
         let cas = CasState { on_conflict: self.purpose.on_conflict(), ..CasState::new(draft.base) };
         let written = self.operation.write(self.read.at, &draft.data, Some(cas)).await?;
+        self.operation.client.warn_if_keys_dropped(self.uri, deleted);
         Ok(draft.to_change(&written))
     }
 

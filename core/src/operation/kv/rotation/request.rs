@@ -328,6 +328,9 @@ impl<H: Host> Client<H> {
             let operation = self.begin();
             let rotated = RotationRun::new(&operation, uri, rotation, apply)?.run().await?;
             self.warn_if_created(uri, rotated.created);
+            if rotation.given.as_ref().is_some_and(|value| value.expose().is_null()) {
+                self.warn_of_null_rotation(uri);
+            }
             Ok(rotated)
         };
         self.span("rotate", uri).run(work).await

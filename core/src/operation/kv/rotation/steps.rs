@@ -75,6 +75,7 @@ impl<H: Host, A: Apply> RotationRun<'_, H, A> {
             }
         }
         let base = held.observation();
+        let deleted = held.deleted_version();
         let old = secret_data(&held).cloned();
         let data = match build_data(self.uri, held, &value) {
             Ok(data) => data,
@@ -104,7 +105,10 @@ impl<H: Host, A: Apply> RotationRun<'_, H, A> {
             }
         }
         match self.operation.write(self.at, &data, Some(CasState::new(base))).await {
-            Ok(_) => RotationOutcome::Written,
+            Ok(_) => {
+                self.operation.client.warn_if_keys_dropped(self.uri, deleted);
+                RotationOutcome::Written
+            }
             Err(error) if error.code() == Code::Indeterminate => RotationOutcome::Unfinished(error),
             Err(error) if error.code() == Code::CasConflict => {
                 match self.identify_next_writer(&record, Some(&value)).await {
