@@ -35,6 +35,7 @@ import org.junit.jupiter.api.Assertions.assertTrue
 import org.junit.jupiter.api.Test
 import org.junit.jupiter.api.Timeout
 import org.junit.jupiter.api.assertThrows
+import org.junit.jupiter.api.condition.DisabledIfEnvironmentVariable
 import org.junit.jupiter.api.io.TempDir
 import java.io.File
 import java.io.IOException
@@ -233,6 +234,16 @@ class OkHttpTest {
         val tls = HandshakeCertificates.Builder().heldCertificate(HeldCertificate.Builder().build()).build()
         server.useHttps(tls.sslSocketFactory(), false)
         assertAdvice("https", "OkHttpClient")
+    }
+
+    @Test
+    @DisabledIfEnvironmentVariable(named = "BAOKIT_LIBRARY", matches = "mobile", disabledReason = "it has no Rust transport")
+    fun `built-in transport says that it ignores the JDK's trust store`() {
+        val tls = HandshakeCertificates.Builder().heldCertificate(HeldCertificate.Builder().build()).build()
+        server.useHttps(tls.sslSocketFactory(), false)
+        val client = Client(url = "https://127.0.0.1:${server.port}", token = "t")
+        val error = assertThrows<BaokitException> { client.use { runBlocking { it.lookupSelf() } } }
+        assertTrue("cacerts" in error.advice && "caPath" in error.advice) { "$error" }
     }
 
     @Test
