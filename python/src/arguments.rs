@@ -16,7 +16,7 @@ use crate::durations::{seconds, timedelta, whole_seconds};
 use crate::errors::{with_cause, with_code, wrong_type, wrong_value};
 use crate::results::IntoPython;
 use crate::rotation::Rotation;
-use crate::values::{SecretValue, from_json, secret_value};
+use crate::values::{SecretValue, from_json, merge_patch, secret_value};
 
 /// A function that converts an argument. It takes a label and an error code to use in exceptions.
 pub type Converter<T> = fn(&str, &Bound<'_, PyAny>, Code) -> PyResult<T>;
@@ -318,6 +318,9 @@ macro_rules! hint {
     (secret_value $inner:ty) => {
         VALUE
     };
+    (merge_patch $inner:ty) => {
+        VALUE
+    };
     (secret_text $inner:ty) => {
         type_hint_union!(STR, SecretValue::TYPE_HINT)
     };
@@ -367,7 +370,7 @@ arguments! {
     Path(String) = text("path", IllegalSegment);
     Method(String) = text("method", NotSupported);
     Data(baokit::SecretValue) = secret_value("value", InvalidValue);
-    Changes(baokit::SecretValue) = secret_value("changes", InvalidValue);
+    Changes(baokit::SecretValue) = merge_patch("changes", InvalidValue);
     Text(String) = text("text", InvalidValue);
     Owner(String) = text("owner", InvalidValue);
     AllVersions(bool) = flag("all_versions", InvalidValue);

@@ -18,12 +18,24 @@ use crate::run::ObjectResult;
 /// The recursion limit for Python values, since a list may contain itself. Core enforces a lower limit.
 const MAX_RECURSION: usize = 2 * baokit_core::MAX_DEPTH;
 
-/// Converts a Python value to JSON. Errors give the location, but never the value.
-pub fn secret_value(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<baokit::SecretValue> {
-    to_json(label, value, code, 0).map(baokit::SecretValue::from)
+/// What a `None` in an object means.
+#[derive(Clone, Copy, PartialEq)]
+enum Null {
+    IsStored,
+    RemovesKey,
 }
 
-fn to_json(label: &str, value: &Bound<'_, PyAny>, code: Code, depth: usize) -> PyResult<Value> {
+/// Converts a Python value to JSON. Errors give the location, but never the value.
+pub fn secret_value(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<baokit::SecretValue> {
+    to_json(label, value, code, Null::IsStored, 0).map(baokit::SecretValue::from)
+}
+
+/// Like [`secret_value`], but omits each `None` that was never set in a pydantic model, which would remove its key.
+pub fn merge_patch(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<baokit::SecretValue> {
+    to_json(label, value, code, Null::RemovesKey, 0).map(baokit::SecretValue::from)
+}
+
+fn to_json(label: &str, value: &Bound<'_, PyAny>, code: Code, null: Null, depth: usize) -> PyResult<Value> {
     let py = value.py();
     if depth > MAX_RECURSION {
         return Err(wrong_value(py, "value", "it is nested too deeply or contains itself", code));
@@ -49,26 +61,28 @@ fn to_json(label: &str, value: &Bound<'_, PyAny>, code: Code, depth: usize) -> P
         for pair in map.items() {
             let (key, item) = pair.extract::<(Bound<'_, PyAny>, Bound<'_, PyAny>)>()?;
             let key = text(&format!("a key of {label}"), &key, code)?;
-            let item = to_json(&format!("{label}[{key:?}]"), &item, code, depth + 1)?;
+            let item = to_json(&format!("{label}[{key:?}]"), &item, code, null, depth + 1)?;
             object.insert(key, item);
         }
         Value::Object(object)
     } else if let Ok(list) = value.cast::<PyList>() {
-        return to_json(label, list.to_tuple().as_any(), code, depth);
+        return to_json(label, list.to_tuple().as_any(), code, null, depth);
     } else if let Ok(items) = value.cast::<PyTuple>() {
+        // A patch replaces an array as a whole, so its items remove no keys.
         let items = items.iter().enumerate();
-        let items = items.map(|(index, item)| to_json(&format!("{label}[{index}]"), &item, code, depth + 1));
+        let items =
+            items.map(|(index, item)| to_json(&format!("{label}[{index}]"), &item, code, Null::IsStored, depth + 1));
         Value::Array(items.collect::<PyResult<_>>()?)
     } else if let Ok(secret) = value.cast::<SecretValue>() {
         // Lets callers copy a secret without exposing it.
         secret.get().0.expose().clone()
     } else {
         static PLAIN: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
-        let plain = PLAIN.import(py, "baokit._values", "plain")?.call1((value,))?;
+        let plain = PLAIN.import(py, "baokit._values", "plain")?.call1((value, null == Null::RemovesKey))?;
         if plain.is_none() {
             return Err(wrong_type(label, "str, int, float, bool, None, dict or list", value, code));
         }
-        return to_json(label, &plain, code, depth + 1);
+        return to_json(label, &plain, code, null, depth + 1);
     };
     Ok(json)
 }

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass
 
+from ._models import check_models
 
-def plain(value: object) -> object:
+
+def plain(value: object, is_patch: bool) -> object:
     """Converts a mapping, dataclass or pydantic model to a dict, or unwraps a pydantic secret. Otherwise returns None."""
     if isinstance(value, Mapping):
         return dict(value.items())
@@ -14,5 +16,7 @@ def plain(value: object) -> object:
         return {field.name: getattr(value, field.name) for field in fields(value)}
     for method in ("model_dump", "get_secret_value"):
         if hasattr(type(value), method) and not isinstance(value, type):
-            return getattr(value, method)()
+            converted = getattr(value, method)()
+            check_models(value, converted, is_patch=is_patch)
+            return converted
     return None

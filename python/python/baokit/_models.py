@@ -1,0 +1,74 @@
+"""Keeps the dump of a pydantic model from silently removing or missing stored keys."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Mapping
+from dataclasses import is_dataclass
+from typing import TYPE_CHECKING, Any, TypeGuard
+
+if TYPE_CHECKING:
+    from pydantic import BaseModel
+
+# By name, because a function that defines a model creates another class at each call.
+_warned: set[str] = set()
+
+
+def check_models(value: object, dumped: object, *, is_patch: bool) -> None:
+    """Warns of ignored aliases in the models of `value`. For a patch, also removes their unset `None`s from `dumped`.
+
+    pydantic's `exclude_unset` would omit too much: other defaults, and changes inside a field's default.
+    """
+    if getattr(type(value), "__pydantic_root_model__", False):
+        check_models(vars(value).get("root"), dumped, is_patch=is_patch)
+    elif isinstance(value, list | tuple) and isinstance(dumped, list | tuple):
+        # A patch replaces a list as a whole, so its items remove no keys.
+        for item, dumped_item in zip(value, dumped, strict=False):
+            check_models(item, dumped_item, is_patch=False)
+    elif isinstance(dumped, dict):
+        if _is_model(value):
+            _check_model(value, dumped, is_patch=is_patch)
+        elif isinstance(value, Mapping):
+            for key, item in value.items():
+                check_models(item, dumped.get(key), is_patch=is_patch)
+        elif is_dataclass(value):
+            for key, dumped_item in dumped.items():
+                check_models(getattr(value, key, None), dumped_item, is_patch=is_patch)
+
+
+def _is_model(value: object) -> TypeGuard[BaseModel]:
+    return hasattr(type(value), "model_fields_set")
+
+
+def _check_model(model: BaseModel, dumped: dict[str, Any], *, is_patch: bool) -> None:
+    fields = type(model).model_fields
+    # An alias can be another field's name, so the dump is by alias only if names don't explain its keys.
+    aliases = {field.serialization_alias for field in fields.values()} - fields.keys()
+    is_by_alias = model.model_config.get("serialize_by_alias") or not aliases.isdisjoint(dumped)
+    for name, field in fields.items():
+        key = (field.serialization_alias or name) if is_by_alias else name
+        if key not in dumped:
+            continue
+        if is_patch and dumped[key] is None and name not in model.model_fields_set:
+            del dumped[key]
+            continue
+        alias = field.serialization_alias or field.validation_alias or name
+        # An AliasChoices lists several.
+        if key not in getattr(alias, "choices", [alias]):
+            _warn_of_alias(type(model), name)
+        check_models(vars(model).get(name), dumped[key], is_patch=is_patch)
+    check_models(model.model_extra, dumped, is_patch=is_patch)
+
+
+def _warn_of_alias(model: type[BaseModel], field: str) -> None:
+    name = f"{model.__module__}.{model.__qualname__}"
+    if name in _warned or model.model_config.get("serialize_by_alias") is False:
+        return
+    _warned.add(name)
+    logging.getLogger("baokit").warning(
+        "%s.%s is written under its field name, so a reader of its alias won't see the value: to choose, set "
+        "serialize_by_alias to True or False in the model's config, or pass model_dump(by_alias=...), with "
+        "exclude_unset=True for a patch. A validation_alias also needs a serialization_alias",
+        model.__name__,
+        field,
+    )

@@ -1,0 +1,92 @@
+"""pydantic models as values: unset fields in a patch, and aliases."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+import pytest
+from pydantic import AliasChoices, BaseModel, Field, RootModel, SecretStr
+
+from baokit import Client
+
+URI = "openbao+kv2://secret/app"
+OLD = {"user": "app", "password": "old"}
+NEW = {"user": "app", "password": "new"}
+
+
+class Update(BaseModel):
+    user: str | None = None
+    password: SecretStr | None = None
+
+
+class Nested(BaseModel):
+    db: Update = Update()
+
+
+class Open(BaseModel, extra="allow"):
+    pass
+
+
+@dataclass
+class Holder:
+    db: Update
+
+
+def test_patch_removes_only_keys_that_were_set_to_none(client: Client) -> None:
+    client.write(URI, OLD)
+    client.patch(URI, Update(password="new"))
+    assert client.read(URI).expose() == NEW
+    client.kv2("secret").patch("app", Update(password=None))
+    assert client.read(URI).expose() == {"user": "app"}
+
+
+@pytest.mark.parametrize("outer", [dict, Nested, Open, Holder, RootModel[dict[str, Update]], RootModel[Holder]])
+def test_patch_keeps_unset_keys_of_nested_models(client: Client, outer: type) -> None:
+    client.write(URI, {"db": OLD})
+    client.patch(URI, outer(db=Update(password="new")))
+    assert client.read(URI).expose() == {"db": NEW}
+
+
+def test_patch_applies_other_defaults_and_changes_inside_them(client: Client) -> None:
+    class WithPort(Nested):
+        port: int = 5432
+
+    changes = WithPort()
+    changes.db.password = None
+    client.write(URI, {"db": OLD})
+    client.patch(URI, changes)
+    assert client.read(URI).expose() == {"db": {"user": "app"}, "port": 5432}
+
+
+def test_write_and_lists_store_unset_fields(client: Client) -> None:
+    model, stored = Update(user="app"), {"user": "app", "password": None}
+    client.write(URI, {"written": model})
+    client.patch(URI, {"dumped": [stored], "list": [model], "root": RootModel[list[Update]]([model])})
+    secret = client.read(URI).expose()
+    assert secret["written"] == stored
+    assert secret["list"] == secret["root"] == secret["dumped"]
+
+
+def test_ignored_alias_warns_once(client: Client, caplog: pytest.LogCaptureFixture) -> None:
+    class Login(BaseModel):
+        password: str = Field(alias="DB_PASSWORD")
+
+    for _ in range(2):
+        client.write(URI, Open(logins=[Login(DB_PASSWORD="canary")]))
+    assert client.read(URI).expose() == {"logins": [{"password": "canary"}]}
+    (message,) = caplog.messages
+    assert "Login.password" in message and "serialize_by_alias" in message and "canary" not in message
+
+
+@pytest.mark.parametrize("by_alias", [True, False])
+def test_chosen_names_apply_without_warning(client: Client, caplog: pytest.LogCaptureFixture, by_alias: bool) -> None:
+    class Login(BaseModel, serialize_by_alias=by_alias):
+        user: str | None = Field(None, alias="USER")
+        password: str = Field(alias="PASSWORD")
+        port: int = Field(1, validation_alias=AliasChoices("PORT", "port"))
+
+    key = str.upper if by_alias else str
+    client.write(URI, {key("user"): "app"})
+    client.patch(URI, Login(PASSWORD="new"))
+    assert client.read(URI).expose() == {key("user"): "app", key("password"): "new", "port": 1}
+    assert not caplog.messages
