@@ -13,7 +13,8 @@ class BaokitError(Exception):
     __slots__ = ("_said", "_approval")
 
     # An error that Python code makes itself has nothing of this.
-    code = family = http_status = retryable = advice = subject = node = tries = None
+    code = family = http_status = retryable = advice = subject = node = tries = server_status = None
+    is_not_found = False
 
     def __bool__(self):
         return vars(self).get("_truth", True)

@@ -26,6 +26,10 @@ class BaokitError(Exception):
     subject: str | None
     node: str | None
     tries: int
+    is_not_found: bool
+    """Whether the secret, version or key is missing, deleted or destroyed."""
+    server_status: int | None
+    """The HTTP status of the server's error response, or None if there was none."""
     _approval: Wrapped | None
     @property
     def approval(self) -> Wrapped | None: ...

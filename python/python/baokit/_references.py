@@ -113,4 +113,7 @@ def _combine(failures: dict[Slot, BaokitError]) -> BaokitError:
     message = "\n".join(lines)
     slot, first = next(iter(failures.items()))
     combined: BaokitError = make(message, first.code, slot.name, first.node, first.tries, None, first.advice, first.approval)
+    # A caller that falls back to defaults must not miss a denial or an outage among the failures.
+    combined.is_not_found = all(error.is_not_found for error in failures.values())
+    combined.server_status = first.server_status
     return combined
