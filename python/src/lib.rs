@@ -35,6 +35,7 @@ mod send;
 mod settings;
 mod steps;
 mod sys;
+mod tls;
 mod token;
 mod transit;
 mod uris;
@@ -70,6 +71,8 @@ mod _baokit {
     use crate::send::ApiResponse;
     #[pymodule_export]
     use crate::sys::{AppRole, AsyncAppRole, AsyncRaft, AsyncSys, Raft, Sys};
+    #[pymodule_export]
+    use crate::tls::_is_client_certificate;
     #[pymodule_export]
     use crate::transit::{AsyncTransit, Plaintext, Transit};
     #[pymodule_export]

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import subprocess
+import sys
+import warnings
 from collections.abc import Iterator
 
 import hvac
 import pytest
 import requests
+import requests_mock
 import responses
 from conftest import Silent, app_role
 
@@ -39,6 +43,35 @@ def test_token_from_code_wins_but_not_one_from_the_environment(bao: Client, monk
     assert "tests" in policies(hvac.Client(adapter=Adapter, client=bao))
     assert policies(hvac.Client(adapter=Adapter, client=bao, token="root")) == ["root"]
     assert not hvac.Client(adapter=Adapter, client=bao, token="").is_authenticated()
+
+
+@pytest.mark.parametrize("callers_token", [None, "", "token-of-the-baokit-client"])
+def test_caller_without_a_valid_token_is_denied(bao: Client, callers_token: str | None, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("VAULT_TOKEN", "")
+    bao.kv2("secret").write("app", {"a": "1"})
+    with pytest.raises(hvac.exceptions.Forbidden):
+        hvac.Client(adapter=Adapter, client=bao, token=callers_token or "").read("secret/data/app")
+
+
+def test_placeholder_of_another_process_is_denied(bao: Client) -> None:
+    program = "from baokit._hvac_login import CLIENT_TOKEN; print(CLIENT_TOKEN)"
+    token = subprocess.check_output([sys.executable, "-c", program], text=True, timeout=60).strip()
+    assert token and not hvac.Client(adapter=Adapter, client=bao, token=token).is_authenticated()
+
+
+def test_placeholder_is_not_sent_to_another_server(bao: Client) -> None:
+    client = hvac.Client(adapter=Adapter, client=bao)
+    with DevServer() as other:
+        client.url = other.url
+        assert not client.is_authenticated() and other.requests
+        assert "x-vault-token" not in [name.lower() for it in other.requests for name in it.headers]
+
+
+def test_placeholder_is_rejected_as_an_argument(bao: Client) -> None:
+    client = hvac.Client(adapter=Adapter, client=bao)
+    for call in (client.auth.token.lookup, client.read):
+        with pytest.raises(hvac.exceptions.InvalidRequest, match="is a placeholder"):
+            call(client.token)
 
 
 def test_token_from_hvacs_login_wins_and_logout_leaves_none(bao: Client, baokit_server: DevServer) -> None:
@@ -95,3 +128,45 @@ def test_mocked_write_does_not_reach_the_server(baokit_server: DevServer) -> Non
         mock.post(f"{baokit_server.url}/v1/secret/data/app", json={"data": {"version": 7}})
         assert client.secrets.kv.v2.create_or_update_secret("app", {"a": "1"})["data"]["version"] == 7
     assert not baokit_server.requests
+
+
+@pytest.mark.parametrize("prefix", ["http://", "{url}/v1/secret/"])
+def test_mounted_mock_is_rejected(baokit_server: DevServer, prefix: str) -> None:
+    session = requests.Session()
+    session.mount(prefix.format(url=baokit_server.url), requests_mock.Adapter())
+    client = hvac.Client(url=baokit_server.url, token="root", adapter=Adapter, session=session)
+    with pytest.raises(requests.RequestException, match="isn't an HTTPAdapter"):
+        client.secrets.kv.v2.create_or_update_secret("app", {"a": "1"})
+    assert not baokit_server.requests
+
+
+def test_mock_mounted_on_hvacs_session_applies(baokit_server: DevServer) -> None:
+    client, mock = hvac.Client(url=baokit_server.url, token="root", adapter=Adapter), requests_mock.Adapter()
+    mock.register_uri("GET", requests_mock.ANY, json={"mocked": True})
+    client.session.mount("http://", mock)
+    assert client.read("secret/data/app") == {"mocked": True}
+
+
+def test_mocker_applies_globally_and_is_rejected_on_a_session(baokit_server: DevServer) -> None:
+    session = requests.Session()
+    client = hvac.Client(url=baokit_server.url, token="root", adapter=Adapter, session=session)
+    with requests_mock.Mocker() as mock:
+        mock.get(requests_mock.ANY, json={"mocked": True})
+        assert client.read("secret/data/app") == {"mocked": True}
+    with requests_mock.Mocker(session=session), pytest.raises(requests.RequestException, match="has a Mocker"):
+        client.read("secret/data/app")
+    assert not baokit_server.requests
+
+
+def test_custom_send_warns_once_over_http(baokit_server: DevServer) -> None:
+    class Custom(requests.adapters.HTTPAdapter):
+        def send(self, *arguments: object, **options: object) -> None:
+            raise AssertionError
+
+    session = requests.Session()
+    session.mount("http://", Custom())
+    client = hvac.Client(url=baokit_server.url, token="root", adapter=Adapter, session=session)
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("default")
+        assert policies(client) == policies(client) == ["root"]
+    assert sum("Custom.send()" in str(it.message) for it in caught) == 1

@@ -14,6 +14,7 @@ from requests.adapters import HTTPAdapter
 from test_tls import Server, server
 
 import baokit.hvac
+from baokit.testing import DevServer
 
 __all__ = ["server"]
 
@@ -124,3 +125,22 @@ def test_session_adapters_are_bypassed_and_custom_ones_warn(server: Server, ca: 
     given.mount("https://", Custom())
     with pytest.warns(RuntimeWarning, match="Custom"):
         assert read(server, session=given) == {"token": "v"}
+
+
+@pytest.mark.parametrize("source", ["files", "text", "none"])
+def test_certificate_must_be_that_of_the_baokit_client(baokit_server: DevServer, ca: Path, source: str) -> None:
+    certificate, key, both = (ca.with_name(name) for name in ("other.crt", "other.key", "both.pem"))
+    both.write_text(key.read_text() + certificate.read_text())
+    files = {"OPENBAO_CLIENT_CERT": str(certificate), "OPENBAO_CLIENT_KEY": str(key)} if source == "files" else {}
+    text = {"client_certificate_pem": certificate.read_text(), "client_key_pem": key.read_text()} if source == "text" else {}
+    with baokit.Client.from_env(baokit_server.env | files, **text) as bao:
+        client = hvac.Client(adapter=baokit.hvac.Adapter, client=bao)
+        with pytest.raises(requests.exceptions.SSLError, match="isn't that of the baokit client"):
+            client.auth.cert.login(cert_pem=str(ca), key_pem=str(ca.with_suffix(".key")))
+        with pytest.raises(requests.exceptions.SSLError, match="isn't that of the baokit client"):
+            client.adapter.get("v1/secret/data/app", cert=str(ca))
+        assert not baokit_server.requests
+        if source != "none":
+            # The dev server has no cert auth method, so its error shows that the login was sent.
+            with pytest.raises(hvac.exceptions.VaultError, match="auth/cert/login"):
+                client.auth.cert.login(cert_pem=str(both))

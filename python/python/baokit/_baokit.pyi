@@ -1686,6 +1686,11 @@ def _error_codes() -> list[tuple[str, str, int, bool, str]]:
     Returns each error code with its family, HTTP status, retryability and advice.
     """
 
+def _is_client_certificate(client: Client, path: str | PathLike[str]) -> bool:
+    """
+    Returns whether the first certificate in a PEM file is the client's TLS certificate.
+    """
+
 def _is_own_setting(name: str) -> bool:
     """
     Returns whether a variable is one of baokit's own, whose value must not be resolved.

@@ -3,18 +3,25 @@
 from __future__ import annotations
 
 import os
+import secrets
 from typing import TYPE_CHECKING
 
 from hvac.constants.client import DEFAULT_URL, VAULT_CACERT, VAULT_CAPATH, VAULT_CLIENT_CERT, VAULT_CLIENT_KEY
+from hvac.exceptions import InvalidRequest
 from hvac.utils import get_token_from_env
 
 from . import Client
 
 if TYPE_CHECKING:
+    from requests import PreparedRequest
+
     from ._hvac_tls import Cert, Verify
 
 # Stands for the client's token, which hvac never sees. Without any token, `is_authenticated()` would send no request.
-CLIENT_TOKEN = "token-of-the-baokit-client"
+# It is random and never sent, because an application may pass on a token that its own caller has chosen.
+CLIENT_TOKEN = f"baokit-placeholder-{secrets.token_hex(16)}"
+# What hvac passes if the application has set no certificate.
+DEFAULT_CERTS = (None, (VAULT_CLIENT_CERT, VAULT_CLIENT_KEY))
 # What hvac passes if the application has set no timeout.
 DEFAULT_TIMEOUT = 30
 
@@ -25,13 +32,31 @@ def settings_for(client: Client, url: str, token: str | None, *, cert: Cert, ver
         raise TypeError(f"client must be a baokit Client, not {type(client).__name__}")
     is_default = {
         "url": url == os.getenv("VAULT_ADDR", DEFAULT_URL) or has_nodes(client, url),
-        "cert": cert in (None, (VAULT_CLIENT_CERT, VAULT_CLIENT_KEY)),
+        "cert": cert in DEFAULT_CERTS,
         "verify": verify in (True, VAULT_CACERT, VAULT_CAPATH),
         "proxies": not proxies,
     }
     if conflicts := [name for name in is_default if not is_default[name]]:
         raise ValueError(f"{' and '.join(conflicts)} can't apply with client, which has its own: configure the client instead")
     return ",".join(_nodes(client)), CLIENT_TOKEN if token is None or token == get_token_from_env() else token
+
+
+def without_placeholder(request: PreparedRequest) -> PreparedRequest:
+    """Returns a copy of the request without `CLIENT_TOKEN` as its token. Fails if that is anywhere else in the request."""
+    request = request.copy()
+    if request.headers.get("X-Vault-Token") == CLIENT_TOKEN:
+        del request.headers["X-Vault-Token"]
+    if any(map(_has_placeholder, (request.url, request.body, *request.headers.values()))):
+        raise InvalidRequest(
+            "hvac's token is a placeholder for the baokit client's, and can't be an argument: use a call such as lookup_self()"
+        )
+    return request
+
+
+def _has_placeholder(part: object) -> bool:
+    if isinstance(part, bytes):
+        return CLIENT_TOKEN.encode() in part
+    return isinstance(part, str) and CLIENT_TOKEN in part
 
 
 def has_nodes(client: Client, url: str) -> bool:

@@ -11,8 +11,10 @@ from typing import TYPE_CHECKING, NamedTuple, TypeAlias
 import requests
 from requests.adapters import HTTPAdapter
 
+from ._baokit import _is_client_certificate
+
 if TYPE_CHECKING:
-    from . import Settings
+    from . import Client, Settings
 
 FilePath: TypeAlias = "str | bytes | os.PathLike[str] | os.PathLike[bytes]"
 Verify: TypeAlias = "bool | FilePath | None"
@@ -22,6 +24,7 @@ Cert: TypeAlias = "FilePath | Sequence[FilePath | None] | None"
 _POOL_OPTIONS = {"block", "blocksize", "headers", "maxsize", "retries", "socket_options", "source_address", "strict", "timeout"}
 # The methods that a subclass of HTTPAdapter overrides to configure TLS.
 _TLS_METHODS = ("build_connection_pool_key_attributes", "cert_verify", "get_connection", "get_connection_with_tls_context")
+_BYPASSED = "baokit would bypass it and reach the real server, so pass adapter=hvac.adapters.JSONAdapter"
 
 
 class Tls(NamedTuple):
@@ -60,22 +63,42 @@ def is_path(value: object) -> bool:
     return isinstance(value, str | bytes | os.PathLike)
 
 
+def check_certificate(client: Client, cert: Cert) -> None:
+    """Rejects a certificate that isn't the client's, because the server would see the client's identity instead."""
+    files = Tls.of(True, cert).files
+    if files and not _is_client_certificate(client, files[0]):
+        raise requests.exceptions.SSLError(
+            "the certificate isn't that of the baokit client, whose connections hvac uses: "
+            "configure it on that client, or create the hvac client with url= instead of client="
+        )
+
+
 def check_mounted(session: requests.Session, url: str) -> None:
-    """Rejects an HTTPS request if the adapter that baokit replaces has TLS settings of its own."""
-    if not url.lower().startswith("https:"):
+    """Rejects a request if the adapter that baokit replaces is another transport, or has TLS settings of its own."""
+    scheme = url.partition(":")[0].lower()
+    if scheme not in ("http", "https"):
         return
     mounted = session.get_adapter(url)
     name = type(mounted).__name__
+    if not isinstance(mounted, HTTPAdapter):
+        raise requests.RequestException(f"the session's {name} isn't an HTTPAdapter: {_BYPASSED}")
+    # `requests_mock.Mocker(session=…)` mounts nothing, but replaces the method of that one session.
+    if getattr(vars(session).get("send"), "__module__", None) == "requests_mock.mocker":
+        raise requests.RequestException(f"the session has a Mocker: {_BYPASSED}")
 
     def overrides(method: str) -> bool:
         return getattr(type(mounted), method, None) not in (None, getattr(HTTPAdapter, method, None))
 
     options = getattr(getattr(mounted, "poolmanager", None), "connection_pool_kw", {})
-    if found := [*sorted(options.keys() - _POOL_OPTIONS), *filter(overrides, _TLS_METHODS)]:
+    found = [*sorted(options.keys() - _POOL_OPTIONS), *filter(overrides, _TLS_METHODS)]
+    if found and scheme == "https":
         raise requests.exceptions.SSLError(
             f"the session's {name} configures TLS ({', '.join(found)}), which baokit can't apply: "
             "use verify= and cert= instead, or pass adapter=hvac.adapters.JSONAdapter"
         )
     if overrides("send"):
-        message = f"baokit doesn't call the session's {name}.send(): move any TLS settings in it to verify= and cert="
+        message = (
+            f"baokit doesn't call the session's {name}.send(): move its settings to timeout=, verify= and cert=, "
+            "or pass adapter=hvac.adapters.JSONAdapter"
+        )
         warnings.warn(message, RuntimeWarning, stacklevel=1)

@@ -24,7 +24,7 @@ import io
 import os
 import re
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any
+from typing import Any, cast
 from urllib.parse import parse_qsl, urlsplit
 
 import hvac.adapters
@@ -36,8 +36,8 @@ from requests.structures import CaseInsensitiveDict
 from requests.utils import get_encoding_from_headers, select_proxy
 
 from . import BaokitError, Client
-from ._hvac_login import CLIENT_TOKEN, DEFAULT_TIMEOUT, has_nodes, settings_for
-from ._hvac_tls import Cert, Tls, Verify, check_mounted, is_path
+from ._hvac_login import CLIENT_TOKEN, DEFAULT_CERTS, DEFAULT_TIMEOUT, has_nodes, settings_for, without_placeholder
+from ._hvac_tls import Cert, Tls, Verify, check_certificate, check_mounted, is_path
 
 __all__ = ["Adapter", "RawAdapter", "install"]
 
@@ -54,7 +54,7 @@ class RawAdapter(hvac.adapters.RawAdapter):  # type: ignore[misc]
     `on_client` is called with each baokit `Client` that the adapter creates, before its first request.
 
     With `client`, requests use that client's nodes, connections and login. A token that hvac gets in code, or from one of
-    its own logins, replaces that login.
+    its own logins, replaces that login. `token=None` doesn't, so pass a caller's token as `token=callers_token or ""`.
     """
 
     # The defaults for an adapter that was pickled without them.
@@ -122,8 +122,15 @@ class RawAdapter(hvac.adapters.RawAdapter):  # type: ignore[misc]
             raise requests.exceptions.InvalidHeader(f"Invalid header value in X-Vault-Token: {_TOKEN_ADVICE}")
         return type(self._session).prepare_request(self._session, request)
 
+    def _given_client(self) -> Client | None:
+        # hvac's `url` may have changed, and the client's token must not reach other servers.
+        return self._client if self._client and has_nodes(self._client, self.base_uri) else None
+
     def login(self, url: str, use_token: bool = True, **kwargs: object) -> object:
         """Logs in without the baokit client's token, so that it doesn't depend on that client's credential."""
+        # The transport ignores VAULT_CLIENT_CERT, and can't tell it from a `cert_pem` that names the same file.
+        if given := self._given_client():
+            check_certificate(given, cast("Cert", kwargs.get("cert")))
         if self.token != CLIENT_TOKEN or "auth/token/" in url:
             return super().login(url, use_token, **kwargs)
         anonymous = copy.copy(self)
@@ -195,30 +202,32 @@ class _Transport(BaseAdapter):  # type: ignore[misc]
         cert: Cert = None,
         proxies: Mapping[str, str] | None = None,
     ) -> requests.Response:
+        given = self.adapter._given_client()
+        uses_login = given is not None and request.headers.get("X-Vault-Token") == CLIENT_TOKEN
+        request = without_placeholder(request)
         if _is_mocked():
             return HTTPAdapter().send(request, stream=stream, timeout=timeout, verify=verify, cert=cert, proxies=proxies)
         nodes, original = self.adapter.base_uri, self.adapter._original
+        target = urlsplit(request.url)
+        path = target.path.removeprefix(urlsplit(nodes.split(",")[0]).path.rstrip("/"))
         for node in nodes.split(","):
-            check_mounted(original, f"{node.strip().rstrip('/')}/v1/")
+            check_mounted(original, node.strip().rstrip("/") + path)
         # `verify` and `cert` may have been set on a session after the hvac client was created.
         if verify is True:
             verify = next((it.verify for it in (self.adapter.session, original) if it.verify and is_path(it.verify)), True)
         tls = Tls.of(verify, cert or original.cert)
-        target = urlsplit(request.url)
+        if given and (cert or original.cert) not in DEFAULT_CERTS:
+            check_certificate(given, cert or original.cert)
         headers = {name: _text(value) for name, value in request.headers.items() if name.lower() not in _CONNECTION_HEADERS}
-        # hvac's `url` may have changed, and the client's token must not reach other servers.
-        given = self.adapter._client if self.adapter._client and has_nodes(self.adapter._client, nodes) else None
-        has_token = "X-Vault-Token" in request.headers
-        if given and headers.get("X-Vault-Token") == CLIENT_TOKEN:
-            if target.path.rstrip("/").endswith("/v1/auth/token/revoke-self"):
-                raise hvac.exceptions.InvalidRequest(_SHARED_TOKEN)
-            del headers["X-Vault-Token"]
+        has_token = uses_login or "X-Vault-Token" in request.headers
+        if uses_login and path.rstrip("/").endswith("/v1/auth/token/revoke-self"):
+            raise hvac.exceptions.InvalidRequest(_SHARED_TOKEN)
         try:
             # Cache by process ID, because the hvac client may be used after a fork.
             client = given or self._client(os.getpid(), nodes, timeout, tls, select_proxy(request.url, proxies))
             reply = client.send(
                 request.method,
-                target.path.removeprefix(urlsplit(nodes.split(",")[0]).path.rstrip("/")),
+                path,
                 query=dict(parse_qsl(target.query, keep_blank_values=True)),
                 headers=headers,
                 body=_bytes(request.body),
