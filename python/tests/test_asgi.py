@@ -7,7 +7,8 @@ import http.client
 import json
 import os
 import sys
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager
 from typing import Any
 
 import pytest
@@ -94,6 +95,46 @@ def test_api_can_be_mounted_in_fastapi(baokit_server: DevServer) -> None:
         assert (done.status_code, done.json()["new_version"]) == (200, 1)
         assert client.get("/api/secrets/value", params={"uri": URI}).json()["value"] == "one"
         assert client.get("/openapi.json").json()["openapi"].startswith("3.")
+
+
+def test_add_to_leaves_other_routes_alone(api: SecretsApi) -> None:
+    from fastapi.testclient import TestClient
+
+    app = fastapi.FastAPI()
+    api.add_to(app)
+    app.get("/items/")(lambda: "own")
+    app.add_route("/readyz", api)
+    with TestClient(app, follow_redirects=False) as client:
+        assert client.get("/items/").json() == "own"
+        assert (client.get("/items").status_code, client.post("/items/").status_code) == (307, 405)
+        assert client.get("/api/secretsauce").json() == {"detail": "Not Found"}
+        assert list(client.get("/openapi.json").json()["paths"]) == ["/items/"]
+        assert client.post("/api/secrets/rotate", json={"uri": URI, "value": "one"}).status_code == 200
+        assert client.get("/api/secrets/value", params={"uri": URI}).json()["value"] == "one"
+        assert client.delete("/api/secrets", params={"uri": URI.partition("#")[0]}).is_success
+        assert client.get("/readyz").status_code == 200
+
+
+def test_add_to_waits_for_requests_before_the_applications_cleanup(api: SecretsApi, monkeypatch: pytest.MonkeyPatch) -> None:
+    from fastapi.testclient import TestClient
+
+    events = []
+
+    @asynccontextmanager
+    async def lifespan(_: object) -> AsyncIterator[dict[str, str]]:
+        yield {"own": "state"}
+        events.append("cleanup")
+
+    async def finished() -> None:
+        await SecretsApi.finished(api)
+        events.append("finished")
+
+    monkeypatch.setattr(api, "finished", finished)
+    app = fastapi.FastAPI(lifespan=lifespan)
+    api.add_to(app)
+    with TestClient(app) as client:
+        assert (client.app_state, events) == ({"own": "state"}, [])
+    assert events == ["finished", "cleanup"]
 
 
 def test_service_settings_are_validated_and_applied(baokit_server: DevServer) -> None:

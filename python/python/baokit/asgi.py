@@ -1,10 +1,10 @@
-"""The Secrets API as an ASGI application. Mount it in FastAPI, or serve it directly with uvicorn.
+"""The Secrets API as an ASGI application. Add it to FastAPI, or serve it directly with uvicorn.
 
     from baokit.asgi import SecretsApi
     from fastapi import FastAPI
 
     app = FastAPI()
-    app.mount("/", SecretsApi.from_env())   # after the application's own routes
+    SecretsApi.from_env().add_to(app)
 
 By default, anyone who can reach it can read and write every secret in the allowed mounts. SECRETS_API_REQUIRE_AUTH,
 SECRETS_ENFORCE_SCOPES and ENABLE_AUTHORIZATION enable access checks.
@@ -18,7 +18,8 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Awaitable, Callable, Mapping, MutableMapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, MutableMapping
+from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
@@ -67,6 +68,25 @@ class SecretsApi:
             del env, settings
             raise error.with_traceback(None) from error.__cause__
 
+    def add_to(self, app: Any) -> None:  # noqa: ANN401 (Starlette is optional)
+        """Serves `/api/secrets` and the paths below it in a FastAPI or Starlette application. Other paths are unaffected.
+
+        At shutdown, the application waits for `finished()` before its own cleanup.
+        """
+        own_lifespan = app.router.lifespan_context
+
+        @asynccontextmanager
+        async def lifespan(application: object) -> AsyncIterator[object]:
+            async with own_lifespan(application) as state:
+                try:
+                    yield state
+                finally:
+                    await self.finished()
+
+        app.router.lifespan_context = lifespan
+        for path in ("/api/secrets", "/api/secrets/{path:path}"):
+            app.add_route(path, self, include_in_schema=False)
+
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
         """The ASGI entry point."""
         if scope["type"] == "http":
@@ -83,7 +103,7 @@ class SecretsApi:
     async def finished(self) -> None:
         """Waits for all requests to finish, even if their clients disconnected, so that no write is left half done.
 
-        If you mount the API, call this at the end of your application's lifespan. When served directly, the API calls it itself.
+        If you mount the API, call this at the end of your application's lifespan. Otherwise it is called for you.
         """
         (process, _), api = self._cached
         if process == os.getpid():
