@@ -20,6 +20,13 @@ with Client.from_env(allowed_mounts=["secret"]) as client:
     try:
         client.read("openbao+kv2://secret/app/missing")
     except BaokitError as error:
-        if error.code != "SECRET_NOT_FOUND":
+        if not error.is_not_found:
             raise
         print("no such secret")  # prints no such secret
+
+    # Use paths instead of URIs.
+    kv = client.kv2("secret")
+    kv.write("app/api", {"token": "s3cr3t"})
+    print(kv.read("app/api").expose()["token"])  # prints s3cr3t
+    response = client.request("GET", "secret/data/app/api").expose()
+    print(response["data"]["data"]["token"])  # prints s3cr3t
