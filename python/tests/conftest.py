@@ -18,6 +18,8 @@ from baokit.testing import DevServer
 ROOT = Path(__file__).resolve().parents[2]
 SERVERS = ROOT / "tests" / "openbao" / ".servers"
 LAUNCHER = os.environ.get("BAOKIT_OPENBAO", ROOT / "target" / "debug" / "baokit-openbao")
+# A client queries this if a response is slow, as any can be on a busy machine.
+LIVENESS = "/v1/sys/leader"
 
 
 @pytest.fixture(autouse=True)
@@ -25,6 +27,11 @@ def no_settings_of_the_caller(monkeypatch):
     for key in list(os.environ):
         if key.startswith(("OPENBAO_", "BAO_", "VAULT_", "HASHICORP_", "TENANT_", "SECRET_URI_")):
             monkeypatch.delenv(key)
+
+
+def requests_to(server):
+    """Returns a dev server's requests, without liveness queries."""
+    return [request for request in server.requests if request.target != LIVENESS]
 
 
 def app_role(url, **settings):

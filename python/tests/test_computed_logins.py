@@ -19,7 +19,7 @@ from typing import Any
 from urllib.parse import urlencode
 
 import pytest
-from conftest import app_role
+from conftest import LIVENESS, app_role
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from test_asgi import call as call_api
@@ -95,6 +95,9 @@ def mock(respond: Callable[[], str]) -> Iterator[tuple[str, list[Any]]]:
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
+            if self.path == LIVENESS:
+                self.send_error(404)
+                return
             requests.append((self.path, self.headers, self.rfile.read(int(self.headers.get("Content-Length", 0)))))
             body = respond().encode()
             self.send_response(200)

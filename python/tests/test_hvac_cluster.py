@@ -15,7 +15,7 @@ from pathlib import Path
 import hvac
 import pytest
 import requests
-from conftest import SERVERS, free_port, serving
+from conftest import LIVENESS, SERVERS, free_port, serving
 
 import baokit.hvac
 from baokit import BaokitError, Client
@@ -87,7 +87,9 @@ def lossy() -> Iterator[tuple[str, list[bytes]]]:
 
     class Handler(socketserver.StreamRequestHandler):
         def handle(self) -> None:
-            received.append(self.rfile.readline().strip())
+            line = self.rfile.readline().strip()
+            if line and LIVENESS.encode() not in line:
+                received.append(line)
 
     with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Handler) as server:
         threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()

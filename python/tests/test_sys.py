@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from conftest import LIVENESS
 
 from baokit import AsyncClient, BaokitError, Client, SecretValue
 from baokit.sys import AutopilotConfiguration, Health, Mount, RaftServer, Role
@@ -97,7 +98,8 @@ class Canned(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         body = self.rfile.read(int(self.headers.get("content-length") or 0))
         path = self.path.split("?")[0]
-        self.server.requests.append((self.command, path, body))
+        if path != LIVENESS:
+            self.server.requests.append((self.command, path, body))
         is_snapshot = self.command == "GET" and path == "/v1/sys/storage/raft/snapshot"
         response = SNAPSHOT.read_bytes() if is_snapshot else json.dumps(RESPONSES.get(path)).encode()
         self.send_response(200)
