@@ -24,7 +24,7 @@ from os import PathLike
 from typing import Any, Final, IO, NoReturn, SupportsFloat, SupportsIndex, final
 from typing_extensions import disjoint_base
 
-__all__ = ["__version__", "ApiResponse", "AppRole", "AsyncAppRole", "AsyncClient", "AsyncKept", "AsyncKeptChanges", "AsyncKv2", "AsyncRaft", "AsyncSys", "AsyncTransit", "AsyncWatch", "Client", "Kept", "KeptChanges", "Kv2", "Plaintext", "Raft", "Rotation", "Secret", "SecretValue", "Sys", "Transit", "Watch", "_Attempts", "_Enforcer", "_Exchange", "_Login", "_PoolCredential", "_SecretsApi", "_classify", "_command", "_error_codes", "_is_own_setting", "_parse_pointer", "_parse_prefix", "_parse_ref", "_parse_uri", "_read_references", "escape"]
+__all__ = ["__version__", "ApiResponse", "AppRole", "AsyncAppRole", "AsyncClient", "AsyncKept", "AsyncKeptChanges", "AsyncKv2", "AsyncRaft", "AsyncSys", "AsyncTransit", "AsyncWatch", "Client", "Kept", "KeptChanges", "Kv2", "Plaintext", "Raft", "Rotation", "Secret", "SecretValue", "Sys", "Transit", "Watch", "_Attempts", "_Enforcer", "_Exchange", "_Login", "_PoolCredential", "_SecretsApi", "_classify", "_command", "_error_codes", "_is_client_certificate", "_is_own_setting", "_parse_pointer", "_parse_prefix", "_parse_ref", "_parse_uri", "_read_references", "escape"]
 
 __version__: Final[str]
 
