@@ -158,3 +158,12 @@ fn kv1_is_compared_and_shown_as_a_tree_but_not_edited() {
         }
     }
 }
+
+#[test]
+fn copy_rejects_an_integer_that_kv2_would_round() {
+    let legacy = Legacy::new();
+    legacy.post("team/legacy/app", json!({"id": 1_234_567_890_123_456_789_u64}));
+    let error = legacy.command("", &["copy", "team/legacy/app", "secret/app"]).finish().failure(2, "'/id'");
+    assert!(!error.contains("1234567"), "{error}");
+    legacy.command("", &["read", "secret/app"]).finish().failure(3, "SECRET_NOT_FOUND");
+}
