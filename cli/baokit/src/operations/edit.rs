@@ -21,8 +21,8 @@ use serde_json::{Map, Value};
 
 use self::draft::{Content, Draft};
 use self::editor::Editor;
-use super::parse_whole;
 use super::write::wrote;
+use super::{parse_whole, prompt};
 use crate::base::{Base, Outcome};
 use crate::difference;
 use crate::environment::Environment;
@@ -53,7 +53,15 @@ struct Session<'a> {
     base: Base,
     draft: &'a Draft,
     editor: &'a mut Editor,
-    is_saving: &'a Cell<bool>,
+    phase: &'a Cell<Phase>,
+}
+
+/// What the edit is waiting for. It decides what a signal means.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Editing,
+    Asking,
+    Saving,
 }
 
 /// The file after a round in the editor.
@@ -81,9 +89,9 @@ pub async fn execute(client: &Client, uri: &str, environment: &Environment) -> R
     let base = Base::read(client, uri).await?;
 
     // A terminal sends Ctrl-C to the editor too, and the editor decides what it means. Emacs sends it for Ctrl-G.
-    let is_saving = Cell::new(false);
+    let phase = Cell::new(Phase::Editing);
     let has_terminal = editor.has_terminal();
-    let is_for_editor = |code| has_terminal && !is_saving.get() && matches!(code, INTERRUPTED | QUIT);
+    let is_for_editor = |code| has_terminal && phase.get() == Phase::Editing && matches!(code, INTERRUPTED | QUIT);
     let mut signal = pin!(interruption::wait_except(is_for_editor));
     // The first poll installs the handlers. They must exist before the file does, so that it is always removed.
     if let Some(code) = signal.as_mut().now_or_never() {
@@ -91,10 +99,10 @@ pub async fn execute(client: &Client, uri: &str, environment: &Environment) -> R
     }
 
     let draft = Draft::new(environment)?;
-    let session = Session { client, uri, base, draft: &draft, editor: &mut editor, is_saving: &is_saving };
+    let session = Session { client, uri, base, draft: &draft, editor: &mut editor, phase: &phase };
     let result = tokio::select! {
         biased;
-        code = signal => Err(interrupted(code, is_saving.get())),
+        code = signal => Err(interrupted(code, phase.get() == Phase::Saving)),
         result = session.run() => result,
     };
     // An editor may write a recovery file as it exits, so it must end before the folder is removed.
@@ -130,15 +138,23 @@ impl Session<'_> {
                 Err(error) => return Err(discarded(failure, error)),
             };
             // After an outage or a conflict, there is nothing to correct. A user who saves again means to retry.
-            let is_retry =
-                was_saved && self.editor.has_terminal() && failure.as_ref().is_some_and(|error| !error.is_usage());
+            let can_retry = self.editor.has_terminal() && failure.as_ref().is_some_and(|error| !error.is_usage());
+            let is_retry = can_retry && was_saved;
             if saved.is_empty() || (saved.is_same_as(&content) && !is_retry) {
+                // vim's `:x` doesn't write an unchanged file, so it can't be told from `:q`.
+                if can_retry && !saved.is_empty() {
+                    match self.confirm_discard().await {
+                        Ok(true) => {}
+                        Ok(false) => continue,
+                        Err(error) => return Err(discarded(failure, error)),
+                    }
+                }
                 let Some(failure) = failure else { return self.cancel() };
                 return Err(failure.and(Error::new(FAILURE, DISCARDED)));
             }
-            self.is_saving.set(true);
+            self.phase.set(Phase::Saving);
             let attempt = noting_delay(self.save(&saved)).await;
-            self.is_saving.set(false);
+            self.phase.set(Phase::Editing);
 
             let (error, next) = match attempt {
                 Ok(Attempt::Unchanged) => return self.cancel(),
@@ -178,6 +194,15 @@ impl Session<'_> {
         let opened = SystemTime::now();
         self.editor.open(&path).await.map_err(|error| error.and(Error::new(FAILURE, DISCARDED)))?;
         Ok(Edited { content: Content::read(&path)?, was_saved: Draft::was_saved(&path, opened) })
+    }
+
+    async fn confirm_discard(&self) -> Result<bool> {
+        output::note("the editor didn't save the file. To keep your edit, answer no, and save it (in vim, with :wq)");
+        self.phase.set(Phase::Asking);
+        // Read on another thread, so that a signal still removes the file.
+        let answer = tokio::task::spawn_blocking(|| prompt::confirm("Discard the edit?")).await;
+        self.phase.set(Phase::Editing);
+        answer.map_err(|error| Error::new(FAILURE, error))?
     }
 
     fn cancel(&self) -> Result<()> {

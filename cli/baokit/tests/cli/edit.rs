@@ -176,9 +176,26 @@ fn conflict_reopens_the_editor_with_both_changes() {
     assert_eq!(fixture.get("app")["port"], 5433);
 
     let fixture = with_secret();
-    let outcome = edit(&fixture, &[concurrent, "true"]).on_terminal().wait();
+    let mut process = edit(&fixture, &[concurrent, "true"]).on_terminal();
+    process.wait_for("Discard the edit?");
+    process.type_keys("y\n");
+    let outcome = process.wait();
     assert!(outcome.status.code() == Some(1) && outcome.stdout.contains("the edit was discarded"), "{outcome:?}");
     assert_eq!(fixture.get("app")["port"], 1);
+}
+
+#[test]
+fn unsaved_file_after_a_conflict_is_kept_unless_the_user_interrupts() {
+    let concurrent = "replace 5432 5433; printf db | $BAOKIT write secret/app#host";
+    for (keys, port) in [("\n", 5433), ("\x03", 5432)] {
+        let fixture = with_secret();
+        let mut process = edit(&fixture, &[concurrent, "true", r#"touch "$file""#]).on_terminal();
+        process.wait_for("Discard the edit?");
+        process.type_keys(keys);
+        assert_eq!(process.wait().status.success(), keys == "\n");
+        assert_eq!(fixture.get("app"), json!({"password": MARKER, "host": "db", "port": port}));
+        assert_eq!(fs::read_dir(fixture.home().join("tmp")).unwrap().count(), 0);
+    }
 }
 
 #[test]
