@@ -133,12 +133,12 @@ impl Layout<'_> {
 
     /// With `--pass-token`, gives `program` the current token.
     pub async fn pass_token(&self, program: &mut Program) -> Result<()> {
-        let Some(token) = self.token else { return Ok(()) };
-        let token = token.look_up().await?;
+        let Some(passed) = self.token else { return Ok(()) };
+        let token = passed.look_up().await?;
         if let Some(masks) = self.masks {
             masks.add(&token)?;
         }
-        passed_token::set(&mut program.environment, &token);
+        passed.set(&mut program.environment, &token);
         Ok(())
     }
 

@@ -1,6 +1,10 @@
 //! `--pass-token`: gives the command baokit's token, in the variables that `bao`, `vault` and Terraform read.
 
-use baokit::{Client, Provider};
+use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use baokit::observe::{Kind, Observer, Outcome, Span};
+use baokit::{Client, Origin, Pem, Provider, Scheme};
 use serde_json::Value;
 use zeroize::Zeroizing;
 
@@ -10,13 +14,17 @@ use crate::environment::{Environment, identity};
 use crate::error::{Error, Result};
 
 const TOOL_PREFIXES: [&str; 2] = ["BAO", "VAULT"];
-/// The settings that a tool needs to reach and verify the server, besides its address.
-const CONNECTION_SETTINGS: [&str; 6] =
-    ["CACERT", "CACERT_BYTES", "CAPATH", "TLS_SERVER_NAME", "PROXY_ADDR", "HTTP_PROXY"];
+const CA_SETTINGS: [&str; 3] = ["CACERT", "CACERT_BYTES", "CAPATH"];
+/// The settings that a tool needs to reach and verify the server, besides its address and CA.
+const CONNECTION_SETTINGS: [&str; 3] = ["TLS_SERVER_NAME", "PROXY_ADDR", "HTTP_PROXY"];
+const LOOKUP: &str = "auth/token/lookup-self";
 const AGENT_HAS_TOKEN: &str = "--pass-token has no token to pass, because an agent adds its own: \
     remove the flag and point the command at the agent, or connect to OpenBao directly";
 
-pub struct PassedToken(Client);
+pub struct PassedToken {
+    client: Client,
+    responder: Responder,
+}
 
 impl PassedToken {
     /// Fails if the client has no token for OpenBao. Sends no request.
@@ -32,27 +40,37 @@ impl PassedToken {
             Source::Nowhere => {
                 Err(Error::usage("--pass-token has no token to pass, because this login creates none: use another"))
             }
-            Source::Given | Source::Stored | Source::Login => Ok(Self(client.clone())),
+            Source::Given | Source::Stored | Source::Login => {
+                let responder = Responder { nodes: client.settings().nodes().to_vec(), last: Arc::default() };
+                client.observe(responder.clone())?;
+                Ok(Self { client: client.clone(), responder })
+            }
         }
     }
 
     /// Returns `true` if the token comes from baokit's own login, so that it must be revoked after the command.
     pub fn needs_supervisor(&self) -> bool {
-        Source::of(&self.0) == Source::Login
+        Source::of(&self.client) == Source::Login
     }
 
     /// Points the tools at the client's server and namespace. Their own variables may name another server.
     pub fn point_at_server(&self, environment: &mut Environment) {
-        let settings = self.0.settings();
+        let settings = self.client.settings();
         let precedence = match settings.provider() {
             Provider::HashiCorp => ["HASHICORP", "VAULT", "BAO"],
             _ => ["OPENBAO", "BAO", "VAULT"],
         };
-        for suffix in CONNECTION_SETTINGS {
+        let ca = self.ca_in_use(environment);
+        for suffix in CA_SETTINGS.into_iter().chain(CONNECTION_SETTINGS) {
             // An empty variable counts, because it hides those after it.
             let value = precedence.iter().find_map(|prefix| environment.get(&format!("{prefix}_{suffix}")));
             let value = value.map(|value| value.to_string_lossy().into_owned());
             assign(environment, suffix, value.as_deref());
+        }
+        if let Some((chosen, value)) = ca {
+            for suffix in CA_SETTINGS {
+                assign(environment, suffix, (suffix == chosen).then_some(value.as_str()));
+            }
         }
         assign(environment, "ADDR", settings.nodes().first().map(|node| node.as_str()));
         assign(environment, "NAMESPACE", settings.namespace());
@@ -61,9 +79,25 @@ impl PassedToken {
         assign(environment, "AGENT_ADDR", None);
     }
 
+    /// Returns the CA that verifies the server, as a tool's setting and its value. The client also reads variables
+    /// that tools don't, such as `REQUESTS_CA_BUNDLE`.
+    fn ca_in_use(&self, environment: &Environment) -> Option<(&'static str, String)> {
+        let settings = self.client.settings();
+        let tls = settings.tls();
+        // The client tolerates a broken bundle that it doesn't need, but a tool wouldn't start.
+        if !tls.verify() || !settings.nodes().iter().any(|node| node.scheme() == Scheme::Https) {
+            return None;
+        }
+        Some(match tls.ca()? {
+            Pem::File(path) if Path::new(path).is_dir() => ("CAPATH", path.clone()),
+            Pem::File(path) => ("CACERT", path.clone()),
+            Pem::Text(_) => ("CACERT_BYTES", environment.text(tls.ca_setting())?),
+        })
+    }
+
     /// Returns the client's current token, after logging in if necessary.
     pub async fn look_up(&self) -> Result<Zeroizing<String>> {
-        let response = self.0.request("GET", "auth/token/lookup-self", None).await;
+        let response = self.client.request("GET", LOOKUP, None).await;
         let response = response.map_err(|error| Error::from(error).context("--pass-token"))?;
         // The number is negative if this lookup has taken the last use.
         if response.expose().pointer("/data/num_uses").and_then(Value::as_i64).is_some_and(|uses| uses < 0) {
@@ -73,10 +107,33 @@ impl PassedToken {
         let token = response.expose().pointer("/data/id").and_then(Value::as_str).filter(|token| !token.is_empty());
         token.map(|token| token.to_owned().into()).ok_or_else(|| Error::usage(AGENT_HAS_TOKEN))
     }
+
+    /// Gives the tools the result of [`Self::look_up`], and the node that responded to it. They have no failover.
+    pub fn set(&self, environment: &mut Environment, token: &str) {
+        assign(environment, "TOKEN", Some(token));
+        if let Some(node) = &*self.responder.last.lock().unwrap_or_else(PoisonError::into_inner) {
+            assign(environment, "ADDR", Some(node.as_str()));
+        }
+    }
 }
 
-pub fn set(environment: &mut Environment, token: &str) {
-    assign(environment, "TOKEN", Some(token));
+/// Records which of the configured nodes last served or redirected a lookup of the token.
+#[derive(Clone)]
+struct Responder {
+    nodes: Vec<Origin>,
+    last: Arc<Mutex<Option<Origin>>>,
+}
+
+impl Observer for Responder {
+    fn end(&self, span: &Span<'_>, outcome: &Outcome<'_>) {
+        if let Kind::Attempt(attempt) = &span.kind
+            && attempt.expose_target().ends_with(LOOKUP)
+            && outcome.status().is_some_and(|status| status < 400)
+            && self.nodes.contains(&attempt.node)
+        {
+            *self.last.lock().unwrap_or_else(PoisonError::into_inner) = Some(attempt.node.clone());
+        }
+    }
 }
 
 /// Fails if a secret would replace the token, or send it elsewhere.

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::process::Command;
 
-use baokit_openbao::Version;
+use baokit_openbao::{Server, Version};
 use serde_json::{Value, json};
 
 use crate::support::{BINARY, Fixture, Launch, Real, api, mock};
@@ -113,4 +113,36 @@ fn secret_may_not_replace_the_token_or_its_address() {
         let mut command = fixture.command(&["run", "--pass-token", "true"]);
         command.env(name, "openbao+kv2://secret/app#key").finish().failure(2, &format!("would both set {name}"));
     }
+}
+
+#[test]
+fn command_gets_a_node_that_responded() {
+    let fixture = Fixture::new();
+    let url = fixture.server.url();
+    let dead = mock(|_| None);
+    let sealed = mock(|_| Some((503, json!({"errors": ["Vault is sealed"]}))));
+    for first in [dead, sealed] {
+        let mut command = fixture.command(&["run", "--pass-token", "printenv", "BAO_ADDR", "VAULT_ADDR"]);
+        assert_eq!(command.env("OPENBAO_URL", format!("{first},{url}")).finish().success(), format!("{url}\n{url}\n"));
+    }
+}
+
+#[test]
+fn command_gets_the_ca_in_use() {
+    let real = Real::new();
+    let ca = real.add_pki();
+    let issued = real.post("pki/issue/web", json!({"common_name": "bao", "ip_sans": "127.0.0.1"}));
+    let [certificate, key] = ["certificate", "private_key"].map(|name| issued["data"][name].as_str().unwrap());
+    let server = Server::start_with_tls(Version::V2_7_2, certificate, key).unwrap();
+    std::fs::create_dir(real.fixture.home().join("cas")).unwrap();
+    real.fixture.file("cas/ca.pem", &ca);
+    let bao = Version::V2_7_2.binary().unwrap();
+    let run = || real.command(&["run", "--pass-token", bao.to_str().unwrap(), "token", "lookup"]);
+    for (name, value) in
+        [("REQUESTS_CA_BUNDLE", "cas/ca.pem"), ("OPENBAO_CACERT", "cas"), ("OPENBAO_CACERT_BYTES", &ca)]
+    {
+        run().env("BAO_ADDR", server.tls_url().unwrap()).env(name, value).finish().success();
+    }
+    // Without TLS, a missing bundle must not stop the tool.
+    run().env("REQUESTS_CA_BUNDLE", "missing.pem").finish().success();
 }
