@@ -6,7 +6,7 @@ use baokit_openbao::{Proxy, Settings};
 use rustix::process::Signal;
 use serde_json::json;
 
-use crate::support::{Fixture, Launch, Real, mock};
+use crate::support::{Fixture, LIVENESS, Launch, Real, mock};
 use crate::tokens::approle;
 
 /// Returns the number of revoked tokens since the last call.
@@ -85,7 +85,7 @@ fn token_that_an_agent_forces_is_never_revoked() {
 #[test]
 fn logout_leaves_the_token_of_any_other_proxy_alone() {
     let url = mock(|request| {
-        assert!(request.contains("/lookup-self"), "{request}");
+        assert!(request.contains("/lookup-self") || request.contains(LIVENESS), "{request}");
         Some((200, json!({"data": {"id": "the-proxys", "accessor": "other", "policies": [], "ttl": 600}})))
     });
     let fixture = Fixture::new();

@@ -10,7 +10,7 @@ use std::time::Duration;
 use axum::http::{StatusCode, Uri};
 use serde_json::{Value, json};
 
-use crate::support::{Fixture, Launch, Process, wait_until};
+use crate::support::{Fixture, LIVENESS, Launch, Process, wait_until};
 
 const TOKEN: &str = "hvs.canary";
 const ADDRESS: &str = "http://127.0.0.1:1/authorize?state=right&x=$(touch%20pwned);a";
@@ -41,7 +41,8 @@ impl Mock {
         };
         let serve = async {
             let listener = tokio::net::TcpListener::from_std(listener).unwrap();
-            axum::serve(listener, axum::Router::new().fallback(respond)).await
+            let router = axum::Router::new().route(LIVENESS, axum::routing::get(async || r#"{"ha_enabled":false}"#));
+            axum::serve(listener, router.fallback(respond)).await
         };
         std::thread::spawn(|| {
             tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(serve)

@@ -8,7 +8,7 @@ use std::thread;
 use serde_json::json;
 
 use crate::cluster::raft_server;
-use crate::support::{Fixture, Launch};
+use crate::support::{Fixture, LIVENESS, Launch};
 
 fn with_versions() -> Fixture {
     let fixture = Fixture::new();
@@ -84,7 +84,9 @@ fn proxy(server: SocketAddr, blocks_wrapping: bool) -> (String, Arc<Mutex<Vec<St
                 .retain(|(name, _)| name.starts_with("x-vault-") && !(blocks_wrapping && name == "x-vault-wrap-ttl"));
 
             let words: Vec<_> = request.split(' ').collect();
-            shared.lock().unwrap().push(format!("{} {}", words[0], words[1]));
+            if words[1] != LIVENESS {
+                shared.lock().unwrap().push(format!("{} {}", words[0], words[1]));
+            }
             let reply = baokit_openbao::wire::exchange(server, words[0], words[1], &headers, &body).unwrap();
             let status = reply.status;
             let head =

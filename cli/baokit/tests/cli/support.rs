@@ -21,6 +21,9 @@ use tempfile::TempDir;
 
 pub const BINARY: &str = env!("CARGO_BIN_EXE_baokit");
 
+/// What the client queries when a response is slow. On a busy machine, any test may see it.
+pub const LIVENESS: &str = "/v1/sys/leader";
+
 /// The limit of every wait.
 const PATIENCE: Duration = Duration::from_secs(60);
 
