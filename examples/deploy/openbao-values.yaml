@@ -103,7 +103,8 @@ snapshotAgent:
   config:
     s3Host: s3.internal # change
     s3Bucket: openbao-snapshots # change
-    s3Uri: s3://openbao-snapshots # change
+    # A folder for these snapshots alone, with a final slash. The agent deletes every older file in it.
+    s3Uri: s3://openbao-snapshots/hourly/ # change
     s3ExpireDays: "14"
   extraEnvironmentVars:
     BAO_CACERT: /etc/openbao/ca.crt
