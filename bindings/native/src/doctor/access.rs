@@ -1,6 +1,7 @@
 //! Checks policies, tokens and auth methods.
 
 mod lifetime;
+mod patch;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -39,9 +40,9 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     for (name, text) in &facts.policies {
         for rule in policy::parse(text).unwrap_or_default() {
             found.extend(check_rule(name, &rule, facts));
-            found.extend(check_patch(name, &rule, facts));
         }
     }
+    found.extend(patch::findings(facts));
     found.extend(tokens(facts));
     found.extend(facts.roles.iter().flat_map(|role| check_role(role, facts)));
     found.extend(facts.auths.iter().flat_map(|(path, auth)| check_lockout(path, auth, facts)));
@@ -79,27 +80,6 @@ pub(super) fn unparsable(facts: &Facts) -> impl Iterator<Item = Unchecked> {
         what: format!("the policy {}", shell_quote(name)),
         reason: "it can't be parsed: write it as path \"…\" { capabilities = […] }".to_owned(),
     })
-}
-
-/// Checks the capability `patch` of a rule for KVv2 data: it makes key writes cheaper, but must not avoid an approval.
-fn check_patch(name: &str, rule: &Rule, facts: &Facts) -> Option<Finding> {
-    let mut kv2 = facts.mounts.iter().filter(|(_, engine)| engine.is_kv2());
-    if rule.has(&["deny"]) || !kv2.any(|(mount, _)| rule.below(mount).is_some_and(|below| below.reaches("data"))) {
-        return None;
-    }
-    let about = |check: Check, what: &str, fix: &str| {
-        let fix = format!("{fix}\nthen: bao policy write {} FILE", shell_quote(name));
-        Some(check.found(format!("the policy {name} {what} on {:?}", rule.path), fix))
-    };
-    let is_controlled = |capability| rule.controlled.iter().any(|it| it == capability);
-    if rule.has(&["patch"]) && is_controlled("update") && !is_controlled("patch") {
-        let fix = "add \"patch\" to the control group's controlled_capabilities";
-        return about(POLICY_PATCH_UNAPPROVED, "requires an approval for update but not for patch", fix);
-    }
-    if rule.has(&["read"]) && rule.has(&["update"]) && !rule.has(&["patch"]) && !is_controlled("update") {
-        return about(POLICY_NO_PATCH, "allows update but not patch", "add \"patch\" to its capabilities");
-    }
-    None
 }
 
 /// Checks one policy rule, and returns only its most severe finding.

@@ -223,6 +223,11 @@ impl Rule {
         self.capabilities.iter().any(|own| capabilities.contains(&own.as_str()))
     }
 
+    /// Returns `true` if the rule's control group requires an approval for `capability`.
+    pub fn controls(&self, capability: &str) -> bool {
+        self.controlled.iter().any(|it| it == capability)
+    }
+
     /// Returns `true` if the rule grants any write capability.
     pub fn writes(&self) -> bool {
         self.has(&["create", "update", "delete", "patch"])
