@@ -65,8 +65,19 @@ pub async fn write(client: &Client, Arguments { uri, input, format }: &Arguments
     let value = input.replacement(uri)?;
     let keys = members(value.expose()).map(|(key, _)| key.clone()).collect();
     let change = client.write(uri, value).await?;
+    report_replacement(client, uri, *format, &change, &keys).await
+}
+
+/// Prints the new version, and a note if it lacks keys of the old one.
+async fn report_replacement(
+    client: &Client,
+    uri: &str,
+    format: Format,
+    change: &Change,
+    written: &BTreeSet<String>,
+) -> Result<()> {
     format.print(&json!(change), &wrote(change.new_version))?;
-    if let Some(note) = describe_removed(client, &parse(uri)?, &change, &keys).await {
+    if let Some(note) = describe_removed(client, &parse(uri)?, change, written).await {
         output::note(note);
     }
     Ok(())
@@ -115,12 +126,13 @@ pub async fn rotate(client: &Client, arguments: &Rotate) -> Result<()> {
     }
     if !arguments.generate {
         let value = input.replacement(uri)?;
+        let keys = members(value.expose()).map(|(key, _)| key.clone()).collect();
         let change = if arguments.create {
             client.rotate(uri, value).await?
         } else {
             client.rotate_existing(uri, value).await?
         };
-        return format.print(&json!(change), &wrote(change.new_version));
+        return report_replacement(client, uri, *format, &change, &keys).await;
     }
     let mut generator = Generator::new();
     if let Some(length) = arguments.length {

@@ -6,7 +6,7 @@ use std::pin::pin;
 use baokit::{Client, SecretUri, SecretValue};
 use futures_util::TryStreamExt;
 use indicatif::ProgressBar;
-use serde_json::{Map, Value};
+use serde_json::{Map, Number, Value};
 
 use super::decode::{Input, Variables};
 use super::encode::{members, qualified, text};
@@ -21,6 +21,34 @@ struct Candidate {
     path: String,
     key: String,
     value: SecretValue,
+}
+
+impl Candidate {
+    /// Returns a variable's value in this key's type. If that would alter it, warns and returns it as a string.
+    fn replacement(&self, new: &str) -> Value {
+        let old = self.value.expose();
+        if *text(old) == new {
+            return old.clone();
+        }
+        let (kind, typed) = match old {
+            Value::String(_) | Value::Null => return new.into(),
+            Value::Bool(_) => ("a boolean", new.parse().ok().map(Value::Bool)),
+            Value::Number(_) => ("a number", exact_number(new).map(Value::Number)),
+            Value::Array(_) => ("a list", None),
+            Value::Object(_) => ("a map", None),
+        };
+        typed.unwrap_or_else(|| {
+            let name = qualified(&self.path, &self.key);
+            log::warn!("{name} changes from {kind} to a string; to choose its type, import JSON or YAML");
+            new.into()
+        })
+    }
+}
+
+/// Parses a number if it would be read back with the same spelling, unlike `007` or `2.0`. KVv2 stores floats.
+fn exact_number(text: &str) -> Option<Number> {
+    let number: Number = text.parse().ok()?;
+    (number.to_string() == text && number.as_f64()?.to_string() == text).then_some(number)
 }
 
 /// Returns the secrets to import, after validating all of them.
@@ -89,9 +117,7 @@ async fn from_variables(
     let mut by_path = BTreeMap::<String, SecretValue>::new();
     for (name, value) in variables {
         let (path, key, value) = match candidates.get(name).map_or(&[][..], Vec::as_slice) {
-            // Keep the type of an unchanged number, boolean or object.
-            [old] if *text(old.value.expose()) == value => (&*old.path, &*old.key, old.value.expose().clone()),
-            [old] => (&*old.path, &*old.key, value.into()),
+            [old] => (&*old.path, &*old.key, old.replacement(value)),
             [] if !location.is_folder() => ("", name, value.into()),
             [] => {
                 let advice = "import it into one secret, or use JSON or YAML";

@@ -37,7 +37,7 @@ fn parse(text: &str, format: Format) -> Result<Input> {
         Format::Docker | Format::Github => return Err(Error::usage("this format can't be imported")),
         Format::Shell => return variables(text, shell::parse(text)),
         Format::Json => parse_json(text)?,
-        Format::Yaml => baokit::service::parse_yaml(text).map_err(|reason| Error::usage(format!("it {reason}")))?,
+        Format::Yaml => parse_yaml(text)?,
     };
     if !document.expose().is_object() {
         return Err(Error::usage("it must be a map of a secret's keys, or of a folder's paths"));
@@ -51,6 +51,12 @@ pub fn parse_json(text: &str) -> Result<SecretValue> {
     let document = serde_json::from_str::<UniqueKeys>(text).and_then(|_| serde_json::from_str(text));
     let document = document.map_err(|error| Error::usage(format!("invalid JSON: {error}")))?;
     misread::require_exact_integers(text)?;
+    Ok(document)
+}
+
+fn parse_yaml(text: &str) -> Result<SecretValue> {
+    let document = baokit::service::parse_yaml(text).map_err(|reason| Error::usage(format!("it {reason}")))?;
+    misread::warn_of_zero_fractions(document.expose());
     Ok(document)
 }
 

@@ -60,6 +60,7 @@ pub async fn execute(arguments: Arguments, options: &connection::Options, enviro
     let secrets = assign::secrets(client, &location, input, &arguments.naming).await?;
     let total = secrets.len();
     let steps = plan(client, secrets, arguments.replace).await?;
+    steps.iter().for_each(warn_if_unmerged);
 
     let keys = difference::summary(steps.iter().flat_map(|step| &step.keys));
     let summary = format!("{} of {total} secrets ({keys})", steps.len());
@@ -120,6 +121,16 @@ async fn apply(client: &Client, steps: Vec<Step>) -> Result<()> {
     note(format_args!("stopped after writing {written} of {total} secrets; a rerun skips those"));
     errors.iter().for_each(note);
     Err(last)
+}
+
+/// Core warns like this for a key write, but an import writes whole secrets.
+fn warn_if_unmerged(Step { uri, unmerged, .. }: &Step) {
+    if let Some(version) = unmerged {
+        log::warn!(
+            "KEYS_DROPPED: {uri}: version {version} is deleted or expired, so the import keeps none of its keys; \
+             unless it was destroyed, `baokit undelete` makes them readable again"
+        );
+    }
 }
 
 fn to_json(Step { uri, keys, .. }: &Step) -> Value {

@@ -3,6 +3,8 @@
 use baokit::SecretValue;
 use serde_json::Value;
 
+use super::members;
+use crate::difference;
 use crate::error::{Error, Result};
 
 /// A shorter value is assumed not to have been wrapped.
@@ -46,6 +48,26 @@ pub fn require_exact_integers(json: &str) -> Result<()> {
     };
     let Some((_, line)) = json.lines().zip(1..).find(|(text, _)| has_rounded(text)) else { return Ok(()) };
     Err(Error::usage(format!("line {line}: OpenBao can't store an integer beyond 2^53 exactly; write it as a string")))
+}
+
+/// Warns of numbers such as `2.0`, which KVv2 returns as `2`. In YAML, that may be an unquoted version string.
+pub fn warn_of_zero_fractions(document: &Value) {
+    let keys: Vec<_> = members(document).filter(|(_, value)| has_zero_fraction(value)).map(|(key, _)| key).collect();
+    if !keys.is_empty() {
+        log::warn!(
+            "OpenBao drops the decimal point of a whole number in {}; quote the number to keep it as written",
+            difference::names(&keys)
+        );
+    }
+}
+
+fn has_zero_fraction(value: &Value) -> bool {
+    match value {
+        Value::Number(number) => number.to_string().ends_with(".0"),
+        Value::Array(items) => items.iter().any(has_zero_fraction),
+        Value::Object(fields) => fields.values().any(has_zero_fraction),
+        _ => false,
+    }
 }
 
 /// Returns `true` if `document` is the output of `baokit read --json`.

@@ -11,6 +11,8 @@ use crate::error::{Error, FAILURE, Result};
 pub struct Step {
     pub uri: SecretUri,
     pub keys: Vec<(Difference, String)>,
+    /// The deleted version whose keys should have been kept, but can't be read.
+    pub unmerged: Option<u64>,
     data: SecretValue,
     /// The version that `data` was compared with, or 0 for a new secret.
     base: u64,
@@ -29,7 +31,9 @@ impl Step {
         if keys.is_empty() && base.secret.is_some() {
             return Ok(None);
         }
-        Ok(Some(Self { uri, keys, data, base: base.version }))
+        let is_deleted = base.secret.is_none() && base.version > 0;
+        let unmerged = (is_deleted && !replace).then_some(base.version);
+        Ok(Some(Self { uri, keys, unmerged, data, base: base.version }))
     }
 
     /// Writes the secret. Fails if it has changed since [`Self::plan`].

@@ -8,6 +8,7 @@
 mod cluster;
 mod connection;
 mod diff;
+mod doctor;
 mod edit;
 mod env_files;
 mod files;
@@ -18,6 +19,7 @@ mod kv1;
 mod layers;
 mod login;
 mod logout;
+mod losses;
 mod masks;
 mod oidc;
 mod operations;
