@@ -9,7 +9,7 @@ export class BaokitError extends Error {
   #serverMessages;
   #approval;
 
-  constructor(message, code, family, httpStatus, retryable, advice, subject, node, tries, serverMessages, approval = undefined) {
+  constructor(message, code, family, httpStatus, retryable, advice, subject, node, tries, serverMessages, approval = undefined, status = {}) {
     super(message);
     this.code = code;
     this.family = family;
@@ -19,6 +19,9 @@ export class BaokitError extends Error {
     this.subject = subject;
     this.node = node;
     this.tries = tries;
+    this.isNotFound = status.isNotFound ?? false;
+    // Not `status`, which Express and Koa would send to the application's own users.
+    this.serverStatus = status.serverStatus;
     this.#serverMessages = serverMessages ?? [];
     this.#approval = approval;
   }
@@ -38,6 +41,7 @@ Object.defineProperty(BaokitError.prototype, "name", { value: "BaokitError", con
 export class ErrorTemplate {
   #fields;
   #approval;
+  #status;
 
   constructor(...fields) {
     this.#fields = fields;
@@ -47,11 +51,15 @@ export class ErrorTemplate {
     this.#approval = { token, accessor, ttl, creationTime, creationPath };
   }
 
+  setStatus(isNotFound, serverStatus) {
+    this.#status = { isNotFound, serverStatus };
+  }
+
   create() {
     const [message, code, family, httpStatus, retryable, advice, subject, ...others] = this.#fields;
     const start = optionNamesStart(message, code, advice, subject);
     const respelled = message.slice(0, start) + camelCase(message.slice(start));
-    return new BaokitError(respelled, code, family, httpStatus, retryable, camelCase(advice), subject, ...others, this.#approval);
+    return new BaokitError(respelled, code, family, httpStatus, retryable, camelCase(advice), subject, ...others, this.#approval, this.#status);
   }
 }
 

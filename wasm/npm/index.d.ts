@@ -357,6 +357,10 @@ export class BaokitError extends Error {
   /** Who has to act. */
   readonly family: Family;
   readonly httpStatus: number;
+  /** Whether the secret, version or key is missing, deleted or destroyed. */
+  readonly isNotFound: boolean;
+  /** The HTTP status of the server's error response, if there was one. */
+  readonly serverStatus: number | undefined;
   /** Whether the same call may succeed later. */
   readonly retryable: boolean;
   /** What to do next. */

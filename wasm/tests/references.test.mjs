@@ -27,6 +27,18 @@ for (const count of [31, 300]) {
   });
 }
 
+test("errors have isNotFound and serverStatus, also through a reference", async () => {
+  for (const [client, uri, expected] of [
+    [connect(), "openbao+kv2://secret/absent#token", { isNotFound: true, serverStatus: 404 }],
+    [connect(), `${TOKEN}-absent`, { isNotFound: true, serverStatus: undefined }],
+    [connect({ token: "wrong" }), TOKEN, { isNotFound: false, serverStatus: 403 }],
+  ]) {
+    await assert.rejects(client.read(uri), expected);
+    await assert.rejects(resolveReferences({ uri }, { client }), expected);
+    await assert.rejects(client.read(uri), (error) => !("status" in error || "statusCode" in error));
+  }
+});
+
 for (const shared of cases) {
   test(shared.name, async (t) => {
     const warn = t.mock.method(console, "warn", () => {});
@@ -49,7 +61,7 @@ for (const shared of cases) {
     assert.deepEqual(Object.fromEntries(Object.entries(settings).filter(([key]) => keys.includes(key))), shared.resolved ?? shared.settings);
     assert.deepEqual(warn.mock.calls.map((it) => it.arguments[0].split(" ")[1]), shared.warnings ?? []);
     assert.ok(warn.mock.calls.every((it) => !it.arguments[0].includes("canary")));
-    const requests = fetch.mock.calls.filter((it) => !/auth\/token|sys\/health/.test(it.arguments[0]));
+    const requests = fetch.mock.calls.filter((it) => !/auth\/token|sys\/(health|leader)/.test(it.arguments[0]));
     if ("requests" in shared) assert.equal(requests.length, shared.requests);
   });
 }

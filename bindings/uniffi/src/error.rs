@@ -29,6 +29,12 @@ pub struct Failure {
     /// The deferred request of `APPROVAL_REQUIRED`. Once it is approved, unwrapping its token executes it.
     #[uniffi(default = None)]
     pub approval: Option<Wrapped>,
+    /// Whether the secret, version or key is missing, deleted or destroyed.
+    #[uniffi(default = false)]
+    pub is_not_found: bool,
+    /// The HTTP status of the server's error response, if there was one.
+    #[uniffi(default = None)]
+    pub server_status: Option<u16>,
 }
 
 /// A failed call. The variant indicates where the problem must be fixed.
@@ -58,6 +64,8 @@ impl From<Error> for Failure {
             server_messages: Arc::new(SecretValue(error.server_messages())),
             message: error.to_string(),
             approval: error.approval().into_ffi(),
+            is_not_found: error.is_not_found(),
+            server_status: error.status(),
         }
     }
 }

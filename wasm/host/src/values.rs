@@ -35,6 +35,10 @@ extern "C" {
     #[wasm_bindgen(method, js_name = setApproval)]
     fn set_approval(this: &ErrorTemplate, token: JsValue, accessor: &str, ttl: f64, time: &str, path: &str);
 
+    /// Adds the results of [`Error::is_not_found`] and [`Error::status`].
+    #[wasm_bindgen(method, js_name = setStatus)]
+    fn set_status(this: &ErrorTemplate, is_not_found: bool, server_status: Option<u16>);
+
     /// Creates the `BaokitError`.
     #[wasm_bindgen(method)]
     pub fn create(this: &ErrorTemplate) -> JsValue;
@@ -81,7 +85,7 @@ pub fn js_error(error: Error) -> JsValue {
 
 pub(crate) fn error_template(error: &Error) -> ErrorTemplate {
     let code = error.code();
-    ErrorTemplate::new(
+    let template = ErrorTemplate::new(
         &error.to_string(),
         code.as_str(),
         code.family().as_str(),
@@ -92,7 +96,9 @@ pub(crate) fn error_template(error: &Error) -> ErrorTemplate {
         error.node(),
         error.tries(),
         to_js(error.server_messages().expose()).unwrap_or_default(),
-    )
+    );
+    template.set_status(error.is_not_found(), error.status());
+    template
 }
 
 /// Parses JSON text from JavaScript. The text is wiped after parsing, and the value when it is dropped.

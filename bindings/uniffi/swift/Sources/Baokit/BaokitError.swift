@@ -15,6 +15,12 @@ extension BaokitError {
     /// The stable error code, such as `SECRET_NOT_FOUND`.
     public var code: String { failure.code.code }
 
+    /// Whether the secret, version or key is missing, deleted or destroyed.
+    public var isNotFound: Bool { failure.isNotFound }
+
+    /// The HTTP status of the server's error response, if there was one.
+    public var serverStatus: Int? { failure.serverStatus.map(Int.init) }
+
     /// Whether the same call may succeed later.
     public var isRetryable: Bool { failure.code.retryable }
 

@@ -7,6 +7,7 @@ import org.baokit.OperationStats
 import org.baokit.SecretValue
 import org.baokit.Stats
 import org.baokit.Transit
+import org.baokit.Wrapped
 import org.baokit.ffi.Failure
 import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Test
@@ -43,6 +44,19 @@ object ReleasedE79e3c5a {
     )
 }
 
+/** The declarations of release 74c0880d. */
+object Released74c0880d {
+    data class Failure(
+        val code: CodeInfo,
+        val subject: String?,
+        val node: String?,
+        val tries: UInt,
+        val serverMessages: org.baokit.ffi.SecretValue,
+        val message: String,
+        val approval: Wrapped? = null,
+    )
+}
+
 class CompiledCallersTest {
     @Test
     fun `released signatures remain`() {
@@ -50,6 +64,7 @@ class CompiledCallersTest {
         assertEquals(emptySet<String>(), signatures(Released.Failure::class.java) - signatures(Failure::class.java))
         assertEquals(emptySet<String>(), signatures(Released.Client::class.java) - signatures(Client::class.java))
         assertEquals(emptySet<String>(), signatures(ReleasedE79e3c5a.Stats::class.java) - signatures(Stats::class.java))
+        assertEquals(emptySet<String>(), signatures(Released74c0880d.Failure::class.java) - signatures(Failure::class.java))
     }
 
     private fun signatures(type: Class<*>): Set<String> {

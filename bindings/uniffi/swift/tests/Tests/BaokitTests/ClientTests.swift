@@ -4,6 +4,18 @@ import Baokit
 import XCTest
 
 final class ClientTests: XCTestCase {
+    func testErrorsHaveIsNotFoundAndServerStatus() async throws {
+        let (client, uri) = (try Client.fromEnv(), uniqueUri())
+        try await client.write(uri: uri, value: ["a": 1])
+        let errors = [
+            try await assertFails("SECRET_NOT_FOUND") { try await client.read(uri: uniqueUri()) },
+            try await assertFails("FRAGMENT_NOT_FOUND") { try await client.read(uri: "\(uri)#b") },
+            try await assertFails("MOUNT_NOT_FOUND") { try await client.kv2(mount: "absent").read(path: "a") },
+        ]
+        XCTAssertEqual(errors.map(\.isNotFound), [true, true, false])
+        XCTAssertEqual(errors.map(\.serverStatus), [404, nil, 404])
+    }
+
     func testSecretLifecycle() async throws {
         let (client, uri) = (try Client.fromEnv(), uniqueUri())
         try await client.write(uri: uri, value: ["user": "app", "password": "one", "old": true])

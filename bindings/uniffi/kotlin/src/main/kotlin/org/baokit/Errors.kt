@@ -21,6 +21,12 @@ public sealed class BaokitException(failure: Failure) : Exception(failure.messag
     /** The HTTP status with which the Secrets API reports this code. */
     public val httpStatus: Int = failure.code.httpStatus.toInt()
 
+    /** Whether the secret, version or key is missing, deleted or destroyed. */
+    public val isNotFound: Boolean = failure.isNotFound
+
+    /** The HTTP status of the server's error response, if there was one. */
+    public val serverStatus: Int? = failure.serverStatus?.toInt()
+
     /** Whether the same call may succeed later. */
     public val retryable: Boolean = failure.code.retryable
 

@@ -10,6 +10,12 @@ package org.baokit
 public class UncheckedBaokitException(override val cause: BaokitException) : RuntimeException(cause.message, cause) {
     /** The stable code, such as `SECRET_NOT_FOUND`. */
     public val code: String get() = cause.code
+
+    /** Whether the secret, version or key is missing, deleted or destroyed. */
+    public val isNotFound: Boolean get() = cause.isNotFound
+
+    /** The HTTP status of the server's error response, if there was one. */
+    public val serverStatus: Int? get() = cause.serverStatus
 }
 
 /**
