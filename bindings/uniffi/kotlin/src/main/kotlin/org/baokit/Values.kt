@@ -12,7 +12,7 @@ import org.baokit.ffi.requireDepth
  */
 internal fun toValue(plain: Any?, levels: UInt = 0U): Value {
     fun below(item: Any?) = toValue(item, levels + 1U)
-    if (plain is Iterable<*> || plain is Array<*> || plain is Map<*, *>) translated { requireDepth(levels + 1U) }
+    if (plain is Collection<*> || plain is Array<*> || plain is Map<*, *>) translated { requireDepth(levels + 1U) }
     return when (plain) {
         null -> Value.Null
         is CharSequence -> Value.Text(wellFormed(plain.toString(), "INVALID_VALUE"))
@@ -22,13 +22,18 @@ internal fun toValue(plain: Any?, levels: UInt = 0U): Value {
         is UShort -> Value.Unsigned(plain.toULong())
         is UInt -> Value.Unsigned(plain.toULong())
         is ULong -> Value.Unsigned(plain)
-        is Float, is Double -> Value.Number((plain as Number).toDouble())
-        is Iterable<*> -> Value.Array(plain.map(::below))
+        is Float -> Value.Number(widen(plain))
+        is Double -> Value.Number(plain)
+        is Collection<*> -> Value.Array(plain.map(::below))
         is Array<*> -> Value.Array(plain.map(::below))
         is Map<*, *> -> Value.Object(plain.entries.associate { (key, value) -> name(key) to below(value) })
-        else -> throw BadValueException("INVALID_VALUE", "JSON can't hold an object of class ${plain.javaClass.name}")
+        is Iterable<*> -> toValue(contentOf(plain), levels)
+        else -> throw unsupportedClass(plain)
     }
 }
+
+/** Keeps a fraction's decimal digits: `0.1f.toDouble()` is 0.10000000149011612. An integer stays exact. */
+private fun widen(number: Float): Double = if (number % 1 == 0f) number.toDouble() else number.toString().toDouble()
 
 private fun name(key: Any?): String {
     if (key !is String) throw BadValueException("INVALID_VALUE", "the keys of a map must be strings")

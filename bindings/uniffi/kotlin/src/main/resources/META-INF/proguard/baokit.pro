@@ -16,3 +16,7 @@
 
 # OpenTelemetry is an optional dependency.
 -dontwarn org.baokit.opentelemetry.**
+
+# Jackson's nodes are recognized and read by name, if the application has them.
+-keepnames class **.jackson.databind.JsonNode
+-keepclassmembers class **.jackson.databind.JsonNode { *** getNodeType(); *** *Value(); *** fields(); *** properties(); }
