@@ -4,11 +4,18 @@
 import BaokitGenerated
 import Foundation
 
+private struct InexactNumber: Error {}
+
 extension Value: Codable {
-    /// Encodes `value`. Fails with `INVALID_VALUE`.
+    /// Encodes `value`. Fails with `INVALID_VALUE`, also if a number would be rounded.
     public init(encoding value: some Encodable, using encoder: JSONEncoder = JSONEncoder()) throws {
         do {
-            self = try JSONDecoder().decode(Value.self, from: encoder.encode(value))
+            let json = try encoder.encode(value)
+            if try hasInexactNumber(json) { throw InexactNumber() }
+            self = try JSONDecoder().decode(Value.self, from: json)
+        } catch is InexactNumber {
+            let reason = "a number has more digits than OpenBao's 64-bit floats keep; write it as a string"
+            throw BaokitError.Caller(failure: invalidValue(reason: reason))
         } catch EncodingError.invalidValue(_, let context) {
             let reason = "the value\(position(context.codingPath)) can't be encoded as JSON"
             throw BaokitError.Caller(failure: invalidValue(reason: reason))

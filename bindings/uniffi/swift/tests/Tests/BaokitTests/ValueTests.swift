@@ -72,6 +72,23 @@ final class ValueTests: XCTestCase {
         try await assertFails("INVALID_VALUE") { try await client.write(uri: uniqueUri(), value: deep) }
     }
 
+    func testNumbersKeepTheirDigits() throws {
+        XCTAssertEqual(try Value(encoding: Float(0.1)), 0.1)
+        XCTAssertEqual(try Value(encoding: Decimal(string: "-19.990")), -19.99)
+        for number in [0.1 + 0.2, 1e-7, 1e300, Double.pi, Double.leastNormalMagnitude] {
+            XCTAssertEqual(try Value(encoding: number), .number(value: number))
+        }
+        let text = #"\" 0.12345678901234567890123 \"#
+        XCTAssertEqual(try Value(encoding: [text, text]), ["\(text)", "\(text)"])
+    }
+
+    func testDecimalsThatWouldBeRoundedFail() async throws {
+        for digits in ["0.12345678901234567890123", "1.00000000000000000001", "123456789012345678901234567"] {
+            let error = try await assertFails("INVALID_VALUE") { try Value(encoding: ["n": Decimal(string: digits)]) }
+            XCTAssertFalse(error.localizedDescription.contains(digits))
+        }
+    }
+
     func testNothingPrintsSecretsTokensOrCustomMetadata() async throws {
         let (exchanges, folder) = (Log<any Sendable>(), uniquePath())
         let transport = ClosureTransport {
