@@ -81,10 +81,15 @@ test("connections that a NAT has dropped cost the Node transport one attempt", a
   const count = 10;
   const used = new Set();
   const waiting = [];
-  let lost = 0;
+  const lost = [];
   const server = createServer((request, response) => {
+    // A query while the connections are still being opened must not count as one of them.
+    if (request.url === "/v1/sys/leader" && lost.length === 0) {
+      response.writeHead(200, { "content-type": "application/json", connection: "close" }).end('{"ha_enabled":false}');
+      return;
+    }
     if (used.has(request.socket)) {
-      lost += 1;
+      lost.push(request.url);
       return;
     }
     used.add(request.socket);
@@ -98,7 +103,8 @@ test("connections that a NAT has dropped cost the Node transport one attempt", a
   const client = new Client({ url: `http://127.0.0.1:${server.address().port}`, token: "token", transport: "node" });
   await Promise.all(Array.from({ length: count }, () => client.request("GET", "sys/audit")));
   await client.request("GET", "sys/audit");
-  assert.equal(lost, 1);
+  // The liveness query for that attempt also takes an idle connection.
+  assert.deepEqual(lost, ["/v1/sys/audit", "/v1/sys/leader"]);
 });
 
 test("the error of many failed references stays short", async () => {

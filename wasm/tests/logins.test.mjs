@@ -14,7 +14,7 @@ import { inspect } from "node:util";
 import { Client } from "baokit";
 import { SecretsApi } from "baokit/service";
 import { issuer } from "./issuer.mjs";
-import { realServer } from "./servers.mjs";
+import { LIVENESS_QUERY, realServer } from "./servers.mjs";
 
 const URI = "openbao+kv2://secret/app#key";
 const MARKER = "marker-secret";
@@ -56,7 +56,7 @@ async function mock(t, respond, tls) {
   const requests = [];
   const handle = async (incoming, response) => {
     const request = { url: incoming.url, headers: incoming.headers, body: (await incoming.toArray()).join("") };
-    requests.push(request);
+    if (request.url !== LIVENESS_QUERY) requests.push(request);
     const { status = 200, headers, json = {} } = respond(request);
     response.writeHead(status, { "content-type": "application/json", ...headers }).end(JSON.stringify(json));
   };

@@ -14,7 +14,7 @@ import { after, before, test } from "node:test";
 import { format, inspect } from "node:util";
 import { BaokitError, Client, SecretPointer, SecretPrefix, SecretRef, SecretUri } from "baokit";
 import { DevServer } from "baokit/testing";
-import { devServer, freePort, realServer, silentServer } from "./servers.mjs";
+import { devServer, freePort, LIVENESS_QUERY, realServer, silentServer } from "./servers.mjs";
 import { appRole, smoke } from "./smoke.mjs";
 
 const URI = "openbao+kv2://secret/app/api";
@@ -355,8 +355,8 @@ test("a fetch that misbehaves is an error, not a crash", async () => {
 
 test("requests use the fetch option, a mocked global fetch and the global dispatcher", async (t) => {
   const seen = [];
-  const server = createHttpServer(({ headers }, response) => {
-    seen.push(headers["user-agent"]);
+  const server = createHttpServer(({ url, headers }, response) => {
+    if (url !== LIVENESS_QUERY) seen.push(headers["user-agent"]);
     response.writeHead(404, { "content-type": "application/json" }).end('{"errors":[]}');
   });
   server.listen(0, "127.0.0.1");
@@ -381,7 +381,8 @@ test("requests use the fetch option, a mocked global fetch and the global dispat
   // Where undici's setGlobalDispatcher puts one.
   const dispatch = t.mock.method(globalThis[Symbol.for("undici.globalDispatcher.1")], "dispatch");
   await read(client);
-  assert.deepEqual([dispatch.mock.callCount(), seen.length], [1, 2]);
+  const dispatched = dispatch.mock.calls.filter((call) => call.arguments[0].path !== LIVENESS_QUERY);
+  assert.deepEqual([dispatched.length, seen.length], [1, 2]);
 });
 
 test("a GET, LIST or HEAD request with a body succeeds", async () => {

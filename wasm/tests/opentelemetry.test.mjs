@@ -16,6 +16,7 @@ import { instrument } from "baokit/opentelemetry";
 import { DevServer } from "baokit/testing";
 import { appRole } from "./smoke.mjs";
 import { sdk } from "./telemetry.mjs";
+import { LIVENESS_QUERY } from "./servers.mjs";
 
 const require = createRequire(import.meta.url);
 const URI = "openbao+kv2://secret/smoke/api";
@@ -177,7 +178,7 @@ test("global providers may be registered after instrument()", async (t) => {
 test("with the undici and http instrumentations, the server gets only the attempt's traceparent", async (t) => {
   const received = [];
   const listener = createServer((request, response) => {
-    received.push(request.headersDistinct.traceparent);
+    if (request.url !== LIVENESS_QUERY) received.push(request.headersDistinct.traceparent);
     response.end("{}");
   });
   await once(listener.listen(0, "127.0.0.1"), "listening");

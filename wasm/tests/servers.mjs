@@ -6,6 +6,9 @@ import { once } from "node:events";
 import { connect, createServer } from "node:net";
 import { createInterface } from "node:readline";
 
+/** The path that a client queries whenever a response is slow, as on a busy machine. Mocks must not count it. */
+export const LIVENESS_QUERY = "/v1/sys/leader";
+
 /** How long a server may take until it answers. */
 const READY = 30_000;
 
@@ -64,7 +67,8 @@ export async function silentServer() {
   const server = createServer((socket) => {
     sockets.add(socket);
     socket.on("error", () => {});
-    socket.once("data", () => {
+    socket.once("data", (head) => {
+      if (head.includes(LIVENESS_QUERY)) return;
       requests += 1;
       waiting.add(socket);
     });

@@ -10,6 +10,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 
 import { Client } from "baokit";
+import { LIVENESS_QUERY } from "./servers.mjs";
 
 const URI = "openbao+kv2://secret/app/api#token";
 const SECRET = JSON.stringify({ data: { data: { token: "v" }, metadata: { version: 1, created_time: "2026-01-01T00:00:00Z" } } });
@@ -31,7 +32,7 @@ function certificates(t) {
 async function serve(t, options, keepAlive) {
   const peers = [];
   const server = createServer(options, (request, response) => {
-    peers.push(request.socket.getPeerCertificate().subject?.CN);
+    if (request.url !== LIVENESS_QUERY) peers.push(request.socket.getPeerCertificate().subject?.CN);
     response.writeHead(200, { "content-type": "application/json", ...(keepAlive ? {} : { connection: "close" }) }).end(SECRET);
   });
   server.listen(0, "127.0.0.1");
@@ -163,7 +164,7 @@ test("an unknown CA's advice names a setting that the transport accepts", async 
   const { old } = certificates(t);
   const { env } = await serve(t, old);
   const read = (options) => Client.fromEnv(env, { timeout: 5, ...options }).read(URI);
-  await assert.rejects(read({}), { code: "TLS_FAILED", advice: /OPENBAO_CACERT/ });
+  await assert.rejects(read({}), { code: "TLS_FAILED", advice: /caPath.*OPENBAO_CACERT/ });
   await assert.rejects(read({ fetch }), { code: "TLS_FAILED", advice: /NODE_EXTRA_CA_CERTS/ });
   assert.throws(() => read({ fetch, caPem: old.cert }), { code: "INVALID_SETTING", message: /NODE_EXTRA_CA_CERTS/ });
 });

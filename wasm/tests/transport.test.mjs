@@ -7,7 +7,7 @@ import { createServer as createTcpServer } from "node:net";
 import { test } from "node:test";
 import { Client } from "baokit";
 import { SecretsApi } from "baokit/service";
-import { devServer, freePort } from "./servers.mjs";
+import { devServer, freePort, LIVENESS_QUERY } from "./servers.mjs";
 
 const URI = "openbao+kv2://secret/app#token";
 const JSON_TYPE = { "content-type": "application/json" };
@@ -21,7 +21,8 @@ async function serve(t, respond) {
   const server = createServer(async (request, response) => {
     const { method, url, headersDistinct: headers, socket } = request;
     const closed = new Promise((resolve) => socket.once("close", resolve));
-    requests.push({ method, url, headers, socket, closed, body: (await request.toArray()).join("") });
+    const body = (await request.toArray()).join("");
+    if (!url.endsWith(LIVENESS_QUERY)) requests.push({ method, url, headers, socket, closed, body });
     respond(response);
   });
   server.keepAliveTimeout = 0;

@@ -52,6 +52,10 @@ class Handler(BaseHTTPRequestHandler):
 class Faulty(Handler):
     def serve(self) -> None:
         events, path = EVENTS[self.server.server_port], self.path.removeprefix("/v1/")
+        if path == "sys/leader":
+            # Any slow response causes this liveness query, so it isn't an event.
+            self.respond(200, {}, {"ha_enabled": False})
+            return
         events.append(" ".join([self.command, path, *(name for name in ("Cookie", "X-App") if name in self.headers)]))
         self.rfile.read(int(self.headers.get("Content-Length", 0)))
         if path == "slow":

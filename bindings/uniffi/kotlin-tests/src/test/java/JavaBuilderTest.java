@@ -35,10 +35,12 @@ class JavaBuilderTest {
             "{\"auth\": {\"client_token\": \"granted\", \"lease_duration\": 3600, \"renewable\": false}, \"data\": {}}";
 
     private final MockWebServer server = new MockWebServer();
+    private final ScriptedResponses script = new ScriptedResponses();
     private Map<String, String> env;
 
     @BeforeEach
     void start() throws IOException {
+        server.setDispatcher(script);
         server.start(InetAddress.getByName("127.0.0.1"), 0);
         env = Map.of("OPENBAO_URL", "http://127.0.0.1:" + server.getPort());
         for (int i = 0; i < 4; i++) {
@@ -108,6 +110,6 @@ class JavaBuilderTest {
         try (client) {
             client.request("GET", "a/b").close();
         }
-        return server.takeRequest(60, TimeUnit.SECONDS);
+        return script.requests.poll(60, TimeUnit.SECONDS);
     }
 }

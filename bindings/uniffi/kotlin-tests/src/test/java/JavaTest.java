@@ -172,6 +172,8 @@ class JavaTest {
     @Test
     void strongReadIsWrapped() throws Exception {
         try (var server = new MockWebServer()) {
+            var script = new ScriptedResponses();
+            server.setDispatcher(script);
             server.start(LOOPBACK, 0);
             String wrapped = "{\"wrap_info\":{\"token\":\"wrap-1\",\"ttl\":60,\"creation_path\":\"secret/data/app/api\"}}";
             String secret = "{\"data\":{\"data\":{\"token\":\"v\"},\"metadata\":{\"version\":2,\"created_time\":\"2026-01-01T00:00:00Z\"}}}";
@@ -183,7 +185,7 @@ class JavaTest {
             try (var reader = BlockingClient.fromEnv(env)) {
                 assertEquals("v", reader.read(URI + "#token", 0, true).exposeString());
             }
-            assertNotNull(server.takeRequest().getHeader("x-vault-wrap-ttl"));
+            assertNotNull(script.requests.take().getHeader("x-vault-wrap-ttl"));
         }
     }
 

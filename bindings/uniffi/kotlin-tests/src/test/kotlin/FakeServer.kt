@@ -24,7 +24,9 @@ class FakeServer(private val response: () -> String = { GRANT }) : AutoCloseable
 
     init {
         server.createContext("/") {
-            requests += Request("${it.requestURI}", it.requestHeaders, it.requestBody.readAllBytes().decodeToString())
+            val request = Request("${it.requestURI}", it.requestHeaders, it.requestBody.readAllBytes().decodeToString())
+            // Any slow response causes this liveness query.
+            if (request.target != "/v1/sys/leader") requests += request
             val bytes = response().toByteArray()
             it.responseHeaders.add("Content-Type", "application/json")
             it.sendResponseHeaders(200, bytes.size.toLong())

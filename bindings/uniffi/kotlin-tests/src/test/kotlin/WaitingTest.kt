@@ -127,7 +127,8 @@ class WaitingTest {
     private fun assertReleasesConnection(close: (BlockingClient, () -> Unit) -> Unit) {
         ServerSocket(0, 1, InetAddress.getByName("127.0.0.1")).use { server ->
             val client = BlockingClient(Client(url = "http://127.0.0.1:${server.localPort}", token = "t", allowedMounts = MOUNTS))
-            val call = CompletableFuture.runAsync { client.request("GET", "sys/mounts").close() }
+            // A slow GET would cause a liveness query, on a second connection.
+            val call = CompletableFuture.runAsync { client.request("POST", "sys/tools/random").close() }
             server.accept().use { socket ->
                 socket.soTimeout = 30_000
                 val request = socket.getInputStream().bufferedReader()

@@ -34,7 +34,7 @@
             let responses = Log<HttpResponse>()
             let recorder = ClosureTransport {
                 let response = try await URLSessionTransport.shared.send(request: $0)
-                responses.append(response)
+                if !$0.url.hasSuffix("/sys/leader") { responses.append(response) }
                 return response
             }
             _ = try await Client.fromEnv(transport: recorder).read(uri: uris[0])

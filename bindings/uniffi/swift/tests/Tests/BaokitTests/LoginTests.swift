@@ -103,7 +103,7 @@ final class LoginTests: XCTestCase {
     private func granting() -> ClosureTransport {
         let grant = #"{"auth": {"client_token": "granted", "lease_duration": 3600, "renewable": false}, "data": {}}"#
         return ClosureTransport { [requests] in
-            requests.append($0)
+            if !$0.url.hasSuffix("/sys/leader") { requests.append($0) }
             let headers = [HttpHeader(name: "content-type", value: "application/json")]
             return HttpResponse(status: 200, headers: headers, body: Data(grant.utf8))
         }
