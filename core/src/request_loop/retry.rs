@@ -28,10 +28,10 @@ use crate::call::{NodeRequirement, RequestSpec, ServerResponse};
 use crate::error::{Code, Error, Reason, Result};
 use crate::route::Routing;
 use crate::session::Session;
-use crate::session::breaker::Admission;
+use crate::session::breaker::{Admission, LAST_ATTEMPT_TIME};
 use crate::session::index::ClusterIndex;
 use crate::session::nodes::NodeId;
-use crate::timeouts::{ATTEMPT_TIMEOUT, Growth, Limits};
+use crate::timeouts::{ATTEMPT_TIMEOUT, Growth, LONG_TIMEOUT, Limits};
 
 /// The state of a request after a step.
 #[derive(Debug)]
@@ -223,7 +223,10 @@ impl RetryingRequest {
                 None => self.give_up(session),
             };
         }
-        match session.breaker.admit(self.node_requirement(session), now, self.deadline) {
+        // Leave a first attempt enough time for a slow response. If calls with a short timeout only probed at their last
+        // moment, they would never see the outage end.
+        let reserve = if self.attempts == 0 { LONG_TIMEOUT } else { LAST_ATTEMPT_TIME };
+        match session.breaker.admit(self.node_requirement(session), now, self.deadline.saturating_sub(reserve)) {
             Admission::Send => {
                 let Some(node) = self.routing.choose(session, now, &self.tried, self.nonce) else {
                     return self.back_off(now);

@@ -53,13 +53,13 @@ struct Outage {
 }
 
 impl Outage {
-    /// Returns until when a call with this `deadline` holds its probe back because the outage is a long one.
-    fn paused_until(&self, deadline: Duration) -> Duration {
+    /// Returns until when probes are held back because the outage is a long one.
+    fn paused_until(&self) -> Duration {
         // Measure the outage in probes and not in time, because a circuit also stays open while the client is idle.
         if PROBE_INTERVAL.saturating_mul(self.probes) < ELECTION_TIME {
             return Duration::ZERO;
         }
-        self.probed_at.saturating_add(LONG_OUTAGE_PAUSE).min(deadline.saturating_sub(LAST_ATTEMPT_TIME))
+        self.probed_at.saturating_add(LONG_OUTAGE_PAUSE)
     }
 
     fn record_probe(&mut self, now: Duration) {
@@ -88,8 +88,8 @@ impl CircuitBreaker {
         }
     }
 
-    /// Decides whether a request with this `deadline` may be sent now.
-    pub fn admit(&mut self, needs: NodeRequirement, now: Duration, deadline: Duration) -> Admission {
+    /// Decides whether a request may be sent now. The pause of a long outage holds it back until `latest` at most.
+    pub fn admit(&mut self, needs: NodeRequirement, now: Duration, latest: Duration) -> Admission {
         let are_both_open = self.any_node.is_some() && self.leader.is_some();
         // If both circuits are open, alternate their probes, so that neither starves.
         let pause = if are_both_open && self.last_probe == Some(needs) { PROBE_INTERVAL } else { Duration::ZERO };
@@ -99,7 +99,7 @@ impl CircuitBreaker {
             outage.immediate_probes_left = left;
             return Admission::SendAsProbe;
         }
-        let next_probe = next_probe.max(outage.paused_until(deadline));
+        let next_probe = next_probe.max(outage.paused_until().min(latest));
         if now < next_probe {
             return Admission::Wait(outage.end.waiter(), next_probe);
         }

@@ -188,3 +188,14 @@ fn operations_waiting_to_retry_succeed_after_recovery() {
         assert_eq!(failures(&results), []);
     }
 }
+
+#[test]
+fn calls_with_a_short_timeout_recover_from_a_long_outage_at_a_slow_server() {
+    let end = 60 * SECOND;
+    let world = World::slow(move |seen| match seen.at < end {
+        true => (SECOND / 100, errors(503, "Vault is sealed")),
+        false => (SECOND * 7 / 10, secret(1)),
+    });
+    let client = world.client(World::settings(1).deadline(2 * SECOND));
+    assert!((0..32).any(|_| world.run(read(&client)).is_ok()) && world.elapsed() > end);
+}
