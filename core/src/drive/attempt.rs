@@ -73,7 +73,7 @@ impl<H: Host, F: Future<Output = SendResult>> OpenAttempt<'_, H, F> {
                 Some(result)
             }
             Self::Joined(waiter) => {
-                Box::pin(waiter.ended()).await;
+                waiter.ended().await;
                 waiter.result(Duration::MAX)?.ok().map(Ok)
             }
         }
@@ -119,21 +119,25 @@ impl<'a, H: Host, F: Future<Output = SendResult>> KeptAttempt<'a, H, F> {
 
     /// Waits for a response that the call can use. Never completes if the attempt ends in another way.
     pub async fn usable_response(&mut self) -> Input {
-        match self.end().await {
-            Input::Elapsed => pending().await,
-            late => late,
-        }
+        let Some(kept) = &mut self.open else { return pending().await };
+        let result = kept.attempt.result().await;
+        let Some(late) = self.finish(result) else { return pending().await };
+        late
     }
 
     /// Waits for the attempt to end. Returns its response if the call can use it, and [`Input::Elapsed`] otherwise.
     pub async fn end(&mut self) -> Input {
         let Some(kept) = &mut self.open else { return Input::Elapsed };
         let result = kept.attempt.result().await;
-        let (Some(Ok(response)), Some(Kept { overdue, .. })) = (result, self.open.take()) else {
-            return Input::Elapsed;
-        };
+        self.finish(result).unwrap_or(Input::Elapsed)
+    }
+
+    /// Drops the attempt, which has ended with `result`. Returns its response if the call can use it.
+    fn finish(&mut self, result: Option<SendResult>) -> Option<Input> {
+        let overdue = self.open.take()?.overdue;
+        let response = result?.ok()?;
         self.shared.with(|session| session.nodes.record_reachable(overdue.node));
-        if overdue.accepts(&response) { Input::Late(overdue, response) } else { Input::Elapsed }
+        overdue.accepts(&response).then(|| Input::Late(overdue, response))
     }
 }
 
