@@ -385,8 +385,8 @@ impl Timeouts {
         self.has_unanswered_read |= got_no_response && self.last_expiry > Some(began);
     }
 
-    /// Returns `true` if a read should start with [`InitialLimit::Long`]. Only one read gets `true`, because a node that
-    /// hangs looks like a slow link.
+    /// Returns `true` if a read should start with [`InitialLimit::Long`]. Only one read gets `true`, because a node
+    /// that hangs looks like a slow link.
     pub fn claim_long_attempt(&mut self) -> bool {
         std::mem::take(&mut self.has_unanswered_read)
     }

@@ -25,8 +25,8 @@ pub trait RequestSender: Send + Sync {
     /// Aborts a request that the client has abandoned. It may have just ended.
     fn cancel(&self, id: u64);
 
-    /// Keeps later requests to `origin`, such as `https://openbao:8200`, off its present connections, which may be dead.
-    /// Requests in flight continue.
+    /// Keeps later requests to `origin`, such as `https://openbao:8200`, off its present connections, which may be
+    /// dead. Requests in flight continue.
     fn retire_connections(&self, origin: String);
 
     /// Reports that the client is closed or collected, and that its last request has ended.

@@ -83,8 +83,8 @@ impl RetryingRequest {
         self.opens_connection = overdue.opens_connection;
         self.routing = overdue.routing;
         self.required_index = overdue.required_index;
-        // The limit caps the latency that is recorded. One stall must not raise later limits more than a retry's success
-        // would, or the next failover would be slow.
+        // The limit caps the latency that is recorded. One stall must not raise later limits more than a retry's
+        // success would, or the next failover would be slow.
         self.limits.attempt = self.limits.attempt.max(overdue.limit);
         // If the response is a rejection or stale, another node must be tried, even the one whose retry was cancelled.
         self.tried = Vec::from_iter(overdue.node);

@@ -223,8 +223,8 @@ impl RetryingRequest {
                 None => self.give_up(session),
             };
         }
-        // Leave a first attempt enough time for a slow response. If calls with a short timeout only probed at their last
-        // moment, they would never see the outage end.
+        // Leave a first attempt enough time for a slow response. If calls with a short timeout only probed at their
+        // last moment, they would never see the outage end.
         let reserve = if self.attempts == 0 { LONG_TIMEOUT } else { LAST_ATTEMPT_TIME };
         match session.breaker.admit(self.node_requirement(session), now, self.deadline.saturating_sub(reserve)) {
             Admission::Send => {

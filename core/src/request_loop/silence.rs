@@ -1,8 +1,8 @@
 //! Decides how long to wait for an unanswered attempt.
 //!
-//! OpenBao executes a request even if its client has abandoned it. So retrying at a slow server multiplies its load, and
-//! with many clients a short stall becomes a lasting outage. An attempt therefore outlasts its time limit for as long as
-//! [liveness queries](crate::session::liveness) show that the server is alive.
+//! OpenBao executes a request even if its client has abandoned it. So retrying at a slow server multiplies its load,
+//! and with many clients a short stall becomes a lasting outage. An attempt therefore outlasts its time limit for as
+//! long as [liveness queries](crate::session::liveness) show that the server is alive.
 
 use std::sync::Arc;
 use std::time::Duration;

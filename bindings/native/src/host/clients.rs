@@ -15,8 +15,8 @@ use secrecy::ExposeSecret;
 use super::connect::WithTimeout;
 use crate::tls::{self, Reloading};
 
-/// How long a connection may be idle and still be reused. A NAT may drop it silently, and a request on it would then look
-/// like one to a slow server.
+/// How long a connection may be idle and still be reused. A NAT may drop it silently, and a request on it would then
+/// look like one to a slow server.
 const MAX_IDLE_TIME: Duration = Duration::from_secs(60);
 
 /// The smallest difference between two clocks that counts as a suspension of the system.

@@ -102,8 +102,8 @@ impl<H: Host> Operation<'_, H> {
         Ok((response, run))
     }
 
-    /// Records a failure that may show that the link is too slow for short attempts. That excludes a failed login, and a
-    /// read that had little time, such as a cache refresh.
+    /// Records a failure that may show that the link is too slow for short attempts. That excludes a failed login, and
+    /// a read that had little time, such as a cache refresh.
     fn record_failed_read(&self, spec: &RequestSpec, began: Duration, error: &Error) {
         let was_sent = error.tries() > 0 && error.subject() == Some(spec.path());
         if was_sent && self.deadline.saturating_sub(began) > self.client.timeout / 2 {

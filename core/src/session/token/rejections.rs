@@ -1,8 +1,8 @@
 //! Detects logins that succeed but return unusable tokens, as with a wrong `token_bound_cidrs`.
 //!
 //! A rejected token is normally replaced immediately, so each call would leave two more live tokens on the server.
-//! But some endpoints deny a valid token with the same response. So after consecutive new tokens were rejected, the last
-//! one is looked up before the next login. The [login backoff](crate::login::backoff) starts only if the lookup is
+//! But some endpoints deny a valid token with the same response. So after consecutive new tokens were rejected, the
+//! last one is looked up before the next login. The [login backoff](crate::login::backoff) starts only if the lookup is
 //! rejected too.
 
 use std::sync::Arc;
