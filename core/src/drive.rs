@@ -20,7 +20,7 @@ use crate::call::ServerResponse;
 use crate::error::Result;
 use crate::host::{Host, Notice, Now, Signal};
 use crate::http::{Failure, FailureKind, Request};
-use crate::observe::{ActiveAttempt, ActiveOperation, Initiator, Recorder};
+use crate::observe::{ActiveAttempt, ActiveOperation, Initiator, QueryLog, Recorder};
 use crate::request_loop::{CallState, Input, SilenceStep, Step};
 use crate::session::Session;
 use crate::shared_request::Waiter;
@@ -209,7 +209,8 @@ impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a
             if self.connection.is_none() {
                 self.connection = ConnectionGuard::new(host, shared, deadline);
             }
-            let span = self.start_span(&mut request, self.run.resend_count(), now);
+            let login = self.login_span.as_deref();
+            let span = ActiveAttempt::start(host, &shared.recorder, login, &mut request, self.run.resend_count(), now);
             let mut tracker = Tracker { span, flight: self.turn.take_flight() };
             let first_wait = if sends_queries { limit.min(QUERY_DELAY) } else { limit };
             let attempt = match dpop::send(host, &shared.clock_skew, &self.send, request, first_wait, deadline).await {
@@ -236,19 +237,18 @@ impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a
         limit: Duration,
     ) -> Outcome<'a, H, F> {
         let Self { host, shared, .. } = *self;
+        let limit_end = sent.saturating_add(limit);
         let mut own_query = OwnQuery::none();
         loop {
             let now = host.now().monotonic;
-            let time =
-                match decide(host, shared, |session| self.run.on_silence(session, now, sent.saturating_add(limit))) {
-                    SilenceStep::TimedOut => return Outcome::TimedOut(attempt, now.saturating_sub(sent)),
-                    SilenceStep::Query(query, mut request) => {
-                        let span = self.start_span(&mut request, 0, now);
-                        own_query = OwnQuery::new(query, span, (self.send)(request));
-                        continue;
-                    }
-                    SilenceStep::Wait(time) => time,
-                };
+            let time = match decide(host, shared, |session| self.run.on_silence(session, now, limit_end)) {
+                SilenceStep::TimedOut => return Outcome::TimedOut(attempt, now.saturating_sub(sent)),
+                SilenceStep::Query(query, request) => {
+                    own_query = OwnQuery::new(query, QueryLog::start(&request, now), (self.send)(request));
+                    continue;
+                }
+                SilenceStep::Wait(time) => time,
+            };
             match race(attempt.result(), race(own_query.finish(host, shared), host.sleep(time))).await {
                 Either::Left(Some(result)) => {
                     return Outcome::Input(result.map_or_else(Input::Failed, Input::Response));
@@ -268,10 +268,6 @@ impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a
     fn replan(&mut self) -> Outcome<'a, H, F> {
         self.run.request.undo_attempt();
         Outcome::Input(Input::Elapsed)
-    }
-
-    fn start_span(&self, request: &mut Request, resends: u32, now: Duration) -> ActiveAttempt<'a, H> {
-        ActiveAttempt::start(self.host, &self.shared.recorder, self.login_span.as_deref(), request, resends, now)
     }
 
     /// Updates the tracing span for logins and token renewals after a step. Ends the span if the login or renewal has

@@ -12,7 +12,7 @@ mod span;
 mod stats;
 mod trace_parent;
 
-pub(crate) use recorder::{ActiveAttempt, ActiveOperation, Initiator, Recorder};
+pub(crate) use recorder::{ActiveAttempt, ActiveOperation, Initiator, QueryLog, Recorder};
 pub use scope::Traced;
 pub(crate) use scope::{count_as_failed, count_cache_hit, count_fallback_read};
 pub use span::{Attempt, AttributeValue, Kind, Operation, Outcome, Span};

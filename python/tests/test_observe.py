@@ -1,7 +1,4 @@
-"""`observe` and `stats`, without a telemetry library.
-
-Tests that count attempts call `sys.seal_status`, because a slow response to it causes no liveness query.
-"""
+"""`observe` and `stats`, without a telemetry library."""
 
 from __future__ import annotations
 
@@ -21,7 +18,7 @@ from types import SimpleNamespace
 
 import pytest
 import trio
-from conftest import Silent, requests_to
+from conftest import Silent
 
 from baokit import AsyncClient, BaokitError, Client, Outcome, Span
 from baokit.testing import DevServer
@@ -59,8 +56,7 @@ def test_observer_receives_operations_and_attempts(client: Client) -> None:
     client.observe(recorder := Recorder())
     with pytest.raises(BaokitError):
         client.read(URI)
-    *attempts, (operation, outcome, _) = recorder.take(len(recorder.callers))
-    attempt, response, _ = min(attempts, key=lambda ended: ended[0].id)
+    (attempt, response, _), *_, (operation, outcome, _) = recorder.take(len(recorder.callers))
     assert operation == Span(operation.id, None, "baokit.read", "operation", False, {"baokit.operation": "read"})
     assert (attempt.parent, attempt.name, attempt.kind) == (operation.id, "GET", "attempt")
     assert (response.error, response.attributes["http.response.status_code"]) == (None, 404)
@@ -71,12 +67,12 @@ def test_observer_receives_operations_and_attempts(client: Client) -> None:
 def test_stats_need_no_observer(cls: type[Client], baokit_server: DevServer) -> None:
     client = cls.from_env(baokit_server.env)
     assert client.stats() == ([], 0, 0, 0, None, {})
-    result = client.sys.seal_status()
+    result = client.lookup_self()
     if cls is AsyncClient:
         asyncio.run(result)
     client.close()
     stats = client.stats()
-    assert [it[:3] for it in stats.operations] == [("sys.seal_status", None, 1)] and stats.attempts == 1
+    assert [it[:3] for it in stats.operations] == [("lookup_self", None, 1)] and stats.attempts == 1
 
 
 @pytest.mark.parametrize(
@@ -108,7 +104,7 @@ def test_second_observer_is_rejected(client: Client) -> None:
 def test_only_valid_traceparent_is_sent(client: Client, baokit_server: DevServer, header: object) -> None:
     client.observe(SimpleNamespace(on_start=lambda span: header))
     client.lookup_self()
-    assert ("traceparent" in requests_to(baokit_server)[-1].headers) == str(header).startswith("00-")
+    assert ("traceparent" in baokit_server.requests[-1].headers) == str(header).startswith("00-")
 
 
 @pytest.mark.parametrize(("cls", "error"), [(Client, ValueError), (AsyncClient, ValueError), (AsyncClient, SystemExit)])
@@ -156,7 +152,7 @@ def test_exception_of_signal_handler_reaches_caller(silent: Silent) -> None:
     try:
         threading.Thread(target=send_signal, daemon=True).start()
         with pytest.raises(TimeoutError):
-            client.sys.seal_status()
+            client.lookup_self()
     finally:
         signal.signal(signal.SIGUSR1, previous)
     assert [(outcome.error, outcome.attributes) for _, outcome, _ in recorder.take(2)] == [(None, {"baokit.cancelled": 1})] * 2
@@ -165,7 +161,7 @@ def test_exception_of_signal_handler_reaches_caller(silent: Silent) -> None:
 def with_threads(env: dict[str, str], observer: Recorder) -> None:
     def call(number: int) -> None:
         CALLER.set(number)
-        client.sys.seal_status()
+        client.lookup_self()
 
     with Client.from_env(env) as client, ThreadPoolExecutor(8) as pool:
         client.observe(observer)
@@ -175,7 +171,7 @@ def with_threads(env: dict[str, str], observer: Recorder) -> None:
 def with_trio(env: dict[str, str], observer: Recorder) -> None:
     async def call(number: int) -> None:
         CALLER.set(number)
-        await client.sys.seal_status()
+        await client.lookup_self()
 
     async def main() -> None:
         async with trio.open_nursery() as nursery:
@@ -194,7 +190,7 @@ def with_asyncio(env: dict[str, str], observer: Recorder) -> None:
 
     async def main() -> None:
         # The context that counts is the one that awaits a coroutine, not the one that creates it.
-        await asyncio.gather(*(call(number, client.sys.seal_status()) for number in range(20)))
+        await asyncio.gather(*(call(number, client.lookup_self()) for number in range(20)))
 
     client = AsyncClient.from_env(env)
     client.observe(observer)
@@ -204,7 +200,7 @@ def with_asyncio(env: dict[str, str], observer: Recorder) -> None:
 @pytest.mark.parametrize("calls", [with_threads, with_asyncio, with_trio])
 def test_observer_runs_in_context_of_caller(calls: Callable[..., None], baokit_server: DevServer) -> None:
     calls(baokit_server.env, recorder := Recorder())
-    expected = sorted((name, number) for name in ("baokit.sys.seal_status", "GET") for number in range(20))
+    expected = sorted((name, number) for name in ("baokit.lookup_self", "GET") for number in range(20))
     assert sorted(recorder.callers) == expected
     assert sorted((span.name, caller) for span, _, caller in recorder.take(40)) == expected
 
@@ -212,7 +208,7 @@ def test_observer_runs_in_context_of_caller(calls: Callable[..., None], baokit_s
 def test_cancelled_call_ends_spans_in_its_context(silent: Silent) -> None:
     async def main() -> None:
         CALLER.set("task")
-        task = asyncio.create_task(client.sys.seal_status())
+        task = asyncio.create_task(client.lookup_self())
         assert await asyncio.to_thread(silent.asked.wait, LIMIT)
         task.cancel()
 
@@ -230,7 +226,7 @@ def test_observer_can_call_stats(cls: type[Client], baokit_server: DevServer) ->
 
     client, attempts = cls.from_env(baokit_server.env), []
     client.observe(SimpleNamespace(on_start=count, on_end=count))
-    result = client.sys.seal_status()
+    result = client.lookup_self()
     if cls is AsyncClient:
         asyncio.run(result)
     assert attempts == [0, 0, 1, 1]
@@ -265,11 +261,11 @@ from baokit import Client
 
 client, names = Client.from_env(), []
 client.observe(SimpleNamespace(on_start=lambda span: names.append(span.name)))
-client.sys.seal_status()
+client.lookup_self()
 if os.fork() == 0:
     names.clear()
     before = client.stats().attempts
-    client.sys.seal_status()
+    client.lookup_self()
     print(before, client.stats().attempts, *names, flush=True)
     os._exit(0)
 os.wait()
@@ -278,7 +274,7 @@ print("opentelemetry" in sys.modules)
 
 
 def test_forked_child_keeps_observer_and_has_own_stats(baokit_server: DevServer) -> None:
-    assert run(FORK, baokit_server) == ["0 1 baokit.sys.seal_status GET", "False"]
+    assert run(FORK, baokit_server) == ["0 1 baokit.lookup_self GET", "False"]
 
 
 EXIT = """

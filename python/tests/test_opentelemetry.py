@@ -1,7 +1,4 @@
-"""`baokit.opentelemetry`, with the real SDK and in-memory exporters.
-
-Tests that count attempts call `sys.seal_status`, because a slow response to it causes no liveness query.
-"""
+"""`baokit.opentelemetry`, with the real SDK and in-memory exporters."""
 
 from __future__ import annotations
 
@@ -21,7 +18,7 @@ from unittest.mock import ANY
 
 import hvac
 import pytest
-from conftest import LIVENESS, ROOT, Silent, app_role, free_port
+from conftest import ROOT, Silent, app_role, free_port
 from opentelemetry import baggage, context
 from opentelemetry.sdk.metrics import MeterProvider
 from opentelemetry.sdk.metrics.export import Gauge, Histogram, InMemoryMetricReader, Metric, Sum
@@ -79,7 +76,7 @@ class Sdk:
                 "children": self.trees(span.context.span_id),
             }
             for span in self.spans()
-            if (span.parent and span.parent.span_id) == parent and span.attributes.get("url.path") != LIVENESS
+            if (span.parent and span.parent.span_id) == parent
         ]
 
 
@@ -202,8 +199,8 @@ def test_server_receives_traceparent_of_attempt(sdk: Sdk, echo: Client) -> None:
     token = context.attach(baggage.set_baggage("user", "alice"))
     headers = sdk.instrument(echo).send("GET", "echo").expose()
     context.detach(token)
-    ids = sdk.spans()[1].context
-    assert sdk.spans()[1].name == "GET"
+    ids = sdk.spans()[-1].context
+    assert sdk.spans()[-1].name == "GET"
     assert headers["traceparent"] == f"00-{ids.trace_id:032x}-{ids.span_id:016x}-{ids.trace_flags:02x}"
     assert not {"baggage", "tracestate"} & headers.keys()
 
@@ -216,7 +213,7 @@ def test_unsampled_spans_are_counted(client: Client) -> None:
     sdk = Sdk(ALWAYS_OFF)
     sdk.instrument(client)
     assert sdk.values("baokit.failovers") == [0]
-    client.sys.seal_status()
+    client.lookup_self()
     assert (sdk.spans(), sdk.values("baokit.attempts")) == ([], [1])
 
 
@@ -256,17 +253,17 @@ def test_fallback_reads_and_stale_hits_are_counted(sdk: Sdk) -> None:
 
 def test_cancelled_call_is_no_error(sdk: Sdk, silent: Silent) -> None:
     async def main() -> None:
-        task = asyncio.create_task(client.sys.seal_status())
+        task = asyncio.create_task(client.lookup_self())
         assert await asyncio.to_thread(silent.asked.wait, LIMIT)
         task.cancel()
 
     client = sdk.instrument(AsyncClient(url=silent.url, token="t", timeout=LIMIT))
     asyncio.run(main())
-    sdk.wait_for("baokit.sys.seal_status")
+    sdk.wait_for("baokit.lookup_self")
     ended = [(it.status.status_code, *map(it.attributes.get, ("error.type", "baokit.cancelled"))) for it in sdk.spans()]
     assert ended == [(StatusCode.UNSET, None, 1)] * 2
     (point,) = sdk.metrics()["baokit.operation.duration"].data.data_points
-    assert point.attributes == {"baokit.operation": "sys.seal_status", "baokit.cancelled": 1}
+    assert point.attributes == {"baokit.operation": "lookup_self", "baokit.cancelled": 1}
     assert sdk.values("baokit.operation.errors") == []
 
 
@@ -311,12 +308,11 @@ def test_invalid_arguments_are_rejected(sdk: Sdk, client: Client) -> None:
 
 @pytest.mark.parametrize("is_installed", [False, True])
 def test_hvac_calls_are_traced(is_installed: bool, sdk: Sdk, baokit_server: DevServer, monkeypatch: pytest.MonkeyPatch) -> None:
-    on_client = partial(sdk.instrument, include_paths=True)
-    options = {"adapter": baokit.hvac.Adapter, "on_client": on_client}
+    options = {"adapter": baokit.hvac.Adapter, "on_client": sdk.instrument}
     if is_installed:
         init = getattr(hvac.Client.__init__, "__wrapped__", hvac.Client.__init__)
         monkeypatch.setattr(init, "__defaults__", init.__defaults__)
-        baokit.hvac.install(on_client=on_client)
+        baokit.hvac.install(on_client=sdk.instrument)
         options = {}
     client = hvac.Client(url=baokit_server.url, token="root", **options)
     with sdk.span("caller"):

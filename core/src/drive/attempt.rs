@@ -8,7 +8,7 @@ use super::SharedSession;
 use super::turn::OwnFlight;
 use crate::host::Host;
 use crate::http::{Failure, Response};
-use crate::observe::ActiveAttempt;
+use crate::observe::{ActiveAttempt, QueryLog};
 use crate::request_loop::{CallState, Input, LivenessQuery, Overdue};
 use crate::shared_request::Waiter;
 
@@ -142,23 +142,23 @@ impl<'a, H: Host, F: Future<Output = SendResult>> KeptAttempt<'a, H, F> {
 }
 
 /// The liveness query that the call is sending, if any.
-pub(super) struct OwnQuery<'a, H: Host, F>(Option<(Pin<Box<F>>, LivenessQuery, ActiveAttempt<'a, H>)>);
+pub(super) struct OwnQuery<F>(Option<(Pin<Box<F>>, LivenessQuery, QueryLog)>);
 
-impl<'a, H: Host, F: Future<Output = SendResult>> OwnQuery<'a, H, F> {
+impl<F: Future<Output = SendResult>> OwnQuery<F> {
     pub fn none() -> Self {
         Self(None)
     }
 
-    pub fn new(query: LivenessQuery, span: ActiveAttempt<'a, H>, response: F) -> Self {
-        Self(Some((Box::pin(response), query, span)))
+    pub fn new(query: LivenessQuery, log: QueryLog, response: F) -> Self {
+        Self(Some((Box::pin(response), query, log)))
     }
 
     /// Waits for the query's result, and stores it in the session. Never completes if there is no query.
-    pub async fn finish(&mut self, host: &H, shared: &SharedSession) {
-        let Some((response, query, span)) = &mut self.0 else { return pending().await };
+    pub async fn finish(&mut self, host: &impl Host, shared: &SharedSession) {
+        let Some((response, query, log)) = &mut self.0 else { return pending().await };
         let result = response.await;
-        span.end_liveness_query(&result);
         let now = host.now().monotonic;
+        log.end(host, &result, now);
         shared.with(|session| query.record(session, result.as_ref().ok(), now));
         self.0 = None;
     }

@@ -181,10 +181,7 @@ impl<'a, H: Host> ActiveAttempt<'a, H> {
         resend_count: u32,
         now: Duration,
     ) -> Self {
-        let method = request.method;
-        let node = request.node.clone();
-        let target = request.target.clone();
-        let kind = Kind::Attempt(Attempt { method, node, resend_count, target });
+        let kind = Kind::Attempt(attempt_of(request, resend_count));
         let parent = login.map_or_else(|| SCOPE.get().span, |login| login.scope.span);
         let mut span = Span { id: UNOBSERVED_SPAN_ID, parent, is_background: false, kind };
         // Keep an existing `traceparent` header, which the caller of a raw request may have set.
@@ -208,17 +205,8 @@ impl<'a, H: Host> ActiveAttempt<'a, H> {
         let is_served = result.as_ref().is_ok_and(|response| !matches!(response.status(), 307 | 500..));
         let scope = SCOPE.get();
         SCOPE.set(Scope { needs_failover: !is_served, ..scope });
-        self.report_result(result, is_served && scope.needs_failover && !self.is_overdue);
-    }
-
-    /// Ends a liveness query, which is sent beside another attempt and so has no part in a failover.
-    pub fn end_liveness_query(&mut self, result: &Result<Response, Failure>) {
-        self.report_result(result, false);
-    }
-
-    fn report_result(&mut self, result: &Result<Response, Failure>, is_failover: bool) {
-        let failure = result.as_ref().err().map(Failure::kind);
-        self.report(Outcome { response: result.as_ref().ok(), failure, is_failover, ..Outcome::default() });
+        let is_failover = is_served && scope.needs_failover && !self.is_overdue;
+        self.report(Outcome { is_failover, ..outcome_of(result) });
     }
 
     fn report(&mut self, mut outcome: Outcome<'_>) {
@@ -235,4 +223,29 @@ impl<H: Host> Drop for ActiveAttempt<'_, H> {
         let failure = self.is_overdue.then_some(FailureKind::Timeout);
         self.report(Outcome { failure, is_cancelled: !self.is_overdue, ..Outcome::default() });
     }
+}
+
+/// A liveness query's entry in the host's request log. The query belongs to no single operation, so it has no span and
+/// doesn't count as an attempt.
+pub(crate) struct QueryLog {
+    attempt: Attempt,
+    started: Duration,
+}
+
+impl QueryLog {
+    pub fn start(request: &Request, now: Duration) -> Self {
+        Self { attempt: attempt_of(request, 0), started: now }
+    }
+
+    pub fn end(&self, host: &impl Host, result: &Result<Response, Failure>, now: Duration) {
+        host.log_attempt(&self.attempt, &Outcome { duration: now.saturating_sub(self.started), ..outcome_of(result) });
+    }
+}
+
+fn attempt_of(request: &Request, resend_count: u32) -> Attempt {
+    Attempt { method: request.method, node: request.node.clone(), resend_count, target: request.target.clone() }
+}
+
+fn outcome_of(result: &Result<Response, Failure>) -> Outcome<'_> {
+    Outcome { response: result.as_ref().ok(), failure: result.as_ref().err().map(Failure::kind), ..Outcome::default() }
 }

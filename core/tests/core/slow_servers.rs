@@ -60,6 +60,7 @@ fn slow_write_is_sent_once() {
         let (world, client) = scripted([(19, written(2))]).with_status(status).and_client(nodes);
         world.run(write(&client)).unwrap();
         assert_eq!(send_times(&world), [0]);
+        assert!(client.stats().attempts <= 3, "only the search, the mount lookup and the write count");
     }
 }
 
