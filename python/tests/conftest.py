@@ -29,11 +29,6 @@ def no_settings_of_the_caller(monkeypatch):
             monkeypatch.delenv(key)
 
 
-def requests_to(server):
-    """Returns a dev server's requests, without liveness queries."""
-    return [request for request in server.requests if request.target != LIVENESS]
-
-
 def app_role(url, **settings):
     """Sets AppRole up on a server with the root token `root`; returns a client's keyword arguments."""
     with Client(url=url, token="root") as root:

@@ -10,7 +10,7 @@ import threading
 import time
 
 import pytest
-from conftest import app_role, requests_to
+from conftest import app_role
 
 from baokit import AsyncClient, CallerError, Client
 
@@ -227,7 +227,7 @@ def test_threads_tasks_and_debug_logs_at_once(baokit_server, caplog):
         for thread in threads:
             thread.join(60)
             assert not thread.is_alive()
-    assert len(requests_to(baokit_server)) == 4 * (100 + 200)
+    assert len(baokit_server.requests) == 4 * (100 + 200)
 
 
 @pytest.mark.skipif(not hasattr(os, "fork"), reason="the platform has no fork")

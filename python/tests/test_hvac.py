@@ -13,7 +13,7 @@ from typing import Any
 import hvac
 import pytest
 import requests
-from conftest import Silent, app_role, requests_to
+from conftest import Silent, app_role
 from hvac.exceptions import Forbidden, InvalidPath, InvalidRequest, VaultDown
 
 import baokit.hvac
@@ -117,7 +117,7 @@ def test_supplied_session_keeps_its_adapters(baokit_server: DevServer) -> None:
     session.hooks["response"].append(lambda response, **_: seen.append(response.status_code))
     client = connect(baokit_server.url, session=session)
     client.sys.list_policies()
-    assert "x-correlation-id" in [name.lower() for name in requests_to(baokit_server)[-1].headers]
+    assert "x-correlation-id" in [name.lower() for name in baokit_server.requests[-1].headers]
     assert seen == [200]
     assert isinstance(session.get_adapter(baokit_server.url), requests.adapters.HTTPAdapter)
     again = baokit.hvac.Adapter.from_adapter(client.adapter)
@@ -159,7 +159,7 @@ def test_client_can_be_pickled_and_copied(baokit_server: DevServer) -> None:
     for other in (pickle.loads(pickle.dumps(client)), copy.deepcopy(client)):
         assert isinstance(other.adapter, baokit.hvac.Adapter)
         assert "default" in other.sys.list_policies()["data"]["policies"]
-        assert "x-correlation-id" in [name.lower() for name in requests_to(baokit_server)[-1].headers]
+        assert "x-correlation-id" in [name.lower() for name in baokit_server.requests[-1].headers]
         # take_raft_snapshot() sends its request this way.
         assert hvac.adapters.RawAdapter.from_adapter(other.adapter).get("/v1/sys/policy").ok
 

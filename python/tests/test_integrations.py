@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Annotated
 
 import pytest
-from conftest import requests_to
 from pydantic import AliasChoices, BaseModel, Field, SecretStr, ValidationError
 from pydantic_settings import BaseSettings, PydanticBaseSettingsSource, SettingsError
 
@@ -44,10 +43,10 @@ def test_fields_of_one_secret_share_a_request(server: DevServer) -> None:
         whole: Annotated[dict[str, str], FromUri(DB)]
         unbound: int = 1
 
-    before = len(requests_to(server))
+    before = len(server.requests)
     settings = Settings()
     assert (settings.password.get_secret_value(), settings.port, settings.whole["port"]) == ("canary", 5432, "5432")
-    assert len(requests_to(server)) == before + 1
+    assert len(server.requests) == before + 1
 
 
 def test_overridden_fields_need_no_client(monkeypatch: pytest.MonkeyPatch) -> None:

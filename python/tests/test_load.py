@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from conftest import app_role, requests_to
+from conftest import app_role
 
 from baokit import AsyncClient, Client
 from baokit.testing import DevServer
@@ -36,13 +36,13 @@ def test_a_thousand_first_calls_of_asyncio(baokit_server, role):
             return await asyncio.gather(*(client.read(URI) for _ in range(1000)))
 
     assert {it.version for it in asyncio.run(run())} == {1}
-    assert log_ins(baokit_server) == 1 and len(requests_to(baokit_server)) <= 1001
+    assert log_ins(baokit_server) == 1 and len(baokit_server.requests) <= 1001
 
 
 def test_a_thousand_first_calls_of_threads(baokit_server, role):
     with Client(**role) as client, ThreadPoolExecutor(1000) as pool:
         assert {it.version for it in pool.map(client.read, [URI] * 1000)} == {1}
-    assert log_ins(baokit_server) == 1 and len(requests_to(baokit_server)) <= 1001
+    assert log_ins(baokit_server) == 1 and len(baokit_server.requests) <= 1001
 
 
 def resident():

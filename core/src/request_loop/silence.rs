@@ -120,7 +120,9 @@ impl RetryingRequest {
             return Err(Duration::MAX);
         };
         let query = liveness.begin_query(now, self.routing.may_fall_back())?;
-        let mut request = status::leader_request(origin, &session.headers);
+        // The header lets proxies and test servers distinguish these queries from the application's own.
+        let mut request =
+            status::leader_request(origin, &session.headers).with_header("x-requested-with", "baokit-liveness");
         request.closes = query.closes_connection;
         request.connect_timeout = self.limits.connect.max(QUERY_CONNECT_TIMEOUT);
         Ok(SilenceStep::Query(LivenessQuery { node, query }, request))

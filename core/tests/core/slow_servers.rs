@@ -172,6 +172,7 @@ fn liveness_queries_are_shared_and_carry_no_token() {
         let queries: Vec<_> = world.seen().into_iter().filter(|seen| seen.target == STATUS).collect();
         assert!((1..=15).contains(&queries.len()), "{} queries", queries.len());
         assert!(queries.iter().all(|seen| seen.token.is_none() && seen.header("gateway") == Some("key")));
+        assert_eq!(queries[0].header("x-requested-with"), Some("baokit-liveness"));
     }
 }
 

@@ -84,6 +84,9 @@ impl Shared {
         let mut state = self.lock();
         let now = now.saturating_add(state.advanced);
         let response = state.model.handle(now, request);
+        if request.headers.iter().any(|(name, value)| name == "x-requested-with" && value == "baokit-liveness") {
+            return response;
+        }
         if state.log.len() == LOG_LENGTH {
             state.log.pop_front();
         }
@@ -237,7 +240,8 @@ impl DevServer {
         f(&mut self.shared.lock().model)
     }
 
-    /// Returns the logged requests, in the order they were handled.
+    /// Returns the logged requests, in the order they were handled. The client's liveness queries are omitted, because
+    /// they depend on how busy the machine is.
     pub fn requests(&self) -> Vec<Logged> {
         self.shared.lock().log.iter().cloned().collect()
     }

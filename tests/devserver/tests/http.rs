@@ -50,6 +50,15 @@ fn log_records_exact_targets_without_header_values() {
 }
 
 #[test]
+fn log_omits_liveness_queries() {
+    let server = DevServer::start_blocking().unwrap();
+    for header in ["X-Requested-With: baokit-liveness\r\n", ""] {
+        send(server.address(), &format!("GET /v1/sys/leader HTTP/1.1\r\nHost: a\r\nConnection: close\r\n{header}\r\n"));
+    }
+    assert_eq!(server.requests().len(), 1);
+}
+
+#[test]
 fn advancing_clock_expires_token() {
     let server = DevServer::start_blocking().unwrap();
     let body = r#"{"policies":["default"],"ttl":"1h"}"#;

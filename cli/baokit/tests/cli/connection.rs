@@ -8,7 +8,7 @@ use baokit::{Caller, Client, Enforcer, SecretsApi};
 use baokit_openbao::{Server, Version};
 use serde_json::{Value, json};
 
-use crate::support::{Fixture, LIVENESS, Launch, api, mock};
+use crate::support::{Fixture, Launch, api, mock};
 
 const KEY: &str = "openbao+kv2://secret/app#key";
 const NESTED: &str = "openbao+kv2://team/kv/app#key";
@@ -145,7 +145,7 @@ fn allowed_mounts_apply_if_set() {
     run(&["read", KEY]).failure(4, "TENANT_MOUNT_MISMATCH");
     run(&["read", KEY, "--dev"]).failure(4, "TENANT_MOUNT_MISMATCH");
     assert_eq!(run(&["read", NESTED]).success(), "nested");
-    assert_eq!(fixture.server.requests().iter().filter(|it| it.target != LIVENESS).count(), 1);
+    assert_eq!(fixture.server.requests().len(), 1);
 }
 
 #[test]

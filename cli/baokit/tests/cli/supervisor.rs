@@ -10,7 +10,7 @@ use baokit_openbao::{Server, Version};
 use rustix::process::{Pid, Signal, test_kill_process};
 use serde_json::{Value, json};
 
-use crate::support::{BINARY, Fixture, LIVENESS, Launch, api, wait_until};
+use crate::support::{BINARY, Fixture, Launch, api, wait_until};
 
 const KEY: &str = "openbao+kv2://secret/app#key";
 const FILE: &str = "--file=KEY_FILE=openbao+kv2://secret/app#key";
@@ -242,9 +242,7 @@ fn changed_variable_restarts_the_command() {
     process.wait_for("one");
     fixture.put("app", json!({"key": "one", "unrelated": "key"}));
     fixture.server.clear_requests();
-    wait_until("the secret is read twice", || {
-        fixture.server.requests().iter().filter(|it| it.target != LIVENESS).count() >= 2
-    });
+    wait_until("the secret is read twice", || fixture.server.requests().len() >= 2);
     fixture.put("app", json!({"key": "two"}));
     process.wait_for("two");
     assert!(!is_running(process.output().split(' ').next().unwrap()));

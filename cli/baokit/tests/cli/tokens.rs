@@ -7,7 +7,7 @@ use baokit_openbao::{Proxy, Settings, Version};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::support::{Fixture, LIVENESS, Launch, Real, api, wait_until};
+use crate::support::{Fixture, Launch, Real, api, wait_until};
 
 const KEY: &str = "openbao+kv2://secret/app#key";
 const POLICY: &str = r#"path "secret/data/*" { capabilities = ["read"] }
@@ -280,7 +280,7 @@ fn stored_login_is_not_sent_to_a_server_that_only_an_env_file_names() {
         command.env("HASHICORP_TOKEN_FILE", "unused").finish().failure(2, &advice);
         command.env_remove("BAO_TOKEN_PATH").env("OPENBAO_TOKEN_FILE", &stored).finish().failure(2, &advice);
     }
-    assert!(other.server.requests().iter().all(|request| request.status >= 400 || request.target == LIVENESS));
+    assert!(other.server.requests().iter().all(|request| request.status >= 400));
     run(format!("OPENBAO_URL={},{url}", own.server.url())).finish().failure(2, url);
     run(format!("BAO_ADDR={url}")).env_remove("BAO_ADDR").finish().failure(2, "only an env file");
 
