@@ -1,5 +1,5 @@
-//! A standby is cut off from its peers, but HAProxy keeps routing to it. The leader is healthy, so no reader may get a
-//! value that was destroyed since.
+//! A standby is cut off from its peers, but HAProxy keeps routing to it. The leader is healthy, so a reader may get a
+//! value that was destroyed since only as a counted fallback, after its read has hung at that standby.
 
 mod peers;
 
@@ -20,6 +20,9 @@ use crate::{Report, quantile};
 
 /// The time between the first reads of two clients. A forwarded read first hangs, and later fails immediately.
 const STAGGER: Duration = Duration::from_millis(300);
+
+/// How long a read waits for the leader behind one address.
+const FALLBACK_TIME: Duration = Duration::from_secs(4);
 
 /// Checks `readers` clients with the default timeout, on OpenBao 2.7 or later.
 ///
@@ -67,7 +70,10 @@ async fn attempt(cluster: &Cluster, peers: &Peers, leader: NodeId, readers: usiz
          longest read {:.1?}",
         quantile(&times, 1.0)
     );
-    let is_wrong = is_destroyed && (stale > 0 || !failed.is_empty());
+    let is_needlessly_stale = reads.iter().zip(&clients).any(|((result, time), client)| {
+        result.is_ok() && (*time < FALLBACK_TIME || client.stats().fallback_reads == 0)
+    });
+    let is_wrong = is_destroyed && (is_needlessly_stale || !failed.is_empty());
     let inconclusive = match () {
         () if is_wrong && has_stalled => Some(STALLED),
         () if !(is_destroyed && has_old_value && is_routed) => Some("the standby didn't keep serving the old value"),
