@@ -116,9 +116,10 @@ function throwFailures(results) {
   const omitted = [...names.values()].slice(MAX_LISTED).flat().length;
   const message = [...lines, ...(omitted > 0 ? [`${omitted} more references failed`] : [])].join("\n");
   const [{ name, error: cause }] = failures;
-  const { code, family, httpStatus, retryable, advice, node, tries, isNotFound, serverStatus } = cause;
+  const { code, family, httpStatus, retryable, advice, node, tries, serverStatus } = cause;
   const approval = /** @type {any} */ (cause.approval);
-  const status = { isNotFound, serverStatus };
+  // A missing secret must not hide a denial or an outage of another reference.
+  const status = { isNotFound: failures.every(({ error }) => error.isNotFound), serverStatus };
   const error = new BaokitError(message, code, family, httpStatus, retryable, advice, name, node, tries, [], approval, status);
   throw Object.defineProperty(error, "cause", { value: cause, configurable: true, writable: true });
 }

@@ -37,6 +37,8 @@ test("errors have isNotFound and serverStatus, also through a reference", async 
     await assert.rejects(resolveReferences({ uri }, { client }), expected);
     await assert.rejects(client.read(uri), (error) => !("status" in error || "statusCode" in error));
   }
+  const mixed = { a: "openbao+kv2://secret/absent#token", b: "openbao+kv2://forbidden/app#token" };
+  await assert.rejects(resolveReferences(mixed, { client: connect() }), { isNotFound: false });
 });
 
 for (const shared of cases) {
