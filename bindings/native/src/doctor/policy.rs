@@ -6,6 +6,9 @@ use std::str::Chars;
 
 use serde_json::Value;
 
+/// Stands for a factor without `controlled_capabilities`, which controls all of them.
+const ALL_CAPABILITIES: &str = "*";
+
 /// One rule of a policy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Rule {
@@ -40,7 +43,8 @@ fn parse_json(text: &str) -> Option<Vec<Rule>> {
                     (Some(list), _) => words(list)?,
                     (None, old) => legacy_capabilities(old.unwrap_or_default()),
                 };
-                rules.push(Rule { path: path.clone(), capabilities, controlled: controlled_in(&body) });
+                let controlled = body.get("control_group").map(controlled_in).unwrap_or_default();
+                rules.push(Rule { path: path.clone(), capabilities, controlled });
             }
         }
     }
@@ -52,8 +56,9 @@ fn controlled_in(value: &Value) -> Vec<String> {
     match value {
         Value::Array(items) => items.iter().flat_map(controlled_in).collect(),
         Value::Object(fields) => match fields.get("controlled_capabilities").and_then(Value::as_array) {
-            Some(names) => names.iter().filter_map(Value::as_str).map(str::to_owned).collect(),
-            None => fields.values().flat_map(controlled_in).collect(),
+            Some(names) if !names.is_empty() => names.iter().filter_map(Value::as_str).map(str::to_owned).collect(),
+            _ if fields.contains_key("identity") => vec![ALL_CAPABILITIES.to_owned()],
+            _ => fields.values().flat_map(controlled_in).collect(),
         },
         _ => Vec::new(),
     }
@@ -79,13 +84,19 @@ fn parse_hcl(text: &str) -> Option<Vec<Rule>> {
         }
         let (mut capabilities, mut depth) = (Vec::new(), 1);
         let mut controlled = Vec::new();
+        let mut factors_without_list = 0;
         while depth > 0 {
             match tokens.next()? {
                 Token::Punct('{' | '[') => depth += 1,
                 Token::Punct('}' | ']') => depth -= 1,
+                Token::Word(key) if key == "factor" && depth == 2 && matches!(tokens.peek()?, Token::Word(_)) => {
+                    factors_without_list += 1;
+                }
                 Token::Word(key) if key == "controlled_capabilities" && depth > 1 => {
                     tokens.next_if_eq(&Token::Punct('='));
-                    controlled.extend(list(&mut tokens)?);
+                    let names = list(&mut tokens)?;
+                    factors_without_list -= i32::from(!names.is_empty());
+                    controlled.extend(names);
                 }
                 Token::Word(key) if depth == 1 && tokens.next_if_eq(&Token::Punct('=')).is_some() => {
                     match (key.as_str(), tokens.peek()?) {
@@ -96,6 +107,9 @@ fn parse_hcl(text: &str) -> Option<Vec<Rule>> {
                 }
                 _ => {}
             }
+        }
+        if factors_without_list > 0 {
+            controlled.push(ALL_CAPABILITIES.to_owned());
         }
         rules.push(Rule { path, capabilities, controlled });
     }
@@ -225,7 +239,7 @@ impl Rule {
 
     /// Returns `true` if the rule's control group requires an approval for `capability`.
     pub fn controls(&self, capability: &str) -> bool {
-        self.controlled.iter().any(|it| it == capability)
+        self.controlled.iter().any(|it| it == capability || it == ALL_CAPABILITIES)
     }
 
     /// Returns `true` if the rule grants any write capability.
@@ -263,6 +277,17 @@ mod tests {
             assert_eq!(parse(broken), None, "{broken}");
         }
         assert!(parse(include_str!("policy.hcl")).unwrap().len() > 10);
+    }
+
+    #[test]
+    fn factor_without_capabilities_controls_all() {
+        for (text, expected) in [
+            (r#"path "a" { control_group = { factor "f" { identity { approvals = 1 } } } }"#, true),
+            (r#"{"path": {"a": {"control_group": {"factor": {"f": {"identity": {}}}}}}}"#, true),
+            (r#"path "a" { control_group = { factor "f" { controlled_capabilities = ["update"] } } }"#, false),
+        ] {
+            assert_eq!(parse(text).unwrap().iter().any(|rule| rule.controls("patch")), expected, "{text}");
+        }
     }
 
     #[test]
