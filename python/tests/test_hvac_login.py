@@ -6,6 +6,7 @@ import subprocess
 import sys
 import warnings
 from collections.abc import Iterator
+from unittest.mock import patch
 
 import hvac
 import pytest
@@ -51,6 +52,13 @@ def test_caller_without_a_valid_token_is_denied(bao: Client, callers_token: str 
     bao.kv2("secret").write("app", {"a": "1"})
     with pytest.raises(hvac.exceptions.Forbidden):
         hvac.Client(adapter=Adapter, client=bao, token=callers_token or "").read("secret/data/app")
+
+
+def test_assigned_token_never_selects_the_login(bao: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("VAULT_TOKEN", "dummy")
+    client = hvac.Client(adapter=Adapter, client=bao, token="")
+    client.token = "dummy"
+    assert not client.is_authenticated()
 
 
 def test_placeholder_of_another_process_is_denied(bao: Client) -> None:
@@ -154,6 +162,8 @@ def test_mocker_applies_globally_and_is_rejected_on_a_session(baokit_server: Dev
         mock.get(requests_mock.ANY, json={"mocked": True})
         assert client.read("secret/data/app") == {"mocked": True}
     with requests_mock.Mocker(session=session), pytest.raises(requests.RequestException, match="has a Mocker"):
+        client.read("secret/data/app")
+    with patch.object(session, "request"), pytest.raises(requests.RequestException, match="is a mock"):
         client.read("secret/data/app")
     assert not baokit_server.requests
 

@@ -52,7 +52,7 @@ def test_verify_path_selects_trusted_ca(server: Server, ca: Path) -> None:
         lambda path: {"verify": str(path), "session": session()},
     ):
         assert read(server, **options(ca)) == {"token": "v"}
-        with pytest.raises(requests.exceptions.SSLError):
+        with pytest.raises(requests.exceptions.SSLError, match="verify="):
             read(server, **options(other))
     client = connect(server)
     client.session.verify = ca

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 import pytest
-from pydantic import AliasChoices, BaseModel, Field, RootModel, SecretStr
+from pydantic import AliasChoices, BaseModel, Field, RootModel, SecretStr, model_serializer
 
 from baokit import Client
 
@@ -90,3 +90,18 @@ def test_chosen_names_apply_without_warning(client: Client, caplog: pytest.LogCa
     client.patch(URI, Login(PASSWORD="new"))
     assert client.read(URI).expose() == {key("user"): "app", key("password"): "new", "port": 1}
     assert not caplog.messages
+
+
+def test_patch_removes_only_keys_that_the_model_means_to_remove(client: Client) -> None:
+    class Upper(Update):
+        @model_serializer(mode="wrap")
+        def _upper(self, dump):
+            return {"app": {key.upper(): value for key, value in dump(self).items()}}
+
+    class Drop(Nested):
+        old: None = None
+
+    client.write(URI, {"app": {"USER": "app", "PASSWORD": "kept"}, "db": "dsn", "old": "1"})
+    client.patch(URI, Upper(user="new"))
+    client.patch(URI, Drop())
+    assert client.read(URI).expose() == {"app": {"USER": "new", "PASSWORD": "kept"}, "db": "dsn"}

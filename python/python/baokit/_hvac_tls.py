@@ -85,6 +85,8 @@ def check_mounted(session: requests.Session, url: str) -> None:
     # `requests_mock.Mocker(session=…)` mounts nothing, but replaces the method of that one session.
     if getattr(vars(session).get("send"), "__module__", None) == "requests_mock.mocker":
         raise requests.RequestException(f"the session has a Mocker: {_BYPASSED}")
+    if any(hasattr(vars(session).get(method), "assert_called") for method in ("send", "request")):
+        raise requests.RequestException(f"a method of the session is a mock: {_BYPASSED}")
 
     def overrides(method: str) -> bool:
         return getattr(type(mounted), method, None) not in (None, getattr(HTTPAdapter, method, None))
@@ -96,9 +98,9 @@ def check_mounted(session: requests.Session, url: str) -> None:
             f"the session's {name} configures TLS ({', '.join(found)}), which baokit can't apply: "
             "use verify= and cert= instead, or pass adapter=hvac.adapters.JSONAdapter"
         )
-    if overrides("send"):
+    for method in filter(overrides, ("send", "get_connection", "get_connection_with_tls_context")):
         message = (
-            f"baokit doesn't call the session's {name}.send(): move its settings to timeout=, verify= and cert=, "
+            f"baokit doesn't call the session's {name}.{method}(): move its settings to timeout=, verify= and cert=, "
             "or pass adapter=hvac.adapters.JSONAdapter"
         )
         warnings.warn(message, RuntimeWarning, stacklevel=1)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, TypeGuard
 if TYPE_CHECKING:
     from pydantic import BaseModel
 
-# By name, because a function that defines a model creates another class at each call.
+# The models that have caused a warning. It holds names, because a function may define its model again at each call.
 _warned: set[str] = set()
 
 
@@ -49,15 +49,44 @@ def _check_model(model: BaseModel, dumped: dict[str, Any], *, is_patch: bool) ->
         key = (field.serialization_alias or name) if is_by_alias else name
         if key not in dumped:
             continue
-        if is_patch and dumped[key] is None and name not in model.model_fields_set:
+        # A field of the type `None` exists only to remove its key.
+        is_optional = is_patch and name not in model.model_fields_set and field.annotation is not type(None)
+        if is_optional and dumped[key] is None:
             del dumped[key]
             continue
         alias = field.serialization_alias or field.validation_alias or name
         # An AliasChoices lists several.
         if key not in getattr(alias, "choices", [alias]):
             _warn_of_alias(type(model), name)
-        check_models(vars(model).get(name), dumped[key], is_patch=is_patch)
+        value = vars(model).get(name)
+        check_models(value, dumped[key], is_patch=is_patch)
+        # An empty object would replace a stored value that isn't an object.
+        if is_optional and _is_model(value) and dumped[key] == {}:
+            del dumped[key]
+    if is_patch and model.__pydantic_decorators__.model_serializers:
+        _omit_renamed_nones(model, dumped)
     check_models(model.model_extra, dumped, is_patch=is_patch)
+
+
+def _omit_renamed_nones(model: BaseModel, dumped: dict[str, Any]) -> None:
+    """Removes the unset `None`s that a `model_serializer` has renamed or moved."""
+    try:
+        explicit = model.model_dump(exclude_unset=True)
+    except ValueError:
+        # The serializer needs all fields, so its full dump is the only one.
+        return
+    _omit_nones(dumped, explicit)
+
+
+def _omit_nones(dumped: dict[str, Any], explicit: object) -> None:
+    """Removes the `None`s at any depth of `dumped` whose keys `explicit` lacks."""
+    if not isinstance(explicit, dict):
+        return
+    for key, value in list(dumped.items()):
+        if value is None and key not in explicit:
+            del dumped[key]
+        elif isinstance(value, dict):
+            _omit_nones(value, explicit.get(key))
 
 
 def _warn_of_alias(model: type[BaseModel], field: str) -> None:

@@ -71,6 +71,8 @@ class SecretsApi:
     def add_to(self, app: Any) -> None:  # noqa: ANN401 (Starlette is optional)
         """Serves `/api/secrets` and the paths below it in a FastAPI or Starlette application. Other paths are unaffected.
 
+        The application's middleware applies to these routes, but FastAPI's `dependencies` don't.
+
         At shutdown, the application waits for `finished()` before its own cleanup.
         """
         own_lifespan = app.router.lifespan_context
@@ -103,7 +105,7 @@ class SecretsApi:
     async def finished(self) -> None:
         """Waits for all requests to finish, even if their clients disconnected, so that no write is left half done.
 
-        If you mount the API, call this at the end of your application's lifespan. Otherwise it is called for you.
+        Call this at the end of your application's lifespan, unless you use `add_to` or serve the API directly.
         """
         (process, _), api = self._cached
         if process == os.getpid():

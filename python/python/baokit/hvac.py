@@ -55,6 +55,7 @@ class RawAdapter(hvac.adapters.RawAdapter):  # type: ignore[misc]
 
     With `client`, requests use that client's nodes, connections and login. A token that hvac gets in code, or from one of
     its own logins, replaces that login. `token=None` doesn't, so pass a caller's token as `token=callers_token or ""`.
+    Nor does a `token=` that equals `VAULT_TOKEN` or `~/.vault-token`. If either may be set, assign `token` afterwards.
     """
 
     # The defaults for an adapter that was pickled without them.
@@ -241,7 +242,8 @@ class _Transport(BaseAdapter):  # type: ignore[misc]
             if given and error.code == "AUTHENTICATION_FAILED":
                 raise hvac.exceptions.Forbidden(str(error)) from error
             other = requests.RequestException if error.family == "caller" else requests.ConnectionError
-            raise _ERRORS.get(error.code, other)(str(error), request=request) from error
+            hint = "; with hvac, pass a private CA as verify=" if error.code == "TLS_FAILED" and not given else ""
+            raise _ERRORS.get(error.code, other)(f"{error}{hint}", request=request) from error
         if 300 <= reply.status < 400:
             # Raise, or requests would follow the redirect and resend a write that may already have been applied.
             raise requests.ConnectionError("the server redirected to a node that isn't listed in url", request=request)
