@@ -20,7 +20,7 @@ console.log((await client.read(`${uri}#user`)).exposeString()); // prints app
 try {
   await client.read("openbao+kv2://secret/app/missing");
 } catch (error) {
-  if (error.code !== "SECRET_NOT_FOUND") throw error;
+  if (!error.isNotFound) throw error;
   console.log("no such secret"); // prints no such secret
 }
 

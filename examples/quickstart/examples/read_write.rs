@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use baokit::{Client, Code};
+use baokit::Client;
 use serde_json::json;
 
 #[tokio::main]
@@ -26,7 +26,7 @@ async fn main() -> baokit::Result<()> {
     // Handle a missing secret.
     match client.read("openbao+kv2://secret/app/missing").await {
         Ok(secret) => println!("found version {}", secret.version()),
-        Err(error) if error.code() == Code::SecretNotFound => println!("no such secret"), // prints no such secret
+        Err(error) if error.is_not_found() => println!("no such secret"), // prints no such secret
         Err(error) => return Err(error),
     }
 

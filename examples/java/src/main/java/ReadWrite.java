@@ -32,7 +32,7 @@ public final class ReadWrite {
       try (Secret secret = client.read("openbao+kv2://secret/app/missing")) {
         System.out.println("found version " + secret.getVersion());
       } catch (BaokitException error) {
-        if (!error.getCode().equals("SECRET_NOT_FOUND")) {
+        if (!error.isNotFound()) {
           throw error;
         }
         System.out.println("no such secret"); // prints no such secret
