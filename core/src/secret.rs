@@ -73,7 +73,7 @@ impl SecretValue {
     /// key unchanged, skip its field with `#[serde(skip_serializing_if = "Option::is_none")]`.
     ///
     /// Every `Redacted` that this thread serialises during the call is exposed, so a handwritten `Serialize` must not
-    /// also log one.
+    /// also log one. A value that contains a null is serialised twice, to check whether that null was a float.
     ///
     /// # Errors
     /// [`Code::InvalidValue`] if the value can't be represented as JSON, as with NaN or infinity. The error doesn't
@@ -181,6 +181,14 @@ pub(crate) fn check_exact_integers(value: &SecretValue) -> Result<()> {
     let reason = format!(
         "OpenBao can't store the integer beyond 2^53 exactly at '{pointer}' of the value; write it as a string"
     );
+    Err(Error::new(Code::InvalidValue).because(reason))
+}
+
+/// Rejects numbers that parsing may have rounded: an integer beyond 64 bits becomes a float.
+pub(crate) fn check_parsed_exactly(value: &SecretValue) -> Result<()> {
+    let is_huge = |leaf: &Value| leaf.is_f64() && leaf.as_f64().is_some_and(|float| float.abs() >= i64::MAX as f64);
+    let Some(pointer) = find_leaf(&value.0, is_huge) else { return Ok(()) };
+    let reason = format!("the number at '{pointer}' is too large to be read exactly; store it as a string");
     Err(Error::new(Code::InvalidValue).because(reason))
 }
 
@@ -505,6 +513,13 @@ mod tests {
             assert!(check_exact_integers(&SecretValue::from(json!(changed))).is_err(), "{changed}");
         }
         assert!(check_exact_integers(&SecretValue::from(json!(u64::MAX))).is_err());
+    }
+
+    #[test]
+    fn integer_that_parsing_rounds_is_rejected() {
+        for (json, is_exact) in [("[-9999999999999999999]", false), ("[10000000000000000000, 0.5]", true)] {
+            assert_eq!(check_parsed_exactly(&from_json(json.as_bytes()).unwrap()).is_ok(), is_exact, "{json}");
+        }
     }
 
     #[test]

@@ -2,11 +2,14 @@
 
 use serde::ser::{self, Error as _, Serialize};
 
+const NOT_FINITE: &str = "a float isn't finite";
+
 type Checked<T = ()> = Result<T, serde_json::Error>;
 
-/// Returns `false` if `value` contains a float that isn't finite, or if its `Serialize` fails.
+/// Returns `false` if `value` contains a float that isn't finite. A `Serialize` that fails for another reason, for
+/// example because it works only once, passes.
 pub(super) fn has_only_finite_floats<T: Serialize + ?Sized>(value: &T) -> bool {
-    value.serialize(FiniteCheck).is_ok()
+    !value.serialize(FiniteCheck).is_err_and(|error| error.to_string() == NOT_FINITE)
 }
 
 /// A serializer that writes nothing, and fails at the first float that isn't finite.
@@ -35,7 +38,7 @@ impl ser::Serializer for FiniteCheck {
     }
 
     fn serialize_f64(self, value: f64) -> Checked {
-        if value.is_finite() { Ok(()) } else { Err(Self::Error::custom("a float isn't finite")) }
+        if value.is_finite() { Ok(()) } else { Err(Self::Error::custom(NOT_FINITE)) }
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Checked {

@@ -83,8 +83,11 @@ fn key_change_over_a_deleted_version_warns_once_and_names_it() {
                 _ => drop(world.run(client.rotate_with(key, &client.rotation().value("canary"))).unwrap()),
             }
         }
-        let [notice] = &with_code(&world, "KEYS_DROPPED")[..] else { panic!("{:?}", world.notices()) };
-        assert!(notice.contains(&format!("{FROM}: version 2 is deleted")) && !notice.contains("canary"), "{notice}");
+        let [notice] = &world.notices()[..] else { panic!("{:?}", world.notices()) };
+        assert!(
+            notice.contains(&format!("KEYS_DROPPED: {FROM}: version 2 is deleted")) && !notice.contains("canary"),
+            "{notice}"
+        );
     }
 }
 

@@ -123,7 +123,7 @@ async fn apply(client: &Client, steps: Vec<Step>) -> Result<()> {
     Err(last)
 }
 
-/// Core warns like this for a key write, but an import writes whole secrets.
+/// Warns if the import replaces a deleted version. Core doesn't, because an import writes whole secrets.
 fn warn_if_unmerged(Step { uri, unmerged, .. }: &Step) {
     if let Some(version) = unmerged {
         log::warn!(

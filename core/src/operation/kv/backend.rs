@@ -96,7 +96,7 @@ impl<H: Host> DirectBackend<'_, H> {
         };
         let change = queued.operation.replace_newest(uri, purpose, |held| build_data(uri, held, &value)).await?;
         if purpose != WriteKind::Write {
-            self.0.warn_if_created(uri, change.created);
+            self.0.warn_if_created(uri, change.created, change.old_version);
         }
         Ok(change)
     }

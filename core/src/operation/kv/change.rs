@@ -88,12 +88,13 @@ impl fmt::Display for Created {
 
 impl<H: Host> Client<H> {
     /// Warns if a rotation created a value instead of replacing one.
-    pub(super) fn warn_if_created(&self, uri: &SecretUri, created: Option<Created>) {
+    pub(super) fn warn_if_created(&self, uri: &SecretUri, created: Option<Created>, old_version: u64) {
         let warn = |uri| self.host.notice(&Notice::RotationCreated { uri: self.shared.name(uri) });
         match created {
             Some(Created::Key) => warn(uri.as_str()),
-            Some(Created::Secret) => warn(uri.whole().as_str()),
-            None => {}
+            Some(Created::Secret) if old_version == 0 => warn(uri.whole().as_str()),
+            // The name of a secret that has a deleted version isn't misspelt.
+            Some(Created::Secret) | None => {}
         }
     }
 

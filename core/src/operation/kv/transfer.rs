@@ -17,7 +17,7 @@ use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
 use crate::operation::progress::Progress;
 use crate::rules::Rule;
-use crate::secret::{Secret, check_exact_integers};
+use crate::secret::{Secret, check_exact_integers, check_parsed_exactly};
 use crate::uri::SecretUri;
 
 /// The result of a copy or move.
@@ -150,7 +150,9 @@ impl<H: Host> Client<H> {
                 let operation = &queued.operation;
                 let source = operation.read_kv1(&from.0).await?.into_value();
                 // KVv1 keeps every digit of an integer, but KVv2 doesn't.
-                check_exact_integers(&source).map_err(|error| error.about(from.0.to_string()))?;
+                check_parsed_exactly(&source)
+                    .and(check_exact_integers(&source))
+                    .map_err(|error| error.about(from.0.to_string()))?;
                 let source = Secret::new(0, source);
                 let options = options.all_versions(false);
                 let progress = Progress::new(operation);

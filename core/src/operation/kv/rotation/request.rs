@@ -327,7 +327,7 @@ impl<H: Host> Client<H> {
             rotation.check(self, uri)?;
             let operation = self.begin();
             let rotated = RotationRun::new(&operation, uri, rotation, apply)?.run().await?;
-            self.warn_if_created(uri, rotated.created);
+            self.warn_if_created(uri, rotated.created, rotated.old_version);
             if rotation.given.as_ref().is_some_and(|value| value.expose().is_null()) {
                 self.warn_of_null_rotation(uri);
             }
