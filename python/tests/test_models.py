@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 import pytest
-from pydantic import AliasChoices, BaseModel, Field, RootModel, SecretStr, model_serializer
+from pydantic import AliasChoices, BaseModel, Field, RootModel, SecretStr, SerializerFunctionWrapHandler, model_serializer
 
 from baokit import Client
 
@@ -95,7 +95,7 @@ def test_chosen_names_apply_without_warning(client: Client, caplog: pytest.LogCa
 def test_patch_removes_only_keys_that_the_model_means_to_remove(client: Client) -> None:
     class Upper(Update):
         @model_serializer(mode="wrap")
-        def _upper(self, dump):
+        def _upper(self, dump: SerializerFunctionWrapHandler) -> object:
             return {"app": {key.upper(): value for key, value in dump(self).items()}}
 
     class Drop(Nested):

@@ -93,7 +93,7 @@ def test_client_reloads_changed_ca_file(server: Server, tmp_path: Path, caplog: 
     assert "REQUESTS_CA_BUNDLE" in warning
 
 
-def test_advice_for_an_unknown_ca_works_without_variables(server, tmp_path):
+def test_advice_for_an_unknown_ca_works_without_variables(server: Server, tmp_path: Path) -> None:
     ca = tmp_path / "ca.crt"
     ca.write_text(server.certify("private"))
     settings = {"url": f"https://127.0.0.1:{server.server_port}", "token": "t", "allowed_mounts": ["secret"]}
@@ -104,7 +104,7 @@ def test_advice_for_an_unknown_ca_works_without_variables(server, tmp_path):
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="other systems don't load their CAs from files")
-def test_missing_system_cas_come_with_advice(tmp_path, monkeypatch):
+def test_missing_system_cas_come_with_advice(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("SSL_CERT_FILE", raising=False)
     monkeypatch.setenv("SSL_CERT_DIR", str(tmp_path))
     with pytest.raises(BaokitError, match=r"ca-certificates.*ca_path"):
