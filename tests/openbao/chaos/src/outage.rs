@@ -28,6 +28,9 @@ const DETECTION_TIME: Duration = Duration::from_secs(6);
 /// The maximum requests per second that a client may send during the outage.
 const MAX_REQUEST_RATE: f64 = 3.0;
 
+/// The liveness queries per second that a client may add if the nodes hang: one for each probe that is a write.
+const MAX_QUERY_RATE: f64 = 1.0;
+
 /// The time an operation may need after recovery: one request timeout. An operation with less time left may fail.
 const GRACE: Duration = Duration::from_secs(5);
 
@@ -128,10 +131,11 @@ async fn one(cluster: &Cluster, kind: OutageKind, length: Duration, rate: u64, r
     let history = recorder.operations();
     let failures = check_failures(&history, &clients, returned, report);
     kills::verify(&plain, leader, &history, longest, report).await?;
+    let max_rate = if kind == OutageKind::Killed { MAX_REQUEST_RATE } else { MAX_REQUEST_RATE + MAX_QUERY_RATE };
     let mut strings = Vec::new();
     for ((client, rate), failures) in clients.iter().zip(&rates).zip(failures) {
         let seconds = client.deadline.as_secs();
-        if *rate > MAX_REQUEST_RATE {
+        if *rate > max_rate {
             report.violation(format_args!("{kind:?}: the {seconds} s client sent {rate:.2} requests per second"));
         }
         strings.push(format!("deadline {seconds} s: {rate:.2} requests per second, {failures}"));
