@@ -294,8 +294,8 @@ fn checker_finds_expected_violations_in_sample_histories() {
     // The lease workload checks these as it runs: see leases.rs.
     covered.extend(["expired-credential", "too-many-orphans", "no-credential", "lease-left"]);
     covered.extend(["dead-connection", "needless-wait", "needless-replacement"]);
-    // So does the slow workload.
-    covered.extend(["slow-failure", "slow-to-adapt"]);
+    // So do the slow and overload workloads.
+    covered.extend(["slow-failure", "slow-to-adapt", "overload-failure", "added-load"]);
     assert_eq!(covered, checker::table().map(|(name, ..)| name).collect());
 }
 
