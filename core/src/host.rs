@@ -157,6 +157,12 @@ pub trait Host {
         !self.wakes_across_tasks()
     }
 
+    /// Returns `true` if the platform may silently resend a request whose response was lost, as browsers do. A write
+    /// then checks whether a version conflict was caused by its own first request.
+    fn resends_requests(&self) -> bool {
+        false
+    }
+
     /// Returns `true` if one task may wake another, as a finished login wakes the tasks waiting for it.
     ///
     /// Return `false` if each incoming request has its own I/O context, as in Cloudflare Workers. A task woken there

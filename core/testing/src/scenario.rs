@@ -604,6 +604,10 @@ impl Host for World {
         self.0.wakes_across_tasks.get()
     }
 
+    fn resends_requests(&self) -> bool {
+        self.0.is_page.get()
+    }
+
     fn closes_connections(&self) -> bool {
         self.0.closes_connections.get()
     }

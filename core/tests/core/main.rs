@@ -37,6 +37,7 @@ mod redirects;
 mod references;
 mod renewal;
 mod request_loop;
+mod resent_writes;
 mod results;
 mod rotation;
 mod rotation_concurrency;

@@ -243,6 +243,10 @@ impl Host for FetchHost {
         self.is_page || !wakes_across_tasks()
     }
 
+    fn resends_requests(&self) -> bool {
+        self.is_page
+    }
+
     fn wakes_across_tasks(&self) -> bool {
         wakes_across_tasks()
     }

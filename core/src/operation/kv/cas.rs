@@ -7,6 +7,9 @@
 //!
 //! A strong read writes to storage, which is expensive if many writers conflict. So a plain read that shows a newer
 //! version is enough if no attempt is in doubt and the change [starts over](OnConflict::StartOver).
+//!
+//! A browser [resends](Host::resends_requests) a request without reporting that its response was lost. There, any
+//! mismatch may be caused by the write itself, and [`CasSource`] decides whether the stored value counts as proof.
 
 use std::borrow::Cow;
 
@@ -21,7 +24,7 @@ use crate::call::{Call, Observation};
 use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
 use crate::request_loop::CallSummary;
-use crate::route::Route;
+use crate::route::{Route, ServedBy};
 use crate::rules::Rule;
 use crate::secret::SecretValue;
 
@@ -35,12 +38,42 @@ pub(super) struct CasState {
     /// Whether a request with this `cas` got no response. It may have been applied, or may still be.
     pub in_doubt: bool,
     pub on_conflict: OnConflict,
+    pub source: CasSource,
 }
 
 impl CasState {
     pub const fn new(base: Observation) -> Self {
-        Self { base, in_doubt: false, on_conflict: OnConflict::Fail }
+        Self { base, in_doubt: false, on_conflict: OnConflict::Fail, source: CasSource::Caller }
     }
+
+    /// Creates the state of a write that replaces whichever version the read `run` has found.
+    pub fn from_read(base: Observation, run: &CallSummary, on_conflict: OnConflict) -> Self {
+        let source = if run.served_by >= ServedBy::Leader { CasSource::Leader } else { CasSource::AnyNode };
+        Self { base, in_doubt: false, on_conflict, source }
+    }
+
+    /// Returns `true` if the secret's `newest` version is consistent with this write having stored `data`.
+    fn may_have_written(&self, data: &SecretValue, newest: &VersionState) -> bool {
+        match newest.version().saturating_sub(self.base.version) {
+            0 => false,
+            1 => written_if_equal(data, newest).is_some(),
+            _ => self.source == CasSource::Leader,
+        }
+    }
+}
+
+/// Where a write's `cas` came from. If the host may have resent the write, this decides whether finding its value in
+/// the next version is a success.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum CasSource {
+    /// The caller requires this version, and must see every conflict. Of two callers that take a lock by writing the
+    /// same value, only one may succeed.
+    Caller,
+    /// The leader reported the version, so the next one counts even if another writer has replaced it since.
+    Leader,
+    /// A lagging standby may have reported the version. The next one may have been replaced before this call began, so
+    /// it counts only if it is still the newest.
+    AnyNode,
 }
 
 /// What a change does if another writer came first.
@@ -215,26 +248,30 @@ impl<H: Host> Operation<'_, H> {
         &self,
         at: SecretLocation<'_>,
         data: &SecretValue,
-        CasState { base, in_doubt, on_conflict }: CasState,
+        state: CasState,
         mismatch: Error,
     ) -> Result<Option<Written>> {
+        let CasState { base, in_doubt, on_conflict, source } = state;
         let rules = self.with_session(|session| session.rules);
         if !rules.is_active(Rule::MismatchIsConfirmed) || (in_doubt && !rules.is_active(Rule::MismatchIsResolved)) {
             return Err(mismatch);
         }
         let cas = base.version;
         let conflict = |newest| format!("the newest version is {newest}, not {cas}");
+        let checks_resend = source != CasSource::Caller && self.client.host.resends_requests();
+        let may_be_own_write = |newest: &VersionState| checks_resend && state.may_have_written(data, newest);
         if !in_doubt && on_conflict == OnConflict::StartOver {
-            let (plain, _) = self.read_monotonic(&Read::for_base(at, None, Guarantee::Version)).await?;
+            let read = Read::for_base(at, None, Guarantee::Version);
+            let (plain, _) = self.read_monotonic(&read).await.map_err(|error| error.indeterminate_if(checks_resend))?;
             let version = plain.observation().version;
-            if version > cas {
+            if version > cas && !may_be_own_write(&plain.version_state()) {
                 return Err(mismatch.because(conflict(version)));
             }
         }
         let newest = match self.read_version_strong(at, None).await {
             // Without read permission, the mismatch can't be verified.
             Err(error) if is_read_denied(&error) && !in_doubt => return Err(mismatch),
-            Err(error) if in_doubt => return Err(error.into_indeterminate()),
+            Err(error) if in_doubt || checks_resend => return Err(error.into_indeterminate()),
             newest => newest?,
         };
         let version = newest.version();
@@ -242,6 +279,12 @@ impl<H: Host> Operation<'_, H> {
             return Ok(None);
         }
         if !in_doubt {
+            if may_be_own_write(&newest)
+                && let Some(successor) = self.read_successor(at, cas, newest).await?
+                && let Some(written) = written_if_equal(data, &successor)
+            {
+                return Ok(Some(written));
+            }
             return Err(mismatch.because(conflict(version)));
         }
 
@@ -290,10 +333,9 @@ impl<H: Host> Operation<'_, H> {
         }
         match self.read_successor(at, cas, newest).await? {
             None => Err(indeterminate_error(mismatch, RECREATED_REASON)),
-            Some(VersionState::Data(secret)) if eq_as_stored(data.expose(), secret.value.expose()) => {
-                Ok(Some(Written::new(secret.version, secret.created_time.clone())))
+            Some(successor) => {
+                written_if_equal(data, &successor).map(Some).ok_or_else(|| mismatch.because(conflict(version)))
             }
-            Some(_) => Err(mismatch.because(conflict(version))),
         }
     }
 
@@ -325,6 +367,13 @@ impl<H: Host> Operation<'_, H> {
         });
         self.warn_if_regressed(key, lowered_from, seen.version);
     }
+}
+
+/// Returns the `stored` version as the result of a write, if it holds `data`.
+fn written_if_equal(data: &SecretValue, stored: &VersionState) -> Option<Written> {
+    let VersionState::Data(secret) = stored else { return None };
+    eq_as_stored(data.expose(), secret.value.expose())
+        .then(|| Written::new(secret.version, secret.created_time.clone()))
 }
 
 /// Turns a version mismatch into an error that says why the outcome of the write is unknown.

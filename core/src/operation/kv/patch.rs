@@ -38,7 +38,6 @@ impl<H: Host> Patch<'_, H> {
         let Self { operation, at, changes, cas, .. } = *self;
         let mut guarantee = Guarantee::Version;
         let mut confirmed = None;
-        let on_conflict = if cas.is_none() { OnConflict::StartOver } else { OnConflict::Fail };
         loop {
             let result = match confirmed.take() {
                 Some(confirmed) => Ok(confirmed),
@@ -75,7 +74,11 @@ impl<H: Host> Patch<'_, H> {
             let patch = Some(changes).filter(|_| !skips_patch && secret.expose().is_object());
             let base = (ReadResponse::Version(VersionState::Data(secret)), run);
             let read = Read::for_base(at, None, Guarantee::Keys);
-            match operation.patch_or_post(&read, base, patch, &merged, on_conflict).await {
+            let state = match cas {
+                Some(_) => CasState::new(base.0.observation()),
+                None => CasState::from_read(base.0.observation(), &run, OnConflict::StartOver),
+            };
+            match operation.patch_or_post(&read, base, patch, &merged, state).await {
                 Ok(PatchOrPostResult::Written(written)) => return Ok(written),
                 Ok(PatchOrPostResult::Outdated(current)) => confirmed = Some(current),
                 Ok(PatchOrPostResult::DeletedInDoubt((_, run))) => {

@@ -5,7 +5,7 @@
 use serde::Serialize;
 
 use super::backend::on_backend;
-use super::cas::CasState;
+use super::cas::{CasSource, CasState};
 use super::guarantee::Guarantee;
 use super::read::require_data;
 use super::turn::QueuedOperation;
@@ -347,8 +347,10 @@ impl<H: Host> Operation<'_, H> {
                 continue;
             }
             let base = Observation { version: new_version, is_assumed: is_first, ..Observation::default() };
-            let written =
-                self.write(SecretLocation::from_uri(to), &data, Some(CasState::new(base))).await.map_err(explain);
+            // Without `overwrite`, the caller requires a new destination, even if the existing one has the same value.
+            let source = if is_first { CasSource::Caller } else { CasSource::Leader };
+            let cas = CasState { source, ..CasState::new(base) };
+            let written = self.write(SecretLocation::from_uri(to), &data, Some(cas)).await.map_err(explain);
             let written = written.map_err(|error| match error.code() {
                 _ if !is_first => error.about(format!("{to}, which has the older copies up to version {new_version}")),
                 Code::CasConflict => error.because("the destination already has versions; overwrite adds one"),

@@ -129,7 +129,8 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
         };
         let draft = self.build_draft(VersionState::Data(secret.clone()), &plain.1)?;
         let changes = read.replaced_key.and_then(|key| patch_for_key(secret.expose(), draft.data.expose(), key));
-        match operation.patch_or_post(read, plain, changes.as_ref(), &draft.data, self.purpose.on_conflict()).await? {
+        let cas = CasState::from_read(plain.0.observation(), &plain.1, self.purpose.on_conflict());
+        match operation.patch_or_post(read, plain, changes.as_ref(), &draft.data, cas).await? {
             PatchOrPostResult::Written(written) => Ok(draft.to_change(&written)),
             PatchOrPostResult::Outdated(current) => self.post(current).await,
             // If the version is undeleted, this call's lost PATCH may still be applied, so any error here is
@@ -143,7 +144,7 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
         let held = response.version_state();
         let deleted = held.deleted_version();
         let draft = self.build_draft(held, &run)?;
-        let cas = CasState { on_conflict: self.purpose.on_conflict(), ..CasState::new(draft.base) };
+        let cas = CasState::from_read(draft.base, &run, self.purpose.on_conflict());
         let written = self.operation.write(self.read.at, &draft.data, Some(cas)).await?;
         self.operation.client.warn_if_keys_dropped(self.uri, deleted);
         Ok(draft.to_change(&written))
@@ -232,11 +233,10 @@ impl<H: Host> Operation<'_, H> {
         plain: ReadResult,
         changes: Option<&SecretValue>,
         data: &SecretValue,
-        on_conflict: OnConflict,
+        mut cas: CasState,
     ) -> Result<PatchOrPostResult> {
         let at = read.at;
         let mount = read.at.parts().0;
-        let mut cas = CasState { on_conflict, ..CasState::new(plain.0.observation()) };
         let version = cas.base.version;
         let Some(changes) = changes else { return self.confirm_and_post(read, plain, data, cas).await };
         let call = || kv2::patch_call(at, changes, Some(version));

@@ -93,8 +93,8 @@ impl<'a, H: Host, A: Apply> RotationRun<'a, H, A> {
     }
 
     pub async fn run(&self) -> Result<Rotated> {
-        // Set if the last write of the record had an unknown outcome: the intent that was sent, the metadata version
-        // that it was based on, and the error.
+        // Set if the last write of the record failed, but may have been applied: the intent that was sent, the metadata
+        // version that it was based on, and the error.
         let mut last_attempt: Option<(Intent, u64, Error)> = None;
         // The metadata from before the first write that may have recorded this rotation.
         let mut before: Option<MetadataSnapshot> = None;
@@ -116,7 +116,7 @@ impl<'a, H: Host, A: Apply> RotationRun<'a, H, A> {
             };
             let record = self.parse_record(&found)?;
             let intent = match last_attempt.take() {
-                // The write whose outcome was unknown did succeed.
+                // The write did succeed: no other call's record has this lease holder.
                 Some((intent, ..)) if record.as_ref() == Some(&intent.record) => {
                     match self.run_to_completion(found, intent).await? {
                         Some(rotated) => return Ok(rotated),
@@ -125,7 +125,9 @@ impl<'a, H: Host, A: Apply> RotationRun<'a, H, A> {
                 }
                 // The metadata is unchanged, so the record wasn't written. Don't retry: a proxy may have caused the
                 // error, and would do so again.
-                Some((_, version, error)) if version == found.version => return Err(error),
+                Some((_, version, error)) if version == found.version && error.code() == Code::Indeterminate => {
+                    return Err(error);
+                }
                 _ => match self.next_step(record, is_first)? {
                     NextStep::Finished(record) => return Ok(to_rotated(&record)),
                     // This rotation's record may have been written, finished by another process, and then overwritten
@@ -156,8 +158,8 @@ impl<'a, H: Host, A: Apply> RotationRun<'a, H, A> {
                         return Ok(rotated);
                     }
                 }
-                // Another process changed the metadata first, so read it again.
-                Err(error) if error.code() == Code::CasConflict => {}
+                // Another process changed the metadata first, or a browser sent this write twice. Read it again.
+                Err(error) if error.code() == Code::CasConflict => last_attempt = Some((intent, found.version, error)),
                 Err(error) if error.code() == Code::Indeterminate => {
                     (last_attempt, in_doubt) = (Some((intent, found.version, error)), true);
                     if last_attempt.as_ref().is_some_and(|(intent, ..)| intent.is_new) {
