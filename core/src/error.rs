@@ -413,6 +413,14 @@ impl Error {
         matches!(self.0.reason, Some(Reason::NotSent(_)))
     }
 
+    /// Returns the reason for another error that this one caused: `effect`, followed by this error's reason.
+    pub(crate) fn as_cause_of(&self, effect: &str) -> String {
+        match self.reason() {
+            Some(reason) => format!("{effect}: {reason}"),
+            None => effect.to_owned(),
+        }
+    }
+
     pub(crate) fn has_reason(&self, reason: &Reason) -> bool {
         self.0.reason.as_ref() == Some(reason)
     }

@@ -153,6 +153,10 @@ pub trait Host {
 
     /// Returns `true` if the platform opens at most six connections and queues further requests, as browsers and
     /// Cloudflare Workers do. An attempt that has timed out then stays open only if a connection remains free.
+    ///
+    /// These platforms report a rejected certificate as a lost connection, so errors name it as a possible cause. If
+    /// [`wakes_across_tasks`](Self::wakes_across_tasks) also returns `false`, retries pause longer, so that an outage
+    /// doesn't use up a Worker's subrequests.
     fn limits_connections(&self) -> bool {
         !self.wakes_across_tasks()
     }

@@ -87,9 +87,10 @@ impl<H: Host> Client<H> {
     #[must_use]
     pub fn new(host: H, mut settings: Settings) -> Self {
         let credential = settings.take_credential();
+        let session = Session::new(&settings, credential).for_host(&host);
         Self {
             host,
-            shared: Arc::new(SharedSession::new(Session::new(&settings, credential))),
+            shared: Arc::new(SharedSession::new(session)),
             slots: Arc::new(Semaphore::new(settings.max_concurrent())),
             searches: Arc::new(Semaphore::new((settings.max_concurrent() / 4).max(1))),
             timeout: settings.deadline(),

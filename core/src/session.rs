@@ -14,6 +14,7 @@ pub(crate) mod leases;
 pub(crate) mod liveness;
 pub(crate) mod mounts;
 pub(crate) mod nodes;
+pub(crate) mod pace;
 pub(crate) mod semaphore;
 pub(crate) mod token;
 pub(crate) mod token_bucket;
@@ -26,6 +27,7 @@ use std::time::Duration;
 use crate::call::{NodeRequirement, Observation};
 use crate::config::{Credential, Settings};
 use crate::error::Error;
+use crate::host::Host;
 use crate::http::Header;
 use crate::route::leader::Leader;
 use crate::rules::{Rule, Rules};
@@ -41,6 +43,7 @@ use last_seen::{LastSeen, SeenVersions};
 use leases::Leases;
 use mounts::Mounts;
 use nodes::Nodes;
+use pace::Pace;
 use semaphore::Queues;
 use token::Tokens;
 use token_bucket::TokenBucket;
@@ -67,6 +70,9 @@ pub(crate) struct Session {
     pub cache: Cache,
     pub breaker: CircuitBreaker,
     pub retry_budget: TokenBucket,
+    pub pace: Pace,
+    /// Whether the platform reports a rejected certificate as a lost connection, as browsers and Workers do.
+    pub hides_tls_failures: bool,
     pub warned: Warned,
     pub watches: Watches,
     pub leases: Leases,
@@ -100,6 +106,8 @@ impl Session {
             cache: Cache::default(),
             breaker: CircuitBreaker::default(),
             retry_budget: RETRY_BUDGET,
+            pace: Pace::default(),
+            hides_tls_failures: false,
             warned: Warned::default(),
             watches: Watches::default(),
             leases: Leases::default(),
@@ -112,6 +120,12 @@ impl Session {
             finished: Vec::new(),
             first_outage: None,
         }
+    }
+
+    /// Adapts a new session to the restrictions of `host`.
+    pub fn for_host(self, host: &impl Host) -> Self {
+        let pace = Pace::for_host(host);
+        Self { pace, breaker: CircuitBreaker::new(pace), hides_tls_failures: host.limits_connections(), ..self }
     }
 
     /// Returns the secret's last seen state and the current [revision](SeenVersions::revision) of `self.seen`. A read

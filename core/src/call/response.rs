@@ -164,7 +164,9 @@ impl ErrorClass {
             (Self::MissingCapability, _) => (Code::PermissionDenied, "the token's policies don't allow it".to_owned()),
             _ if is_outage(status) => {
                 let message = format!("the server, or a proxy in front of it, returned {status}");
-                return error(Code::ServerError).with_reason(Reason::Outage(message.into()));
+                return error(Code::ServerError)
+                    .with_reason(Reason::Outage(message.into()))
+                    .with_advice(outage_advice(status));
             }
             (_, 413) => (Code::ValueTooLarge, "the server returned 413".to_owned()),
             (Self::Foreign, 401 | 403) => {
@@ -191,6 +193,18 @@ pub(crate) const BARE_LOGIN_DENIAL: &str = "the login was refused, or no auth me
 /// 520 to 530 for such failures.
 pub(crate) fn is_outage(status: u16) -> bool {
     matches!(status, 408 | 502..=504 | 520..=530)
+}
+
+/// Returns the advice for an [outage](is_outage). If Cloudflare can't connect to a node, that node's log won't say why.
+fn outage_advice(status: u16) -> &'static str {
+    match status {
+        521..=523 => "check that the server is running, and that Cloudflare can reach its address and port",
+        525 | 526 => {
+            "check the server's TLS settings and certificate: Cloudflare rejects one that has expired, lacks the \
+             host's name, or is from a private CA"
+        }
+        _ => Code::ServerError.advice(),
+    }
 }
 
 impl Error {

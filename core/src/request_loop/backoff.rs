@@ -35,11 +35,11 @@ impl Backoff {
         self.rounds == 0
     }
 
-    /// Returns the delay after a round in which every node failed.
-    pub fn delay_after_failure(&mut self, left: Duration) -> Duration {
+    /// Returns the delay after a round in which every node failed. Only the deadline makes it less than `min_pause`.
+    pub fn delay_after_failure(&mut self, min_pause: Duration, left: Duration) -> Duration {
         // While the cause may be an election, a long pause would delay the failover.
         let shortest = if self.paused < ELECTION_TIME { (self.paused / 8).min(MAX_DELAY) } else { LONG_OUTAGE_PAUSE };
-        let delay = shortest + self.doubling_delay(BASE_DELAY, MAX_DELAY);
+        let delay = shortest.max(min_pause) + self.doubling_delay(BASE_DELAY, MAX_DELAY);
         self.paused = self.paused.saturating_add(delay);
         fit_before_deadline(delay, left)
     }

@@ -9,6 +9,7 @@ use crate::error::{Code, Error, Reason};
 use crate::route::Routing;
 use crate::rules::Rule;
 use crate::session::Session;
+use crate::session::pace::Pace;
 use crate::timeouts::{ATTEMPT_TIMEOUT, ExpiredLimit, LONG_TIMEOUT};
 
 /// A timeout opens the circuit breaker only if the attempt ran for at least this long.
@@ -17,6 +18,8 @@ const MIN_WAIT_TO_OPEN_CIRCUIT: Duration = Duration::from_secs(1);
 /// How many attempts of a `PATCH` may be lost before the request gives up. A proxy may be dropping every `PATCH`, so
 /// the operation then sends a `POST` instead.
 const MAX_LOST_PATCHES: u8 = 3;
+
+const RETRY_NOT_SENT_HINT: &str = "a retry wasn't sent, probably because the Worker has used up its subrequests";
 
 impl RetryingRequest {
     /// Handles an attempt that the node couldn't serve or didn't respond to.
@@ -34,7 +37,7 @@ impl RetryingRequest {
                 self.lost_attempts = self.lost_attempts.saturating_add(1);
             }
         }
-        self.record_error(now, error);
+        self.record_error(session, now, error);
         self.record_node_failure(session, now, scope, code);
 
         if self.must_give_up(session, now, scope, code) {
@@ -142,7 +145,13 @@ impl RetryingRequest {
     }
 
     /// Stores the error to report if the request gives up, unless the previous one is more informative.
-    fn record_error(&mut self, now: Duration, error: Error) {
+    fn record_error(&mut self, session: &Session, now: Duration, error: Error) {
+        // If retries have used up the platform's requests, the failure that caused them is the one to fix.
+        if session.pace == Pace::Slow && error.was_not_sent() {
+            let cause = self.last_error.take().or_else(|| self.outage_error(session, "an earlier request failed"));
+            self.last_error = Some(cause.map_or(error, |cause| cause.with_hint(RETRY_NOT_SENT_HINT)));
+            return;
+        }
         let code = error.code();
         // An attempt that the deadline cancelled says nothing about why the earlier ones failed.
         let was_cut_short = now >= self.deadline && code == Code::DeadlineExceeded;
@@ -163,12 +172,12 @@ impl RetryingRequest {
         session.nodes.mark_failed(node);
         let is_hanging = code == Code::DeadlineExceeded && now.saturating_sub(self.sent) >= MIN_WAIT_TO_OPEN_CIRCUIT;
         if scope == FailureScope::Node || is_hanging {
-            let reported_code = self.last_error.as_ref().map_or(Code::NoLeader, Error::code);
+            let reported = self.last_error.clone().map_or_else(|| Error::new(Code::NoLeader), Error::without_response);
             session.breaker.open_after_failure(
                 self.node_requirement(session),
                 now,
                 session.nodes.len(),
-                (reported_code, Some(node)),
+                (reported, Some(node)),
             );
         }
     }

@@ -212,7 +212,7 @@ impl RetryingRequest {
             return match untried {
                 Some(node) => self.send_within_budget(session, now, node),
                 None if self.spec.is_node_status => self.give_up(session),
-                None => self.back_off(now),
+                None => self.back_off(session, now),
             };
         }
         self.routing.fall_back_if_due(session, now, self.deadline);
@@ -229,7 +229,7 @@ impl RetryingRequest {
         match session.breaker.admit(self.node_requirement(session), now, self.deadline.saturating_sub(reserve)) {
             Admission::Send => {
                 let Some(node) = self.routing.choose(session, now, &self.tried, self.nonce) else {
-                    return self.back_off(now);
+                    return self.back_off(session, now);
                 };
                 // When an outage ends, all the calls that waited for it resume together. Bypass the retry budget, which
                 // would delay most of them.
@@ -284,13 +284,13 @@ impl RetryingRequest {
     }
 
     /// Backs off before the next round of attempts.
-    fn back_off(&mut self, now: Duration) -> Progress {
+    fn back_off(&mut self, session: &Session, now: Duration) -> Progress {
         let left = self.deadline.saturating_sub(now);
         let is_rate_limited = self.last_error.as_ref().is_some_and(|error| error.code() == Code::RateLimited);
         let wait = match self.throttled.take() {
             Some(Some(retry_after)) if is_rate_limited => self.backoff.delay_after_rate_limit(retry_after, left),
             Some(retry_after) => self.backoff.delay_after_throttling(retry_after, left),
-            None => self.backoff.delay_after_failure(left),
+            None => self.backoff.delay_after_failure(session.pace.min_pause(self.attempts.saturating_sub(1)), left),
         };
         self.sleep(now, wait)
     }
@@ -324,14 +324,21 @@ impl RetryingRequest {
     }
 
     /// Returns the error for a request that was never sent. If the request was waiting for an outage to end, the error
-    /// has the code of the outage's last failure.
+    /// describes the outage's last failure.
     fn never_sent_error(&self, session: &Session) -> Error {
-        let Some((code, node)) =
-            session.breaker.outage_cause(self.node_requirement(session)).filter(|_| self.waited_for_outage)
-        else {
-            return self.error(Code::DeadlineExceeded, "the deadline passed before it was sent");
-        };
-        let reason = Reason::Outage("no node could serve it before the deadline".into());
-        session.nodes.annotate_error(Error::new(code).about(self.spec.path().to_owned()).with_reason(reason), node, 0)
+        self.outage_error(session, "no node could serve it before the deadline")
+            .filter(|_| self.waited_for_outage)
+            .unwrap_or_else(|| self.error(Code::DeadlineExceeded, "the deadline passed before it was sent"))
+    }
+
+    /// Returns the failure that keeps the circuit open, if any, as an error about this request. Its reason starts with
+    /// `effect`.
+    pub(super) fn outage_error(&self, session: &Session, effect: &str) -> Option<Error> {
+        let (cause, node) = session.breaker.outage_cause(self.node_requirement(session))?;
+        let error = Error::new(cause.code())
+            .about(self.spec.path().to_owned())
+            .with_reason(Reason::Outage(cause.as_cause_of(effect).into()))
+            .with_advice(cause.advice());
+        Some(session.nodes.annotate_error(error, *node, 0))
     }
 }

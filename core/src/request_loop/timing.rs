@@ -12,6 +12,9 @@ use crate::timeouts::{ATTEMPT_TIMEOUT, ExpiredLimit, InitialLimit, Limits};
 const CONNECT_TIMEOUT_ADVICE: &str =
     "check the address, DNS, and any firewall or proxy; on a slow link, raise the timeout (timeout, OPENBAO_TIMEOUT)";
 
+const HIDDEN_TLS_ADVICE: &str = "check the address, the network and the server's certificate: this runtime reports \
+                                 an untrusted certificate, such as one from a private CA, as a lost connection";
+
 impl RetryingRequest {
     /// Returns the time limits of the attempt that is being sent. If the attempt is a read that waits for the leader,
     /// this also starts the timer after which the read falls back to a standby.
@@ -71,6 +74,10 @@ impl RetryingRequest {
         self.may_be_slow = false;
         if expired == Some(ExpiredLimit::Connect) {
             failure.advice.get_or_insert(CONNECT_TIMEOUT_ADVICE);
+        }
+        let is_unverified = self.node.is_some_and(|node| session.nodes.has_unverified_certificate(node));
+        if session.hides_tls_failures && is_unverified && failure.kind() == FailureKind::AfterSend {
+            failure.advice.get_or_insert(HIDDEN_TLS_ADVICE);
         }
         let mut failed = verdict::classify_failure(&self.spec, failure);
         failed.expired = expired;

@@ -10,6 +10,7 @@ use crate::call::status::NodeStatus;
 use crate::error::{Code, Error, Result};
 use crate::session::Session;
 use crate::session::nodes::NodeId;
+use crate::session::pace::Pace;
 use crate::shared_request::{Requester, SharedRequest, Waiter};
 use crate::timeouts::leader::LEADER_TIMEOUT;
 use crate::timeouts::{RequestKind, next_attempt_limit};
@@ -272,13 +273,13 @@ impl ProbeSearch {
     }
 
     /// Ends a round that found no leader, and returns the pause before the next one.
-    pub fn end_round(&mut self, can_reconnect: bool) -> Duration {
+    pub fn end_round(&mut self, can_reconnect: bool, pace: Pace) -> Duration {
         let reached_standby = self.nodes == 1 && self.unavailable == 0;
         if reached_standby && can_reconnect && self.rounds <= ROUNDS_WITHOUT_PAUSE {
             return Duration::ZERO;
         }
         self.pauses += 1;
-        self.pause
+        if self.unavailable == 0 { self.pause } else { self.pause.max(pace.min_pause(self.rounds)) }
     }
 
     /// Decides what follows the round that has just ended.

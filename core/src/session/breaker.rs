@@ -4,13 +4,14 @@
 //! the circuit. Each other node is then tried once immediately; a single address is tried once more, because it may be
 //! a load balancer. After that, operations wait, and every 500 ms one of them sends its request as a probe, rotating
 //! through the nodes. The first success closes the circuit for all, so the end of an election is noticed immediately.
-//! Once the outage has outlasted an election, the probes slow down.
+//! Once the outage has outlasted an election, the probes slow down. With [`Pace::Slow`], they do so from the start.
 
 use std::time::Duration;
 
 use super::nodes::NodeId;
+use super::pace::Pace;
 use crate::call::NodeRequirement;
-use crate::error::Code;
+use crate::error::Error;
 use crate::shared_request::{Requester, SharedRequest, Waiter};
 
 /// The interval between probes, the requests that test whether an outage has ended. Both circuits share this rate
@@ -46,20 +47,19 @@ struct Outage {
     /// The number of probes that may still be sent immediately, one per untried node.
     immediate_probes_left: usize,
     /// The last failure and its node. It is reported to operations that time out before they may send a request.
-    last_failure: (Code, Option<NodeId>),
+    last_failure: (Error, Option<NodeId>),
     /// The number of probes, not counting the immediate ones.
     probes: u32,
     probed_at: Duration,
 }
 
 impl Outage {
-    /// Returns until when probes are held back because the outage is a long one.
-    fn paused_until(&self) -> Duration {
+    /// Returns until when probes are held back because the outage continues.
+    fn paused_until(&self, pace: Pace) -> Duration {
         // Measure the outage in probes and not in time, because a circuit also stays open while the client is idle.
-        if PROBE_INTERVAL.saturating_mul(self.probes) < ELECTION_TIME {
-            return Duration::ZERO;
-        }
-        self.probed_at.saturating_add(LONG_OUTAGE_PAUSE)
+        let may_be_election = PROBE_INTERVAL.saturating_mul(self.probes) < ELECTION_TIME;
+        let pause = if may_be_election { pace.min_pause(self.probes) } else { LONG_OUTAGE_PAUSE };
+        self.probed_at.saturating_add(pause)
     }
 
     fn record_probe(&mut self, now: Duration) {
@@ -78,9 +78,14 @@ pub(crate) struct CircuitBreaker {
     next_probe: Duration,
     /// Which of the two circuits sent the last probe.
     last_probe: Option<NodeRequirement>,
+    pace: Pace,
 }
 
 impl CircuitBreaker {
+    pub fn new(pace: Pace) -> Self {
+        Self { pace, ..Self::default() }
+    }
+
     fn outage_mut(&mut self, needs: NodeRequirement) -> &mut Option<Outage> {
         match needs {
             NodeRequirement::AnyNode => &mut self.any_node,
@@ -94,12 +99,13 @@ impl CircuitBreaker {
         // If both circuits are open, alternate their probes, so that neither starves.
         let pause = if are_both_open && self.last_probe == Some(needs) { PROBE_INTERVAL } else { Duration::ZERO };
         let next_probe = self.next_probe.saturating_add(pause);
+        let pace = self.pace;
         let Some(outage) = self.outage_mut(needs) else { return Admission::Send };
         if let Some(left) = outage.immediate_probes_left.checked_sub(1) {
             outage.immediate_probes_left = left;
             return Admission::SendAsProbe;
         }
-        let next_probe = next_probe.max(outage.paused_until().min(latest));
+        let next_probe = next_probe.max(outage.paused_until(pace).min(latest));
         if now < next_probe {
             return Admission::Wait(outage.end.waiter(), next_probe);
         }
@@ -109,14 +115,14 @@ impl CircuitBreaker {
         Admission::SendAsProbe
     }
 
-    /// Opens the circuit after a failure. `last_failure` is its code and node, and `nodes` is the number of configured
+    /// Opens the circuit after a failure. `last_failure` is its error and node, and `nodes` is the number of configured
     /// nodes.
     pub fn open_after_failure(
         &mut self,
         needs: NodeRequirement,
         now: Duration,
         nodes: usize,
-        last_failure: (Code, Option<NodeId>),
+        last_failure: (Error, Option<NodeId>),
     ) {
         let were_both_closed = self.any_node.is_none() && self.leader.is_none();
         match self.outage_mut(needs) {
@@ -154,9 +160,9 @@ impl CircuitBreaker {
     }
 
     /// Returns the failure that keeps the circuit open, and its node.
-    pub fn outage_cause(&self, needs: NodeRequirement) -> Option<(Code, Option<NodeId>)> {
+    pub fn outage_cause(&self, needs: NodeRequirement) -> Option<&(Error, Option<NodeId>)> {
         let outage = if needs == NodeRequirement::Leader { &self.leader } else { &self.any_node };
-        outage.as_ref().map(|outage| outage.last_failure)
+        outage.as_ref().map(|outage| &outage.last_failure)
     }
 
     /// Closes the circuit after a success. A request that needed the leader closes both circuits.
@@ -182,9 +188,13 @@ impl CircuitBreaker {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::error::Code;
 
     const SECOND: Duration = Duration::from_secs(1);
-    const SEALED: (Code, Option<NodeId>) = (Code::ServerSealed, None);
+
+    fn sealed() -> (Error, Option<NodeId>) {
+        (Error::new(Code::ServerSealed), None)
+    }
 
     /// Counts the probes of each kind over 400 calls in 20 s.
     fn probes(breaker: &mut CircuitBreaker, start: Duration, kinds: &[NodeRequirement]) -> Vec<usize> {
@@ -201,8 +211,8 @@ mod tests {
     #[test]
     fn read_and_write_probes_share_one_rate_limit() {
         let mut breaker = CircuitBreaker::default();
-        breaker.open_after_failure(NodeRequirement::AnyNode, SECOND, 1, SEALED);
-        breaker.open_after_failure(NodeRequirement::Leader, SECOND, 1, SEALED);
+        breaker.open_after_failure(NodeRequirement::AnyNode, SECOND, 1, sealed());
+        breaker.open_after_failure(NodeRequirement::Leader, SECOND, 1, sealed());
         assert_eq!(
             probes(&mut breaker, SECOND, &[NodeRequirement::AnyNode, NodeRequirement::Leader]),
             [21, 20],
@@ -215,7 +225,7 @@ mod tests {
     #[test]
     fn probes_slow_down_after_an_election_and_speed_up_after_a_gap() {
         let mut breaker = CircuitBreaker::default();
-        breaker.open_after_failure(NodeRequirement::Leader, Duration::ZERO, 1, SEALED);
+        breaker.open_after_failure(NodeRequirement::Leader, Duration::ZERO, 1, sealed());
         let counts = [0, 20, 40, 600].map(|start| probes(&mut breaker, start * SECOND, &[NodeRequirement::Leader]));
         assert_eq!(counts, [[40], [15], [7], [40]]);
     }
@@ -223,8 +233,8 @@ mod tests {
     #[test]
     fn leader_is_probed_as_soon_as_nodes_respond() {
         let mut breaker = CircuitBreaker::default();
-        breaker.open_after_failure(NodeRequirement::Leader, SECOND, 1, SEALED);
-        breaker.open_after_failure(NodeRequirement::AnyNode, SECOND, 1, SEALED);
+        breaker.open_after_failure(NodeRequirement::Leader, SECOND, 1, sealed());
+        breaker.open_after_failure(NodeRequirement::AnyNode, SECOND, 1, sealed());
         probes(&mut breaker, SECOND, &[NodeRequirement::Leader, NodeRequirement::AnyNode]);
         let now = 60 * SECOND;
         assert!(matches!(breaker.admit(NodeRequirement::AnyNode, now, Duration::MAX), Admission::SendAsProbe));
@@ -236,10 +246,15 @@ mod tests {
     #[test]
     fn intermittent_read_failures_do_not_delay_leader_probe() {
         let mut breaker = CircuitBreaker::default();
-        breaker.open_after_failure(NodeRequirement::Leader, SECOND, 1, SEALED);
+        breaker.open_after_failure(NodeRequirement::Leader, SECOND, 1, sealed());
         assert!(matches!(breaker.admit(NodeRequirement::Leader, SECOND, Duration::MAX), Admission::SendAsProbe));
         for step in 1..50 {
-            breaker.open_after_failure(NodeRequirement::AnyNode, SECOND + step * Duration::from_millis(10), 3, SEALED);
+            breaker.open_after_failure(
+                NodeRequirement::AnyNode,
+                SECOND + step * Duration::from_millis(10),
+                3,
+                sealed(),
+            );
             breaker.close_after_success(NodeRequirement::AnyNode, &mut Vec::new());
         }
         assert!(matches!(

@@ -189,6 +189,11 @@ impl Nodes {
         self.list.get(id.0).is_some_and(|node| node.has_responded && node.origin.scheme() == Scheme::Https)
     }
 
+    /// Returns `true` if the node uses TLS and has never responded.
+    pub fn has_unverified_certificate(&self, id: NodeId) -> bool {
+        self.list.get(id.0).is_some_and(|node| !node.has_responded && node.origin.scheme() == Scheme::Https)
+    }
+
     fn is_suspect(&self, id: NodeId) -> bool {
         self.list.get(id.0).is_some_and(|node| node.is_suspect)
     }

@@ -58,5 +58,6 @@ mod token_uses;
 mod transfer;
 mod uri;
 mod watch;
+mod workers;
 
 use baokit_core_testing::scenario;

@@ -153,7 +153,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             };
             let (response, run) = match read {
                 Some(Ok((response, run))) if !response.is_not_found() => (response, run),
-                Some(Err(error)) if error.code() != Code::ServerError => {
+                Some(Err(error)) if error.code() != Code::ServerError || error.is_outage() => {
                     return Err(into_stale_read_error(spec, error));
                 }
                 // No node has wrapped the read, so probe for the leader. Either the secret is missing, and that 404 may
@@ -344,7 +344,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
                 }
             }
             let can_reconnect = operation.client.host.closes_connections();
-            let pause = self.probes.end_round(can_reconnect);
+            let pause = self.probes.end_round(can_reconnect, operation.with_session(|session| session.pace));
             // Every node denied the probe, so the token lacks the capability and another round won't help.
             if self.probes.denials == nodes.len() {
                 return Err(last_error.clone());
@@ -370,7 +370,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
                 }
                 NextRound::StandbysOnly => return Ok(SearchOutcome::StandbysOnly),
                 NextRound::NoLeader => {
-                    let failure = (last_error.code(), None);
+                    let failure = (last_error.clone().without_response(), None);
                     operation.with_session(|session| {
                         session.breaker.open_after_failure(NodeRequirement::Leader, now, nodes.len(), failure)
                     });
@@ -420,7 +420,8 @@ fn shows_secret(response: &ServerResponse) -> bool {
 fn into_stale_read_error(spec: &RequestSpec, error: Error) -> Error {
     match error.code() {
         code if code.is_retryable() || code == Code::Indeterminate => {
-            let mut stale = stale_read_error(spec.path(), format!("the read from the leader failed ({code})"));
+            let reason = error.as_cause_of(&format!("the read from the leader failed ({code})"));
+            let mut stale = stale_read_error(spec.path(), reason);
             if error.is_outage() && code != Code::Indeterminate {
                 // Keep the original advice. The cause is an outage, but the advice of `StaleRead` blames outdated data.
                 stale = stale.with_advice(error.advice());
