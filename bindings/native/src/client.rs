@@ -16,6 +16,7 @@ use baokit_core::uri::tenant::TenantGuard;
 use baokit_core::{Reply, Result, SecretValue};
 use secrecy::SecretString;
 
+use crate::boxed;
 use crate::host::NativeHost;
 use crate::keep::{AbortOnDrop, keep_token_alive};
 use crate::kv2::Kv2;
@@ -306,7 +307,7 @@ impl Client {
     /// response; [`NotFound`](crate::Code::NotFound), [`PermissionDenied`](crate::Code::PermissionDenied) or
     /// [`RequestRejected`](crate::Code::RequestRejected), depending on OpenBao's response.
     pub async fn request(&self, method: &str, path: &str, body: Option<SecretValue>) -> Result<Reply> {
-        self.core().request(method, path, body.as_ref()).await.map(Reply::from)
+        boxed::request(self.core(), method, path, body.as_ref()).await.map(Reply::from)
     }
 
     /// Sends a request to OpenBao's API and returns the status, headers and body, with the usual failover, retries,
@@ -353,7 +354,7 @@ impl Client {
     /// # Errors
     /// Those of [`baokit_core::Client::revoke_self`]. The client is closed anyway.
     pub async fn revoke_self(&self) -> Result<()> {
-        let result = self.core().revoke_self().await;
+        let result = boxed::revoke_self(self.core()).await;
         self.host().disconnect();
         result
     }
@@ -363,7 +364,7 @@ impl Client {
     /// # Errors
     /// Those of [`baokit_core::Client::log_out`]. The client is closed anyway.
     pub async fn log_out(&self) -> Result<()> {
-        let result = self.core().log_out().await;
+        let result = boxed::log_out(self.core()).await;
         self.host().disconnect();
         result
     }

@@ -8,7 +8,6 @@ mod failure;
 mod identity;
 mod request_log;
 
-use std::pin::Pin;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
@@ -29,6 +28,7 @@ use self::clients::HttpClients;
 use self::failure::failure;
 pub(crate) use self::failure::innermost;
 use self::request_log::RequestLog;
+use crate::boxed::BoxFuture;
 use crate::tls::Reloading;
 use crate::transfer::{Upload, download, run_blocking};
 
@@ -233,7 +233,7 @@ impl Host for NativeHost {
 
 /// Hides the type of a future of another library. To prove that an application's task is `Send`, the compiler descends
 /// into every future that it awaits, and fails at a depth of 128.
-fn erased<'a, T>(future: impl Future<Output = T> + Send + 'a) -> Pin<Box<dyn Future<Output = T> + Send + 'a>> {
+fn erased<'a, T>(future: impl Future<Output = T> + Send + 'a) -> BoxFuture<'a, T> {
     Box::pin(future)
 }
 

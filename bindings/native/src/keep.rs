@@ -13,6 +13,7 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
+use crate::boxed;
 use crate::client::Client;
 use crate::host::NativeHost;
 pub use certificate::{CertificateFile, CertificateResolver};
@@ -59,7 +60,7 @@ impl Client {
     /// # Errors
     /// Those of [`lease`](baokit_core::Client::lease) or [`read`](baokit_core::Client::read).
     pub async fn keep(&self, uri: impl AsRef<str>) -> Result<Kept> {
-        Kept::start(self.core().keep(uri).await?)
+        Kept::start(boxed::kept::keep(self.core(), uri.as_ref()).await?)
     }
 
     /// Issues a certificate, and replaces it in a background task at two thirds of its lifetime.
@@ -67,7 +68,7 @@ impl Client {
     /// # Errors
     /// Those of [`issue`](baokit_core::Client::issue).
     pub async fn keep_certificate(&self, uri: impl AsRef<str>, request: &CertificateRequest) -> Result<Kept> {
-        Kept::start(self.core().keep_certificate(uri, request).await?)
+        Kept::start(boxed::kept::keep_certificate(self.core(), uri.as_ref(), request).await?)
     }
 }
 
@@ -103,12 +104,12 @@ impl Kept {
     /// Reports that the value was rejected, for example by the database, and waits for a new one. See
     /// [`baokit_core::Kept::refresh`] for the limits and errors.
     pub async fn refresh(&self) -> Result<Arc<KeptValue>> {
-        self.0.core.refresh().await
+        boxed::kept::refresh(&self.0.core).await
     }
 
     /// Closes the handle. Closing the last one for its URI revokes the leases; see [`baokit_core::Kept::close`].
     pub async fn close(&self) {
-        self.0.core.close().await;
+        boxed::kept::close(&self.0.core).await;
     }
 
     /// Waits for a later generation than `seen`, like [`baokit_core::Kept::next_change`], and then until the files of
@@ -117,7 +118,7 @@ impl Kept {
     /// # Errors
     /// [`Code::ClientClosed`] once the handle or the client is closed.
     pub async fn next_change(&self, seen: u64) -> Result<Arc<KeptValue>> {
-        let value = self.0.core.next_change(seen).await?;
+        let value = boxed::kept::next_change(&self.0.core, seen).await?;
         let files = self.files().clone();
         for mut file in files {
             // An error means that the file is no longer updated.

@@ -8,6 +8,7 @@ mod builders;
 use baokit_core::{Entry, Kv2Config, Metadata, MetadataChange, ReadOptions, Result, Scan, SecretValue, Versions};
 
 pub use self::builders::{PatchBuilder, ReadBuilder, Subkeys, WriteBuilder, WriteMetadata};
+use crate::boxed;
 use crate::client::Client;
 use crate::pages::Pages;
 
@@ -183,7 +184,7 @@ impl Kv2 {
     /// [`InvalidVersion`](crate::Code::InvalidVersion) if `versions` is empty, and the errors of
     /// [`Client::delete`](baokit_core::Client::delete).
     pub async fn delete_versions(&self, path: &str, versions: &[u64]) -> Result<()> {
-        self.client.kv2_delete_versions(&self.mount, path, versions).await
+        boxed::kv2_delete_versions(&self.client, &self.mount, path, versions).await
     }
 
     /// Soft-deletes `versions`, or the newest version if the list is empty.
@@ -192,8 +193,7 @@ impl Kv2 {
     /// As [`Client::delete`](baokit_core::Client::delete).
     #[deprecated = "an empty list deletes the newest version: use `delete_versions` or `delete_newest`"]
     pub async fn delete(&self, path: &str, versions: &[u64]) -> Result<()> {
-        #[expect(deprecated)]
-        self.client.kv2_delete(&self.mount, path, versions).await
+        boxed::kv2_delete(&self.client, &self.mount, path, versions).await
     }
 
     /// Soft-deletes the newest version, which can be undeleted later. Endpoint: `DELETE mount/data/path`, never
@@ -215,7 +215,7 @@ impl Kv2 {
     /// # Errors
     /// As [`Client::delete`](baokit_core::Client::delete).
     pub async fn delete_newest(&self, path: &str) -> Result<()> {
-        self.client.kv2_delete_newest(&self.mount, path).await
+        boxed::kv2_delete_newest(&self.client, &self.mount, path).await
     }
 
     /// Restores deleted versions. Like OpenBao, ignores versions that are live, destroyed or missing.
@@ -241,7 +241,7 @@ impl Kv2 {
     /// [`InvalidVersion`](crate::Code::InvalidVersion) if `versions` is empty;
     /// [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn undelete(&self, path: &str, versions: &[u64]) -> Result<()> {
-        self.client.kv2_undelete(&self.mount, path, versions).await
+        boxed::kv2_undelete(&self.client, &self.mount, path, versions).await
     }
 
     /// Permanently destroys the data of `versions`. Like OpenBao, ignores versions that don't exist.
@@ -265,7 +265,7 @@ impl Kv2 {
     /// [`InvalidVersion`](crate::Code::InvalidVersion) if `versions` is empty;
     /// [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn destroy(&self, path: &str, versions: &[u64]) -> Result<()> {
-        self.client.kv2_destroy(&self.mount, path, versions).await
+        boxed::kv2_destroy(&self.client, &self.mount, path, versions).await
     }
 
     /// Permanently deletes a secret with all its versions and metadata. A missing secret is not an error.
@@ -289,13 +289,13 @@ impl Kv2 {
     /// [`PermissionDenied`](crate::Code::PermissionDenied); [`Indeterminate`](crate::Code::Indeterminate).
     #[doc(alias("delete_key", "delete_metadata"))]
     pub async fn destroy_secret(&self, path: &str) -> Result<()> {
-        self.client.kv2_delete_key(&self.mount, path).await
+        boxed::kv2_delete_key(&self.client, &self.mount, path).await
     }
 
     /// The earlier name of [`Kv2::destroy_secret`]. It deletes the whole secret, not one key.
     #[cfg_attr(not(semver_checks), doc(hidden))]
     pub async fn delete_key(&self, path: &str) -> Result<()> {
-        self.client.kv2_delete_key(&self.mount, path).await
+        boxed::kv2_delete_key(&self.client, &self.mount, path).await
     }
 
     /// Returns a secret's versions, oldest first. Endpoint: `GET mount/metadata/path`.
@@ -316,7 +316,7 @@ impl Kv2 {
     /// # Errors
     /// As [`Client::versions`](baokit_core::Client::versions).
     pub async fn versions(&self, path: &str) -> Result<Versions> {
-        self.client.kv2_versions(&self.mount, path).await
+        boxed::kv2_versions(&self.client, &self.mount, path).await
     }
 
     /// Returns a secret's metadata: versions, settings and `custom_metadata`. Endpoint: `GET mount/metadata/path`.
@@ -338,7 +338,7 @@ impl Kv2 {
     /// # Errors
     /// [`SecretNotFound`](crate::Code::SecretNotFound); [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn metadata(&self, path: &str) -> Result<Metadata> {
-        self.client.kv2_metadata(&self.mount, path).await
+        boxed::kv2_metadata(&self.client, &self.mount, path).await
     }
 
     /// Writes metadata. Await the builder, optionally after setting `cas`. If `change` has any `custom_metadata`, it
@@ -429,7 +429,7 @@ impl Kv2 {
     /// # Errors
     /// [`IllegalSegment`](crate::Code::IllegalSegment). See [`Pages::next`] for request errors.
     pub fn list(&self, folder: &str) -> Result<Pages> {
-        Ok(Pages::new(self.client.clone(), self.client.kv2_list(&self.mount, folder)?))
+        Ok(Pages::new(self.client.clone(), self.client.kv2_list(&self.mount, folder)?, boxed::next_names))
     }
 
     /// Like [`Kv2::list`], but includes each key's metadata. Endpoint: `LIST mount/detailed-metadata/folder`, with
@@ -454,7 +454,7 @@ impl Kv2 {
     /// # Errors
     /// As [`Kv2::list`].
     pub fn list_detailed(&self, folder: &str) -> Result<Pages<Entry>> {
-        Ok(Pages::new(self.client.clone(), self.client.kv2_list_detailed(&self.mount, folder)?))
+        Ok(Pages::new(self.client.clone(), self.client.kv2_list_detailed(&self.mount, folder)?, boxed::next_entries))
     }
 
     /// Lists all keys under a folder, recursively.
@@ -480,7 +480,7 @@ impl Kv2 {
     /// [`PermissionDenied`](crate::Code::PermissionDenied) if neither `scan` nor `list` is allowed;
     /// [`DeadlineExceeded`](crate::Code::DeadlineExceeded).
     pub async fn scan(&self, folder: &str) -> Result<Scan> {
-        self.client.kv2_scan(&self.mount, folder).await
+        boxed::kv2_scan(&self.client, &self.mount, folder).await
     }
 
     /// Returns the mount's configuration. Endpoint: `GET mount/config`.
@@ -501,7 +501,7 @@ impl Kv2 {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied); [`MountNotFound`](crate::Code::MountNotFound).
     pub async fn config(&self) -> Result<Kv2Config> {
-        self.client.kv2_config(&self.mount).await
+        boxed::kv2_config(&self.client, &self.mount).await
     }
 
     /// Replaces the mount's configuration. Endpoint: `POST mount/config`, never retried. If the response is lost, the
@@ -523,6 +523,6 @@ impl Kv2 {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied); [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn write_config(&self, config: &Kv2Config) -> Result<()> {
-        self.client.kv2_write_config(&self.mount, config).await
+        boxed::kv2_write_config(&self.client, &self.mount, config).await
     }
 }

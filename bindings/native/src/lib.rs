@@ -184,6 +184,7 @@ pub mod observe;
 #[cfg(feature = "service")]
 pub mod service;
 
+mod boxed;
 mod client;
 mod host;
 mod keep;

@@ -6,6 +6,7 @@ use baokit_core::Result;
 use futures_util::Stream;
 use futures_util::stream::try_unfold;
 
+use crate::boxed::NextPage;
 use crate::client::Client;
 
 /// A paginated listing of a folder.
@@ -33,11 +34,12 @@ use crate::client::Client;
 pub struct Pages<T = String> {
     client: Client,
     pages: baokit_core::Pages<T>,
+    next_page: NextPage<T>,
 }
 
 impl<T> Pages<T> {
-    pub(crate) fn new(client: Client, pages: baokit_core::Pages<T>) -> Self {
-        Self { client, pages }
+    pub(crate) fn new(client: Client, pages: baokit_core::Pages<T>, next_page: NextPage<T>) -> Self {
+        Self { client, pages, next_page }
     }
 
     /// Starts after `name`, which doesn't have to exist: `app`, or `app/` for a folder.
@@ -76,7 +78,7 @@ impl<T> Pages<T> {
     /// [`PermissionDenied`](crate::Code::PermissionDenied) without the `list` capability on the folder
     /// (`mount/metadata/…/`, or `mount/detailed-metadata/…/` for a detailed list).
     pub async fn next(&mut self) -> Result<Option<Vec<T>>> {
-        self.pages.next(&self.client).await
+        (self.next_page)(&self.client, &mut self.pages).await
     }
 
     /// Fetches all remaining entries. On error, the entries fetched so far are discarded.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use baokit_core::{DataKey, Plaintext, Result};
 
+use crate::boxed;
 use crate::client::{Client, Transit};
 
 impl Client {
@@ -54,43 +55,43 @@ pub struct TransitKey {
 impl TransitKey {
     /// Encrypts with the latest version of the key. See [`Transit::encrypt`](baokit_core::Transit::encrypt).
     pub async fn encrypt(&self, plaintext: &[u8]) -> Result<String> {
-        self.transit()?.encrypt(plaintext).await
+        boxed::encrypt(&self.transit()?, plaintext).await
     }
 
     /// Decrypts a ciphertext. See [`Transit::decrypt`](baokit_core::Transit::decrypt).
     pub async fn decrypt(&self, ciphertext: &str) -> Result<Plaintext> {
-        self.transit()?.decrypt(ciphertext).await
+        boxed::decrypt(&self.transit()?, ciphertext).await
     }
 
     /// Re-encrypts a ciphertext with the latest version of the key. See
     /// [`Transit::rewrap`](baokit_core::Transit::rewrap).
     pub async fn rewrap(&self, ciphertext: &str) -> Result<String> {
-        self.transit()?.rewrap(ciphertext).await
+        boxed::rewrap(&self.transit()?, ciphertext).await
     }
 
     /// Signs `input`. See [`Transit::sign`](baokit_core::Transit::sign).
     pub async fn sign(&self, input: &[u8]) -> Result<String> {
-        self.transit()?.sign(input).await
+        boxed::sign(&self.transit()?, input).await
     }
 
     /// Returns `true` if `signature` is valid for `input`. See [`Transit::verify`](baokit_core::Transit::verify).
     pub async fn verify(&self, input: &[u8], signature: &str) -> Result<bool> {
-        self.transit()?.verify(input, signature).await
+        boxed::verify(&self.transit()?, input, signature).await
     }
 
     /// Computes the HMAC of `input`. See [`Transit::hmac`](baokit_core::Transit::hmac).
     pub async fn hmac(&self, input: &[u8]) -> Result<String> {
-        self.transit()?.hmac(input).await
+        boxed::hmac(&self.transit()?, input).await
     }
 
     /// Returns `true` if `hmac` is valid for `input`. See [`Transit::verify_hmac`](baokit_core::Transit::verify_hmac).
     pub async fn verify_hmac(&self, input: &[u8], hmac: &str) -> Result<bool> {
-        self.transit()?.verify_hmac(input, hmac).await
+        boxed::verify_hmac(&self.transit()?, input, hmac).await
     }
 
     /// Generates a key for envelope encryption. See [`Transit::data_key`](baokit_core::Transit::data_key).
     pub async fn data_key(&self) -> Result<DataKey> {
-        self.transit()?.data_key().await
+        boxed::data_key(&self.transit()?).await
     }
 
     /// Borrows the key as a [`Transit`], which has the options, such as a context, and the batch operations.

@@ -6,6 +6,7 @@ use baokit_core::{Result, Version, Watched};
 use futures_util::Stream;
 use futures_util::stream::try_unfold;
 
+use crate::boxed;
 use crate::client::Client;
 
 impl Client {
@@ -105,7 +106,7 @@ impl Watch {
     /// [`UnsupportedEngine`](crate::Code::UnsupportedEngine), [`MalformedAnswer`](crate::Code::MalformedAnswer),
     /// [`ClientClosed`](crate::Code::ClientClosed). The watch remains usable afterwards.
     pub async fn next(&mut self) -> Result<Version> {
-        self.client.next_version(&mut self.watch).await
+        boxed::next_version(&self.client, &mut self.watch).await
     }
 
     /// Like [`Watch::next`], but also reports when the newest version is deleted or restored, or the whole secret is
@@ -131,7 +132,7 @@ impl Watch {
     /// # Errors
     /// See [`Watch::next`].
     pub async fn next_change(&mut self) -> Result<Watched> {
-        self.client.next_change(&mut self.watch).await
+        boxed::next_change(&self.client, &mut self.watch).await
     }
 
     /// Converts the watch into a stream of versions, which ends only at the first error.

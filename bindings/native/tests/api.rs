@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
+#[path = "api/futures.rs"]
+mod futures;
 mod support;
 
 use std::collections::{BTreeMap, HashMap};
@@ -10,8 +12,7 @@ use std::time::Duration;
 
 use baokit::http::{Failure, FailureKind};
 use baokit::{
-    CertificateRequest, Client, Code, Credential, JwtSource, Pem, Provider, ReadOptions, Redacted, SecretString,
-    SecretValue, Settings, SettingsBuilder,
+    Client, Code, Credential, JwtSource, Pem, Provider, Redacted, SecretString, SecretValue, Settings, SettingsBuilder,
 };
 use baokit_devserver::DevServer;
 use serde::{Deserialize, Serialize};
@@ -159,39 +160,6 @@ async fn transit_key_works_in_a_task_that_outlives_its_client() {
     let action = |request: &String| Some(request.strip_prefix("POST /v1/transit/")?.split_once('/')?.0.to_owned());
     let actions: Vec<_> = seen.iter().filter_map(action).collect();
     assert_eq!(actions, ["encrypt", "rewrap", "decrypt", "hmac", "verify", "sign", "verify", "datakey"]);
-}
-
-#[tokio::test]
-async fn futures_of_inherent_methods_are_send() {
-    fn assert_send(_: impl Future + Send) {}
-
-    let (_server, client) = start().await;
-    let kept = client.keep(DATABASE).await.unwrap();
-    // The block is never polled. It has the calls because auto traits of nested futures are checked differently.
-    assert_send(async move {
-        let uri = DATABASE.to_owned();
-        client.read(&uri).await?;
-        client.read_with(&uri, ReadOptions::new()).await?;
-        client.read_many(&[uri.as_str()]).await?;
-        client.write(&uri, uri.as_str()).await?;
-        client.patch(&uri, &json!({})).await?;
-        client.rotate(&uri, "a").await?;
-        client.rotate_existing(&uri, "a").await?;
-        client.rotate_with(&uri, &client.rotation()).await?;
-        client.delete(&uri).await?;
-        client.undelete(&uri, &[1]).await?;
-        client.destroy(&uri, &[1]).await?;
-        client.versions(&uri).await?;
-        client.metadata(&uri).await?;
-        client.copy(&uri, &uri, false).await?;
-        client.move_to(&uri, &uri, false).await?;
-        client.search(&uri, "").await?;
-        client.lease(&uri).await?;
-        client.issue(&uri, &CertificateRequest::new("a")).await?;
-        kept.refresh().await?;
-        kept.close().await;
-        Ok::<_, baokit::Error>(())
-    });
 }
 
 #[test]

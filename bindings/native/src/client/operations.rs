@@ -1,4 +1,5 @@
-//! The client's main operations. Core implements them, but rustdoc's search doesn't find methods behind `Deref`.
+//! The client's main operations. Core implements them, but methods behind `Deref` aren't [`boxed`], and rustdoc's
+//! search doesn't find them.
 
 use baokit_core::{
     Certificate, CertificateRequest, Change, Copied, Leased, Metadata, ReadOptions, Result, Rotated, Rotation, Search,
@@ -6,6 +7,7 @@ use baokit_core::{
 };
 
 use super::{Client, Sys};
+use crate::boxed;
 use crate::pages::Pages;
 
 impl Client {
@@ -31,7 +33,7 @@ impl Client {
     /// See [`baokit_core::Client::read`] for the endpoints and errors.
     #[doc(alias("get", "fetch"))]
     pub async fn read(&self, uri: impl AsRef<str>) -> Result<Secret> {
-        self.core().read_with(uri.as_ref(), ReadOptions::new()).await
+        boxed::read_with(self.core(), uri.as_ref(), ReadOptions::new()).await
     }
 
     /// Writes a new version of a secret: the whole secret, or one key if the URI has a fragment.
@@ -61,7 +63,7 @@ impl Client {
     pub async fn write(&self, uri: impl AsRef<str>, value: impl Into<SecretValue>) -> Result<Change> {
         let value = value.into();
         self.reject_placeholder(&value)?;
-        self.core().write(uri, value).await
+        boxed::write(self.core(), uri.as_ref(), value).await
     }
 
     /// Merges changes into the newest version of a secret (RFC 7396). Null removes a key. Like [`Client::write`], it
@@ -84,7 +86,7 @@ impl Client {
     pub async fn patch(&self, uri: impl AsRef<str>, changes: impl Into<SecretValue>) -> Result<Change> {
         let changes = changes.into();
         self.reject_placeholder(&changes)?;
-        self.core().patch(uri, changes).await
+        boxed::patch(self.core(), uri.as_ref(), changes).await
     }
 
     /// Replaces a value, and fails on a concurrent write, so that two rotations can't both succeed. It creates a
@@ -107,7 +109,7 @@ impl Client {
     pub async fn rotate(&self, uri: impl AsRef<str>, value: impl Into<SecretValue>) -> Result<Change> {
         let value = value.into();
         self.reject_placeholder(&value)?;
-        self.core().rotate(uri, value).await
+        boxed::rotate(self.core(), uri.as_ref(), value).await
     }
 
     /// Lists a folder (`openbao+kv2://secret/app/`) page by page. An empty folder is not an error.
@@ -133,7 +135,7 @@ impl Client {
     /// URI syntax errors and [`TenantMountMismatch`](crate::Code::TenantMountMismatch). See [`Pages::next`] for request
     /// errors.
     pub fn list(&self, prefix: impl AsRef<str>) -> Result<Pages> {
-        Ok(Pages::new(self.clone(), self.core().list(prefix)?))
+        Ok(Pages::new(self.clone(), self.core().list(prefix)?, boxed::next_names))
     }
 
     /// Deletes the newest version of a secret, or the one that `?version=` pins. [`Client::undelete`] restores it. To
@@ -158,21 +160,21 @@ impl Client {
     /// See [`baokit_core::Client::delete`] for the endpoints and errors.
     #[doc(alias = "remove")]
     pub async fn delete(&self, uri: impl AsRef<str>) -> Result<()> {
-        self.core().delete(uri).await
+        boxed::delete(self.core(), uri.as_ref()).await
     }
 
     /// Restores deleted versions of a secret.
     ///
     /// See [`baokit_core::Client::undelete`] for the endpoints and errors.
     pub async fn undelete(&self, uri: impl AsRef<str>, versions: &[u64]) -> Result<()> {
-        self.core().undelete(uri, versions).await
+        boxed::undelete(self.core(), uri.as_ref(), versions).await
     }
 
     /// Permanently destroys the data of versions.
     ///
     /// See [`baokit_core::Client::destroy`] for the endpoints and errors.
     pub async fn destroy(&self, uri: impl AsRef<str>, versions: &[u64]) -> Result<()> {
-        self.core().destroy(uri, versions).await
+        boxed::destroy(self.core(), uri.as_ref(), versions).await
     }
 
     /// Lists the versions of a secret, oldest first, without their data.
@@ -180,28 +182,29 @@ impl Client {
     /// See [`baokit_core::Client::versions`] for the endpoints and errors.
     #[doc(alias = "history")]
     pub async fn versions(&self, uri: impl AsRef<str>) -> Result<Versions> {
-        self.core().versions(uri).await
+        boxed::versions(self.core(), uri.as_ref()).await
     }
 
     /// Reads the metadata of a secret: its versions, settings and `custom_metadata`.
     ///
     /// See [`baokit_core::Client::metadata`] for the endpoints and errors.
     pub async fn metadata(&self, uri: impl AsRef<str>) -> Result<Metadata> {
-        self.core().metadata(uri).await
+        boxed::metadata(self.core(), uri.as_ref()).await
     }
 
     /// Reads a secret like [`Client::read`], but requires a minimum version or an up-to-date response from the leader.
     ///
     /// See [`baokit_core::Client::read_with`] for the endpoints and errors.
     pub async fn read_with(&self, uri: impl AsRef<str>, options: ReadOptions) -> Result<Secret> {
-        self.core().read_with(uri, options).await
+        boxed::read_with(self.core(), uri.as_ref(), options).await
     }
 
     /// Reads several secrets or keys concurrently, and returns one result per URI, in order.
     ///
     /// See [`baokit_core::Client::read_many`] for the endpoints and errors.
     pub async fn read_many(&self, uris: &[impl AsRef<str>]) -> Result<Vec<Result<Secret>>> {
-        self.core().read_many(uris).await
+        let uris: Vec<&str> = uris.iter().map(AsRef::as_ref).collect();
+        boxed::read_many(self.core(), &uris).await
     }
 
     /// Replaces a value like [`Client::rotate`], but fails if the key or secret doesn't exist.
@@ -210,7 +213,7 @@ impl Client {
     pub async fn rotate_existing(&self, uri: impl AsRef<str>, value: impl Into<SecretValue>) -> Result<Change> {
         let value = value.into();
         self.reject_placeholder(&value)?;
-        self.core().rotate_existing(uri, value).await
+        boxed::rotate_existing(self.core(), uri.as_ref(), value).await
     }
 
     /// Rotates a secret to exactly one new version, even if it is interrupted and resumed.
@@ -218,14 +221,14 @@ impl Client {
     ///
     /// See [`baokit_core::Client::rotate_with`] for the endpoints and errors.
     pub async fn rotate_with(&self, uri: impl AsRef<str>, rotation: &Rotation) -> Result<Rotated> {
-        self.core().rotate_with(uri, rotation).await
+        boxed::rotate_with(self.core(), uri.as_ref(), rotation).await
     }
 
     /// Copies the data of a secret to a new version at another path.
     ///
     /// See [`baokit_core::Client::copy`] for the endpoints and errors.
     pub async fn copy(&self, from: impl AsRef<str>, to: impl AsRef<str>, overwrite: bool) -> Result<Copied> {
-        self.core().copy(from, to, overwrite).await
+        boxed::copy(self.core(), from.as_ref(), to.as_ref(), overwrite).await
     }
 
     /// Copies a secret's newest version to another path, and then deletes that version.
@@ -233,21 +236,21 @@ impl Client {
     /// See [`baokit_core::Client::move_to`] for the endpoints and errors.
     #[doc(alias = "rename")]
     pub async fn move_to(&self, from: impl AsRef<str>, to: impl AsRef<str>, overwrite: bool) -> Result<Copied> {
-        self.core().move_to(from, to, overwrite).await
+        boxed::move_to(self.core(), from.as_ref(), to.as_ref(), overwrite).await
     }
 
     /// Finds the secrets below a prefix whose path or owner contains `text`.
     ///
     /// See [`baokit_core::Client::search`] for the endpoints and errors.
     pub async fn search(&self, prefix: impl AsRef<str>, text: &str) -> Result<Search> {
-        self.core().search(prefix, text).await
+        boxed::search(self.core(), prefix.as_ref(), text).await
     }
 
     /// Creates a database user (`openbao+database://database/app`). [`Client::keep`] also renews and replaces it.
     ///
     /// See [`baokit_core::Client::lease`] for the endpoints and errors.
     pub async fn lease(&self, uri: impl AsRef<str>) -> Result<Leased> {
-        self.core().lease(uri).await
+        boxed::lease(self.core(), uri.as_ref()).await
     }
 
     /// Issues a certificate from a PKI role (`openbao+pki://pki/web`). [`Client::keep_certificate`] also replaces it
@@ -255,7 +258,7 @@ impl Client {
     ///
     /// See [`baokit_core::Client::issue`] for the endpoints and errors.
     pub async fn issue(&self, uri: impl AsRef<str>, request: &CertificateRequest) -> Result<Certificate> {
-        self.core().issue(uri, request).await
+        boxed::issue(self.core(), uri.as_ref(), request).await
     }
 
     /// Returns the operator API: node status, unsealing, Raft, mounts, policies and AppRole.

@@ -13,7 +13,6 @@ use std::borrow::Cow;
 
 use baokit_core::http::{Failure, FailureKind};
 use baokit_core::identity::{AwsCredentials, is_outage};
-use futures_util::future::BoxFuture;
 use secrecy::SecretString;
 use tokio::task::spawn_blocking;
 
@@ -28,20 +27,17 @@ struct Keys {
     token: Option<SecretString>,
 }
 
-/// The future is boxed, because reqsign's types would exceed the compiler's recursion limit in every caller.
-pub(super) fn credentials(metadata_url: Option<&str>) -> BoxFuture<'_, Result<AwsCredentials, Failure>> {
-    Box::pin(async move {
-        require_runtime()?;
-        let keys = find(metadata_url).await.map_err(|failure| {
-            let advice = if is_outage(&failure) {
-                "check that this source is the intended one, and that it is reachable without a proxy"
-            } else {
-                "check the workload's IAM role, variables and profile with `aws sts get-caller-identity`"
-            };
-            failure.with_advice(advice)
-        })?;
-        Ok(AwsCredentials::new(keys.id, keys.secret, keys.token))
-    })
+pub(super) async fn credentials(metadata_url: Option<&str>) -> Result<AwsCredentials, Failure> {
+    require_runtime()?;
+    let keys = find(metadata_url).await.map_err(|failure| {
+        let advice = if is_outage(&failure) {
+            "check that this source is the intended one, and that it is reachable without a proxy"
+        } else {
+            "check the workload's IAM role, variables and profile with `aws sts get-caller-identity`"
+        };
+        failure.with_advice(advice)
+    })?;
+    Ok(AwsCredentials::new(keys.id, keys.secret, keys.token))
 }
 
 async fn find(metadata_url: Option<&str>) -> Result<Keys, Failure> {

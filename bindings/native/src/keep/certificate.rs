@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use zeroize::Zeroizing;
 
 use super::{AbortOnDrop, Kept, runtime};
+use crate::boxed;
 
 /// The delay before a failed write is retried.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -55,7 +56,7 @@ impl Kept {
         self.files().push(file);
         let task = runtime.spawn(async move {
             let mut has_warned = false;
-            while let Ok(value) = kept.0.core.next_change(written).await {
+            while let Ok(value) = boxed::kept::next_change(&kept.0.core, written).await {
                 let result = write(&path, &value).await;
                 attempted.send_replace(value.generation);
                 match result {
