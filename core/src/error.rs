@@ -446,7 +446,9 @@ impl Error {
     }
 
     /// Replaces the code's advice with a more specific one.
-    pub(crate) fn with_advice(mut self, advice: &'static str) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_advice(mut self, advice: &'static str) -> Self {
         self.0.advice = Some(advice);
         self
     }

@@ -456,6 +456,8 @@ pub enum FailureKind {
     Cors,
     /// The HTTP proxy rejected the client's proxy credentials (407). Nothing was sent to the server.
     ProxyDenied,
+    /// The runtime doesn't allow the request, and would deny a retry too. Nothing was sent.
+    Denied,
 }
 
 /// The failure of a request that got no response.

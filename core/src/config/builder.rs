@@ -3,6 +3,7 @@
 mod cloud;
 mod paths;
 
+use std::cell::RefCell;
 use std::fmt::Display;
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -78,6 +79,26 @@ impl<T> Builder<T> {
     /// these settings.
     pub fn from_lookup(provider: Provider, lookup: impl Fn(&str) -> Option<String>) -> Self {
         Self::new(provider).try_set(|draft| super::lookup::read(draft, &lookup))
+    }
+
+    /// Like [`Builder::from_lookup`], for a `lookup` that can fail. [`Builder::build`] returns its first error.
+    #[doc(hidden)]
+    pub fn from_fallible_lookup(provider: Provider, lookup: impl Fn(&str) -> Result<Option<String>>) -> Self {
+        Self::try_from_lookup(provider, lookup).unwrap_or_else(|error| Self::new(provider).try_set(|_| Err(error)))
+    }
+
+    pub(super) fn try_from_lookup<E>(
+        provider: Provider,
+        lookup: impl Fn(&str) -> Result<Option<String>, E>,
+    ) -> Result<Self, E> {
+        let failure = RefCell::new(None);
+        let builder = Self::from_lookup(provider, |key| {
+            lookup(key).unwrap_or_else(|error| {
+                failure.borrow_mut().get_or_insert(error);
+                None
+            })
+        });
+        failure.into_inner().map_or(Ok(builder), Err)
     }
 
     /// Sets the address of a single node or load balancer: `https://host:port`, with a path prefix if OpenBao is behind

@@ -1,7 +1,5 @@
 //! Options: settings as the bindings pass them, by name and in types that every language has.
 
-use std::cell::RefCell;
-
 use zeroize::Zeroizing;
 
 use super::builder::Builder;
@@ -145,18 +143,10 @@ impl<T> Builder<T> {
         provider: Option<&str>,
         lookup: impl Fn(&str) -> Result<Option<String>, E>,
     ) -> Result<Self, E> {
-        let failure = RefCell::new(None);
-        let lookup = |key: &str| {
-            lookup(key).unwrap_or_else(|error| {
-                failure.borrow_mut().get_or_insert(error);
-                None
-            })
-        };
-        let builder = match provider.map_or(Ok(Provider::OpenBao), str::parse) {
-            Ok(provider) => Self::from_lookup(provider, lookup),
-            Err(unknown) => Self::new(Provider::OpenBao).try_set(|_| Err(unknown)),
-        };
-        failure.into_inner().map_or(Ok(builder), Err)
+        match provider.map_or(Ok(Provider::OpenBao), str::parse) {
+            Ok(provider) => Self::try_from_lookup(provider, lookup),
+            Err(unknown) => Ok(Self::new(Provider::OpenBao).try_set(|_| Err(unknown))),
+        }
     }
 
     /// Sets an option by name; `docs/settings.md` in the repository lists them. `value` has the same syntax as an

@@ -232,7 +232,11 @@ fn failure_name(kind: FailureKind) -> &'static str {
         FailureKind::Timeout => "timeout",
         FailureKind::TooLarge | FailureKind::NotHttp => "invalid_response",
         FailureKind::Cors => "cors",
-        FailureKind::BeforeSend | FailureKind::Caller | FailureKind::NotSigned | FailureKind::NoRuntime => "local",
+        FailureKind::BeforeSend
+        | FailureKind::Caller
+        | FailureKind::NotSigned
+        | FailureKind::NoRuntime
+        | FailureKind::Denied => "local",
     }
 }
 

@@ -348,7 +348,7 @@ fn paused_leader_does_not_get_longer_attempts_while_other_nodes_respond() {
 
 #[test]
 fn request_that_the_platform_refuses_keeps_the_cached_value() {
-    for kind in [FailureKind::NotSigned, FailureKind::ProxyDenied] {
+    for kind in [FailureKind::NotSigned, FailureKind::Denied, FailureKind::ProxyDenied] {
         let world = World::new(move |seen| if seen.at < SECOND { secret(1) } else { Reply::Fail(kind) });
         let client = cached_client(&world, 1);
         world.pass(2);

@@ -277,8 +277,7 @@ fn response(outcome: &Outcome) -> Result<Response, Failure> {
             "body" => FailureKind::Body,
             "too-large" => FailureKind::TooLarge,
             "not-http" => FailureKind::NotHttp,
-            // Use `NotSigned`, the only kind that stands for a local failure before anything was sent.
-            "no-fetch" | "refused" => FailureKind::NotSigned,
+            "no-fetch" | "refused" => FailureKind::Denied,
             "proxy-denied" => FailureKind::ProxyDenied,
             "cors" => FailureKind::Cors,
             "thrown" => FailureKind::Caller,
