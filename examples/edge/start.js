@@ -11,7 +11,7 @@ import workerd from "workerd";
 const [worker] = process.argv.slice(2);
 const folder = mkdtempSync(join(tmpdir(), "baokit-edge-"));
 await build({
-  entryPoints: [worker], bundle: true, format: "esm", outdir: folder, conditions: ["workerd"],
+  entryPoints: [worker], bundle: true, format: "esm", outdir: folder, conditions: ["workerd"], external: ["cloudflare:*"],
   loader: { ".wasm": "copy" }, assetNames: "[name]", logLevel: "error",
 });
 

@@ -54,9 +54,9 @@ def listening(command: Sequence[str | Path], env: dict[str, str] | None = None) 
         yield wait_for(r"listening (?:on )?(\S+)\n", *started)[1]
 
 
-def wait_for(pattern: str, child: subprocess.Popen[str], log: Path) -> re.Match[str]:
+def wait_for(pattern: str, child: subprocess.Popen[str], log: Path, limit: float = LIMIT) -> re.Match[str]:
     """Waits until the output of `child` matches `pattern`. Fails if it exits first."""
-    deadline = time.monotonic() + LIMIT
+    deadline = time.monotonic() + limit
     while True:
         is_over = child.poll() is not None or time.monotonic() > deadline
         if found := re.search(pattern, log.read_text()):

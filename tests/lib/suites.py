@@ -14,6 +14,7 @@ import part_clusters
 import part_coverage
 import part_deploy
 import part_django
+import part_edge
 import part_flow
 import part_guide
 import part_install
@@ -75,6 +76,7 @@ EVERY_LANGUAGE = PYTHON + JS + FFI
 POOLS = CLUSTER + "bindings/postgres tests/pools "
 SPRING = FFI + "bindings/spring-boot examples/spring-boot tests/frameworks/spring tests/pools docs/guide/spring-boot.md "
 DJANGO = PYTHON + "examples/django tests/frameworks/django tests/pools docs/guide/django.md "
+EDGE = API + "tests/edge tests/vectors wasm/build examples/edge examples/rust-wasi examples/rust-worker "
 WORKSPACE = "*.rs *.toml "
 PUBLISHING = "bindings/postgres bindings/spring-boot release examples "
 REGISTRIES = "Linux x86-64 Maven Node curl gh gpg"
@@ -136,6 +138,7 @@ MORE = {
     "vectors": Suite(part_vectors.vectors, "", "", CORE + "tests/vectors", LAST),
     "parity": Suite(part_parity.parity, "javascript", "OpenBao Node", PYTHON + JS + "tests/parity", LAST),
     "slow-links": Suite(part_slow.slow_links, "javascript", "OpenBao Node", PYTHON + JS + "tests/parity", LAST),
+    "edge": Suite(part_edge.edge, "javascript", "OpenBao Node", EDGE, LAST),
     "arm64": Suite(part_processors.arm64, "jvm", "Linux x86-64 Maven", FFI, LAST),
     "released": Suite(part_released.released, "all-languages", "OpenBao Maven Node", EVERY_LANGUAGE + "tests/released", FILLER),
     "wasm-core": Suite(part_rust.wasm_core, "rust", "Node", CORE, FILLER),
@@ -168,6 +171,8 @@ NIGHTLY = {
     "overload": Suite(part_overload.overload, "overload", part_overload.NEEDS, PYTHON + "tests/overload"),
     "pythons": Suite(part_python.all_pythons, "python", "OpenBao", PYTHON),
     "runtimes": Suite(part_wasm.all_runtimes, "javascript", "OpenBao Node", JS),
+    "edge-long": Suite(part_edge.edge_long, "edge", "Linux OpenBao HAProxy Node", EDGE + CLUSTER),
+    "edge-examples": Suite(part_edge.edge_examples, "edge", "Node curl", EDGE + "docs/guide/rust-edge.md"),
     "install": Suite(part_install.install, "install", "Maven Node", EVERY_LANGUAGE + "docs/install"),
     "rehearsal": Suite(part_rehearsal.rehearsal, "rehearsal", REGISTRIES, EVERY_LANGUAGE + PUBLISHING),
     "manual": Suite(part_site.manual, "site", "Python-3.11 Node chromium", "*.md docs python site"),

@@ -25,6 +25,7 @@ CRATES = {
     # The same version as the library gungraun in tests/bench/Cargo.toml: they speak a protocol.
     "gungraun-runner": "0.20.0",
 }
+WASMTIME = "48.0.8"
 OPA = "v1.23.2"
 KEYCLOAK = "26.4.0"
 # Neither apt-get nor rustup waits for another one.
@@ -43,6 +44,19 @@ def crate(name):
         command = ["cargo", "install", "--locked", *quick, "--no-track", "--root", folder, f"{name}@{version}"]
         # In the workspace's build folder, it would hold the lock that the other suites need for minutes.
         retry(command, env={"CARGO_TARGET_DIR": str(target_folder() / "tools")})
+    return program
+
+
+def wasmtime() -> Path:
+    """Compiles the `wasmtime` command if it is missing, and returns its path."""
+    folder = CACHE / f"wasmtime-{WASMTIME}"
+    program = folder / "bin" / "wasmtime"
+    if not program.exists():
+        features = ["--no-default-features", "--features=run,serve,cranelift,component-model-async,parallel-compilation"]
+        command = ["cargo", "install", "--locked", *features, "--no-track", "--root", folder, f"wasmtime-cli@{WASMTIME}"]
+        # Without any optimisation, it would take minutes to load a component.
+        profile = {"CARGO_PROFILE_RELEASE_OPT_LEVEL": "1", "CARGO_PROFILE_RELEASE_LTO": "off"}
+        retry(command, env=profile | {"CARGO_TARGET_DIR": str(target_folder() / "tools")})
     return program
 
 

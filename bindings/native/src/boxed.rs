@@ -98,6 +98,7 @@ pub(crate) fn next_entries<'a>(
 }
 
 /// The operations of credentials that a background task keeps valid.
+#[cfg(not(target_family = "wasm"))]
 pub(crate) mod kept {
     use std::sync::Arc;
 

@@ -110,6 +110,8 @@ impl Client {
     ///
     /// Sends no request: the client logs in on its first operation.
     ///
+    /// Cloudflare Workers have no process environment. There, use `Client::from_worker_env(&env)` instead.
+    ///
     /// ```
     /// match baokit::Client::from_env() {
     ///     Ok(client) => println!("{} nodes", client.settings().nodes().len()),
@@ -119,6 +121,7 @@ impl Client {
     ///
     /// # Errors
     /// [`crate::Code::MissingSetting`] or [`crate::Code::InvalidSetting`], with the name of the variable.
+    #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
     pub fn from_env() -> Result<Self> {
         Self::builder_from_env().build()
     }
@@ -135,6 +138,7 @@ impl Client {
     ///     .build();
     /// # let _ = client;
     /// ```
+    #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
     pub fn builder_from_env() -> Builder {
         Builder::from_env(Provider::OpenBao)
     }

@@ -28,12 +28,11 @@ use self::clients::HttpClients;
 use self::failure::failure;
 pub(crate) use self::failure::innermost;
 use self::request_log::RequestLog;
+use crate::body::BodyBuffer;
 use crate::boxed::BoxFuture;
+use crate::logging;
 use crate::tls::Reloading;
 use crate::transfer::{Upload, download, run_blocking};
-
-/// Initial capacity of a response buffer if there is no `Content-Length`.
-const BODY_CAPACITY: usize = 4 * 1024;
 
 const PROXY_ADVICE: &str = "check the address and that the server is running; HTTPS_PROXY is set, but baokit ignores \
                             it, so set proxy (OPENBAO_PROXY_ADDR) if the server is only reachable through it";
@@ -171,8 +170,7 @@ impl Host for NativeHost {
     }
 
     fn log_attempt(&self, attempt: &Attempt, outcome: &Outcome<'_>) {
-        let (method, node, target) = (attempt.method.as_str(), attempt.node.as_str(), attempt.expose_target());
-        request_log::log(method, node, target, outcome.status().map(Ok).or(outcome.failure.map(Err)), outcome.duration);
+        logging::attempt(attempt, outcome);
     }
 
     async fn load(&self, path: &str) -> Result<SecretString, Failure> {
@@ -299,28 +297,11 @@ fn unsendable(reason: &'static str) -> Failure {
 
 /// Reads a response body into a zeroizing buffer.
 async fn read_body(mut response: reqwest::Response, limit: usize) -> Result<Zeroizing<Vec<u8>>, Failure> {
-    let too_large = || Failure::new(FailureKind::TooLarge, format!("the response is longer than {limit} bytes"));
-    let capacity = response.content_length().map_or(BODY_CAPACITY, |length| length.try_into().unwrap_or(usize::MAX));
-    if capacity > limit {
-        return Err(too_large());
-    }
-    let mut body = Zeroizing::new(Vec::with_capacity(capacity));
+    let mut body = BodyBuffer::new(response.content_length(), limit)?;
     while let Some(chunk) =
         response.chunk().await.map_err(|error| Failure::new(FailureKind::Body, innermost(&error)))?
     {
-        if body.len().saturating_add(chunk.len()) > limit {
-            return Err(too_large());
-        }
-        if body.len() + chunk.len() > body.capacity() {
-            // Grow manually: a `Vec` doesn't zeroize its old allocation.
-            let capacity = limit.min(2 * (body.len() + chunk.len()));
-            let mut longer = Zeroizing::new(Vec::with_capacity(capacity));
-            longer.extend_from_slice(&body);
-            // Spare capacity is wiped faster than contents.
-            body.clear();
-            body = longer;
-        }
-        body.extend_from_slice(&chunk);
+        body.push(&chunk)?;
     }
-    Ok(body)
+    Ok(body.finish())
 }

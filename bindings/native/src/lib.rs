@@ -156,6 +156,12 @@
 //! `native-tls`, `reqwest::Client::new()` then needs the system's CA certificates, even for plain HTTP. With `ring`
 //! alone, it also panics until a provider is installed.
 //!
+//! # WebAssembly
+//!
+//! The crate also builds for Cloudflare Workers (`wasm32-unknown-unknown`) and WASI (`wasm32-wasip2`), where it uses the
+//! runtime's HTTP client and needs neither tokio nor a C compiler. WASI 0.2 applications must run on wstd 0.6; the
+//! feature `wasip3` selects `wasi:http` 0.3 instead. `docs/guide/rust-edge.md` in the repository has the limits.
+//!
 //! # Logs
 //!
 //! baokit logs to `tracing`, or to `log` if no subscriber is set: warnings about settings, and one debug event for each
@@ -173,8 +179,14 @@
 // Shows which feature an item needs, on docs.rs and on the site.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
-#[cfg(not(any(feature = "ring", feature = "aws-lc-rs")))]
+#[cfg(not(any(feature = "ring", feature = "aws-lc-rs", target_family = "wasm")))]
 compile_error!("baokit needs a TLS crypto provider: enable the feature `aws-lc-rs` or `ring`");
+#[cfg(all(target_family = "wasm", any(feature = "aws", feature = "service")))]
+compile_error!("baokit's features `aws`, `axum`, `doctor` and `service` aren't available on WebAssembly: disable them");
+#[cfg(all(target_family = "wasm", not(any(target_os = "unknown", target_env = "p2"))))]
+compile_error!(
+    "baokit has no HTTP client for this target: build for wasm32-wasip2, or wasm32-unknown-unknown (Workers)"
+);
 
 #[cfg(feature = "axum")]
 pub mod axum;
@@ -184,13 +196,21 @@ pub mod observe;
 #[cfg(feature = "service")]
 pub mod service;
 
+mod body;
 mod boxed;
 mod client;
+#[cfg(target_family = "wasm")]
+mod edge;
+#[cfg(not(target_family = "wasm"))]
 mod host;
+#[cfg(not(target_family = "wasm"))]
 mod keep;
 mod kv2;
+mod logging;
 mod pages;
+#[cfg(not(target_family = "wasm"))]
 mod tls;
+#[cfg(not(target_family = "wasm"))]
 mod transfer;
 mod transit;
 mod watch;
@@ -213,7 +233,10 @@ pub use baokit_core::{
 };
 pub use baokit_core::{config, http, identity, pool, reference, sys, uri};
 pub use client::{Builder, Client, Request, Sys, Transit};
+#[cfg(target_family = "wasm")]
+use edge::{self as host, keep};
 pub use host::NativeHost;
+#[cfg(not(target_family = "wasm"))]
 pub use keep::{CertificateFile, CertificateResolver, Kept, PoolCredential};
 pub use kv2::{Kv2, PatchBuilder, ReadBuilder, Subkeys, WriteBuilder, WriteMetadata};
 // Released code may use these names. In the reference's search, they would rank above the methods.

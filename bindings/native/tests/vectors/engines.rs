@@ -1,21 +1,14 @@
-//! The calls for leases, certificates, transit and kept credentials.
+//! The calls for leases, certificates and transit.
 
-use std::pin::pin;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use baokit::{CertificateRequest, Client, Kept, KeptValue, Result};
-use futures_util::StreamExt;
+use baokit::{CertificateRequest, Client, Result};
 use serde_json::{Value, json};
 
 use super::{items, strings, text};
 
-/// The handles that a case's `keep` calls returned.
-pub(crate) type Handles = Arc<Mutex<Vec<Kept>>>;
-
-pub(crate) async fn call(client: &Client, handles: &Handles, step: &Value) -> Result<Value> {
+pub(crate) async fn call(client: &Client, step: &Value) -> Result<Value> {
     let uri = || text(step, "uri");
-    let kept = || handles.lock().unwrap()[usize::try_from(step["handle"].as_u64().unwrap()).unwrap()].clone();
     match text(step, "op") {
         "lease" => client.lease(uri()).await.map(|leased| {
             json!({
@@ -44,34 +37,11 @@ pub(crate) async fn call(client: &Client, handles: &Handles, step: &Value) -> Re
             })
         }),
         "transit" | "transit_batch" => transit(client, step).await,
-        "keep" => {
-            let kept = match &step["certificate"] {
-                Value::Null => client.keep(uri()).await?,
-                fields => client.keep_certificate(uri(), &certificate_request(fields)).await?,
-            };
-            handles.lock().unwrap().push(kept);
-            Ok(json!({}))
-        }
-        "kept_current" => kept().current().map(|value| kept_value(&value)),
-        "kept_refresh" => kept().refresh().await.map(|value| kept_value(&value)),
-        "kept_change" => {
-            let mut changes = pin!(kept().changes());
-            while let Some(value) = changes.next().await {
-                if value.generation >= step["generation"].as_u64().unwrap() {
-                    return Ok(kept_value(&value));
-                }
-            }
-            Ok(json!({"ended": true}))
-        }
-        "kept_close" => {
-            kept().close().await;
-            Ok(json!({}))
-        }
         op => panic!("unknown op {op}"),
     }
 }
 
-fn certificate_request(fields: &Value) -> CertificateRequest {
+pub(crate) fn certificate_request(fields: &Value) -> CertificateRequest {
     let names = |name| strings(fields, name);
     let request = CertificateRequest::new(text(fields, "common_name"))
         .alt_names(names("alt_names"))
@@ -81,10 +51,6 @@ fn certificate_request(fields: &Value) -> CertificateRequest {
         Some(seconds) => request.ttl(Duration::from_secs(seconds)),
         None => request,
     }
-}
-
-fn kept_value(kept: &KeptValue) -> Value {
-    json!({"value": kept.value.expose(), "generation": kept.generation, "reason": kept.reason.as_str()})
 }
 
 async fn transit(client: &Client, step: &Value) -> Result<Value> {

@@ -1,0 +1,98 @@
+//! Cloudflare Workers: clocks, timers, randomness and variables. It doesn't depend on the crate `worker`, so it works
+//! with any version of that.
+
+mod fetch;
+mod js;
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use baokit_core::http::{Failure, FailureKind};
+use baokit_core::uri::Provider;
+use baokit_core::{Code, Error, Now, Result};
+use js_sys::{Date, Function, Promise, Reflect};
+use wasm_bindgen::JsValue;
+use wasm_bindgen_futures::JsFuture;
+
+pub(super) use self::fetch::send;
+use crate::client::{Builder, Client};
+
+pub(super) const LIMITS_CONNECTIONS: bool = true;
+
+/// Each incoming request has its own I/O context.
+pub(super) const WAKES_ACROSS_TASKS: bool = false;
+
+/// The most bytes that `getRandomValues` fills in one call.
+const MAX_RANDOM_BYTES: usize = 65_536;
+
+impl Client {
+    /// Creates a client from a Worker's variables and secrets, which have the names of the environment variables. Pass
+    /// the `worker::Env` of a handler.
+    ///
+    /// # Errors
+    /// [`Code::MissingSetting`] or [`Code::InvalidSetting`], with the name of the variable.
+    pub fn from_worker_env(env: &JsValue) -> Result<Self> {
+        Self::builder_from_worker_env(env).build()
+    }
+
+    /// Returns a builder initialized like [`Client::from_worker_env`], whose settings can be extended or overridden.
+    pub fn builder_from_worker_env(env: &JsValue) -> Builder {
+        Builder::from_fallible_lookup(Provider::OpenBao, |name| variable(env, name))
+    }
+}
+
+/// Returns a variable as text. `wrangler.toml` can also hold numbers and booleans.
+fn variable(env: &JsValue, name: &str) -> Result<Option<String>> {
+    let invalid = |reason| Error::new(Code::InvalidSetting).about(name.to_owned()).because(reason);
+    let value = Reflect::get(env, &name.into()).map_err(|_| invalid("the argument isn't a Worker's Env"))?;
+    if value.is_undefined() || value.is_null() {
+        return Ok(None);
+    }
+    let text = value
+        .as_string()
+        .or_else(|| value.as_f64().map(|number| number.to_string()))
+        .or_else(|| value.as_bool().map(|flag| flag.to_string()));
+    text.map(Some).ok_or_else(|| invalid("it must be text, not a list, an object or a binding"))
+}
+
+pub(super) fn now() -> Now {
+    thread_local!(static LATEST: Cell<Duration> = const { Cell::new(Duration::ZERO) });
+
+    let wall = Duration::try_from_secs_f64(Date::now() / 1000.0).unwrap_or_default();
+    // Workers have only this clock. Each request sees the time of its own last I/O, so it can go back between them.
+    let monotonic = LATEST.get().max(wall);
+    LATEST.set(monotonic);
+    Now { monotonic, wall }
+}
+
+pub(super) fn random(buffer: &mut [u8]) -> Result<(), Failure> {
+    let filled = buffer.chunks_mut(MAX_RANDOM_BYTES).try_for_each(js::get_random_values);
+    filled.map_err(|error| Failure::new(FailureKind::Denied, js::message(&error)))
+}
+
+pub(super) async fn sleep(duration: Duration) {
+    // Round up, or the caller would find that its time hasn't come. A delay above `i32::MAX` would fire immediately.
+    let milliseconds = i32::try_from(duration.as_nanos().div_ceil(1_000_000)).unwrap_or(i32::MAX);
+    let mut timer = None;
+    let elapsed = Promise::new(&mut |resolve, _| {
+        timer = js::set_timeout(&resolve, milliseconds).ok().map(|id| Timer { id, resolve });
+    });
+    // There are no timers outside a handler. No request is sent there either, so there is nothing to wait for.
+    if timer.is_some() {
+        drop(JsFuture::from(elapsed).await);
+    }
+}
+
+/// Cancels a timer when dropped.
+struct Timer {
+    id: JsValue,
+    resolve: Function,
+}
+
+impl Drop for Timer {
+    fn drop(&mut self) {
+        drop(js::clear_timeout(&self.id));
+        // `JsFuture` frees its callbacks only when the promise settles.
+        drop(self.resolve.call0(&JsValue::UNDEFINED));
+    }
+}

@@ -1,0 +1,128 @@
+"""The `edge` suites: the Rust client on Cloudflare's workerd and on wasmtime. See tests/edge."""
+
+import gzip
+import json
+import os
+import re
+import shutil
+import sys
+import tempfile
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+import built
+import servers
+import tools
+from children import ROOT, server
+from ports import free_port
+from report import Part
+
+FOLDER = ROOT / "tests" / "edge"
+GUIDE = ROOT / "docs" / "guide" / "rust-edge.md"
+WORKERS, WASI = "wasm32-unknown-unknown", "wasm32-wasip2"
+EXAMPLES = {"rust-worker": WORKERS, "rust-wasi": WASI}
+# Cloudflare's limit for a Worker on the free plan, after gzip.
+MAX_GZIP_BYTES = 3_000_000
+
+
+def edge(part: Part) -> None:
+    """the Rust client on workerd and WASI 0.2: the shared flows, misbehaving servers and a real one"""
+    with ExitStack() as running:
+        _test(part, _start_runtimes(part, running), "--ignore", FOLDER / "test_failover.py")
+
+
+def edge_long(part: Part) -> None:
+    """like edge, and also on WASI 0.3 and during leader kills"""
+    built.program("ha-cluster")
+    with ExitStack() as running:
+        runtimes = _start_runtimes(part, running)
+        component = _build(part, WASI, "--features=baokit-edge/wasip3") / "baokit_edge.wasm"
+        serve = [tools.wasmtime(), "serve", "-Scli", "-Sp3", "-Oopt-level=0", "--addr=127.0.0.1:0", component]
+        _test(part, runtimes | {"wasip3": running.enter_context(_serving(serve))})
+
+
+def edge_examples(part: Part) -> None:
+    """the Rust examples for Workers and WASI: on the dev server, and their release sizes in a new project"""
+    path = f"{tools.wasmtime().parent}:{os.environ['PATH']}"
+    for name, target in EXAMPLES.items():
+        tools.rust_target(target)
+        with _serving([ROOT / "examples" / name / "run"], {"PATH": path, "PORT": str(free_port())}) as url:
+            response = servers.request(url)
+        part.verdict(f"examples/{name}/run", "read version 1" not in response and response)
+        with tempfile.TemporaryDirectory() as folder:
+            _check_release(part, name, target, Path(folder))
+
+
+def _start_runtimes(part: Part, running: ExitStack) -> dict[str, str]:
+    """Builds the runner and the examples, and returns the runner's URL on workerd and on WASI 0.2."""
+    folder = Path(running.enter_context(tempfile.TemporaryDirectory()))
+    _write_glue(part, _build(part, WORKERS, "-p", "rust-worker") / "baokit_edge.wasm", folder)
+    (folder / "node_modules").symlink_to(tools.npm_packages("workerd", ROOT / "wasm"))
+    start = shutil.copy(ROOT / "examples" / "edge" / "start.js", folder / "start.mjs")
+    workerd = ["node", start, shutil.copy(FOLDER / "limits.js", folder)]
+    component = _build(part, WASI, "-p", "rust-wasi") / "baokit_edge.wasm"
+    return {
+        "workers": running.enter_context(_serving(workerd, {"PORT": "0"})),
+        "wasip2": running.enter_context(_serving([sys.executable, FOLDER / "wasi_server.py", component], _python_path())),
+    }
+
+
+def _build(part: Part, target: str, *arguments: str) -> Path:
+    """Compiles and lints the runner, and returns the folder of the modules."""
+    tools.rust_target(target)
+    tools.rustup_component("clippy", ["clippy-driver", "--version"])
+    command = ["cargo", "build", "--locked", "--target", target, "-p", "baokit-edge", *arguments]
+    # These targets must build without a C compiler.
+    env = built.LINTED | {"TARGET_CC": "false"}
+    part.require(" ".join(command), command, timeout=built.LIMIT, env=env, expect=built.findings)
+    return Path(tools.target_folder(), target, "debug")
+
+
+def _write_glue(part: Part, module: Path, folder: Path) -> None:
+    part.require("worker-glue", [built.program("worker-glue"), module, folder])
+
+
+@contextmanager
+def _serving(command: Sequence[str | Path], env: dict[str, str] | None = None) -> Iterator[str]:
+    """Runs a server that first compiles its code, and yields the URL that it prints."""
+    with server(command, env=env) as started:
+        yield servers.wait_for(r" on (http://127\.0\.0\.1:\d+)/?\n", *started, limit=built.LIMIT)[1]
+
+
+def _python_path() -> dict[str, str]:
+    packages = tools.python_packages(FOLDER / "requirements.txt")
+    return {"PYTHONPATH": f"{packages}:{ROOT / 'tests' / 'lib'}:{ROOT / 'tests' / 'bench'}"}
+
+
+def _test(part: Part, runtimes: dict[str, str], *arguments: str | Path) -> None:
+    with servers.real_server() as openbao:
+        env = {
+            "EDGE_RUNTIMES": json.dumps(runtimes),
+            "EDGE_OPENBAO": openbao,
+            "EDGE_FLOW_SERVER": str(built.program("flow-server")),
+            "EDGE_SECRETS_API": str(built.program("secrets-api")),
+        }
+        command = [sys.executable, "-B", "-m", "pytest", "-q", "-rfEP", "-p", "no:cacheprovider", FOLDER, *arguments]
+        part.pytest("tests/edge", command, timeout=built.LIMIT, env=env | _python_path())
+
+
+def _check_release(part: Part, name: str, target: str, project: Path) -> None:
+    """Builds an example from the guide's manifest, with the last commit as a Git dependency, and checks its size."""
+    manifests = re.findall(r"```toml\n(.*?)```", GUIDE.read_text(), re.DOTALL)
+    manifest = next(text for text in manifests if f'name = "{name}"' in text)
+    (project / "Cargo.toml").write_text(re.sub(r'git = "[^"]*"', f'git = "{ROOT.as_uri()}"', manifest))
+    shutil.copytree(ROOT / "examples" / name / "src", project / "src")
+    # worker-glue works with only one version of wasm-bindgen.
+    shutil.copy(ROOT / "Cargo.lock", project)
+    command = ["cargo", "build", "--release", "--target", target, "--target-dir=target"]
+    part.require(f"{name} in a new project", command, cwd=project, timeout=built.LIMIT, env={"TARGET_CC": "false"})
+
+    files = [project / "target" / target / "release" / f"{name.replace('-', '_')}.wasm"]
+    if target == WORKERS:
+        _write_glue(part, files[0], project / "glue")
+        files = sorted((project / "glue").glob("*.*"))
+    content = b"".join(file.read_bytes() for file in files)
+    compressed = len(gzip.compress(content))
+    print(f"{name}: {len(content):,} bytes, and {compressed:,} with gzip")
+    part.verdict(f"the size of {name}", compressed > MAX_GZIP_BYTES and f"{compressed:,} bytes with gzip")
