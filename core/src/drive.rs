@@ -23,6 +23,7 @@ use crate::http::{Failure, FailureKind, Request};
 use crate::observe::{ActiveAttempt, ActiveOperation, Initiator, QueryLog, Recorder};
 use crate::request_loop::{CallState, Input, SilenceStep, Step};
 use crate::session::Session;
+use crate::session::pace::Pace;
 use crate::shared_request::Waiter;
 use crate::timeouts::silence::QUERY_DELAY;
 use attempt::{ConnectionGuard, KeptAttempt, OpenAttempt, OwnQuery, SendResult, Tracker};
@@ -201,7 +202,7 @@ impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a
         let Self { host, shared, .. } = *self;
         let deadline = self.run.request.deadline;
         // Cloudflare Workers limit the number of requests, and a Secrets API has no status endpoint.
-        let sends_queries = host.wakes_across_tasks() && !self.run.is_for_secrets_api();
+        let sends_queries = Pace::for_host(host) != Pace::Slow && !self.run.is_for_secrets_api();
         let attempt = if self.turn.must_wait() {
             let Some(flight) = Box::pin(self.turn.wait(host, deadline)).await else { return self.replan() };
             OpenAttempt::Joined(flight)
