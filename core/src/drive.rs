@@ -18,12 +18,11 @@ use futures_util::future::Either;
 
 use crate::call::ServerResponse;
 use crate::error::Result;
-use crate::host::{Host, Notice, Now, Signal};
+use crate::host::{Host, Notice, Now, Signal, is_worker};
 use crate::http::{Failure, FailureKind, Request};
 use crate::observe::{ActiveAttempt, ActiveOperation, Initiator, QueryLog, Recorder};
 use crate::request_loop::{CallState, Input, SilenceStep, Step};
 use crate::session::Session;
-use crate::session::pace::Pace;
 use crate::shared_request::Waiter;
 use crate::timeouts::silence::QUERY_DELAY;
 use attempt::{ConnectionGuard, KeptAttempt, OpenAttempt, OwnQuery, SendResult, Tracker};
@@ -170,8 +169,8 @@ impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a
             let step = self.run.step(session, now, input);
             // Don't queue or coalesce requests on Cloudflare Workers. A task can be terminated there without releasing
             // its slot in the queue.
-            if self.host.wakes_across_tasks() {
-                self.turn.claim(session, self.run, &step, now.monotonic);
+            if !is_worker(self.host) {
+                self.turn.claim(session, self.run, &step, now.monotonic, self.host.wakes_across_tasks());
             }
             step
         })
@@ -202,7 +201,7 @@ impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a
         let Self { host, shared, .. } = *self;
         let deadline = self.run.request.deadline;
         // Cloudflare Workers limit the number of requests, and a Secrets API has no status endpoint.
-        let sends_queries = Pace::for_host(host) != Pace::Slow && !self.run.is_for_secrets_api();
+        let sends_queries = !is_worker(host) && !self.run.is_for_secrets_api();
         let attempt = if self.turn.must_wait() {
             let Some(flight) = Box::pin(self.turn.wait(host, deadline)).await else { return self.replan() };
             OpenAttempt::Joined(flight)

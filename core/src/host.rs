@@ -177,6 +177,12 @@ pub trait Host {
     }
 }
 
+/// Returns `true` for a host like Cloudflare Workers. A task there may send only a few requests, and can be stopped
+/// without being dropped.
+pub(crate) fn is_worker(host: &impl Host) -> bool {
+    host.limits_connections() && !host.wakes_across_tasks()
+}
+
 /// A reading of the host's two clocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Now {

@@ -34,7 +34,7 @@ use crate::call::kv2::SecretLocation;
 use crate::config::{DAY, Settings};
 use crate::drive::SharedSession;
 use crate::error::{Code, Error, Result};
-use crate::host::{Host, Notice};
+use crate::host::{Host, Notice, is_worker};
 use crate::jitter::Jitter;
 use crate::session::Session;
 use crate::session::cache::ReadId;
@@ -192,7 +192,7 @@ impl<H: Host> Client<H> {
     /// Returns `None` on Cloudflare Workers, so no limit applies there. If an HTTP client disconnects from a Worker,
     /// the future that serves it is neither polled nor dropped, and would hold its slot forever.
     fn queue_for_slot(&self, slots: &Arc<Semaphore>) -> Option<Slot> {
-        self.host.wakes_across_tasks().then(|| slots.queue())
+        (!is_worker(&self.host)).then(|| slots.queue())
     }
 
     /// Waits until `slot` is acquired. Fails with `DeadlineExceeded` if `deadline` passes first.
@@ -287,12 +287,27 @@ struct CacheInvalidation<'a> {
     key: Option<String>,
 }
 
-impl Drop for CacheInvalidation<'_> {
-    fn drop(&mut self) {
+impl<'a> CacheInvalidation<'a> {
+    fn new(client: &'a Client<impl Host>, key: Option<String>) -> Self {
+        let guard = Self { shared: &client.shared, key };
+        // If a Worker's visitor disconnects during the change, the guard may never be dropped.
+        if is_worker(&client.host) {
+            guard.invalidate();
+        }
+        guard
+    }
+
+    fn invalidate(&self) {
         self.shared.with(|session| match &self.key {
             Some(key) => session.invalidate_cached_secret(key),
             None => session.cache.clear(),
         });
+    }
+}
+
+impl Drop for CacheInvalidation<'_> {
+    fn drop(&mut self) {
+        self.invalidate();
     }
 }
 
@@ -369,7 +384,7 @@ impl<H: Host> Operation<'_, H> {
 
     /// Returns a guard that invalidates the cached secret at `at` when dropped. Hold it while changing the secret.
     fn invalidate_on_drop(&self, at: SecretLocation<'_>) -> CacheInvalidation<'_> {
-        CacheInvalidation { shared: &self.client.shared, key: Some(at.key()) }
+        CacheInvalidation::new(self.client, Some(at.key()))
     }
 
     /// Runs `access` under the session's lock.

@@ -14,6 +14,11 @@ def runtime(request: pytest.FixtureRequest) -> Runtime:
     return Runtime(request.param, RUNTIMES[request.param])
 
 
+@pytest.fixture(params=[name for name in RUNTIMES if name != "workers"])
+def wasi(request: pytest.FixtureRequest) -> Runtime:
+    return Runtime(request.param, RUNTIMES[request.param])
+
+
 @pytest.fixture
 def workers() -> Runtime:
     return Runtime("workers", RUNTIMES["workers"])

@@ -30,5 +30,5 @@ def test_shared_flows_pass(runtime: Runtime) -> None:
         with ThreadPoolExecutor(LANES) as threads:
             problems = list(filter(None, threads.map(problem, selected)))
     print(f"{runtime.name}: {len(selected)} of {sum('steps' in case for case in cases)} cases apply")
-    assert selected
+    assert len(selected) > 0.8 * sum("steps" in case for case in cases)
     assert not problems, "\n".join(problems)

@@ -40,16 +40,19 @@ def test_secrets_api_client_writes_and_reads(runtime: Runtime, openbao: str) -> 
 def test_private_ca_is_named_as_a_cause(runtime: Runtime, tmp_path: Path) -> None:
     with servers.real_tls_server(tmp_path) as url:
         [result] = runtime.run(settings(url, OPENBAO_TIMEOUT="3"), {"op": "lookup_self"})
+    assert result["code"] == ("CONNECTION_LOST" if runtime.name == "workers" else "TLS_FAILED")
     assert "certificate" in result["message"]
 
 
-def test_concurrent_visitors_share_one_login(workers: Runtime, openbao: str) -> None:
-    servers.request(f"{openbao}/v1/sys/auth/shared", {"type": "approle"})
-    servers.request(f"{openbao}/v1/auth/shared/role/api", {"token_ttl": 600})
-    env = role(openbao, "shared")
+def test_concurrent_visitors_share_the_login_of_their_instance(runtime: Runtime, openbao: str) -> None:
+    mount = f"shared-{runtime.name}"
+    servers.request(f"{openbao}/v1/sys/auth/{mount}", {"type": "approle"})
+    servers.request(f"{openbao}/v1/auth/{mount}/role/api", {"token_ttl": 600})
+    env = role(openbao, mount)
     with ThreadPoolExecutor(20) as threads:
-        tokens = list(threads.map(lambda _: workers.run(env, {"op": "lookup_self"}, share="login")[0], range(20)))
-    assert len({token["accessor"] for token in tokens}) == 1
+        tokens = list(threads.map(lambda _: runtime.run(env, {"op": "lookup_self"}, share="login")[0], range(20)))
+    logins = len({token["accessor"] for token in tokens})
+    assert logins in {"workers": [1], "wasip2": [20], "wasip3": range(1, 20)}[runtime.name]
 
 
 def test_example_role_stores_no_tokens_and_cannot_be_locked(runtime: Runtime, openbao: str) -> None:

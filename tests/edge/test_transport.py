@@ -7,6 +7,7 @@ from contextlib import contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
+from conftest import RUNTIMES
 from edge_runtime import Runtime, settings
 from ports import free_port
 
@@ -18,7 +19,7 @@ Respond = Callable[[BaseHTTPRequestHandler], object]
 
 
 @contextmanager
-def mock(respond: Respond) -> Iterator[tuple[str, list[str]]]:
+def mock(respond: Respond, *, reads_body: bool = True) -> Iterator[tuple[str, list[str]]]:
     """Yields the URL of a server, and the paths that it has received. It reports a healthy leader."""
     paths: list[str] = []
 
@@ -30,7 +31,8 @@ def mock(respond: Respond) -> Iterator[tuple[str, list[str]]]:
                 if self.path == "/v1/sys/leader":
                     reply("200 OK", b'{"ha_enabled":false,"is_self":false,"leader_address":""}')(self)
                     return
-                self.rfile.read(int(self.headers["Content-Length"] or 0))
+                if reads_body:
+                    self.rfile.read(int(self.headers["Content-Length"] or 0))
                 paths.append(self.path)
                 respond(self)
 
@@ -101,6 +103,43 @@ def test_cancellation_closes_the_connection(runtime: Runtime, has_head: bool) ->
         assert time.monotonic() - closed_at[0] > 1
 
 
+def test_upload_can_be_cancelled_or_rejected_early(runtime: Runtime) -> None:
+    # More than the sockets' buffers hold.
+    upload = POST | {"body": {"key": "a" * (8 * MIB)}}
+    is_over = threading.Event()
+
+    def stall(handler: BaseHTTPRequestHandler) -> None:
+        if handler.path == "/v1/rejected":
+            reply("413 Too Large\r\nContent-Length: 0")(handler)
+        is_over.wait(60)
+
+    with mock(stall, reads_body=False) as (url, paths):
+        steps = {"op": "cancel", "seconds": 3, "call": upload}, upload | {"path": "rejected"}
+        cancelled, rejected = runtime.run(settings(url), *steps)
+        is_over.set()
+    assert (cancelled, rejected["code"]) == ({"cancelled": True}, "VALUE_TOO_LARGE")
+    assert paths == ["/v1/probe", "/v1/rejected"]
+
+
+def test_max_concurrent_limits_requests_on_wasi(wasi: Runtime) -> None:
+    slots = threading.Semaphore(2)
+
+    def respond(handler: BaseHTTPRequestHandler) -> None:
+        if slots.acquire(blocking=False):
+            time.sleep(0.1)
+            slots.release()
+            reply("200 OK", b"{}")(handler)
+
+    with mock(respond) as (url, _):
+        [results] = wasi.run(settings(url, OPENBAO_MAX_CONCURRENT="2"), POST | {"parallel": 10})
+    assert [result.get("status") for result in results] == [200] * 10
+
+
+def test_sleeps_can_outnumber_the_timers_of_workers(workers: Runtime) -> None:
+    [results] = workers.run(settings("http://127.0.0.1:1"), {"op": "sleep", "seconds": 0.1, "parallel": 11_000})
+    assert results == [{}] * 11_000
+
+
 def test_slow_server_gets_a_read_once(runtime: Runtime) -> None:
     def slowly(handler: BaseHTTPRequestHandler) -> None:
         time.sleep(6)
@@ -115,8 +154,14 @@ def test_slow_server_gets_a_read_once(runtime: Runtime) -> None:
 
 def test_denied_request_is_final(workers: Runtime) -> None:
     [result] = workers.run(settings(f"http://127.0.0.1:{free_port()}"), POST | {"path": "over-the-limit"})
-    assert result["code"] == "LOCAL_IO"
+    assert (result["code"], result["attempts"]) == ("LOCAL_IO", 1)
     assert "used up its subrequests" in result["message"]
+
+
+def test_request_that_wasi_denies_is_final() -> None:
+    [result] = Runtime("wasip2", f"{RUNTIMES['wasip2']}/deny").run(settings(f"http://127.0.0.1:{free_port()}"), POST)
+    assert (result["code"], result["attempts"]) == ("LOCAL_IO", 1)
+    assert "the runtime denied the request" in result["message"]
 
 
 @pytest.mark.parametrize(

@@ -113,8 +113,9 @@ def _check_release(part: Part, name: str, target: str, project: Path) -> None:
     manifest = next(text for text in manifests if f'name = "{name}"' in text)
     (project / "Cargo.toml").write_text(re.sub(r'git = "[^"]*"', f'git = "{ROOT.as_uri()}"', manifest))
     shutil.copytree(ROOT / "examples" / name / "src", project / "src")
-    # worker-glue works with only one version of wasm-bindgen.
-    shutil.copy(ROOT / "Cargo.lock", project)
+    if target == WORKERS:
+        # worker-glue works with only one version of wasm-bindgen.
+        shutil.copy(ROOT / "Cargo.lock", project)
     command = ["cargo", "build", "--release", "--target", target, "--target-dir=target"]
     part.require(f"{name} in a new project", command, cwd=project, timeout=built.LIMIT, env={"TARGET_CC": "false"})
 

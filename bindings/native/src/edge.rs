@@ -117,7 +117,7 @@ fn response_head(
     Ok((head, BodyBuffer::new(length, MAX_ANSWER_BYTES)?))
 }
 
-/// Returns the failure for a request of which the runtime rejects `part`.
+/// Returns the failure for a `part` of a request, such as a header, that the runtime doesn't accept.
 fn rejected(part: &str) -> Failure {
     Failure::new(FailureKind::Denied, format!("the runtime rejects {part}")).with_advice("correct the request")
 }

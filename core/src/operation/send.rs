@@ -45,7 +45,7 @@ impl<H: Host> Operation<'_, H> {
     pub(super) async fn route_and_send(&self, spec: &Arc<RequestSpec>) -> Result<CallResponse> {
         // Arbitrary writes, such as disabling a mount, can affect any secret. Token operations can't.
         let may_change_secrets = !spec.method.is_read() && !spec.path().starts_with("auth/token/");
-        let _invalidation = may_change_secrets.then(|| CacheInvalidation { shared: &self.client.shared, key: None });
+        let _invalidation = may_change_secrets.then(|| CacheInvalidation::new(self.client, None));
         let may_route_to_leader = self.node.is_none() && !spec.is_about_node() && !spec.is_for_secrets_api();
         let result = if may_route_to_leader && spec.is_read() {
             self.send_read(spec, Route::Read, None).await

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::breaker::LONG_OUTAGE_PAUSE;
-use crate::host::Host;
+use crate::host::{Host, is_worker};
 
 /// How much each retry adds to the pause of [`Pace::Slow`].
 const PAUSE_INCREMENT: Duration = Duration::from_millis(500);
@@ -20,8 +20,7 @@ pub(crate) enum Pace {
 
 impl Pace {
     pub fn for_host(host: &impl Host) -> Self {
-        let is_worker = host.limits_connections() && !host.wakes_across_tasks();
-        if is_worker { Self::Slow } else { Self::Fast }
+        if is_worker(host) { Self::Slow } else { Self::Fast }
     }
 
     /// Returns the shortest pause after this number of failed `retries`.

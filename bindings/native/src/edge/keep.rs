@@ -8,9 +8,9 @@ use baokit_core::{CertificateRequest, Code, Error, Kept, Result};
 use super::NativeHost;
 use crate::client::Client;
 
-// Without these methods, `Deref` would offer those of core, whose handles nothing would keep valid.
+// Without these methods, `Deref` would offer those of core, which return handles that are never renewed.
 impl Client {
-    /// Isn't available on WebAssembly. Use [`Client::read`] with the cache, or [`Client::lease`].
+    /// Always fails on WebAssembly. Use [`Client::read`] with the cache, or [`Client::lease`].
     ///
     /// # Errors
     /// Always [`Code::NotSupported`].
@@ -18,7 +18,7 @@ impl Client {
         Err(no_tasks(Code::NotSupported, "keep").with_advice("use read with the cache, or lease"))
     }
 
-    /// Isn't available on WebAssembly. Use [`Client::issue`].
+    /// Always fails on WebAssembly. Use [`Client::issue`].
     ///
     /// # Errors
     /// Always [`Code::NotSupported`].

@@ -1,8 +1,9 @@
-//! Cloudflare Workers: clocks, timers, randomness and variables. It doesn't depend on the crate `worker`, so it works
+//! Cloudflare Workers: clocks, randomness and variables. It doesn't depend on the crate `worker`, so it works
 //! with any version of that.
 
 mod fetch;
 mod js;
+mod timer;
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -10,11 +11,11 @@ use std::time::Duration;
 use baokit_core::http::{Failure, FailureKind};
 use baokit_core::uri::Provider;
 use baokit_core::{Code, Error, Now, Result};
-use js_sys::{Date, Function, Promise, Reflect};
+use js_sys::{Date, Reflect};
 use wasm_bindgen::JsValue;
-use wasm_bindgen_futures::JsFuture;
 
 pub(super) use self::fetch::send;
+pub(super) use self::timer::sleep;
 use crate::client::{Builder, Client};
 
 pub(super) const LIMITS_CONNECTIONS: bool = true;
@@ -41,7 +42,7 @@ impl Client {
     }
 }
 
-/// Returns a variable as text. `wrangler.toml` can also hold numbers and booleans.
+/// Returns a variable as a string. `wrangler.toml` can also hold numbers and booleans.
 fn variable(env: &JsValue, name: &str) -> Result<Option<String>> {
     let invalid = |reason| Error::new(Code::InvalidSetting).about(name.to_owned()).because(reason);
     let value = Reflect::get(env, &name.into()).map_err(|_| invalid("the argument isn't a Worker's Env"))?;
@@ -52,7 +53,7 @@ fn variable(env: &JsValue, name: &str) -> Result<Option<String>> {
         .as_string()
         .or_else(|| value.as_f64().map(|number| number.to_string()))
         .or_else(|| value.as_bool().map(|flag| flag.to_string()));
-    text.map(Some).ok_or_else(|| invalid("it must be text, not a list, an object or a binding"))
+    text.map(Some).ok_or_else(|| invalid("it must be a string, not a list, an object or a binding"))
 }
 
 pub(super) fn now() -> Now {
@@ -68,31 +69,4 @@ pub(super) fn now() -> Now {
 pub(super) fn random(buffer: &mut [u8]) -> Result<(), Failure> {
     let filled = buffer.chunks_mut(MAX_RANDOM_BYTES).try_for_each(js::get_random_values);
     filled.map_err(|error| Failure::new(FailureKind::Denied, js::message(&error)))
-}
-
-pub(super) async fn sleep(duration: Duration) {
-    // Round up, or the caller would find that its time hasn't come. A delay above `i32::MAX` would fire immediately.
-    let milliseconds = i32::try_from(duration.as_nanos().div_ceil(1_000_000)).unwrap_or(i32::MAX);
-    let mut timer = None;
-    let elapsed = Promise::new(&mut |resolve, _| {
-        timer = js::set_timeout(&resolve, milliseconds).ok().map(|id| Timer { id, resolve });
-    });
-    // There are no timers outside a handler. No request is sent there either, so there is nothing to wait for.
-    if timer.is_some() {
-        drop(JsFuture::from(elapsed).await);
-    }
-}
-
-/// Cancels a timer when dropped.
-struct Timer {
-    id: JsValue,
-    resolve: Function,
-}
-
-impl Drop for Timer {
-    fn drop(&mut self) {
-        drop(js::clear_timeout(&self.id));
-        // `JsFuture` frees its callbacks only when the promise settles.
-        drop(self.resolve.call0(&JsValue::UNDEFINED));
-    }
 }

@@ -32,7 +32,7 @@ pub(in crate::edge) async fn send(request: &Request) -> Result<Response, Failure
 
     let (head, mut buffer) = response_head(incoming.status(), pairs(&incoming.headers()))?;
     if let Some(stream) = incoming.body() {
-        let truncated = |error| Failure::new(FailureKind::Body, js::message(&error));
+        let truncated = |error| Failure::new(FailureKind::Body, reason(&error, request));
         let reader = stream.get_reader().map_err(truncated)?;
         while let Some(chunk) = settled::<js::ReadResult>(reader.read()).await.map_err(truncated)?.value() {
             let chunk = WipeOnDrop(chunk);
@@ -81,12 +81,16 @@ async fn settled<T: JsCast>(call: Result<Promise, JsValue>) -> Result<T, JsValue
 /// Classifies an exception of `fetch`. Workers report a refused connection like a lost one, so the request counts as
 /// sent unless the runtime has denied it.
 fn failure(exception: &JsValue, request: &Request) -> Failure {
-    let message = js::message(exception);
+    let message = reason(exception, request);
     if let Some((_, reason, advice)) = DENIALS.iter().find(|(denial, ..)| message.contains(denial)) {
         return Failure::new(FailureKind::Denied, *reason).with_advice(advice);
     }
-    // The message can quote the URL, whose query may hold a credential.
-    Failure::new(FailureKind::AfterSend, message.replace(request.target(), ""))
+    Failure::new(FailureKind::AfterSend, message)
+}
+
+/// Returns the exception's message without the request's target, whose query may hold a credential.
+fn reason(exception: &JsValue, request: &Request) -> String {
+    js::message(exception).replace(request.target(), "")
 }
 
 /// Cancels a request, and the download of its response, when dropped.
