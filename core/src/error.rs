@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use zeroize::Zeroizing;
 
-use crate::http::Failure;
+use crate::http::{Failure, FailureKind};
 
 /// The result type of baokit's functions.
 ///
@@ -411,6 +411,11 @@ impl Error {
     /// Returns `true` for [`Reason::NotSent`].
     pub(crate) fn was_not_sent(&self) -> bool {
         matches!(self.0.reason, Some(Reason::NotSent(_)))
+    }
+
+    /// Returns the kind of the host's failure, if the request got no response.
+    pub(crate) fn failure_kind(&self) -> Option<FailureKind> {
+        self.0.source.as_ref().map(Failure::kind)
     }
 
     /// Returns the reason for another error that this one caused: `effect`, followed by this error's reason.

@@ -458,6 +458,8 @@ pub enum FailureKind {
     ProxyDenied,
     /// The runtime doesn't allow the request, and would deny a retry too. Nothing was sent.
     Denied,
+    /// The task has used up the requests that the runtime allows it, such as a Worker's subrequests. Nothing was sent.
+    RequestLimit,
 }
 
 /// The failure of a request that got no response.

@@ -131,7 +131,7 @@ def test_max_concurrent_limits_requests_on_wasi(wasi: Runtime) -> None:
             reply("200 OK", b"{}")(handler)
 
     with mock(respond) as (url, _):
-        [results] = wasi.run(settings(url, OPENBAO_MAX_CONCURRENT="2"), POST | {"parallel": 10})
+        [results] = wasi.run(settings(url, OPENBAO_MAX_CONCURRENT_OPERATIONS="2"), POST | {"parallel": 10})
     assert [result.get("status") for result in results] == [200] * 10
 
 

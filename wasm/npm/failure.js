@@ -48,12 +48,15 @@ export function interruption(error) {
   return isNext || isReact ? { failure: "interrupted", reason: "the framework stopped the render", exception: error } : undefined;
 }
 
-/** The messages with which a runtime refuses to send anything, each with the cause and what to do. @type {[RegExp, string][]} */
+/** The messages with which a runtime refuses to send anything, each with its outcome. @type {[RegExp, Failure][]} */
 const REFUSALS = [
-  [/^Too many subrequests/, "the Worker has used up its subrequests: cache secrets, read fewer, or raise limits.subrequests"],
+  [
+    /^Too many subrequests/,
+    { failure: "request-limit", reason: "the Worker has used up its subrequests: cache secrets, read fewer, or raise limits.subrequests" },
+  ],
   [
     /^Illegal invocation|^Failed to execute 'fetch'.*Illegal invocation/,
-    "the option fetch is a method without its object: pass (url, init) => binding.fetch(url, init)",
+    { failure: "refused", reason: "the option fetch is a method without its object: pass (url, init) => binding.fetch(url, init)" },
   ],
 ];
 
@@ -64,8 +67,7 @@ const REFUSALS = [
 export function refusal(error) {
   // undici's message for the response to `CONNECT`.
   if (causes(error).some((cause) => /^Proxy response \(407\)/.test(cause?.message))) return { failure: "proxy-denied", reason: "407" };
-  const reason = REFUSALS.find(([message]) => message.test(error?.message))?.[1];
-  return reason ? { failure: "refused", reason } : undefined;
+  return REFUSALS.find(([message]) => message.test(error?.message))?.[1];
 }
 
 /**

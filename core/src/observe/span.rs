@@ -236,7 +236,8 @@ fn failure_name(kind: FailureKind) -> &'static str {
         | FailureKind::Caller
         | FailureKind::NotSigned
         | FailureKind::NoRuntime
-        | FailureKind::Denied => "local",
+        | FailureKind::Denied
+        | FailureKind::RequestLimit => "local",
     }
 }
 

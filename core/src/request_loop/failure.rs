@@ -6,10 +6,10 @@ use super::retry::{Progress, RetryingRequest};
 use super::verdict::{AttemptError, Executed, FailureScope};
 use crate::call::RetrySafety;
 use crate::error::{Code, Error, Reason};
+use crate::http::FailureKind;
 use crate::route::Routing;
 use crate::rules::Rule;
 use crate::session::Session;
-use crate::session::pace::Pace;
 use crate::timeouts::{ATTEMPT_TIMEOUT, ExpiredLimit, LONG_TIMEOUT};
 
 /// A timeout opens the circuit breaker only if the attempt ran for at least this long.
@@ -19,7 +19,7 @@ const MIN_WAIT_TO_OPEN_CIRCUIT: Duration = Duration::from_secs(1);
 /// the operation then sends a `POST` instead.
 const MAX_LOST_PATCHES: u8 = 3;
 
-const RETRY_NOT_SENT_HINT: &str = "a retry wasn't sent, probably because the Worker has used up its subrequests";
+const RETRY_NOT_SENT_HINT: &str = "a retry wasn't sent, because the Worker has used up its subrequests";
 
 impl RetryingRequest {
     /// Handles an attempt that the node couldn't serve or didn't respond to.
@@ -147,7 +147,7 @@ impl RetryingRequest {
     /// Stores the error to report if the request gives up, unless the previous one is more informative.
     fn record_error(&mut self, session: &Session, now: Duration, error: Error) {
         // If retries have used up the platform's requests, the failure that caused them is the one to fix.
-        if session.pace == Pace::Slow && error.was_not_sent() {
+        if error.failure_kind() == Some(FailureKind::RequestLimit) {
             let cause = self.last_error.take().or_else(|| self.outage_error(session, "an earlier request failed"));
             self.last_error = Some(cause.map_or(error, |cause| cause.with_hint(RETRY_NOT_SENT_HINT)));
             return;

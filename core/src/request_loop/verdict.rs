@@ -202,7 +202,9 @@ pub(super) fn classify_failure(spec: &RequestSpec, failure: Failure) -> AttemptE
         FailureKind::Connect => (Code::ServerUnreachable, Executed::No, true),
         FailureKind::Tls => (Code::TlsFailed, Executed::No, true),
         FailureKind::BeforeSend => (Code::Internal, Executed::No, false),
-        FailureKind::NotSigned | FailureKind::Denied => (Code::LocalIo, Executed::No, false),
+        FailureKind::NotSigned | FailureKind::Denied | FailureKind::RequestLimit => {
+            (Code::LocalIo, Executed::No, false)
+        }
         FailureKind::Caller => (Code::LocalIo, Executed::Maybe, false),
         // Don't retry a download: chunks that were already written to the sink can't be taken back.
         FailureKind::Body if is_download => (Code::ConnectionLost, Executed::Maybe, false),
@@ -218,7 +220,8 @@ pub(super) fn classify_failure(spec: &RequestSpec, failure: Failure) -> AttemptE
         FailureKind::Tls if mentions_tld_wildcard(failure.reason()) => Some(TLD_WILDCARD_ADVICE),
         _ => failure.advice,
     };
-    let is_withheld = matches!(failure.kind(), FailureKind::NotSigned | FailureKind::Denied);
+    let is_withheld =
+        matches!(failure.kind(), FailureKind::NotSigned | FailureKind::Denied | FailureKind::RequestLimit);
     let to_reason = if is_withheld { Reason::NotSent } else { Reason::Message };
     let reason = match failure.kind() {
         FailureKind::NotTls => "the port doesn't use TLS: use http://, or the TLS port".into(),

@@ -20,7 +20,7 @@ fn worker(limit: usize, server: impl Fn(&Seen) -> Reply + 'static) -> World {
     let mut requests = 0;
     World::of_isolated_tasks(move |seen| {
         requests += 1;
-        if requests > limit { Reply::Fail(FailureKind::NotSigned) } else { server(seen) }
+        if requests > limit { Reply::Fail(FailureKind::RequestLimit) } else { server(seen) }
     })
 }
 
@@ -94,6 +94,26 @@ fn every_call_names_the_outage_when_subrequests_run_out() {
 fn subrequest_limit_without_an_outage_is_a_local_error() {
     let (world, client) = worker(0, |_| secret(1)).and_client(1);
     assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::LocalIo);
+}
+
+#[test]
+fn denied_request_keeps_its_cause_during_an_outage() {
+    let server = |seen: &Seen| if seen.at < SECOND { error_page(521) } else { Reply::Fail(FailureKind::Denied) };
+    let (world, client) = worker(FREE_PLAN, server).and_client(1);
+    assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::LocalIo);
+}
+
+#[test]
+fn change_that_is_never_dropped_invalidates_the_cache() {
+    let world = worker(FREE_PLAN, |seen| if seen.method == Method::Get { secret(1) } else { Reply::Never });
+    let client = world.client(World::settings(1).cache(CacheConfig::new(600 * SECOND)));
+    world.run(client.read(URI)).unwrap();
+    let mut abandoned = Box::pin(client.delete(URI));
+    assert!(world.run(baokit_core::within(client.host(), SECOND / 10, &mut abandoned)).is_none());
+
+    let requests = world.seen().len();
+    world.run(client.read(URI)).unwrap();
+    assert!(world.seen().len() > requests);
 }
 
 #[test]

@@ -75,7 +75,7 @@ fn describe(result: Result<Value>) -> Value {
     result.unwrap_or_else(|error| {
         let mut described = calls::error_json(&error);
         described["message"] = error.to_string().into();
-        described["attempts"] = error.attempts().into();
+        described["attempts"] = error.tries().into();
         described
     })
 }

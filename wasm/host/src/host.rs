@@ -278,6 +278,7 @@ fn response(outcome: &Outcome) -> Result<Response, Failure> {
             "too-large" => FailureKind::TooLarge,
             "not-http" => FailureKind::NotHttp,
             "no-fetch" | "refused" => FailureKind::Denied,
+            "request-limit" => FailureKind::RequestLimit,
             "proxy-denied" => FailureKind::ProxyDenied,
             "cors" => FailureKind::Cors,
             "thrown" => FailureKind::Caller,

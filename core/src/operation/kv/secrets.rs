@@ -141,7 +141,8 @@ impl<H: Host> Client<H> {
     }
 
     /// Replaces a value like [`Client::write`], but fails on a concurrent write. Two concurrent rotations of one
-    /// credential therefore can't both succeed.
+    /// credential therefore can't both succeed. In a web page they can if their values are equal, because that looks
+    /// like a request that the browser has resent.
     ///
     /// A missing key or secret is created, which sets [`Change::created`] and logs a warning. Use
     /// [`Client::rotate_existing`] to fail instead.

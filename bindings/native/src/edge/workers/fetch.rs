@@ -9,21 +9,6 @@ use zeroize::Zeroizing;
 use super::js;
 use crate::edge::{rejected, response_head};
 
-/// The messages with which Workers deny a request, each with its cause and what to do.
-const DENIALS: [(&str, &str, &str); 3] = [
-    (
-        "Too many subrequests",
-        "the Worker has used up its subrequests",
-        "cache secrets, read fewer, or raise limits.subrequests",
-    ),
-    (
-        "not permitted to access the internet",
-        "the runtime allows this Worker no outgoing requests",
-        "give the Worker a globalOutbound that reaches the server",
-    ),
-    ("within global scope", "Workers allow no request outside a handler", "call baokit from a handler"),
-];
-
 pub(in crate::edge) async fn send(request: &Request) -> Result<Response, Failure> {
     let abort = AbortOnDrop(js::AbortController::new().map_err(|error| failure(&error, request))?);
     let body = request.body().map(|body| WipeOnDrop(Uint8Array::from(body.as_ref())));
@@ -82,10 +67,18 @@ async fn settled<T: JsCast>(call: Result<Promise, JsValue>) -> Result<T, JsValue
 /// sent unless the runtime has denied it.
 fn failure(exception: &JsValue, request: &Request) -> Failure {
     let message = reason(exception, request);
-    if let Some((_, reason, advice)) = DENIALS.iter().find(|(denial, ..)| message.contains(denial)) {
-        return Failure::new(FailureKind::Denied, *reason).with_advice(advice);
+    if message.starts_with("Too many subrequests") {
+        Failure::new(FailureKind::RequestLimit, "the Worker has used up its subrequests")
+            .with_advice("cache secrets, read fewer, or raise limits.subrequests")
+    } else if message.contains("not permitted to access the internet") {
+        Failure::new(FailureKind::Denied, "the runtime allows this Worker no outgoing requests")
+            .with_advice("give the Worker a globalOutbound that reaches the server")
+    } else if message.contains("within global scope") {
+        Failure::new(FailureKind::Denied, "Workers allow no request outside a handler")
+            .with_advice("call baokit from a handler")
+    } else {
+        Failure::new(FailureKind::AfterSend, message)
     }
-    Failure::new(FailureKind::AfterSend, message)
 }
 
 /// Returns the exception's message without the request's target, whose query may hold a credential.
