@@ -15,7 +15,7 @@ def post(url: str, body: object) -> Json:
 
 
 def settings(url: str, **others: object) -> Json:
-    return {"OPENBAO_URL": url, "OPENBAO_TOKEN": "root", "TENANT_ALLOWED_MOUNTS": "secret,transit", **others}
+    return {"OPENBAO_URL": url, "OPENBAO_TOKEN": "root", "TENANT_ALLOWED_MOUNTS": "secret", **others}
 
 
 class Runtime(NamedTuple):

@@ -24,7 +24,8 @@ def test_transit_round_trips(runtime: Runtime, openbao: str) -> None:
     mount = f"transit-{runtime.name}"
     servers.request(f"{openbao}/v1/sys/mounts/{mount}", {"type": "transit"})
     servers.request(f"{openbao}/v1/{mount}/keys/key", {"type": "aes256-gcm96"})
-    env, step = settings(openbao, TENANT_ALLOWED_MOUNTS=mount), {"op": "transit", "uri": f"openbao+transit://{mount}/key"}
+    env = settings(openbao, TENANT_ALLOWED_MOUNTS=f"openbao+transit:{mount}")
+    step = {"op": "transit", "uri": f"openbao+transit://{mount}/key"}
     [encrypted] = runtime.run(env, step | {"action": "encrypt", "item": {"bytes": [0, 255]}})
     assert runtime.run(env, step | {"action": "decrypt", "item": {"text": encrypted["value"]}}) == [{"value": [0, 255]}]
 
