@@ -38,7 +38,7 @@ def edge_long(part: Part) -> None:
     with ExitStack() as running:
         runtimes = _start_runtimes(part, running)
         component = _build(part, WASI, "--features=baokit-edge/wasip3") / "baokit_edge.wasm"
-        serve = [tools.wasmtime(), "serve", "-Scli", "-Sp3", "-Oopt-level=0", "--addr=127.0.0.1:0", component]
+        serve: list[str | Path] = [tools.wasmtime(), "serve", "-Scli", "-Sp3", "-Oopt-level=0", "--addr=127.0.0.1:0", component]
         _test(part, runtimes | {"wasip3": running.enter_context(_serving(serve))})
 
 
@@ -86,8 +86,8 @@ def _write_glue(part: Part, module: Path, folder: Path) -> None:
 @contextmanager
 def _serving(command: Sequence[str | Path], env: dict[str, str] | None = None) -> Iterator[str]:
     """Runs a server that first compiles its code, and yields the URL that it prints."""
-    with server(command, env=env) as started:
-        yield servers.wait_for(r" on (http://127\.0\.0\.1:\d+)/?\n", *started, limit=built.LIMIT)[1]
+    with server(command, env=env) as (child, log):
+        yield servers.wait_for(r" on (http://127\.0\.0\.1:\d+)/?\n", child, log, limit=built.LIMIT)[1]
 
 
 def _python_path() -> dict[str, str]:
