@@ -6,12 +6,15 @@ import shutil
 import tempfile
 from pathlib import Path
 
+import downloads
 import tools
 from children import ROOT
 from report import Part
 
 TESTS = ROOT / "wasm" / "tests"
 LIMIT = 600
+# From conda-forge, because Ubuntu has Firefox only as a snap. It uses the system's GTK and ALSA, as Chromium does.
+FIREFOX = "firefox=157.0"
 # Matches the tests that run in CI, which are named "RUNTIME, TOOL". The others run nightly.
 REPRESENTATIVE = r"^Node \d+, (import|require|undici)|^(Node \d+|Chromium|workerd), esbuild$|^Deno, references"
 
@@ -44,6 +47,8 @@ def runtimes(part: Part, tarball: Path, environment: dict[str, str], *, every: b
             test = ["node", "--test-reporter=tap", *only, "runtimes.test.mjs"]
             environment = environment | {"BAOKIT_RUNTIMES": str(packages)}
             if every:
+                # The script bin/firefox has the path from before the cache moved the folder.
+                environment["BAOKIT_FIREFOX"] = str(downloads.conda(FIREFOX) / "FirefoxApp" / "firefox")
                 environment["BAOKIT_OPENNEXT"] = str(tools.npm_packages("opennext", TESTS / "opennext"))
                 environment["BAOKIT_NITRO"] = str(tools.npm_packages("nitro", TESTS / "nitro"))
             part.tap("runtimes and bundlers", test, cwd=project, env=environment, timeout=LIMIT)

@@ -170,7 +170,7 @@ NIGHTLY = {
     "chaos-long": Suite(part_clusters.chaos_long, "chaos", "OpenBao HAProxy Go", CLUSTER),
     "overload": Suite(part_overload.overload, "overload", part_overload.NEEDS, PYTHON + "tests/overload"),
     "pythons": Suite(part_python.all_pythons, "python", "OpenBao", PYTHON),
-    "runtimes": Suite(part_wasm.all_runtimes, "javascript", "OpenBao Node", JS),
+    "runtimes": Suite(part_wasm.all_runtimes, "javascript", "OpenBao Node conda", JS),
     "edge-long": Suite(part_edge.edge_long, "edge", "Linux OpenBao HAProxy Node", EDGE + CLUSTER),
     "edge-examples": Suite(part_edge.edge_examples, "edge", "Node curl", EDGE + "docs/guide/rust-edge.md"),
     "install": Suite(part_install.install, "install", "Maven Node", EVERY_LANGUAGE + "docs/install"),

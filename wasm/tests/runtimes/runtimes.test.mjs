@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
+import { once } from "node:events";
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, request } from "node:http";
 import { createServer as createTlsServer } from "node:https";
@@ -16,6 +17,7 @@ import * as esbuild from "esbuild";
 import * as vite8 from "vite";
 import * as vite6 from "vite6";
 import webpack from "webpack";
+import { BROWSERS } from "./browsers.mjs";
 import { issuer, thumbprint } from "./issuer.mjs";
 import { freePort, realServer, start } from "./servers.mjs";
 import { appRole } from "./smoke.mjs";
@@ -97,6 +99,21 @@ const failing = await serve((incoming, response) => {
   else forward(incoming, response);
 });
 
+/** The writes whose response `lossy` has dropped. */
+const lostWrites = new Set();
+/** A node that applies each write of a secret or its metadata, but closes the connection instead of sending its first response. */
+const lossy = await serve(async (incoming, response) => {
+  const { method, headers } = incoming;
+  if (method !== "POST" || !incoming.url.startsWith("/v1/secret/")) return forward(incoming, response);
+  const body = Buffer.concat(await incoming.toArray());
+  const write = `${incoming.url} ${body}`;
+  const [upstream] = await once(request(url + incoming.url, { method, headers }).end(body), "response");
+  if (lostWrites.has(write)) return upstream.pipe(response.writeHead(upstream.statusCode, upstream.rawHeaders));
+  lostWrites.add(write);
+  upstream.resume();
+  response.destroy();
+});
+
 /** Receives the result of the open page. */
 let onReport;
 const report = await serve(async (incoming, response) => {
@@ -134,21 +151,18 @@ const secretsApi = await start(process.env.BAOKIT_SECRETS_API, [], {
   },
 });
 cleanups.push(secretsApi.stop);
-writeFileSync("settings.mjs", `export default ${JSON.stringify({ url, failing, api, tokens, ...credential })};\nexport const report = "${report}";\n`);
+writeFileSync("settings.mjs", `export default ${JSON.stringify({ url, failing, lossy, api, tokens, ...credential })};\nexport const report = "${report}";\n`);
 
-const CHROMIUM_FLAGS = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync"];
-
-/** Opens a page in Chromium and returns its result. */
-async function browse(address) {
+/** Opens a page in a browser and returns its result. */
+async function browse(address, name = "Chromium") {
   const reported = new Promise((resolve) => (onReport = resolve));
-  const sandboxFlags = process.getuid() === 0 ? ["--no-sandbox"] : [];
-  const chromium = await start("chromium", [...CHROMIUM_FLAGS, ...sandboxFlags, `--user-data-dir=${mkdtempSync(`${HOME}/chromium-`)}`, address], { env: ENVIRONMENT });
-  const late = setTimeout(() => onReport(`no report: ${chromium.log.join("\n")}`), TIMEOUT);
+  const browser = await BROWSERS[name](address, mkdtempSync(`${HOME}/${name}-`), ENVIRONMENT);
+  const late = setTimeout(() => onReport(`no report: ${browser.log.join("\n")}`), TIMEOUT);
   try {
     return await reported;
   } finally {
     clearTimeout(late);
-    await chromium.stop();
+    await browser.stop();
   }
 }
 
@@ -242,6 +256,16 @@ for (const [name, bundle] of Object.entries(BUNDLERS)) {
   row("Chromium", name, async () => {
     await bundle("page.mjs", `${folder}/browser`, "browser");
     return browse(`${pages}/${folder}/browser/`);
+  });
+}
+row("Firefox", "esbuild", async () => {
+  await build("page.mjs", "dist/firefox", "browser");
+  return browse(`${pages}/dist/firefox/`, "Firefox");
+});
+for (const name of Object.keys(BROWSERS)) {
+  row(name, "resent writes", async () => {
+    await build("resent.mjs", "dist/resent", "browser");
+    return browse(`${pages}/dist/resent/`, name);
   });
 }
 for (const [format, extension] of [["cjs", "cjs"], ["esm", "mjs"]]) {

@@ -68,7 +68,7 @@ export async function scenario({ url, failing, api, tokens, roleId, secretId }) 
 }
 
 /** @param {unknown} found @param {unknown} wanted */
-function equal(found, wanted) {
+export function equal(found, wanted) {
   const texts = [found, wanted].map((value) => JSON.stringify(value));
   if (texts[0] !== texts[1]) throw new Error(`found ${texts[0]}, wanted ${texts[1]}`);
 }
