@@ -36,7 +36,7 @@ export async function start(command, words, { until, env = {}, signal = "SIGKILL
   died.catch(() => {});
   late.catch(() => {});
   try {
-    return { found: until && (await Promise.race([ready, died, late])), log, stop };
+    return { found: until && (await Promise.race([ready, died, late])), log, stop, pid: child.pid };
   } catch (error) {
     await stop();
     throw error;

@@ -34,27 +34,32 @@ const NODE_BUNDLE = {
 
 /**
  * @param {string} entry The Worker's source.
- * @param {{ hasNodeApis?: boolean, durableObject?: string }} options `durableObject` names a class, which is bound as `OBJECTS`.
+ * @param {{ hasNodeApis?: boolean, durableObject?: string, variables?: Record<string, string> }} options
+ *   `durableObject` names a class, which is bound as `OBJECTS`.
  */
-export async function serveWorker(entry, { hasNodeApis = false, durableObject } = {}) {
+export async function serveWorker(entry, { hasNodeApis = false, durableObject, variables = {} } = {}) {
   const folder = mkdtempSync(join(tmpdir(), "baokit-workerd-"));
   await tools("esbuild").build({
     entryPoints: [entry], bundle: true, format: "esm", outdir: folder, conditions: ["workerd", "worker", "browser"],
     loader: { ".wasm": "copy" }, assetNames: "[name]", ...(hasNodeApis && NODE_BUNDLE),
+    // wasm-bindgen's glue repeats keys, which esbuild reports if the package is linked from outside node_modules.
+    logOverride: { "duplicate-object-key": "silent" },
   });
   const modules = readdirSync(folder).map((file) =>
     file.endsWith(".wasm") ? `(name = "./${file}", wasm = embed "${file}")` : `(name = "${file}", esModule = embed "${file}")`);
   const objects = `,
       durableObjectNamespaces = [(className = "${durableObject}", uniqueKey = "test")],
-      durableObjectStorage = (inMemory = void),
-      bindings = [(name = "OBJECTS", durableObjectNamespace = "${durableObject}")]`;
+      durableObjectStorage = (inMemory = void)`;
+  const bindings = Object.entries(variables).map(([name, text]) => `(name = "${name}", text = ${JSON.stringify(text)})`);
+  if (durableObject) bindings.push(`(name = "OBJECTS", durableObjectNamespace = "${durableObject}")`);
   const port = await freePort();
   writeFileSync(join(folder, "config.capnp"), `
 using Workerd = import "/workerd/workerd.capnp";
 const config :Workerd.Config = (
   services = [
-    (name = "main", worker = (compatibilityDate = "${hasNodeApis ? "2026-10-01" : "2026-01-01"}", modules = [${modules.sort().reverse().join(", ")}]${durableObject ? objects : ""})),
-    (name = "internet", network = (allow = ["private", "local"])),
+    (name = "main", worker = (compatibilityDate = "${hasNodeApis ? "2026-10-01" : "2026-01-01"}", modules = [${modules.sort().reverse().join(", ")}],
+      bindings = [${bindings.join(", ")}]${durableObject ? objects : ""})),
+    (name = "internet", network = (allow = ["private", "local"], tlsOptions = (trustBrowserCas = true))),
   ],
   sockets = [(name = "http", address = "127.0.0.1:${port}", http = (), service = "main")],
 );`);
@@ -66,5 +71,5 @@ const config :Workerd.Config = (
   };
   const url = `http://127.0.0.1:${port}`;
   await waitForServer(url, workerd);
-  return { url, log: workerd.log, stop };
+  return { url, log: workerd.log, pid: workerd.pid, stop };
 }
