@@ -66,7 +66,7 @@ function spreadable(pairs) {
 }
 
 /** @param {Fetch | undefined} fetch @param {Request} request @param {AbortSignal} signal @returns {Promise<Outcome>} */
-async function exchange(fetch, { method, url: { href: url }, headers, body, limit }, signal) {
+export async function exchange(fetch, { method, url: { href: url }, headers, body, limit }, signal) {
   if (!fetch) return { failure: "no-fetch", reason: "this environment has no global fetch: pass one as the option fetch" };
   if (networked.has(fetch) && mustPollSockets()) {
     await pollSockets();

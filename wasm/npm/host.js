@@ -17,19 +17,23 @@ export const wakesAcrossTasks = () => !isWorker && typeof EdgeRuntime === "undef
 export const wall = () => Date.now();
 export const warn = (text) => console.warn(`baokit: ${text}`);
 
-/** While `withoutPlatform` runs, the function that responds to each request. */
-let fixedResponse;
+/** While `withoutPlatform` runs: the function that responds to each request, and the queue that replaces the event loop. */
+let simulation;
+/** Stops a simulated call that waits for a timer. A request takes two steps. */
+const MAX_SIMULATED_STEPS = 32;
 
 /**
  * Runs `work` without requests, timers or randomness, which a Worker's global scope forbids. `respond` returns each request's
- * outcome, so that a call finishes in its first poll.
+ * outcome. A call suspends and resumes as usual, but before this returns, so that no application code runs without randomness.
  */
 export function withoutPlatform(respond, work) {
-  fixedResponse = respond;
+  simulation = { respond, queue: [] };
   try {
-    return work();
+    const result = work();
+    for (let step = 0; step < MAX_SIMULATED_STEPS; step += 1) simulation.queue.shift()?.();
+    return result;
   } finally {
-    fixedResponse = undefined;
+    simulation = undefined;
   }
 }
 
@@ -37,7 +41,7 @@ export function withoutPlatform(respond, work) {
 const RANDOM_LIMIT = 65_536;
 
 export function random(buffer) {
-  if (fixedResponse) return;
+  if (simulation) return;
   for (let at = 0; at < buffer.length; at += RANDOM_LIMIT) crypto.getRandomValues(buffer.subarray(at, at + RANDOM_LIMIT));
 }
 
@@ -46,6 +50,7 @@ let key;
 
 /** Copies the key for the fingerprints of secrets. */
 export function fingerprintKey(buffer) {
+  if (simulation) return;
   key ??= crypto.getRandomValues(new Uint8Array(buffer.length));
   buffer.set(key);
 }
@@ -122,6 +127,7 @@ function joinTimer(milliseconds, settle) {
 
 export function sleep(milliseconds) {
   return new Effect(TIMER, (settle) => {
+    if (simulation) return () => {};
     if (sharedTimers) return joinTimer(Math.ceil(milliseconds), settle);
     const timer = setTimeout(settle, Math.ceil(milliseconds), {});
     // In Deno, a timer may be a number.
@@ -180,7 +186,10 @@ export function send(transport, method, address, target, headers, body, limit, i
     const url = parseUnchanged(address, target);
     if (!url) return settle({ failure: "before-send", reason: "the runtime's URL parser changes this path" });
     const request = { method, url, headers, body: content, limit, connectTimeout };
-    if (fixedResponse) return settle(fixedResponse(request));
+    if (simulation) {
+      simulation.queue.push(() => settle(simulation.respond(request)));
+      return () => {};
+    }
     const start = () => (typeof transport === "object" ? transport.send(request, settle) : sendWithFetch(transport, request, settle));
     return has("traceparent") ? aroundTraced(start) : start();
   });
@@ -372,6 +381,8 @@ export function run(task, signal, token, isBackground = isNextInBackground) {
         resolve(result);
       } else if (signal?.aborted) {
         abort();
+      } else if (simulation) {
+        simulation.queue.push(step);
       } else {
         // A promise continues in this call's async context, whichever call wakes it, and fake timers don't hold it back.
         woken.then(step);
@@ -380,7 +391,7 @@ export function run(task, signal, token, isBackground = isNextInBackground) {
     /** The number of the task's effects of each kind. */
     const effects = { [TIMER]: 0, [QUERY]: 0, [CHANGE]: 0 };
     const own = { wake: undefined, settled, drop, rejectStalled: undefined, effects, round, timer: undefined };
-    if (!wakesAcrossTasks() && !fixedResponse) own.timer = setInterval(beat, BEAT, own);
+    if (!wakesAcrossTasks() && !simulation) own.timer = setInterval(beat, BEAT, own);
     tasks.set(number, own);
     const unwatch = signal ? onAbort(signal, abort) : undefined;
     step();
