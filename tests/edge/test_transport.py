@@ -1,5 +1,6 @@
 """Checks the duties of a host against servers that misbehave, and its errors for what a runtime can't do."""
 
+import json
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -72,6 +73,16 @@ def test_redirect_to_another_server_is_not_followed(runtime: Runtime) -> None:
         [result] = runtime.run(settings(url, OPENBAO_TIMEOUT="2"), GET)
     assert result["code"] == "REDIRECT_REFUSED"
     assert not followed
+
+
+def test_empty_change_has_the_headers_that_gateways_require(runtime: Runtime) -> None:
+    def echo(handler: BaseHTTPRequestHandler) -> None:
+        reply("200 OK", json.dumps({name.lower(): value for name, value in handler.headers.items()}).encode())(handler)
+
+    with mock(echo) as (url, _):
+        [result] = runtime.run(settings(url), GET | {"method": "POST"})
+    assert result["value"]["content-length"] == "0"
+    assert result["value"]["user-agent"].startswith("baokit/")
 
 
 def test_write_with_a_lost_response_is_sent_once(runtime: Runtime) -> None:

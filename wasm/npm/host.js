@@ -178,8 +178,8 @@ export function wrapTracedRequests(around) {
  */
 export function send(transport, method, address, target, headers, body, limit, isChange = false, connectTimeout = undefined) {
   const has = (wanted) => headers.some(([name]) => name === wanted);
-  // Audit logs would otherwise show Node's default, `node`.
-  if (isNode && typeof transport !== "function" && !has("user-agent")) headers.push(["user-agent", "baokit"]);
+  // Audit logs would otherwise show Node's default, `node`. Workers send none, and some firewalls require one.
+  if ((isNode || isWorker) && typeof transport !== "function" && !has("user-agent")) headers.push(["user-agent", "baokit"]);
   // Drop the body of a GET or HEAD request: `fetch` rejects it, and OpenBao ignores it. Copy any other out of the module's memory.
   const content = method === "GET" || method === "HEAD" ? undefined : body?.slice();
   return new Effect(isChange ? CHANGE : QUERY, (settle) => {

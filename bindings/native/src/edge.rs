@@ -104,6 +104,13 @@ impl Host for NativeHost {
     }
 }
 
+/// Returns the request's headers and a `User-Agent`. These runtimes add none, and some firewalls require one.
+fn request_headers(request: &Request) -> impl Iterator<Item = (&'static str, &str)> {
+    let headers = request.headers().iter().map(|header| (header.name(), header.expose()));
+    let has_user_agent = headers.clone().any(|(name, _)| name == "user-agent");
+    headers.chain((!has_user_agent).then_some(("user-agent", crate::USER_AGENT)))
+}
+
 /// Returns a response without its body, and the buffer for that body.
 fn response_head(
     status: u16,

@@ -248,3 +248,5 @@ pub use secrecy::SecretString;
 pub use service::{Caller, Enforcer, SecretsApi};
 pub use transit::TransitKey;
 pub use watch::Watch;
+
+const USER_AGENT: &str = concat!("baokit/", env!("CARGO_PKG_VERSION"));

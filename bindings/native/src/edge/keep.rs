@@ -35,7 +35,8 @@ impl Client {
 pub(crate) type AbortOnDrop = Infallible;
 
 pub(crate) fn keep_token_alive(_: Arc<baokit_core::Client<NativeHost>>) -> Result<AbortOnDrop> {
-    Err(no_tasks(Code::InvalidSetting, "keep_token_alive").with_advice("remove the setting; calls renew the token"))
+    Err(no_tasks(Code::InvalidSetting, "keep_token_alive")
+        .with_advice("remove the setting, and log in with a role or call renew_self"))
 }
 
 fn no_tasks(code: Code, subject: &'static str) -> Error {

@@ -23,7 +23,7 @@ use self::p2 as version;
 use self::p3 as version;
 use self::version::{OutgoingRequest, types};
 pub(super) use self::version::{WAKES_ACROSS_TASKS, send, sleep};
-use super::rejected;
+use super::{rejected, request_headers};
 
 pub(super) const LIMITS_CONNECTIONS: bool = false;
 
@@ -48,12 +48,13 @@ fn headers(request: &Request) -> Result<types::Fields, Failure> {
     let fields = types::Fields::new();
     let append =
         |name, value: &str| fields.append(name, value.as_bytes()).map_err(|_| rejected(&format!("the header {name}")));
-    for header in request.headers() {
-        append(header.name(), header.expose())?;
+    for (name, value) in request_headers(request) {
+        append(name, value)?;
     }
-    if let Some(body) = request.body() {
-        // With its length, a body that is cut short can't pass for a complete one.
-        append("content-length", &body.as_ref().len().to_string())?;
+    // Without a length, the runtime sends chunks or no framing at all, which some gateways reject even for an empty body.
+    let length = request.body().map(|body| body.as_ref().len());
+    if length.is_some() || !matches!(request.method(), Method::Get | Method::Head) {
+        append("content-length", &length.unwrap_or(0).to_string())?;
     }
     Ok(fields)
 }

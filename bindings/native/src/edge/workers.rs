@@ -53,7 +53,8 @@ fn variable(env: &JsValue, name: &str) -> Result<Option<String>> {
         .as_string()
         .or_else(|| value.as_f64().map(|number| number.to_string()))
         .or_else(|| value.as_bool().map(|flag| flag.to_string()));
-    text.map(Some).ok_or_else(|| invalid("it must be a string, not a list, an object or a binding"))
+    let advice = "write its value as in an environment variable, or read a binding yourself and pass it to the builder";
+    text.map(Some).ok_or_else(|| invalid("it is a list, an object or a binding, not a string").with_advice(advice))
 }
 
 pub(super) fn now() -> Now {

@@ -141,7 +141,7 @@ impl HttpClients {
             .pool_idle_timeout(MAX_IDLE_TIME)
             // Without this header, a gateway may compress the response.
             .default_headers([(ACCEPT_ENCODING, HeaderValue::from_static("identity"))].into_iter().collect())
-            .user_agent(concat!("baokit/", env!("CARGO_PKG_VERSION")));
+            .user_agent(crate::USER_AGENT);
         match &self.proxy {
             Some(proxy) => builder.proxy(proxy.clone()),
             None => builder,

@@ -31,7 +31,7 @@ pub(super) async fn send(request: Request) -> Result<reqwest::Response, Failure>
         .retry(reqwest::retry::never())
         .no_proxy()
         .connect_timeout(CONNECT_TIMEOUT)
-        .user_agent(concat!("baokit/", env!("CARGO_PKG_VERSION")));
+        .user_agent(crate::USER_AGENT);
     client.build().map_err(refused)?.execute(request).await.map_err(|error| failure(&error))
 }
 

@@ -7,7 +7,7 @@ use wasm_bindgen_futures::JsFuture;
 use zeroize::Zeroizing;
 
 use super::js;
-use crate::edge::{rejected, response_head};
+use crate::edge::{rejected, request_headers, response_head};
 
 pub(in crate::edge) async fn send(request: &Request) -> Result<Response, Failure> {
     let abort = AbortOnDrop(js::AbortController::new().map_err(|error| failure(&error, request))?);
@@ -45,8 +45,8 @@ fn to_js(request: &Request, body: Option<&WipeOnDrop>, abort: &js::AbortControll
     }
     let outgoing = js::Request::new(&url, &options).map_err(|_| rejected("a body with this method"))?;
     let headers = outgoing.headers();
-    for header in request.headers() {
-        headers.set(header.name(), header.expose()).map_err(|_| rejected(&format!("the header {}", header.name())))?;
+    for (name, value) in request_headers(request) {
+        headers.set(name, value).map_err(|_| rejected(&format!("the header {name}")))?;
     }
     Ok(outgoing)
 }
