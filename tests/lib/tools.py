@@ -52,7 +52,8 @@ def wasmtime() -> Path:
     folder = CACHE / f"wasmtime-{WASMTIME}"
     program = folder / "bin" / "wasmtime"
     if not program.exists():
-        features = ["--no-default-features", "--features=run,serve,cranelift,component-model-async,parallel-compilation"]
+        needed = "run,serve,cranelift,component-model-async,parallel-compilation,pooling-allocator"
+        features = ["--no-default-features", f"--features={needed}"]
         command = ["cargo", "install", "--locked", *features, "--no-track", "--root", folder, f"wasmtime-cli@{WASMTIME}"]
         # Without any optimisation, it would take minutes to load a component.
         profile = {"CARGO_PROFILE_RELEASE_OPT_LEVEL": "1", "CARGO_PROFILE_RELEASE_LTO": "off"}
