@@ -13,7 +13,7 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
-use crate::boxed;
+use crate::boxed::{self, BoxFuture};
 use crate::client::Client;
 use crate::host::NativeHost;
 pub use certificate::{CertificateFile, CertificateResolver};
@@ -119,12 +119,19 @@ impl Kept {
     /// [`Code::ClientClosed`] once the handle or the client is closed.
     pub async fn next_change(&self, seen: u64) -> Result<Arc<KeptValue>> {
         let value = boxed::kept::next_change(&self.0.core, seen).await?;
-        let files = self.files().clone();
-        for mut file in files {
-            // An error means that the file is no longer updated.
-            drop(file.wait_for(|generation| *generation >= value.generation).await);
-        }
+        self.wait_for_files(value.generation).await;
         Ok(value)
+    }
+
+    /// Waits until every file has `generation`. It is [`boxed`] too, because tokio's future is deeply nested.
+    fn wait_for_files(&self, generation: u64) -> BoxFuture<'static, ()> {
+        let files = self.files().clone();
+        Box::pin(async move {
+            for mut file in files {
+                // An error means that the file is no longer updated.
+                drop(file.wait_for(|written| *written >= generation).await);
+            }
+        })
     }
 
     /// Returns the state for one connection pool that logs in with this credential. It keeps the handle open. See
