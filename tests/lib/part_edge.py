@@ -26,6 +26,12 @@ EXAMPLES = {"rust-worker": WORKERS, "rust-wasi": WASI}
 MAX_GZIP_BYTES = 3_000_000
 
 
+def edge_build(part: Part) -> None:
+    """compiles the modules that edge needs, while other suites wait for servers"""
+    for name, target in EXAMPLES.items():
+        _build(part, target, "-p", name)
+
+
 def edge(part: Part) -> None:
     """the Rust client on workerd and WASI 0.2: the shared flows, misbehaving servers and a real one"""
     with ExitStack() as running:
@@ -73,10 +79,12 @@ def _build(part: Part, target: str, *arguments: str) -> Path:
     tools.rust_target(target)
     tools.rustup_component("clippy", ["clippy-driver", "--version"])
     command = ["cargo", "build", "--locked", "--target", target, "-p", "baokit-edge", *arguments]
+    # In the workspace's folder, this build would hold the lock that other suites need.
+    folder = Path(tools.target_folder(), "edge")
     # These targets must build without a C compiler.
-    env = built.LINTED | {"TARGET_CC": "false"}
-    part.require(" ".join(command), command, timeout=built.LIMIT, env=env, expect=built.findings)
-    return Path(tools.target_folder(), target, "debug")
+    env = built.LINTED | {"TARGET_CC": "false", "CARGO_TARGET_DIR": str(folder)}
+    part.require(" ".join(command), command, timeout=2 * built.LIMIT, env=env, expect=built.findings)
+    return folder / target / "debug"
 
 
 def _write_glue(part: Part, module: Path, folder: Path) -> None:

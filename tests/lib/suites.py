@@ -130,6 +130,7 @@ MORE = {
     ),
     "npm-build": Suite(part_wasm.npm_build, "javascript", "Node", JS, BACKGROUND),
     "simulation": Suite(part_rust.simulation, "optimised", "", CORE + "tests/simulation", BACKGROUND),
+    "edge-build": Suite(part_edge.edge_build, "javascript", "", EDGE, BACKGROUND),
     "generated": Suite(generate.check, "python", "", EVERY_LANGUAGE + "*.md tests/bench tests/docs tests/generate", LAST),
     "pools": Suite(part_pools.pools, "all-languages", "OpenBao HAProxy PostgreSQL Maven Node", POOLS + EVERY_LANGUAGE, LAST),
     "django": Suite(part_django.django, "python", "OpenBao PostgreSQL", DJANGO, LAST),
