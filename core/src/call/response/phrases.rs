@@ -145,6 +145,17 @@ pub(super) static PHRASES: &[Phrase] = &[
     phrase("error validating token", Code::AuthenticationFailed),
     // The Kubernetes auth method reports this with status 500.
     phrase("could not load backend configuration", Code::RequestRejected),
+    // Auth methods refuse to renew a token with these two, and status 500. Only a new login helps.
+    phrase_with_reason(
+        "client identity during renewal not matching",
+        Code::RequestRejected,
+        "the token can't be renewed, because the client certificate has changed since the login",
+    ),
+    phrase_with_reason(
+        "policies have changed, not renewing",
+        Code::RequestRejected,
+        "the token can't be renewed, because its role's policies have changed since the login",
+    ),
     phrase("namespace not found", Code::NotFound),
     phrase("request body too large", Code::ValueTooLarge),
     phrase("value being too large", Code::ValueTooLarge),

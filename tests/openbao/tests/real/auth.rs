@@ -2,6 +2,7 @@
 
 mod identity;
 mod keys;
+mod renewal;
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -70,6 +70,7 @@ pub struct Certificates {
     pub ca: String,
     pub server: Pair,
     pub client: Pair,
+    pub reissued: Pair,
     pub untrusted: Pair,
 }
 
@@ -80,6 +81,7 @@ impl Certificates {
             ca: ca.pem(),
             server: signed(&ca, ExtendedKeyUsagePurpose::ServerAuth),
             client: signed(&ca, ExtendedKeyUsagePurpose::ClientAuth),
+            reissued: signed(&ca, ExtendedKeyUsagePurpose::ClientAuth),
             untrusted: signed(&self::ca(), ExtendedKeyUsagePurpose::ClientAuth),
         }
     }
