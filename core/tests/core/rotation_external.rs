@@ -386,7 +386,9 @@ fn rotation_whose_lease_expires_during_apply_stays_resumable() {
     let (bao, database, client) = Bao::with_database();
     database.takes(LEASE);
     let rotation = client.rotation();
-    assert_eq!(code(bao.run(client.rotate_applied(PASSWORD, &rotation, &database))), Code::RotationInProgress);
+    let error = bao.run(client.rotate_applied(PASSWORD, &rotation, &database)).unwrap_err();
+    assert_eq!(error.code(), Code::RotationInProgress);
+    assert!(error.reason().unwrap().contains("overwritten") && error.advice().contains("rotate again"), "{error}");
     assert_eq!((bao.version(), database.log()), (1, vec!["apply"]));
 
     let applied = database.password();

@@ -83,7 +83,11 @@ impl<H: Host, A: Apply> RotationRun<'_, H, A> {
         };
         let old = old.as_ref();
         if let Some((_, apply)) = &self.external {
-            if let Err(error) = apply.apply(old, &data).await {
+            let applied = apply.apply(old, &data).await;
+            if self.is_lease_expired(&record) {
+                return RotationOutcome::Unfinished(self.overrun_error("apply"));
+            }
+            if let Err(error) = applied {
                 return self.undo(&record, old, &data, self.step_error("apply", &error)).await;
             }
             // After the deadline, the value can't be written, so testing it would only delay the result.
@@ -185,6 +189,9 @@ impl<H: Host, A: Apply> RotationRun<'_, H, A> {
             return Err(self.lease_lost_error());
         }
         let mut result = apply.apply(secret_data(&base), &newest.value).await;
+        if self.is_lease_expired(record) {
+            return Err(self.overrun_error("apply"));
+        }
         if result.is_ok() {
             result = apply.test(&newest.value).await;
         }
@@ -294,7 +301,11 @@ impl<H: Host, A: Apply> RotationRun<'_, H, A> {
         if !self.holds_lease(record).await {
             return RotationOutcome::Unfinished(self.lease_lost_error());
         }
-        match apply.undo(old, data).await {
+        let undone = apply.undo(old, data).await;
+        if self.is_lease_expired(record) {
+            return RotationOutcome::Unfinished(self.overrun_error("undo"));
+        }
+        match undone {
             Ok(()) => RotationOutcome::Abandoned(error),
             Err(undo) => {
                 let reason = format!("{error}, and restoring the old value failed: {undo}");
@@ -313,6 +324,15 @@ impl<H: Host, A: Apply> RotationRun<'_, H, A> {
 
     fn step_error(&self, step: &str, error: &ApplyError) -> Error {
         self.error(Code::RotationFailed, format!("{step} failed: {error}"))
+    }
+
+    /// Returns the error for a `step` that changed the external system, possibly after another process had taken over.
+    fn overrun_error(&self, step: &str) -> Error {
+        let reason = format!(
+            "its lease expired during the step {step}, which may have overwritten the password of a later rotation"
+        );
+        self.error(Code::RotationInProgress, reason)
+            .with_advice("rotate again, so that the secret and the external system agree")
     }
 
     fn lease_lost_error(&self) -> Error {
