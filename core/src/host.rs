@@ -186,9 +186,10 @@ pub(crate) fn is_worker(host: &impl Host) -> bool {
 /// A reading of the host's two clocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Now {
-    /// Time since an arbitrary fixed point. It never decreases, and is used for deadlines and leases.
+    /// Time since an arbitrary fixed point. It never decreases, and is used for deadlines.
     pub monotonic: Duration,
-    /// Wall-clock time since the Unix epoch. It may jump.
+    /// Wall-clock time since the Unix epoch. It may jump. Credentials and cached secrets age by whichever clock
+    /// advances further.
     pub wall: Duration,
 }
 

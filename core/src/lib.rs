@@ -44,6 +44,7 @@ pub mod uri;
 
 mod call;
 mod drive;
+mod expiry;
 mod hash;
 mod host;
 mod jitter;

@@ -34,6 +34,7 @@ use crate::call::kv2::SecretLocation;
 use crate::config::{DAY, Settings};
 use crate::drive::SharedSession;
 use crate::error::{Code, Error, Result};
+use crate::expiry::Expiry;
 use crate::host::{Host, Notice, is_worker};
 use crate::jitter::Jitter;
 use crate::session::Session;
@@ -226,10 +227,10 @@ impl<H: Host> Client<H> {
         kept.close()
     }
 
-    /// Sleeps until `time` on the monotonic clock. Returns `false`, possibly earlier, if the client is closed.
-    async fn sleep_until(&self, time: Duration) -> bool {
+    /// Sleeps until `time`. Returns `false`, possibly earlier, if the client is closed.
+    async fn sleep_until(&self, time: Expiry) -> bool {
         while !self.shared.closed.is_set() {
-            match time.saturating_sub(self.host.now().monotonic) {
+            match time.remaining(self.host.now()) {
                 Duration::ZERO => return true,
                 left => self.shared.closed.wait(&self.host, left.min(MAX_SLEEP)).await,
             }

@@ -32,7 +32,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::error::{Code, Error, Result};
-use crate::host::{Host, Notice};
+use crate::host::{Host, Notice, Now};
 use crate::operation::Kept;
 use crate::rules::{Rule, Rules};
 pub use login::{Login, is_rejected_login};
@@ -196,7 +196,7 @@ impl<H: Host + Clone> PoolCredential<H> {
 
     /// Records that a [probe](PoolCredential::probe) has failed or timed out. The pool keeps using the previous user.
     pub fn probe_failed(&self) {
-        let now = self.kept.host().now().monotonic;
+        let now = self.kept.host().now();
         self.lock_users().end_probe(now);
     }
 
@@ -290,7 +290,7 @@ impl<H: Host + Clone> PoolCredential<H> {
         }
         let (users, now) = self.lock_and_update_users().ok()?;
         let value = users.accepted_value(now)?;
-        let is_due = self.lock_schedule().claim_check(value.generation, now);
+        let is_due = self.lock_schedule().claim_check(value.generation, now.monotonic);
         Login::new(value, self.epoch()).ok().filter(|_| is_due)
     }
 
@@ -314,8 +314,8 @@ impl<H: Host + Clone> PoolCredential<H> {
     }
 
     /// Locks the users and updates them from the kept credential. Also returns the current time.
-    fn lock_and_update_users(&self) -> Result<(MutexGuard<'_, UserRollover>, Duration)> {
-        let now = self.kept.host().now().monotonic;
+    fn lock_and_update_users(&self) -> Result<(MutexGuard<'_, UserRollover>, Now)> {
+        let now = self.kept.host().now();
         // Read the credential before locking. Reading it may log a warning, and a log handler that uses the pool would
         // deadlock.
         let current = self.kept.current_with_expiry(now);
@@ -323,7 +323,7 @@ impl<H: Host + Clone> PoolCredential<H> {
         match current {
             Ok((value, use_until)) => users.update(value, use_until, now),
             // During a long outage, the last user may still work, so keep it instead of failing every connection.
-            Err(error) if error.code() == Code::CredentialExpired => users.expire(now),
+            Err(error) if error.code() == Code::CredentialExpired => users.expire(),
             Err(error) => {
                 users.withdraw();
                 return Err(error);

@@ -124,6 +124,8 @@ pub(crate) struct CallState {
     inline_attempts: LoginAttempts,
     /// The result of the last login or token renewal. It is kept until `drive` reports it in the login's tracing span.
     pub login_result: Option<Result<(), Code>>,
+    /// The clocks at the current step. Only the lifetime of a token depends on the wall clock.
+    clocks: Now,
     phase: Phase,
 }
 
@@ -172,6 +174,7 @@ impl CallState {
             trial: None,
             inline_attempts: LoginAttempts::default(),
             login_result: None,
+            clocks: Now::ZERO,
             phase: Phase::Start,
         }
     }
@@ -246,6 +249,7 @@ impl CallState {
 
     /// Advances the state machine and returns the next step. Must not be called after [`Step::Done`].
     pub fn step(&mut self, session: &mut Session, now: Now, input: Input) -> Step {
+        self.clocks = now;
         let now = now.monotonic;
         if session.closed {
             return self.on_client_closed(session, now, input);

@@ -1,4 +1,4 @@
-// A monotonic clock that also counts the time that the system sleeps, so that tokens and leases expire on time.
+// A monotonic clock that also counts the time that the system sleeps, so that connections aren't reused after it.
 
 /** The smallest jump of the wall clock that counts as sleep, in milliseconds. */
 const MIN_SLEEP = 1000;
@@ -9,7 +9,7 @@ let previousLead = Number.POSITIVE_INFINITY;
 
 /**
  * Returns milliseconds. `performance.now()` stops during sleep on some systems, so forward jumps of the wall clock are
- * added to it. If the clock was set instead, credentials are renewed early, and calls in flight may time out.
+ * added to it. If the clock was set instead, idle connections are replaced early.
  */
 export function monotonic() {
   const now = performance.now();

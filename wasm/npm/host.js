@@ -6,7 +6,6 @@
 import { isNode, isWorker, sendWithFetch } from "./exchange.js";
 import { interruption, name } from "./failure.js";
 
-export { monotonic } from "./clock.js";
 export { isForeign, isPage } from "./exchange.js";
 
 /**
@@ -14,6 +13,7 @@ export { isForeign, isPage } from "./exchange.js";
  * own, and in edge routes of Next it may.
  */
 export const wakesAcrossTasks = () => !isWorker && typeof EdgeRuntime === "undefined";
+export const monotonic = () => performance.now();
 export const wall = () => Date.now();
 export const warn = (text) => console.warn(`baokit: ${text}`);
 

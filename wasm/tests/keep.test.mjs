@@ -176,6 +176,20 @@ test("a credential expires while the system sleeps, but not if the clock is set 
   client.close();
 });
 
+test("a clock that is set forward costs a renewal, and no new user", async (t) => {
+  const { url, stop } = await devServer();
+  t.after(stop);
+  const client = new Client({ url, token: "root", ...MOUNTS });
+  await createRole(client, { default_ttl: 3600 });
+  const kept = await client.keep(URI);
+  const now = Date.now;
+  t.mock.method(Date, "now", () => now() + 48 * 3_600_000);
+  const second = await client.keep(URI);
+  assert.equal(second.current().generation, 1);
+  await Promise.all([kept.close(), second.close()]);
+  client.close();
+});
+
 describe("in workerd", async () => {
   const [workerd, { url, stop }] = await Promise.all([serveWorker("keep-worker.mjs"), devServer()]);
   after(() => Promise.all([workerd.stop(), stop()]));

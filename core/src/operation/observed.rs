@@ -32,7 +32,7 @@ impl<H: Host> Client<H> {
     /// ```
     #[must_use]
     pub fn stats(&self) -> Stats {
-        let now = self.host.now().monotonic;
+        let now = self.host.now();
         let (token_ttl, credential_ttls) = self.shared.with(|session| {
             (session.tokens.ttl(now).filter(|_| !session.closed).map(|ttl| ttl.as_secs()), session.kept.ttls(now))
         });

@@ -70,7 +70,7 @@ impl<H: Host> Client<H> {
     /// [`RequestRejected`](crate::Code::RequestRejected) if the token can't be renewed.
     pub async fn renew_self(&self, increment: Option<u64>) -> Result<Renewal> {
         let work = async {
-            let sent = self.host.now().monotonic;
+            let sent = self.host.now();
             let call = self.in_login_namespace(call::auth::renew_self(increment)?);
             let operation = self.begin();
             let (response, run) = operation.route_and_send(&call.spec).await?;

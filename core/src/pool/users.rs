@@ -1,9 +1,11 @@
-//! The state machine that chooses between a pool's previous and latest user. All times are on the monotonic clock.
+//! The state machine that chooses between a pool's previous and latest user.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::PROBE_TIMEOUT;
+use crate::expiry::Expiry;
+use crate::host::Now;
 use crate::rules::{Rule, Rules};
 use crate::session::kept::{ChangeReason, KeptValue};
 
@@ -27,7 +29,7 @@ pub(super) enum Recovery {
 #[derive(Debug)]
 struct User {
     value: Arc<KeptValue>,
-    use_until: Duration,
+    use_until: Expiry,
     /// Whether the database accepted it, and hasn't rejected it since.
     is_accepted: bool,
 }
@@ -51,7 +53,7 @@ impl UserRollover {
     }
 
     /// Records the kept credential's current value, which may be a new user.
-    pub fn update(&mut self, value: Arc<KeptValue>, use_until: Duration, now: Duration) {
+    pub fn update(&mut self, value: Arc<KeptValue>, use_until: Expiry, now: Now) {
         self.is_withdrawn = false;
         match &mut self.latest {
             Some(latest) if latest.has_generation(value.generation) => {
@@ -65,7 +67,7 @@ impl UserRollover {
         // The user that is being replaced was revoked. Expire it now, or the pool would keep using it until the new
         // user has logged in.
         if value.reason == ChangeReason::Revoked {
-            self.expire(now);
+            self.expire();
         }
         let replaced = self.latest.replace(User { value, use_until, is_accepted: false });
         let was_accepted = replaced.as_ref().is_some_and(|user| user.is_accepted);
@@ -74,14 +76,14 @@ impl UserRollover {
         if was_accepted || self.usable_previous(now).is_none() {
             self.previous = replaced;
         }
-        self.replication_deadline = now.saturating_add(MAX_REPLICATION_LAG);
-        self.next_probe = now;
+        self.replication_deadline = now.monotonic.saturating_add(MAX_REPLICATION_LAG);
+        self.next_probe = now.monotonic;
     }
 
     /// Records that the latest user is no longer valid.
-    pub fn expire(&mut self, now: Duration) {
+    pub fn expire(&mut self) {
         if let Some(latest) = &mut self.latest {
-            latest.use_until = latest.use_until.min(now);
+            latest.use_until = Expiry::default();
         }
     }
 
@@ -92,40 +94,42 @@ impl UserRollover {
     }
 
     /// Returns the user that new connections log in with, or `None` if there has never been one or it was withdrawn.
-    pub fn serving_value(&self, now: Duration) -> Option<Arc<KeptValue>> {
+    pub fn serving_value(&self, now: Now) -> Option<Arc<KeptValue>> {
         self.serving_user(now).filter(|_| !self.is_withdrawn).map(|user| user.value.clone())
     }
 
     /// Returns the user that new connections log in with, but only if the database has accepted it and it hasn't
     /// expired.
-    pub fn accepted_value(&self, now: Duration) -> Option<Arc<KeptValue>> {
-        self.serving_user(now).filter(|user| user.is_accepted && now < user.use_until).map(|user| user.value.clone())
+    pub fn accepted_value(&self, now: Now) -> Option<Arc<KeptValue>> {
+        self.serving_user(now)
+            .filter(|user| user.is_accepted && !user.use_until.has_passed(now))
+            .map(|user| user.value.clone())
     }
 
     /// Returns the generation of the user that new connections log in with. All earlier users are retired.
-    pub fn oldest_generation(&self, now: Duration) -> u64 {
+    pub fn oldest_generation(&self, now: Now) -> u64 {
         self.serving_user(now).map_or(0, |user| user.value.generation)
     }
 
     /// Returns `true` if the user that new connections log in with has expired.
-    pub fn is_expired(&self, now: Duration) -> bool {
-        self.serving_user(now).is_some_and(|user| now >= user.use_until)
+    pub fn is_expired(&self, now: Now) -> bool {
+        self.serving_user(now).is_some_and(|user| user.use_until.has_passed(now))
     }
 
     /// Returns the latest user for a test login (a probe), if the pool still uses the previous user and a probe is due.
-    pub fn probe(&mut self, now: Duration) -> Option<Arc<KeptValue>> {
-        if self.is_withdrawn || self.usable_previous(now).is_none() || now < self.next_probe {
+    pub fn probe(&mut self, now: Now) -> Option<Arc<KeptValue>> {
+        if self.is_withdrawn || self.usable_previous(now).is_none() || now.monotonic < self.next_probe {
             return None;
         }
         // Schedule the next probe for after this one's timeout. If logins hang, a new probe each second would tie up
         // the pool's connections one by one.
-        self.next_probe = now.saturating_add(PROBE_TIMEOUT + PROBE_INTERVAL);
+        self.next_probe = now.monotonic.saturating_add(PROBE_TIMEOUT + PROBE_INTERVAL);
         self.latest.as_ref().map(|latest| latest.value.clone())
     }
 
     /// Records that a probe has failed, and schedules the next one.
-    pub fn end_probe(&mut self, now: Duration) {
-        self.next_probe = now.saturating_add(PROBE_INTERVAL);
+    pub fn end_probe(&mut self, now: Now) {
+        self.next_probe = now.monotonic.saturating_add(PROBE_INTERVAL);
     }
 
     /// Records that the user `generation` has logged in. If it is the latest, that retires the previous one.
@@ -140,7 +144,7 @@ impl UserRollover {
     }
 
     /// Records that the database has rejected the user `generation`, and returns what to do about it.
-    pub fn reject(&mut self, generation: u64, now: Duration) -> Recovery {
+    pub fn reject(&mut self, generation: u64, now: Now) -> Recovery {
         if self.usable_previous(now).is_some_and(|previous| previous.has_generation(generation)) {
             // A user that worked before was revoked, so the latest user probably was too. Don't wait for replication.
             self.previous = None;
@@ -154,7 +158,7 @@ impl UserRollover {
         self.end_probe(now);
         if self.usable_previous(now).is_some() {
             Recovery::Retry
-        } else if now < self.replication_deadline && self.rules.is_active(Rule::NewUsersAreAwaited) {
+        } else if now.monotonic < self.replication_deadline && self.rules.is_active(Rule::NewUsersAreAwaited) {
             // The user may not have reached the replica yet, and a replacement would have the same problem.
             Recovery::Wait
         } else {
@@ -162,13 +166,13 @@ impl UserRollover {
         }
     }
 
-    fn serving_user(&self, now: Duration) -> Option<&User> {
+    fn serving_user(&self, now: Now) -> Option<&User> {
         self.usable_previous(now).or(self.latest.as_ref())
     }
 
     /// Returns the previous user, as long as it is known to work and hasn't expired.
-    fn usable_previous(&self, now: Duration) -> Option<&User> {
-        let serves = |user: &&User| user.is_accepted && now < user.use_until;
+    fn usable_previous(&self, now: Now) -> Option<&User> {
+        let serves = |user: &&User| user.is_accepted && !user.use_until.has_passed(now);
         self.previous.as_ref().filter(serves).filter(|_| self.rules.is_active(Rule::PreviousUserServes))
     }
 }

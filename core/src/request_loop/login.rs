@@ -12,6 +12,7 @@ use super::{Input, Step};
 use crate::call::auth::{LeasedAuth, LoginResponse};
 use crate::call::{Bearer, Call, status};
 use crate::error::{Code, Error, Result};
+use crate::host::Now;
 use crate::login::{Loader, LoginStep, Method};
 use crate::route::{LeaderAccess, Route, Routing};
 use crate::session::Session;
@@ -23,14 +24,14 @@ use crate::timeouts::{Growth, SHORT_TIMEOUT};
 const FILE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Either the host's next step, or the login's result: the token and the time at which it was requested.
-pub(super) type LoginProgress = ControlFlow<Result<(LeasedAuth, Duration)>, Step>;
+pub(super) type LoginProgress = ControlFlow<Result<(LeasedAuth, Now)>, Step>;
 
 /// A login, renewal or replacement of the token in progress.
 #[derive(Debug)]
 pub(super) struct LoginState {
     pub requester: Requester,
     pub purpose: LoginPurpose,
-    pub began: Duration,
+    pub began: Now,
     deadline: Duration,
     /// When the last request was sent.
     sent: Duration,
@@ -50,7 +51,7 @@ enum Stage {
 }
 
 impl LoginState {
-    pub fn new(requester: Requester, purpose: LoginPurpose, began: Duration, deadline: Duration) -> Self {
+    pub fn new(requester: Requester, purpose: LoginPurpose, began: Now, deadline: Duration) -> Self {
         Self {
             requester,
             purpose,
@@ -73,7 +74,7 @@ impl LoginState {
         match next {
             Ok(LoginStep::Done(grant)) => {
                 let sent = if matches!(self.stage, Stage::Loading) { now } else { self.sent };
-                ControlFlow::Break(Ok((grant, sent)))
+                ControlFlow::Break(Ok((grant, self.began.advanced_to(sent))))
             }
             Ok(LoginStep::Load(loader)) => {
                 self.stage = Stage::Loading;

@@ -10,6 +10,7 @@ use super::{CallState, Phase, Step, grace_period};
 use crate::call::auth::{LeasedAuth, RequestAuth};
 use crate::call::{Bearer, ServerResponse};
 use crate::error::{Code, Error, Result};
+use crate::host::Now;
 use crate::jitter::Jitter;
 use crate::login::LoginStep;
 use crate::session::Session;
@@ -25,7 +26,7 @@ impl CallState {
                 let token = token.clone();
                 self.request.set_proof(token);
             }
-            Bearer::Client => match session.tokens.token_for_request(now, session.rules) {
+            Bearer::Client => match session.tokens.token_for_request(self.clocks, session.rules) {
                 Ok(TokenAction::Use(proof, generation)) => self.use_token(session, proof, generation),
                 Ok(TokenAction::Trial(requester, proof, generation)) => {
                     self.trial = Some(requester);
@@ -39,7 +40,7 @@ impl CallState {
                     if purpose != LoginPurpose::Login {
                         deadline = now.saturating_add(self.renewal_limit(session, now));
                     }
-                    let login = Box::new(LoginState::new(requester, purpose, now, deadline));
+                    let login = Box::new(LoginState::new(requester, purpose, self.clocks, deadline));
                     return self.begin_login(session, now, login, step);
                 }
                 Ok(TokenAction::Wait(waiter, limit)) => {
@@ -185,7 +186,7 @@ impl CallState {
         let error = session.tokens.backoff.explain(now, error);
         // A rejection applies to all waiters. A timeout doesn't: a waiter with a later deadline may still succeed.
         let cutoff = if login.has_expired(now) {
-            self.request.deadline.saturating_add(grace_period(now.saturating_sub(login.began)))
+            self.request.deadline.saturating_add(grace_period(now.saturating_sub(login.began.monotonic)))
         } else {
             Duration::MAX
         };
@@ -201,7 +202,7 @@ impl CallState {
         session: &mut Session,
         now: Duration,
         login: &LoginState,
-        result: Result<(LeasedAuth, Duration)>,
+        result: Result<(LeasedAuth, Now)>,
     ) -> bool {
         let outcome = match result {
             Ok((grant, sent)) => RenewalOutcome::Lease(grant, sent),

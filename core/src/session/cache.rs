@@ -1,6 +1,6 @@
 //! The read cache, and the in-flight reads that callers share. Plain data under the session's lock.
 //!
-//! An entry has three phases. While fresh, it is simply served. After `refresh_from`, one reader refreshes it while the
+//! An entry has three phases. While fresh, it is simply served. From `refresh_age` on, one reader refreshes it while the
 //! others still get the cached value. After its TTL, it must be fetched again, and is only served for a bounded extra
 //! time if the cluster is unavailable.
 //!
@@ -49,7 +49,7 @@ pub(crate) struct Query<'a> {
     pub strong: bool,
     pub max_age: Duration,
     /// When the reader's call began.
-    pub began: Duration,
+    pub began: Now,
     /// The timeout of the reader's call.
     pub timeout: Duration,
 }
@@ -57,7 +57,7 @@ pub(crate) struct Query<'a> {
 impl Query<'_> {
     /// Returns `true` if `entry` meets this reader's requirements. The cache's TTL isn't checked here.
     fn accepts(&self, entry: &Entry, now: Now) -> bool {
-        let age = now.monotonic.saturating_sub(entry.fetched);
+        let age = now.since(entry.fetched);
         let is_live = entry.secret.is_live(now.wall);
         !self.strong && is_live && entry.secret.version() >= self.min_version && age <= self.max_age
     }
@@ -170,17 +170,18 @@ impl Cache {
         let mut has_fallback = false;
         let mut timed_out = false;
         if let Some(entry) = record.entry.as_ref().filter(|entry| query.accepts(entry, at)) {
-            let age = now.saturating_sub(entry.fetched);
+            let age = at.since(entry.fetched);
             has_fallback = age < ttl.saturating_add(stale_if_error);
             is_refresh = age < ttl;
             timed_out = entry.timed_out;
             let is_refreshed_by_another = || {
-                let is_timely_refresh = || is_refresh && now < record.started.saturating_add(stall_limit(true));
+                let is_timely_refresh =
+                    || is_refresh && now < record.started.monotonic.saturating_add(stall_limit(true));
                 // An extended refresh can take 10 s or more, so other readers get the expired value instead of waiting
                 // for it.
                 record.read.is_in_flight(now) && (record.is_extended || is_timely_refresh())
             };
-            if has_fallback && (now < entry.refresh_from || is_refreshed_by_another()) {
+            if has_fallback && (age < entry.refresh_age || is_refreshed_by_another()) {
                 record.is_used = true;
                 self.metrics.record_hit(age, ttl);
                 return Some(Lookup::Hit(Hit { secret: entry.secret.clone(), is_stale: age >= ttl }));
@@ -188,9 +189,10 @@ impl Cache {
         }
 
         // Taking over from a read that waits for a slow server would only send that server a copy.
-        let stalls_at = record.started.saturating_add(stall_limit(has_fallback)).max(timeouts.slow_server_until);
+        let stalls_at =
+            record.started.monotonic.saturating_add(stall_limit(has_fallback)).max(timeouts.slow_server_until);
         let left = stalls_at.saturating_sub(now);
-        let head_start = query.began.saturating_sub(record.started);
+        let head_start = query.began.since(record.started);
         let has_stalled = left.is_zero();
         // Don't join a read in flight that may return outdated data: a strong read needs its own request, the client
         // may have seen a change since the read started, or the read may be older than this reader's `max_age`.
@@ -223,7 +225,7 @@ impl Cache {
         let is_extended = if needs_extension { self.extension.take(now) } else { false };
         record.min_version = query.min_version;
         record.is_overtaken = false;
-        record.started = now;
+        record.started = at;
         record.is_extended = is_extended;
         let limit = if is_extended { Extension::limit(query.timeout) } else { refresh_limit() };
         // Unless the read is extended, its lease on the shared request lasts a day, which is effectively unlimited.
@@ -251,11 +253,10 @@ impl Cache {
         read: &SharedRead,
         secret: &Arc<CachedSecret>,
         last_seen: Option<&LastSeen>,
-        (fetched, at): (Duration, Now),
+        (fetched, at): (Now, Now),
         jitter: u64,
     ) {
         let number = read.record;
-        let now = at.monotonic;
         self.is_reported_stale = false;
         if read.is_extended {
             self.extension.give_back();
@@ -277,14 +278,14 @@ impl Cache {
         }
         // Refresh after 80 to 95% of the TTL, so that clients don't all refresh at the same time.
         let thousandths = 800 + u32::try_from(jitter % 150).unwrap_or_default();
-        let refresh_from = fetched.saturating_add(config.ttl.saturating_mul(thousandths) / 1000);
-        let before = self.store.put(number, secret.clone(), fetched, refresh_from);
+        let refresh_age = config.ttl.saturating_mul(thousandths) / 1000;
+        let before = self.store.put(number, secret.clone(), fetched, refresh_age);
         self.removed.entries.extend(before);
-        self.make_room(config, number, now);
+        self.make_room(config, number, at);
     }
 
     /// Evicts entries until the cache is within its limits, and incrementally sweeps out expired ones.
-    fn make_room(&mut self, config: CacheConfig, number: u32, now: Duration) {
+    fn make_room(&mut self, config: CacheConfig, number: u32, at: Now) {
         while self.store.entries > config.max_entries || self.store.bytes > config.max_bytes {
             // If no other entry is left, the new one is too large by itself.
             let victim = self.store.pick_victim(number).unwrap_or(number);
@@ -295,7 +296,7 @@ impl Cache {
         for _ in 0..2 {
             let next = self.store.advance_sweep();
             let max_age = config.ttl.saturating_add(config.stale_if_error);
-            let is_expired = |entry: &Entry| now.saturating_sub(entry.fetched) >= max_age;
+            let is_expired = |entry: &Entry| at.since(entry.fetched) >= max_age;
             if self.store.get(next).is_some_and(|record| record.entry.as_ref().is_some_and(is_expired)) {
                 self.remove(next);
             }
@@ -313,7 +314,6 @@ impl Cache {
         timeouts: &Timeouts,
         at: Now,
     ) -> Option<Hit> {
-        let now = at.monotonic;
         let config = self.config?;
         let record = self.store.get_mut(read.record).filter(|record| record.read.is_owned_by(&read.requester))?;
         let mut fallback = None;
@@ -325,10 +325,11 @@ impl Cache {
         if let Some(entry) = record.entry.as_mut().filter(|_| keeps_entry) {
             self.last_failure = Some(error.code());
             // A connect timeout has the same code as a refused connection, so also check whether a time limit expired.
-            entry.timed_out = error.code() == Code::DeadlineExceeded || timeouts.last_expiry > Some(record.started);
+            entry.timed_out =
+                error.code() == Code::DeadlineExceeded || timeouts.last_expiry > Some(record.started.monotonic);
             // Keep serving the entry, and let one reader retry later.
-            entry.refresh_from = now.saturating_add(RETRY_DELAY).min(entry.fetched.saturating_add(max_age));
-            let age = now.saturating_sub(entry.fetched);
+            let age = at.since(entry.fetched);
+            entry.refresh_age = age.saturating_add(RETRY_DELAY).min(max_age);
             if query.accepts(entry, at) && age < max_age {
                 self.metrics.record_hit(age, config.ttl);
                 fallback = Some(Hit { secret: entry.secret.clone(), is_stale: age >= config.ttl });

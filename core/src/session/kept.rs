@@ -12,6 +12,7 @@ use std::time::Duration;
 use event_listener::{Event, EventListener};
 
 use crate::hash::HashMap;
+use crate::host::Now;
 use crate::rules::Rules;
 use crate::secret::SecretValue;
 use crate::uri::{EngineUri, SecretUri};
@@ -133,7 +134,7 @@ impl KeptEntries {
     }
 
     /// Returns, for each secrets engine, the shortest remaining lifetime of its dynamic credentials, in seconds.
-    pub fn ttls(&self, now: Duration) -> BTreeMap<String, u64> {
+    pub fn ttls(&self, now: Now) -> BTreeMap<String, u64> {
         let mut ttls = BTreeMap::new();
         for (entry, _) in self.open.values().filter(|(entry, _)| entry.source.creates_credentials()) {
             if let Source::Database(uri) | Source::Certificate(uri, _) = &entry.source

@@ -8,7 +8,9 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::call::auth::TokenInfo;
+use crate::expiry::Expiry;
 use crate::hash::{HashMap, HashSet};
+use crate::host::Now;
 use crate::secret::SecretValue;
 
 /// The maximum number of tracked leases. Further leases aren't recorded, and so are treated as if another process had
@@ -23,34 +25,36 @@ pub(crate) struct ParentToken {
     /// Tells tokens apart if they have no accessor.
     creation_time: u64,
     is_batch: bool,
-    /// The monotonic expiry time, or `None` if the token never expires.
-    expires_at: Option<Duration>,
+    /// `None` if the token never expires.
+    pub expires_at: Option<Expiry>,
     /// The TTL that the token was created with.
     full_ttl: Duration,
 }
 
 impl ParentToken {
     /// Creates a snapshot from the result of a token lookup that was sent at `sent`.
-    pub fn new(token: &TokenInfo, sent: Duration) -> Self {
+    pub fn new(token: &TokenInfo, sent: Now) -> Self {
         // Subtract half a second, since OpenBao rounds the TTL to the nearest second.
         let ttl = Duration::from_secs(token.ttl()).saturating_sub(Duration::from_millis(500));
         Self {
             accessor: token.accessor().to_owned(),
             creation_time: token.creation_time,
             is_batch: token.is_batch,
-            expires_at: (token.ttl() > 0).then(|| sent.saturating_add(ttl)),
+            expires_at: (token.ttl() > 0).then(|| Expiry::after(sent, ttl)),
             full_ttl: Duration::from_secs(token.full_ttl),
         }
     }
 
     /// Postpones the expiry time to `time`, if it is earlier than that.
-    pub fn extend_to(&mut self, time: Duration) {
-        self.expires_at = self.expires_at.map(|expires_at| expires_at.max(time));
+    pub fn extend_to(&mut self, time: Expiry) {
+        if self.expires_at.is_some_and(|expires_at| expires_at.monotonic < time.monotonic) {
+            self.expires_at = Some(time);
+        }
     }
 
     /// Returns the remaining lifetime, or `None` if the token never expires.
-    pub fn remaining(&self, now: Duration) -> Option<Duration> {
-        self.expires_at.map(|expires_at| expires_at.saturating_sub(now))
+    pub fn remaining(&self, now: Now) -> Option<Duration> {
+        self.expires_at.map(|expires_at| expires_at.remaining(now))
     }
 
     fn is_same_token(&self, other: &Self) -> bool {
@@ -59,7 +63,7 @@ impl ParentToken {
 
     /// Returns the time at which this token's leases expire with it. `None` if the token never expires, or if it is a
     /// batch token, whose leases OpenBao already caps.
-    fn lease_deadline(&self) -> Option<Duration> {
+    fn lease_deadline(&self) -> Option<Expiry> {
         self.expires_at.filter(|_| !self.is_batch)
     }
 }
@@ -77,22 +81,24 @@ pub(crate) struct Leases {
     /// The PKI roles whose certificates have turned out to have a lease.
     leasing_roles: HashSet<String>,
     /// The earliest time to renew or replace the token again, after an attempt failed to extend its lifetime.
-    refresh_from: Duration,
+    refresh_from: Expiry,
 }
 
 impl Leases {
     /// Returns `true` if `token` should be renewed or replaced before it creates or renews a lease.
-    pub fn needs_refresh(&self, token: &ParentToken, now: Duration) -> bool {
+    pub fn needs_refresh(&self, token: &ParentToken, now: Now) -> bool {
         // A lease expires with its token, so refresh a token that has less than two thirds of its TTL left.
-        let is_aging = token.remaining(now).is_some_and(|remaining| remaining < token.full_ttl / 3 * 2);
-        is_aging && now >= self.refresh_from
+        // The server has just reported the expiry, so a step of the wall clock is no reason for a login.
+        let remaining = token.expires_at.map(|expires_at| expires_at.monotonic.saturating_sub(now.monotonic));
+        let is_aging = remaining.is_some_and(|remaining| remaining < token.full_ttl / 3 * 2);
+        is_aging && self.refresh_from.has_passed(now)
     }
 
     /// Call this after trying to refresh `token`. If it still needs a refresh, further attempts are paused for a third
     /// of its remaining lifetime.
-    pub fn postpone_refresh(&mut self, token: &ParentToken, now: Duration) {
+    pub fn postpone_refresh(&mut self, token: &ParentToken, now: Now) {
         if self.needs_refresh(token, now) {
-            self.refresh_from = now.saturating_add(token.remaining(now).unwrap_or_default() / 3);
+            self.refresh_from = Expiry::after(now, token.remaining(now).unwrap_or_default() / 3);
         }
     }
 
@@ -109,12 +115,12 @@ impl Leases {
     }
 
     /// Records the lease that `token` created, and corrects its duration in `response`.
-    pub fn record_created_lease(&mut self, response: &mut SecretValue, token: ParentToken, now: Duration) {
+    pub fn record_created_lease(&mut self, response: &mut SecretValue, token: ParentToken, now: Now) {
         self.cap_duration(response, now, |_| Some(token));
     }
 
     /// Corrects the lease duration in a renewal `response`. `token` is the token that sent the renewal.
-    pub fn record_renewed_lease(&mut self, response: &mut SecretValue, token: ParentToken, now: Duration) {
+    pub fn record_renewed_lease(&mut self, response: &mut SecretValue, token: ParentToken, now: Now) {
         self.cap_duration(response, now, |parent| match parent {
             // Renewing a lease with a newer token doesn't move it to that token: it still expires with the old one.
             Some(parent) if !parent.is_same_token(&token) => Some(parent),
@@ -134,7 +140,7 @@ impl Leases {
     fn cap_duration(
         &mut self,
         response: &mut SecretValue,
-        now: Duration,
+        now: Now,
         find_parent: impl FnOnce(Option<ParentToken>) -> Option<ParentToken>,
     ) {
         let Some(response) = response.expose_mut().as_object_mut() else { return };
@@ -145,7 +151,7 @@ impl Leases {
         let recorded_parent = leases.remove(&id).map(|lease| lease.parent);
         let parent = find_parent(recorded_parent);
         let duration = match parent.as_ref().map(ParentToken::lease_deadline) {
-            Some(Some(expires_at)) => granted.min(expires_at.saturating_sub(now).as_secs()),
+            Some(Some(expires_at)) => granted.min(expires_at.remaining(now).as_secs()),
             Some(None) => granted,
             None => 0,
         };
@@ -155,7 +161,7 @@ impl Leases {
         }
 
         if leases.len() >= MAX_LEASES {
-            leases.retain(|_, lease| lease.expires_at > now);
+            leases.retain(|_, lease| lease.expires_at > now.monotonic);
         }
         let has_room = leases.len() < MAX_LEASES;
         // Record the lease only if its parent token limits its lifetime. Other leases need no correction.
@@ -163,7 +169,7 @@ impl Leases {
             && parent.lease_deadline().is_some()
             && has_room
         {
-            leases.insert(id, Lease { parent, expires_at: now.saturating_add(Duration::from_secs(granted)) });
+            leases.insert(id, Lease { parent, expires_at: now.monotonic.saturating_add(Duration::from_secs(granted)) });
         }
     }
 }

@@ -14,6 +14,8 @@ use self::rejections::Rejections;
 use crate::call::auth::{LeasedAuth, Renewal, RequestAuth, lookup_token_lease, renew_token};
 use crate::config::Credential;
 use crate::error::{Code, Error, Result};
+use crate::expiry::Expiry;
+use crate::host::Now;
 use crate::jitter::Jitter;
 use crate::login::backoff::LoginBackoff;
 use crate::login::{Login, LoginStep, Method};
@@ -47,7 +49,7 @@ struct Token {
     is_refresh_requested: bool,
     /// The expiry time that `keep_token_alive` looked up, possibly before `lease` is known. It is only used for the
     /// client's `stats`.
-    reported_expiry: Option<Duration>,
+    reported_expiry: Option<Expiry>,
 }
 
 /// What a call must do to get a token.
@@ -91,7 +93,7 @@ pub(crate) enum RefreshStatus {
 /// The outcome of a renewal.
 pub(crate) enum RenewalOutcome {
     /// The new lease, and the time at which it was requested.
-    Lease(LeasedAuth, Duration),
+    Lease(LeasedAuth, Now),
     Refused,
     NoResponse,
 }
@@ -182,15 +184,15 @@ impl Tokens {
 
     /// Decides how a request gets its token. A token that the application supplied is used immediately; its lease is
     /// only looked up some seconds later.
-    pub fn token_for_request(&mut self, now: Duration, rules: Rules) -> Result<TokenAction> {
+    pub fn token_for_request(&mut self, now: Now, rules: Rules) -> Result<TokenAction> {
         let lease = self.token.as_ref().and_then(|token| token.lease);
-        let is_expired = lease.is_some_and(|lease| now >= lease.use_until);
+        let is_expired = lease.is_some_and(|lease| now.monotonic >= lease.use_until.monotonic);
         // Another process may have renewed a supplied token, so use it until the server rejects it.
         let is_usable = !is_expired || self.is_supplied();
         let reserved = if is_usable { self.reserve_use() } else { None };
         match reserved {
             Some((proof, generation)) => self.use_or_refresh(proof, generation, lease, now),
-            None => self.log_in_or_wait(now, rules),
+            None => self.log_in_or_wait(now.monotonic, rules),
         }
     }
 
@@ -200,8 +202,9 @@ impl Tokens {
         proof: RequestAuth,
         generation: Generation,
         lease: Option<Lease>,
-        now: Duration,
+        at: Now,
     ) -> Result<TokenAction> {
+        let now = at.monotonic;
         // With inline authentication, every request is a login, so concurrent requests with a wrong password would lock
         // the user out. One request tests the credential while the others wait.
         if self.is_inline() && self.backoff.needs_trial(now) {
@@ -211,8 +214,10 @@ impl Tokens {
             });
         }
 
+        // Don't renew a limited-use token: the renewal would take a use that another request may have reserved.
+        let can_renew = lease.is_some_and(|lease| lease.renewable) && !self.has_limited_uses();
         let is_scheduled = match (lease, &mut self.lookup) {
-            (Some(lease), _) => now >= lease.refresh_from,
+            (Some(lease), _) => lease.is_due(at, can_renew),
             (None, Some(lookup)) => lookup.record_use(now),
             (None, None) => false,
         };
@@ -226,15 +231,11 @@ impl Tokens {
             return Ok(TokenAction::Use(proof, generation));
         }
 
-        // Don't renew a limited-use token: the renewal would take a use that another request may have reserved.
-        let may_renew = !self.has_limited_uses();
         let (step, purpose) = match (proof.token(), lease) {
             // The client never renews a token from a file or function. It loads the token again instead.
             (_, None) if self.has_token_loader() => (self.login.begin()?, LoginPurpose::Replacement),
             (Some(token), None) => (LoginStep::Send(lookup_token_lease(token.clone())), LoginPurpose::Renewal),
-            (Some(token), Some(lease)) if lease.renewable && may_renew => {
-                (LoginStep::Send(renew_token(token.clone())), LoginPurpose::Renewal)
-            }
+            (Some(token), Some(_)) if can_renew => (LoginStep::Send(renew_token(token.clone())), LoginPurpose::Renewal),
             (_, Some(_)) if self.logs_in() => (self.login.begin()?, LoginPurpose::Replacement),
             _ => return Ok(TokenAction::Use(proof, generation)),
         };
@@ -295,19 +296,19 @@ impl Tokens {
     }
 
     /// Returns the current token's generation, and until when it is usable according to its login or last renewal.
-    pub fn usable_until(&self) -> Option<(Generation, Duration)> {
+    pub fn usable_until(&self) -> Option<(Generation, Expiry)> {
         self.token.as_ref().and_then(|token| Some((token.generation, token.lease?.use_until)))
     }
 
     /// Returns how long the token remains usable, which is zero if it was rejected and has no replacement yet.
-    pub fn ttl(&self, now: Duration) -> Option<Duration> {
+    pub fn ttl(&self, now: Now) -> Option<Duration> {
         let Some(token) = &self.token else { return (self.generations > 0).then_some(Duration::ZERO) };
         let expiry = token.lease.map(|lease| lease.use_until).or(token.reported_expiry)?;
-        Some(expiry.saturating_sub(now))
+        Some(expiry.remaining(now))
     }
 
     /// Records the expiry time that a lookup of the token reported.
-    pub fn record_expiry(&mut self, expiry: Option<Duration>) {
+    pub fn record_expiry(&mut self, expiry: Option<Expiry>) {
         if let Some(token) = &mut self.token {
             token.reported_expiry = expiry;
         }
@@ -353,7 +354,7 @@ impl Tokens {
     }
 
     /// Completes a login or replacement with a token that was requested at `sent`.
-    pub fn complete_login(&mut self, requester: &Requester, grant: LeasedAuth, sent: Duration, jitter: Jitter) {
+    pub fn complete_login(&mut self, requester: &Requester, grant: LeasedAuth, sent: Now, jitter: Jitter) {
         let is_owner = self.request.finish(requester, None);
         // If this login stalled and another call took over, keep that call's token and discard this one.
         if is_owner {
@@ -402,7 +403,7 @@ impl Tokens {
                 return true;
             }
             (RenewalOutcome::NoResponse, Some(old_lease)) => Some(old_lease.after_no_response(now)),
-            (RenewalOutcome::Refused, _) => old_lease.map(|lease| lease.after_refusal(now)),
+            (RenewalOutcome::Refused, _) => old_lease.map(Lease::after_refusal),
             (RenewalOutcome::Lease(grant, sent), _) => {
                 self.compute_lease(&grant, sent, jitter).map(|lease| lease.as_renewal_of(old_lease))
             }
@@ -412,13 +413,7 @@ impl Tokens {
     }
 
     /// Updates the lease after the application renewed the token `generation` with a request sent at `sent`.
-    pub fn record_renewal_by_caller(
-        &mut self,
-        generation: Generation,
-        renewal: Renewal,
-        sent: Duration,
-        jitter: Jitter,
-    ) {
+    pub fn record_renewal_by_caller(&mut self, generation: Generation, renewal: Renewal, sent: Now, jitter: Jitter) {
         let Some(token) = self.token.as_ref().filter(|token| token.generation == generation) else { return };
         // Update the lease only if the client manages it. Storing a lease would otherwise make the client renew a token
         // that it must leave alone, such as one from a file.
@@ -438,7 +433,7 @@ impl Tokens {
     }
 
     /// Computes the lease of a token that was requested at `sent`. Returns `None` if it doesn't expire.
-    fn compute_lease(&self, grant: &LeasedAuth, sent: Duration, jitter: Jitter) -> Option<Lease> {
+    fn compute_lease(&self, grant: &LeasedAuth, sent: Now, jitter: Jitter) -> Option<Lease> {
         let length = Duration::from_secs(grant.initial_lease_duration);
         let refresh_window = if self.is_supplied() {
             // A token that the application supplied can't be replaced, so renew it halfway through its lease. With a

@@ -232,6 +232,10 @@ type Server = Box<dyn FnMut(&Seen) -> (Duration, Reply)>;
 
 struct Inner {
     clock: Clock,
+    /// The time that `clock` has missed.
+    paused_for: Cell<Duration>,
+    /// How far the client's wall clock is ahead of the server's.
+    clock_error: Cell<Duration>,
     seen: RefCell<Vec<Seen>>,
     notices: RefCell<Vec<String>>,
     in_flight: Cell<usize>,
@@ -302,6 +306,8 @@ impl World {
     pub(crate) fn on(clock: &Clock, server: impl FnMut(&Seen) -> (Duration, Reply) + 'static) -> Self {
         Self(Rc::new(Inner {
             clock: clock.clone(),
+            paused_for: Cell::default(),
+            clock_error: Cell::default(),
             seen: RefCell::default(),
             notices: RefCell::default(),
             in_flight: Cell::default(),
@@ -411,7 +417,7 @@ impl World {
 
     /// The virtual time since the start.
     pub fn elapsed(&self) -> Duration {
-        self.0.clock.now()
+        self.0.clock.now() + self.0.paused_for.get()
     }
 
     /// All requests, in order.
@@ -464,6 +470,16 @@ impl World {
         self.run(self.sleep(Duration::from_secs(seconds)));
     }
 
+    /// Pauses the client's machine: `length` passes for the server and the wall clock, but not for the monotonic clock.
+    pub fn pause(&self, length: Duration) {
+        self.0.paused_for.set(self.0.paused_for.get() + length);
+    }
+
+    /// Sets the client's wall clock ahead of the server's.
+    pub fn set_clock_ahead(&self, error: Duration) {
+        self.0.clock_error.set(error);
+    }
+
     /// Runs a future to completion.
     pub fn run<T>(&self, work: impl Future<Output = T>) -> T {
         self.run_all([work]).pop().unwrap()
@@ -507,7 +523,7 @@ async fn deliver(request: &Request, reply: Reply) -> Result<Response, Failure> {
 
 impl Host for World {
     fn now(&self) -> Now {
-        Now { monotonic: self.elapsed(), wall: START + self.elapsed() }
+        Now { monotonic: self.0.clock.now(), wall: START + self.elapsed() + self.0.clock_error.get() }
     }
 
     fn random(&self, buffer: &mut [u8]) {

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
+mod clocks;
+mod freezes;
 mod parent_token;
 mod stalled;
 

@@ -41,18 +41,20 @@ struct Pool {
     connect_timeout: Duration,
     /// When it was created, by hyper's clock, which stops while the system is suspended.
     created: Instant,
-    /// The same moment, by the clock that keeps running.
-    created_uptime: Duration,
+    /// The same moment, by the clocks that keep running. Only the wall clock counts the pause of a virtual machine.
+    created_at: baokit_core::Now,
 }
 
 impl Pool {
     fn new(client: Client, connect_timeout: Duration) -> Self {
-        Self { client, connect_timeout, created: Instant::now(), created_uptime: baokit_os::now().monotonic }
+        Self { client, connect_timeout, created: Instant::now(), created_at: baokit_os::now() }
     }
 
     /// Returns `true` if the system has been suspended, so that hyper underestimates how long connections were idle.
     fn was_suspended(&self) -> bool {
-        let age = baokit_os::now().monotonic.saturating_sub(self.created_uptime);
+        let now = baokit_os::now();
+        let wall_age = now.wall.saturating_sub(self.created_at.wall);
+        let age = now.monotonic.saturating_sub(self.created_at.monotonic).max(wall_age);
         age.saturating_sub(self.created.elapsed()) > MIN_SUSPENSION
     }
 }
@@ -214,5 +216,11 @@ mod tests {
         std::thread::sleep(MIN_SUSPENSION + Duration::from_millis(50));
         clients.for_node(node, CONNECT_TIMEOUT).unwrap();
         assert!(pool().as_ref().unwrap().created < stopped);
+
+        // Only the wall clock advances.
+        let created = pool().as_ref().unwrap().created;
+        pool().as_mut().unwrap().created_at.wall -= Duration::from_secs(3600);
+        clients.for_node(node, CONNECT_TIMEOUT).unwrap();
+        assert!(pool().as_ref().unwrap().created > created);
     }
 }

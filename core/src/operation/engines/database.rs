@@ -146,7 +146,7 @@ impl<H: Host> Operation<'_, H> {
         }
         let token = self.ensure_fresh_token().await?;
         let mut fields = action.flatten_response(self.send_engine_call(action, call).await?);
-        let now = self.client.host.now().monotonic;
+        let now = self.client.host.now();
         self.with_session(|session| match action {
             _ if !session.rules.is_active(Rule::LeaseExpiresWithToken) => {}
             EngineAction::Lease => session.leases.record_created_lease(&mut fields, token, now),

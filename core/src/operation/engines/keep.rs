@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use super::CertificateRequest;
 use crate::error::{Code, Error, Result};
-use crate::host::{Host, SIGNAL_POLL_INTERVAL, within};
+use crate::expiry::Expiry;
+use crate::host::{Host, Now, SIGNAL_POLL_INTERVAL, within};
 use crate::observe::Initiator;
 use crate::operation::{Client, MAX_SLEEP};
 use crate::rules::Rules;
@@ -35,7 +36,8 @@ impl<H: Host + Clone> Client<H> {
     /// | `openbao+database://database/static-creds/app` | reads the password again when it is rotated |
     /// | `openbao+kv2://secret/app` | reads the secret again every 30 s |
     ///
-    /// All handles for one URI on one client, including its clones, share one credential.
+    /// All handles for one URI on one client, including its clones, share one credential. If it is due for renewal,
+    /// this call [waits for that](Kept::catch_up), so a function that is frozen between requests can call it in each.
     ///
     /// # Errors
     /// Those of [`Client::lease`] or [`Client::read`].
@@ -104,12 +106,14 @@ impl<H: Host + Clone> Kept<H> {
     }
 
     /// Like [`Kept::current`], but also returns when the value stops being valid unless it is renewed.
-    pub(crate) fn current_with_expiry(&self, now: Duration) -> Result<(Arc<KeptValue>, Duration)> {
-        self.map_current(now, |value, upkeep| (value, now.saturating_add(upkeep.ttl(now).unwrap_or(Duration::MAX))))
+    pub(crate) fn current_with_expiry(&self, now: Now) -> Result<(Arc<KeptValue>, Expiry)> {
+        self.map_current(now, |value, upkeep| {
+            (value, upkeep.ttl(now).map_or(Expiry::NEVER, |ttl| Expiry::after(now, ttl)))
+        })
     }
 
     /// Like [`Kept::current`], but passes the value and the upkeep state through `map`, under the same lock.
-    fn map_current<T>(&self, now: Duration, map: impl Fn(Arc<KeptValue>, &Upkeep) -> T) -> Result<T> {
+    fn map_current<T>(&self, now: Now, map: impl Fn(Arc<KeptValue>, &Upkeep) -> T) -> Result<T> {
         let value = |upkeep: &Upkeep, stall| {
             self.error_if_closed(upkeep).unwrap_or_else(|| upkeep.current(now, stall)).map(|value| map(value, upkeep))
         };
@@ -117,7 +121,7 @@ impl<H: Host + Clone> Kept<H> {
         on_time.unwrap_or_else(|| {
             // A job is overdue. Timers stop while the system is suspended, so the background task may only need a
             // wakeup.
-            let stall = self.task.wake_background(now);
+            let stall = self.task.wake_background(now.monotonic);
             self.task.entry.with(|state| value(&state.upkeep, stall))
         })
     }
@@ -171,25 +175,39 @@ impl<H: Host + Clone> Kept<H> {
     /// [`RateLimited`](Code::RateLimited) after five replacements in a row; one more is allowed every five minutes.
     /// Otherwise those of [`Client::keep`].
     pub async fn refresh(&self) -> Result<Arc<KeptValue>> {
-        let since = self.task.now();
+        let since = self.task.now().monotonic;
         let replacement = self
             .run_until(TaskRole::Caller, self.task.deadline(), |upkeep, now| upkeep.request_replacement(since, now));
         self.task.client.span("keep.refresh", &self.task.entry.source.uri()).run(replacement).await
     }
 
-    /// Waits for a valid value. If [`Kept::upkeep`] isn't running, as on Workers, it first does the work that is due.
+    /// Waits for a valid value, and for the job of [`Kept::upkeep`] that is due or running. While the value is valid,
+    /// it waits at most 2 s or half the timeout. Without that task, as on Workers, it does the due work itself.
     ///
     /// # Errors
     /// Those of [`Client::keep`].
     pub async fn catch_up(&self) -> Result<Arc<KeptValue>> {
-        let since = self.task.now();
+        let since = self.task.now().monotonic;
         let has_runner = self.task.entry.with(|state| state.has_runner);
         let deadline = self.task.deadline();
-        let value = |upkeep: &mut Upkeep, now| match upkeep.any_value(since, now) {
-            Some(Ok(_)) if !has_runner && upkeep.has_work(now) && now < deadline => None,
+        if has_runner {
+            self.wait_for_background_job(since).await;
+        }
+        let value = |upkeep: &mut Upkeep, now: Now| match upkeep.any_value(since, now) {
+            Some(Ok(_)) if !has_runner && upkeep.has_work(now) && now.monotonic < deadline => None,
             result => result,
         };
         self.run_until(TaskRole::CatchUp, deadline, value).await
+    }
+
+    /// Gives the background task time to update a value that is still valid. A serverless platform freezes the process
+    /// when its request ends, which may always be before the job's response arrives.
+    async fn wait_for_background_job(&self, since: Duration) {
+        let deadline = since.saturating_add(CATCH_UP_LIMIT.min(self.task.client.timeout / 2));
+        let is_settled = |upkeep: &mut Upkeep, now| (!upkeep.expects_update(now)).then_some(Ok(()));
+        if self.run_until(TaskRole::Caller, deadline, is_settled).await.is_err() {
+            self.task.entry.with(|state| state.upkeep.mark_job_slow());
+        }
     }
 
     /// Closes the handle. Closing the last handle for a URI stops the upkeep and revokes the leases. This waits at most
@@ -209,7 +227,8 @@ impl<H: Host + Clone> Kept<H> {
             return;
         }
         let is_finished = |upkeep: &mut Upkeep, now| upkeep.is_finished(now).then_some(Ok(()));
-        let result = self.task.run_until(TaskRole::Caller, self.task.now().saturating_add(timeout), is_finished).await;
+        let result =
+            self.task.run_until(TaskRole::Caller, self.task.now().monotonic.saturating_add(timeout), is_finished).await;
         if result.is_err() && self.task.entry.with(|state| state.upkeep.has_unrevoked()) {
             self.task.warn_not_revoked(&format!("OpenBao didn't confirm the revocation within {timeout:?}"));
         }
@@ -220,8 +239,12 @@ impl<H: Host + Clone> Kept<H> {
         &self,
         role: TaskRole,
         deadline: Duration,
-        mut result: impl FnMut(&mut Upkeep, Duration) -> Option<Result<T>>,
+        mut result: impl FnMut(&mut Upkeep, Now) -> Option<Result<T>>,
     ) -> Result<T> {
+        // Wake the background task if a job is due. Its timer may not have counted a pause of the system.
+        let now = self.task.now();
+        self.task.entry.with(|state| state.upkeep.has_changed |= state.has_runner && state.upkeep.has_work(now));
+
         let result = |upkeep: &mut Upkeep, now| self.error_if_closed(upkeep).or_else(|| result(upkeep, now));
         self.task.run_until(role, deadline, result).await
     }
@@ -287,12 +310,12 @@ enum TaskRole {
 }
 
 impl<H: Host + Clone> Task<H> {
-    fn now(&self) -> Duration {
-        self.client.host.now().monotonic
+    fn now(&self) -> Now {
+        self.client.host.now()
     }
 
     fn deadline(&self) -> Duration {
-        self.now().saturating_add(self.client.timeout)
+        self.now().monotonic.saturating_add(self.client.timeout)
     }
 
     /// Runs or waits for the jobs of the [`Upkeep`] state machine, until `result` returns `Some` or `deadline` passes.
@@ -300,7 +323,7 @@ impl<H: Host + Clone> Task<H> {
         &self,
         role: TaskRole,
         deadline: Duration,
-        mut result: impl FnMut(&mut Upkeep, Duration) -> Option<Result<T>>,
+        mut result: impl FnMut(&mut Upkeep, Now) -> Option<Result<T>>,
     ) -> Result<T> {
         let host = &self.client.host;
         let caller = if role == TaskRole::Runner { Initiator::Background } else { Initiator::Operation };
@@ -308,10 +331,10 @@ impl<H: Host + Clone> Task<H> {
         loop {
             let changed = host.wakes_across_tasks().then(|| self.entry.listen());
             let now = self.now();
-            let job_deadline = deadline.min(now.saturating_add(self.client.timeout));
+            let job_deadline = deadline.min(now.monotonic.saturating_add(self.client.timeout));
             let step = self.entry.with(|state| match result(&mut state.upkeep, now) {
                 Some(result) => Err(result),
-                None if now >= deadline => Err(Err(state.upkeep.wait_timeout_error())),
+                None if now.monotonic >= deadline => Err(Err(state.upkeep.wait_timeout_error())),
                 None if role != TaskRole::Runner && state.has_runner => Ok(Step::WaitUntil(deadline)),
                 None => Ok(state.upkeep.next_step(now, job_deadline, limit)),
             });
@@ -323,10 +346,10 @@ impl<H: Host + Clone> Task<H> {
                     Box::pin(self.run_job(job, number, deadline, caller)).await;
                 }
                 (Ok(Step::WaitUntil(time)), Some(changed)) => {
-                    within(host, time.min(deadline).saturating_sub(now).min(MAX_SLEEP), changed).await;
+                    within(host, time.min(deadline).saturating_sub(now.monotonic).min(MAX_SLEEP), changed).await;
                 }
                 (Ok(Step::WaitUntil(time)), None) => {
-                    host.sleep(time.saturating_sub(now).min(SIGNAL_POLL_INTERVAL)).await
+                    host.sleep(time.saturating_sub(now.monotonic).min(SIGNAL_POLL_INTERVAL)).await
                 }
             }
         }

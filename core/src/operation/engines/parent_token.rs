@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::call::auth::{lookup_self, renew_self};
 use crate::error::{Code, Error, Result};
+use crate::expiry::Expiry;
 use crate::host::{Host, Notice};
 use crate::observe::Initiator;
 use crate::operation::{Client, Operation};
@@ -33,19 +34,18 @@ impl<H: Host> Client<H> {
     /// [`Notice::UpkeepFailed`], and retried.
     #[cfg_attr(not(semver_checks), doc(hidden))]
     pub async fn keep_token_alive(&self) {
-        let mut due = Duration::ZERO;
+        let mut due = Expiry::default();
         let mut is_failing = false;
         while self.sleep_until(due).await {
             let operation = self.begin_without_slot();
             let result =
                 self.span_for(Initiator::Background, "keep_token_alive", "").run(operation.ensure_fresh_token()).await;
-            let now = self.host.now().monotonic;
+            let now = self.host.now();
             let pause = match result {
                 Ok(token) => {
                     is_failing = false;
                     let remaining = token.remaining(now);
-                    let expiry = remaining.map(|remaining| now.saturating_add(remaining));
-                    self.shared.with(|session| session.tokens.record_expiry(expiry));
+                    self.shared.with(|session| session.tokens.record_expiry(token.expires_at));
                     let pause = (remaining.unwrap_or(Duration::MAX) / 2).min(MAX_CHECK_INTERVAL);
                     // Keep the jitter small: a check refreshes the token only after a third of its TTL has passed.
                     pause.saturating_sub(self.jitter().up_to(pause / 5))
@@ -68,7 +68,7 @@ impl<H: Host> Client<H> {
                     }
                 }
             };
-            due = now.saturating_add(pause.max(MIN_CHECK_INTERVAL));
+            due = Expiry::after(now, pause.max(MIN_CHECK_INTERVAL));
         }
     }
 }
@@ -87,11 +87,11 @@ impl<H: Host> Operation<'_, H> {
         let usable_until = || self.with_session(|session| session.tokens.usable_until());
         let mut token = self.look_up_renewed_token(usable_until()).await?;
         for _ in 0..MAX_REFRESHES {
-            let now = host.now().monotonic;
+            let now = host.now();
             let before = usable_until();
             let refresh = self.with_session(|session| {
                 let is_needed = session.leases.needs_refresh(&token, now);
-                is_needed.then(|| session.tokens.request_refresh(now))
+                is_needed.then(|| session.tokens.request_refresh(now.monotonic))
             });
             match refresh {
                 // A proxy with auto-auth renews its token only shortly before expiry. Leases are capped at the token's
@@ -105,14 +105,14 @@ impl<H: Host> Operation<'_, H> {
                 }
                 None | Some(RefreshStatus::Impossible) => return Ok(token),
                 Some(RefreshStatus::InFlight(waiter, limit)) => {
-                    waiter.wait(host, limit.min(self.deadline.saturating_sub(now))).await;
+                    waiter.wait(host, limit.min(self.deadline.saturating_sub(now.monotonic))).await;
                 }
                 // The session will renew or replace the token before the next request, which is the lookup below.
                 Some(RefreshStatus::Requested) => {}
             }
             token = self.look_up_renewed_token(before).await?;
         }
-        let now = host.now().monotonic;
+        let now = host.now();
         self.with_session(|session| session.leases.postpone_refresh(&token, now));
         Ok(token)
     }
@@ -122,10 +122,10 @@ impl<H: Host> Operation<'_, H> {
     /// The result is zero if the token was replaced, or if its lookup failed with a retryable error. After any other
     /// error, it warns and returns `None`.
     pub(super) async fn token_lifetime(&self, generation: Option<Generation>) -> Option<Duration> {
-        let now = || self.client.host.now().monotonic;
+        let now = || self.client.host.now();
         let remaining = match self.with_session(|session| session.tokens.usable_until()) {
-            Some((_, until)) => Some(until.saturating_sub(now())),
-            None => match self.look_up_token().await {
+            Some((_, until)) if !until.has_passed(now()) => Some(until.remaining(now())),
+            _ => match self.look_up_token().await {
                 Ok(token) => token.remaining(now()),
                 Err(error) if error.is_retryable() => Some(Duration::ZERO),
                 Err(error) => {
@@ -140,14 +140,14 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Looks up the client's token, and accounts for a renewal since `before`, an earlier result of `usable_until`.
-    async fn look_up_renewed_token(&self, before: Option<(Generation, Duration)>) -> Result<ParentToken> {
+    async fn look_up_renewed_token(&self, before: Option<(Generation, Expiry)>) -> Result<ParentToken> {
         let mut token = self.look_up_token().await?;
         let after = self.with_session(|session| session.tokens.usable_until());
         // The lookup may have overtaken another call's renewal, or come from a standby that hasn't applied it yet. So
         // if the same token was renewed, use the expiry time from the renewal's response.
         if let Some(((old_generation, old_until), (new_generation, new_until))) = before.zip(after)
             && old_generation == new_generation
-            && new_until > old_until
+            && new_until.monotonic > old_until.monotonic
         {
             token.extend_to(new_until);
         }
@@ -156,7 +156,7 @@ impl<H: Host> Operation<'_, H> {
 
     /// Looks up the client's token. Fails if it has limited uses, which makes its lifetime unpredictable.
     async fn look_up_token(&self) -> Result<ParentToken> {
-        let sent = self.client.host.now().monotonic;
+        let sent = self.client.host.now();
         let token =
             self.run(self.client.in_login_namespace(lookup_self())).await.map_err(|error| match error.code() {
                 Code::PermissionDenied => {

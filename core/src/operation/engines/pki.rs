@@ -150,7 +150,7 @@ impl<H: Host> Operation<'_, H> {
         if granted > 0 {
             self.with_session(|session| session.leases.record_role_generates_leases(call.spec.path()));
             let remaining = match parent {
-                Some(parent) => parent.remaining(self.client.host.now().monotonic),
+                Some(parent) => parent.remaining(self.client.host.now()),
                 None => self.token_lifetime(run.generation).await,
             };
             duration = remaining.map_or(granted, |remaining| remaining.as_secs().clamp(1, granted));

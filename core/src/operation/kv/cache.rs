@@ -51,7 +51,7 @@ impl<H: Host> Client<H> {
             min_version: if pin == 0 { options.min_version } else { 0 },
             strong: options.strong || options.is_for_change,
             max_age: options.max_age,
-            began: at.monotonic,
+            began: at,
             timeout: self.timeout,
         };
         let deadline = deadline.unwrap_or_else(|| at.monotonic.saturating_add(self.timeout));
@@ -151,7 +151,7 @@ impl<H: Host> Client<H> {
         operation.attempt_limit = guard.read.fallback_after.filter(|_| guard.read.is_extended);
         let entered = operation.acquire_slot().await;
         // The cache entry's age counts from here, before the first request is sent, so it is never underestimated.
-        let fetched = self.host.now().monotonic;
+        let fetched = self.host.now();
         let result = match entered {
             Ok(()) => operation.read_secret(uri, options).await,
             Err(error) => Err(error),

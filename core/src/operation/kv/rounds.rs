@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::Operation;
 use crate::error::{Code, Error, Reason, Result};
+use crate::expiry::Expiry;
 use crate::host::Host;
 
 /// The maximum number of rounds (a read followed by a write) of one change.
@@ -52,7 +53,7 @@ impl Rounds {
             let now = operation.now();
             self.longest_pause = self.next_longest_pause(now, operation.deadline);
             let pause = operation.client.jitter().up_to(self.longest_pause);
-            operation.client.sleep_until(now.saturating_add(pause)).await;
+            operation.client.sleep_until(Expiry::from_monotonic(now.saturating_add(pause))).await;
             self.began = operation.now();
             return Ok(());
         }

@@ -12,6 +12,7 @@ use hashbrown::HashTable;
 use super::cached_secret::CachedSecret;
 use super::partition::Partition;
 use crate::hash::HashSet;
+use crate::host::Now;
 use crate::shared_request::{Requester, SharedRequest};
 
 /// A cache key: mount and path, pinned version (0 for the newest) and partition.
@@ -35,7 +36,7 @@ pub(super) struct Record {
     /// The minimum version that the shared read accepts.
     pub min_version: u64,
     /// When the shared read started.
-    pub started: Duration,
+    pub started: Now,
     /// Whether the shared read has an extended time limit.
     pub is_extended: bool,
     /// Whether the client saw newer state of the secret after the shared read started. If so, no more readers can join
@@ -49,9 +50,9 @@ pub(super) struct Record {
 pub(super) struct Entry {
     pub secret: Arc<CachedSecret>,
     /// When the read that fetched the secret started. The entry's age counts from this time.
-    pub fetched: Duration,
-    /// When the entry is due for a refresh.
-    pub refresh_from: Duration,
+    pub fetched: Now,
+    /// The age at which the entry is due for a refresh.
+    pub refresh_age: Duration,
     /// Whether the entry's last refresh timed out.
     pub timed_out: bool,
     /// The approximate size in bytes, which counts towards `max_bytes`.
@@ -162,7 +163,7 @@ impl Store {
             partition,
             entry: None,
             read: SharedRequest::default(),
-            started: Duration::ZERO,
+            started: Now::ZERO,
             is_extended: false,
             min_version: 0,
             is_overtaken: false,
@@ -183,15 +184,15 @@ impl Store {
         &mut self,
         number: u32,
         secret: Arc<CachedSecret>,
-        fetched: Duration,
-        refresh_from: Duration,
+        fetched: Now,
+        refresh_age: Duration,
     ) -> Option<Entry> {
         let before = self.take(number);
         let record = self.records.get_mut(number as usize)?.as_mut()?;
         // Besides the secret, count the record twice: once for itself, and once for its share of the hash tables and
         // the allocator's overhead.
         let weight = secret.weight() + 2 * size_of::<Record>() + record.path.len();
-        record.entry = Some(Entry { secret, fetched, refresh_from, timed_out: false, weight });
+        record.entry = Some(Entry { secret, fetched, refresh_age, timed_out: false, weight });
         record.is_used = false;
         self.entries += 1;
         self.bytes += weight;
@@ -274,7 +275,7 @@ mod tests {
 
     fn filled(store: &mut Store, path: &str, pin: u64) -> u32 {
         let number = store.add(&key(path, pin));
-        store.put(number, secret(), Duration::ZERO, Duration::ZERO);
+        store.put(number, secret(), Now::ZERO, Duration::ZERO);
         number
     }
 

@@ -21,6 +21,8 @@ use super::orphans::OrphanBudget;
 use super::value::{ChangeReason, KeptValue};
 use super::watchdog::Stall;
 use crate::error::{Code, Error, Result};
+use crate::expiry::Expiry;
+use crate::host::Now;
 use crate::rules::{Rule, Rules};
 use crate::secret::SecretValue;
 use crate::session::token_bucket::TokenBucket;
@@ -93,10 +95,12 @@ pub(crate) enum Step {
 #[derive(Debug)]
 struct Attempt {
     job: Job,
-    started: Duration,
+    started: Now,
     /// When another task may take the job over. This is needed on Cloudflare Workers, where a task can be stopped
     /// without being dropped, and so never releases its job.
     takeover_at: Duration,
+    /// Whether a call of `keep` has already waited for this job in vain.
+    is_slow: bool,
 }
 
 #[derive(Debug)]
@@ -128,6 +132,8 @@ pub(crate) struct Upkeep {
     attempts: u64,
     /// The earliest time for the next fetch or renewal.
     not_before: Duration,
+    /// The earliest time to read a stored value again.
+    next_read: Expiry,
     failure: Option<Failure>,
     orphans: OrphanBudget,
     replacement_budget: TokenBucket,
@@ -149,6 +155,7 @@ impl Upkeep {
             attempt: None,
             attempts: 0,
             not_before: Duration::ZERO,
+            next_read: Expiry::default(),
             failure: None,
             orphans,
             replacement_budget: REPLACEMENT_BUDGET,
@@ -158,21 +165,23 @@ impl Upkeep {
     }
 
     /// Returns the current value, unless it has expired or is about to.
-    fn valid_value(&self, now: Duration) -> Option<&HeldValue> {
-        self.held.as_ref().filter(|held| now < held.use_until || !self.rules.is_active(Rule::ExpiryIsChecked))
+    fn valid_value(&self, now: Now) -> Option<&HeldValue> {
+        self.held
+            .as_ref()
+            .filter(|held| !held.use_until.has_passed(now) || !self.rules.is_active(Rule::ExpiryIsChecked))
     }
 
     /// Returns how long the value remains usable. `None` before the first value, and if it doesn't expire.
-    pub fn ttl(&self, now: Duration) -> Option<Duration> {
+    pub fn ttl(&self, now: Now) -> Option<Duration> {
         match &self.held {
-            Some(held) => (held.expires_at != Duration::MAX).then(|| held.use_until.saturating_sub(now)),
+            Some(held) => (held.expires_at != Expiry::NEVER).then(|| held.use_until.remaining(now)),
             None => (self.generation > 0).then_some(Duration::ZERO),
         }
     }
 
     /// Returns the value if it is valid, or else an error that says why there is none. `stall` is set if the background
     /// task has stopped doing its work.
-    pub fn current(&self, now: Duration, stall: Option<Stall>) -> Result<Arc<KeptValue>> {
+    pub fn current(&self, now: Now, stall: Option<Stall>) -> Result<Arc<KeptValue>> {
         let stalled = |stall: Stall| Err(stall.error().about(self.name.clone()));
         let Some(held) = self.valid_value(now) else {
             let has_failed_permanently = self.failure.as_ref().is_some_and(|failure| !is_transient(&failure.error));
@@ -184,7 +193,7 @@ impl Upkeep {
                 _ => Err(self.unavailable_error()),
             };
         };
-        let never_expires = held.expires_at == Duration::MAX;
+        let never_expires = held.expires_at == Expiry::NEVER;
         match stall {
             // A KVv2 secret never expires. With no background task to read it again, an outdated value would be served
             // forever, so fail instead.
@@ -194,8 +203,8 @@ impl Upkeep {
     }
 
     /// Returns `true` if a job has been due for at least [`GRACE_PERIOD`], and no task has started it.
-    pub fn is_overdue(&self, now: Duration) -> bool {
-        !self.is_closed && self.has_work(now.saturating_sub(GRACE_PERIOD))
+    pub fn is_overdue(&self, now: Now) -> bool {
+        !self.is_closed && now.monotonic.saturating_sub(GRACE_PERIOD) >= self.next_start(now)
     }
 
     /// Returns the error that explains why there is no valid value.
@@ -218,7 +227,7 @@ impl Upkeep {
     }
 
     /// Returns a valid value with a later generation than `seen`, an error if closed, or `None` to keep waiting.
-    pub fn newer_than(&self, seen: u64, now: Duration) -> Option<Result<Arc<KeptValue>>> {
+    pub fn newer_than(&self, seen: u64, now: Now) -> Option<Result<Arc<KeptValue>>> {
         if self.is_closed {
             return Some(Err(self.client_closed_error()));
         }
@@ -227,20 +236,20 @@ impl Upkeep {
 
     /// Returns a valid value, an error if the caller should stop waiting, or `None` to keep waiting. The caller began
     /// to wait at `since`.
-    pub fn any_value(&self, since: Duration, now: Duration) -> Option<Result<Arc<KeptValue>>> {
+    pub fn any_value(&self, since: Duration, now: Now) -> Option<Result<Arc<KeptValue>>> {
         self.newer_than(0, now).or_else(|| self.error_for_waiter(since, now))
     }
 
     /// Like [`Self::any_value`], but for an application that reported at `since` that its credential was rejected, for
     /// example by the database. Schedules a replacement, unless the current value is too new to be the rejected one.
-    pub fn request_replacement(&mut self, since: Duration, now: Duration) -> Option<Result<Arc<KeptValue>>> {
+    pub fn request_replacement(&mut self, since: Duration, now: Now) -> Option<Result<Arc<KeptValue>>> {
         // If a job needs a control group's approval, further jobs are paused for up to an hour. The control group may
         // have been removed in the meantime, so the application's report ends the pause, within the rate limit.
         let was_paused = self.pending_approval_failure(now).is_some_and(|failure| failure.at < since);
         if was_paused {
-            let is_allowed = self.replacement_budget.take(now).is_ok();
+            let is_allowed = self.replacement_budget.take(now.monotonic).is_ok();
             if is_allowed {
-                self.not_before = now;
+                self.not_before = now.monotonic;
                 self.has_changed = true;
             }
         }
@@ -255,7 +264,7 @@ impl Upkeep {
         if self.fetch_reason.is_none() {
             // Rate-limit replacements. Otherwise an application whose database logins always fail would create
             // credentials endlessly.
-            let allowance = if self.creates_credentials { self.replacement_budget.take(now) } else { Ok(()) };
+            let allowance = if self.creates_credentials { self.replacement_budget.take(now.monotonic) } else { Ok(()) };
             if let Err(wait) = allowance {
                 let error = Error::new(Code::RateLimited).about(self.name.clone()).with_retry_after(Some(wait));
                 return Some(Err(error.because("refresh has already replaced several credentials in a row")));
@@ -267,12 +276,14 @@ impl Upkeep {
     }
 
     /// Returns the last failure if it was a demand for approval, and jobs are still paused because of it.
-    fn pending_approval_failure(&self, now: Duration) -> Option<&Failure> {
-        self.failure.as_ref().filter(|failure| failure.error.code() == Code::ApprovalRequired && now < self.not_before)
+    fn pending_approval_failure(&self, now: Now) -> Option<&Failure> {
+        self.failure
+            .as_ref()
+            .filter(|failure| failure.error.code() == Code::ApprovalRequired && now.monotonic < self.not_before)
     }
 
     /// Returns the error that ends the wait of a caller that began to wait at `since`, or `None` to keep waiting.
-    fn error_for_waiter<T>(&self, since: Duration, now: Duration) -> Option<Result<T>> {
+    fn error_for_waiter<T>(&self, since: Duration, now: Now) -> Option<Result<T>> {
         let is_final =
             |failure: &&Failure| !is_transient(&failure.error) || failure.count >= MAX_FAILURES_WHILE_WAITING;
         // A failure from before the wait doesn't count, because its cause may have been fixed since.
@@ -287,29 +298,50 @@ impl Upkeep {
     }
 
     /// Returns when the next job is due.
-    fn next_job_due(&self) -> Duration {
+    fn next_job_due(&self, now: Now) -> Duration {
         if self.is_closed {
             // The only job after closing is to revoke the leases, which is due immediately.
             return if self.retired_leases.is_empty() { Duration::MAX } else { Duration::ZERO };
         }
+        let earliest = self.not_before.max(self.next_read.to_monotonic(now));
         match &self.held {
-            Some(held) if self.fetch_reason.is_none() => held.due.max(self.not_before),
-            _ => self.not_before,
+            Some(held) if self.fetch_reason.is_none() => held.due.to_monotonic(now).max(earliest),
+            _ => earliest,
         }
     }
 
+    /// Returns when the next job is due, and no other job is running.
+    fn next_start(&self, now: Now) -> Duration {
+        let idle_from = self.attempt.as_ref().map_or(Duration::ZERO, |attempt| attempt.takeover_at);
+        self.next_job_due(now).max(idle_from)
+    }
+
     /// Returns the job in flight, unless it has overrun its deadline so far that another task may take over.
-    fn running_attempt(&self, now: Duration) -> Option<&Attempt> {
-        self.attempt.as_ref().filter(|attempt| now < attempt.takeover_at)
+    fn running_attempt(&self, now: Now) -> Option<&Attempt> {
+        self.attempt.as_ref().filter(|attempt| now.monotonic < attempt.takeover_at)
     }
 
     /// Returns `true` if a job is due and no task has started it.
-    pub fn has_work(&self, now: Duration) -> bool {
-        now >= self.next_job_due() && self.running_attempt(now).is_none()
+    pub fn has_work(&self, now: Now) -> bool {
+        now.monotonic >= self.next_start(now)
+    }
+
+    /// Returns `true` if the value is valid, but a job that is due or running will soon renew or replace it.
+    pub fn expects_update(&self, now: Now) -> bool {
+        let is_running = self.running_attempt(now).is_some_and(|attempt| !attempt.is_slow);
+        self.valid_value(now).is_some() && (is_running || self.has_work(now))
+    }
+
+    /// Records that the running job didn't finish while a caller waited for it. Later callers don't wait for that job,
+    /// or an outage would slow down every request of an application that calls `keep` in each one.
+    pub fn mark_job_slow(&mut self) {
+        if let Some(attempt) = &mut self.attempt {
+            attempt.is_slow = true;
+        }
     }
 
     /// Returns `true` once the credential is closed and no lease is left to revoke.
-    pub fn is_finished(&self, now: Duration) -> bool {
+    pub fn is_finished(&self, now: Now) -> bool {
         self.is_closed && self.retired_leases.is_empty() && self.running_attempt(now).is_none()
     }
 
@@ -321,25 +353,25 @@ impl Upkeep {
 
     /// Starts the next job if it is due. The job must end by `deadline`. While the current value is still valid, it
     /// must also end within `limit`, unless it creates a credential.
-    pub fn next_step(&mut self, now: Duration, mut deadline: Duration, limit: Duration) -> Step {
+    pub fn next_step(&mut self, now: Now, mut deadline: Duration, limit: Duration) -> Step {
         if let Some(attempt) = self.running_attempt(now) {
             return Step::WaitUntil(attempt.takeover_at);
         }
-        if now < self.next_job_due() {
-            return Step::WaitUntil(self.next_job_due());
+        if now.monotonic < self.next_job_due(now) {
+            return Step::WaitUntil(self.next_job_due(now));
         }
 
         let job = if self.is_closed {
             Job::Revoke(std::mem::take(&mut self.retired_leases))
         } else if let Some((held, lease)) = self.renewable_lease(now) {
             // Leave time for another attempt, in case this renewal hangs on a frozen leader.
-            let renewal_limit = (held.use_until.saturating_sub(now) / 2).max(MIN_TTL);
-            deadline = deadline.min(now.saturating_add(renewal_limit));
+            let renewal_limit = (held.use_until.monotonic.saturating_sub(now.monotonic) / 2).max(MIN_TTL);
+            deadline = deadline.min(now.monotonic.saturating_add(renewal_limit));
             Job::Renew(lease.id.clone())
         } else {
             let reservation = self.charge_orphan_budget(now);
             if let Err(wait) = reservation {
-                self.not_before = now.saturating_add(wait);
+                self.not_before = now.monotonic.saturating_add(wait);
                 return Step::WaitUntil(self.not_before);
             }
             Job::Fetch
@@ -349,31 +381,33 @@ impl Upkeep {
         // revokes. So such a request gets the full deadline.
         let creates_credential = self.creates_credentials && matches!(job, Job::Fetch);
         if self.valid_value(now).is_some() && !creates_credential {
-            deadline = deadline.min(now.saturating_add(limit));
+            deadline = deadline.min(now.monotonic.saturating_add(limit));
         }
         self.attempts += 1;
-        self.attempt =
-            Some(Attempt { job: job.clone(), started: now, takeover_at: deadline.saturating_add(GRACE_PERIOD) });
+        let takeover_at = deadline.saturating_add(GRACE_PERIOD);
+        self.attempt = Some(Attempt { job: job.clone(), started: now, takeover_at, is_slow: false });
         Step::Run { job, number: self.attempts, deadline }
     }
 
     /// Returns the current value and its lease, if the next job should renew it rather than fetch another.
-    fn renewable_lease(&self, now: Duration) -> Option<(&HeldValue, &Lease)> {
+    fn renewable_lease(&self, now: Now) -> Option<(&HeldValue, &Lease)> {
         let held = self.held.as_ref()?;
         let lease = held.lease.as_ref()?;
-        let should_renew = lease.is_renewable && now < held.expires_at && self.fetch_reason.is_none();
+        // If only the wall clock says that the lease has expired, that clock may be wrong, so the server decides.
+        let may_be_alive = now.monotonic < held.expires_at.monotonic;
+        let should_renew = lease.is_renewable && may_be_alive && self.fetch_reason.is_none();
         should_renew.then_some((held, lease))
     }
 
     /// Charges a fetch to the [`OrphanBudget`], which limits the credentials whose response gets lost. If the budget is
     /// exhausted, returns how long to wait.
-    fn charge_orphan_budget(&mut self, now: Duration) -> Result<(), Duration> {
+    fn charge_orphan_budget(&mut self, now: Now) -> Result<(), Duration> {
         if !self.creates_credentials || !self.rules.is_active(Rule::OrphansAreLimited) {
             return Ok(());
         }
         // Charge the fetch before it is sent, because a cancelled task never reports its result. `finish` refunds the
         // charge unless the fetch may have left an unused credential behind.
-        self.orphans.bucket().take(now)
+        self.orphans.bucket().take(now.monotonic)
     }
 
     /// Removes and returns the job in flight, if it is still the job `number`.

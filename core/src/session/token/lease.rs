@@ -1,8 +1,10 @@
-//! A token's lifetime, and when to renew it or look it up. All times are on the monotonic clock.
+//! A token's lifetime, and when to renew it or look it up.
 
 use std::time::Duration;
 
 use crate::call::auth::LeasedAuth;
+use crate::expiry::Expiry;
+use crate::host::Now;
 
 /// The maximum safety margin before a token's expiry. The margin is normally a tenth of the lease. The token isn't used
 /// during it, because it could expire while a request is in transit.
@@ -29,9 +31,11 @@ pub(super) struct Lease {
     /// The longest duration that the token was granted.
     length: Duration,
     /// The expiry time, minus the safety margin.
-    pub use_until: Duration,
+    pub use_until: Expiry,
     /// When the token is due for renewal or replacement.
-    pub refresh_from: Duration,
+    refresh_from: Expiry,
+    /// The earliest time for another attempt, after one that got no response.
+    not_before: Duration,
     /// Whether a renewal can extend the lease.
     pub renewable: bool,
 }
@@ -39,35 +43,44 @@ pub(super) struct Lease {
 impl Lease {
     /// Returns the lease of a token that was requested at `sent`, or `None` if it doesn't expire. The token is due for
     /// a refresh `refresh_window` before it expires.
-    pub fn new(grant: &LeasedAuth, sent: Duration, refresh_window: Duration) -> Option<Self> {
+    pub fn new(grant: &LeasedAuth, sent: Now, refresh_window: Duration) -> Option<Self> {
         let remaining = Duration::from_secs(grant.lease_duration);
         if remaining.is_zero() {
             return None;
         }
         let length = Duration::from_secs(grant.initial_lease_duration);
-        // Count from the request, not the response: a slow response would make the token seem valid for too long.
-        let expires_at = sent.saturating_add(remaining);
         // Stop using the token a little early, because it could expire while a request is in transit.
         let margin = (length / 10).min(MAX_EXPIRY_MARGIN);
+        // Count from the request, not the response: a slow response would make the token seem valid for too long.
         Some(Self {
             length,
-            use_until: expires_at.saturating_sub(margin),
-            refresh_from: expires_at.saturating_sub(refresh_window),
+            use_until: Expiry::after(sent, remaining.saturating_sub(margin)),
+            refresh_from: Expiry::after(sent, remaining.saturating_sub(refresh_window)),
+            not_before: Duration::ZERO,
             renewable: grant.renewable,
         })
+    }
+
+    /// Returns `true` if the token is due for a renewal or, unless `can_renew`, for a replacement.
+    ///
+    /// The wall clock alone never causes a login: it may be wrong, and the secret ID may have limited uses. If the
+    /// token did expire during a pause, the server rejects it, and the client logs in then.
+    pub fn is_due(self, now: Now, can_renew: bool) -> bool {
+        let due = if can_renew { self.refresh_from.to_monotonic(now) } else { self.refresh_from.monotonic };
+        now.monotonic >= due.max(self.not_before)
     }
 
     /// Returns the lease after a renewal that got no response. The next renewal is due after a quarter of the remaining
     /// time.
     pub fn after_no_response(self, now: Duration) -> Self {
-        let remaining = self.use_until.saturating_sub(now);
+        let remaining = self.use_until.monotonic.saturating_sub(now);
         let delay = (remaining / 4).max(MIN_RETRY_DELAY);
-        Self { refresh_from: now.saturating_add(delay), ..self }
+        Self { not_before: now.saturating_add(delay), ..self }
     }
 
-    /// Makes the token due for replacement, because the server refused to renew it.
-    pub fn after_refusal(self, now: Duration) -> Self {
-        Self { renewable: false, refresh_from: now, ..self }
+    /// Returns the lease after the server refused to renew it. The token is replaced once it is due.
+    pub fn after_refusal(self) -> Self {
+        Self { renewable: false, ..self }
     }
 
     /// Returns this renewed lease, marked as not renewable if it is shorter than the `previous` one.

@@ -4,6 +4,10 @@ use super::*;
 
 const SECOND: Duration = Duration::from_secs(1);
 
+fn at(seconds: u32) -> Now {
+    Now::ZERO.advanced_to(SECOND * seconds)
+}
+
 fn grant(name: &str, seconds: u64) -> LeasedAuth {
     let proof = RequestAuth::Token(Arc::new(name.to_owned().into()));
     LeasedAuth {
@@ -20,16 +24,16 @@ fn grant(name: &str, seconds: u64) -> LeasedAuth {
 fn logged_in() -> Tokens {
     let credential = Credential::app_role("role", "secret").unwrap();
     let mut tokens = Tokens::new(Some(credential), 60 * SECOND);
-    let Ok(TokenAction::Get(requester, ..)) = tokens.token_for_request(Duration::ZERO, Rules::default()) else {
+    let Ok(TokenAction::Get(requester, ..)) = tokens.token_for_request(at(0), Rules::default()) else {
         panic!("expected a login")
     };
-    tokens.complete_login(&requester, grant("one", 300), Duration::ZERO, Jitter::default());
+    tokens.complete_login(&requester, grant("one", 300), at(0), Jitter::default());
     tokens
 }
 
 /// Returns the purpose of the token request that is due at `seconds`, if any.
 fn purpose(tokens: &mut Tokens, seconds: u32) -> Option<LoginPurpose> {
-    match tokens.token_for_request(SECOND * seconds, Rules::default()).unwrap() {
+    match tokens.token_for_request(at(seconds), Rules::default()).unwrap() {
         TokenAction::Get(_, _, purpose, _) => Some(purpose),
         TokenAction::Use(..) | TokenAction::Trial(..) | TokenAction::Wait(..) => None,
     }
@@ -38,7 +42,7 @@ fn purpose(tokens: &mut Tokens, seconds: u32) -> Option<LoginPurpose> {
 /// Starts a renewal and completes it with `outcome`.
 fn renew(tokens: &mut Tokens, seconds: u32, outcome: RenewalOutcome) {
     let Ok(TokenAction::Get(requester, _, LoginPurpose::Renewal, Some((_, generation)))) =
-        tokens.token_for_request(SECOND * seconds, Rules::default())
+        tokens.token_for_request(at(seconds), Rules::default())
     else {
         panic!("expected a renewal")
     };
@@ -48,7 +52,7 @@ fn renew(tokens: &mut Tokens, seconds: u32, outcome: RenewalOutcome) {
 #[test]
 fn renewed_lease_starts_at_request_time() {
     let mut tokens = logged_in();
-    renew(&mut tokens, 240, RenewalOutcome::Lease(grant("one", 300), 238 * SECOND));
+    renew(&mut tokens, 240, RenewalOutcome::Lease(grant("one", 300), at(238)));
     assert_eq!((purpose(&mut tokens, 238 + 239), purpose(&mut tokens, 238 + 240)), (None, Some(LoginPurpose::Renewal)));
 }
 
@@ -65,18 +69,18 @@ fn timed_out_renewal_is_retried_after_quarter_of_remaining_lease() {
 fn late_renewal_does_not_restore_evicted_token() {
     let mut tokens = logged_in();
     let Ok(TokenAction::Get(requester, _, _, Some((_, generation)))) =
-        tokens.token_for_request(240 * SECOND, Rules::default())
+        tokens.token_for_request(at(240), Rules::default())
     else {
         panic!("expected a renewal")
     };
     assert!(tokens.evict(generation, 240 * SECOND, Rules::default()));
-    let Ok(TokenAction::Wait(waiter, _)) = tokens.token_for_request(241 * SECOND, Rules::default()) else {
+    let Ok(TokenAction::Wait(waiter, _)) = tokens.token_for_request(at(241), Rules::default()) else {
         panic!("expected to wait for the renewal")
     };
     tokens.complete_renewal(
         &requester,
         generation,
-        RenewalOutcome::Lease(grant("one", 3000), 240 * SECOND),
+        RenewalOutcome::Lease(grant("one", 3000), at(240)),
         242 * SECOND,
         Jitter::default(),
     );

@@ -68,7 +68,7 @@ impl<H: Host + Clone> Task<H> {
         let client = &self.client;
         match &self.entry.source {
             Source::Secret(uri) => {
-                let client = client.timeout(deadline.saturating_sub(self.now()));
+                let client = client.timeout(deadline.saturating_sub(self.now().monotonic));
                 // Bypass the cache with a `max_age` of zero. A cached value would hide a change until it expires.
                 let value = client.read_untraced(uri, ReadOptions::new().max_age(Duration::ZERO)).await?.into_value();
                 Ok(JobResult::Read { value, ttl: Duration::MAX, interval: SECRET_POLL_INTERVAL })

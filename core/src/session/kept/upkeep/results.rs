@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::held::{HeldValue, expiry_margin};
 use super::{Attempt, Failure, Job, JobResult, Lease, MIN_TTL, Upkeep, is_transient, scale_by_jitter};
 use crate::error::{Code, Error, Family, Result};
+use crate::expiry::Expiry;
 use crate::host::Now;
 use crate::secret::SecretValue;
 use crate::session::kept::{ChangeReason, KeptValue};
@@ -23,11 +24,10 @@ const APPROVAL_RETRY_DELAY: Duration = Duration::from_secs(3600);
 
 impl Upkeep {
     /// Records the result of a job. `jitter` is random. Returns an error if the host should be warned of it.
-    pub fn finish(&mut self, number: u64, result: Result<JobResult>, time: Now, jitter: u8) -> Option<Error> {
-        let now = time.monotonic;
+    pub fn finish(&mut self, number: u64, result: Result<JobResult>, now: Now, jitter: u8) -> Option<Error> {
         self.has_changed = true;
         let attempt = self.take_attempt(number);
-        let Some(Attempt { job, started, .. }) = attempt else {
+        let Some(Attempt { job, started, takeover_at, .. }) = attempt else {
             // This job's task was suspended, and another task took over. Discard the late result, but keep its lease
             // for revocation.
             if let Ok(JobResult::Created { lease, .. }) = result {
@@ -36,7 +36,12 @@ impl Upkeep {
             return None;
         };
 
-        let result = result.and_then(|result| self.apply(result, started, now, jitter));
+        // A job overruns its deadline only if the process was frozen. Its result describes the server before the
+        // freeze, so it must not delay the next job, or fail a caller who came afterwards.
+        let was_frozen = now.monotonic >= takeover_at;
+        let ended = if was_frozen { started } else { started.advanced_to(now.monotonic) };
+
+        let result = result.and_then(|result| self.apply(result, started, ended, now, jitter));
         // The server may have created a credential that nobody uses: its response was lost, or it expired on arrival.
         let may_be_orphan =
             result.as_ref().is_err_and(|error| matches!(error.code(), Code::Indeterminate | Code::CredentialExpired));
@@ -52,14 +57,15 @@ impl Upkeep {
             (Ok(()), _) => {
                 self.failure = None;
                 if let Some(held) = &mut self.held {
-                    held.publish_expiry(time);
+                    held.publish_expiry(now);
                 }
                 None
             }
-            // The server no longer knows the lease, so the credential was revoked and must not be handed out.
+            // The server no longer knows the lease, so the credential must not be handed out.
             (Err(error), Job::Renew(_)) if error.code() == Code::NotFound => {
+                let has_expired = self.held.as_ref().is_some_and(|held| held.expires_at.has_passed(now));
                 self.retire_value();
-                self.fetch_reason = Some(ChangeReason::Revoked);
+                self.fetch_reason = Some(if has_expired { ChangeReason::Expiring } else { ChangeReason::Revoked });
                 None
             }
             (Err(error), Job::Renew(_)) if !is_transient(&error) => {
@@ -69,16 +75,16 @@ impl Upkeep {
                 let should_warn = error.code() == Code::PermissionDenied && self.generation == 1;
                 should_warn.then_some(error)
             }
-            (Err(error), _) => self.record_failure(error, now, jitter),
+            (Err(error), _) => self.record_failure(error, ended, jitter),
         }
     }
 
     /// Applies the result of a successful job. Fails if it created a credential that is too short-lived to use.
-    fn apply(&mut self, result: JobResult, started: Duration, now: Duration, jitter: u8) -> Result<()> {
+    fn apply(&mut self, result: JobResult, started: Now, ended: Now, now: Now, jitter: u8) -> Result<()> {
         match result {
             JobResult::Created { value, ttl, lease } => {
                 let usable_time = ttl.saturating_sub(expiry_margin(ttl));
-                let has_expired_in_transit = now.saturating_sub(started) >= usable_time;
+                let has_expired_in_transit = now.since(started) >= usable_time;
                 // A credential that expires on arrival would be replaced in a tight loop. Fail, so that the upkeep
                 // backs off.
                 if ttl < MIN_TTL || has_expired_in_transit {
@@ -89,7 +95,7 @@ impl Upkeep {
                 }
                 // Database logins with the previous credential may still be in flight. Ignore reported rejections for a
                 // moment, so that they don't replace the new credential.
-                let fresh_until = now.saturating_add(MIN_AGE_TO_REPLACE);
+                let fresh_until = now.monotonic.saturating_add(MIN_AGE_TO_REPLACE);
                 let held = self.replace_value(value, ChangeReason::Expiring, fresh_until, lease);
                 held.apply_ttl(ttl, started, jitter);
             }
@@ -97,16 +103,16 @@ impl Upkeep {
                 // An unchanged value keeps its generation, so that the application isn't notified of a change.
                 let unchanged = self.held.take_if(|held| held.value.value == value);
                 let held = match unchanged {
-                    Some(held) => self.held.insert(HeldValue { fresh_until: started, ..held }),
-                    None => self.replace_value(value, ChangeReason::Updated, started, None),
+                    Some(held) => self.held.insert(HeldValue { fresh_until: started.monotonic, ..held }),
+                    None => self.replace_value(value, ChangeReason::Updated, started.monotonic, None),
                 };
-                held.expires_at = started.saturating_add(ttl);
+                held.expires_at = Expiry::after(started, ttl);
                 held.use_until = held.expires_at;
-                held.due = now.saturating_add(interval - scale_by_jitter(interval / 8, jitter));
+                held.due = Expiry::after(ended, interval - scale_by_jitter(interval / 8, jitter));
                 self.fetch_reason = None;
                 // Read at most once a second. A static role reports a TTL of 0 until it is rotated, which would cause a
                 // busy loop.
-                self.not_before = started.saturating_add(MIN_READ_INTERVAL);
+                self.next_read = Expiry::after(started, MIN_READ_INTERVAL);
             }
             JobResult::Renewed { ttl, is_renewable } => self.apply_renewal(ttl, is_renewable, started, jitter),
             JobResult::Revoked => {}
@@ -114,19 +120,14 @@ impl Upkeep {
         Ok(())
     }
 
-    fn apply_renewal(&mut self, ttl: Duration, is_renewable: bool, started: Duration, jitter: u8) {
+    fn apply_renewal(&mut self, ttl: Duration, is_renewable: bool, started: Now, jitter: u8) {
         let Some(held) = &mut self.held else { return };
         if let Some(lease) = &mut held.lease {
             lease.is_renewable = is_renewable;
         }
         // A TTL of 0 means unknown, not expired: a Secrets API reports it for a lease that another instance created.
         if !ttl.is_zero() {
-            let old_use_until = held.use_until;
             held.apply_ttl(ttl, started, jitter);
-            // A TTL that is capped at the token's lifetime is rounded down, so a renewal can seem to shorten the lease.
-            // Keep the old `use_until` as far as the lease still covers it. Otherwise the value could become unusable
-            // before it is replaced.
-            held.use_until = held.use_until.max(old_use_until.min(held.expires_at));
         }
         // Replace a lease that is close to its `max_ttl`. The only sign of that is a shortened TTL: the server doesn't
         // report `max_ttl`, and still marks the lease as renewable.
@@ -166,7 +167,7 @@ impl Upkeep {
     }
 
     /// Records a failed job and delays the next one. Returns the error if the host should be warned of it.
-    fn record_failure(&mut self, error: Error, now: Duration, jitter: u8) -> Option<Error> {
+    fn record_failure(&mut self, error: Error, ended: Now, jitter: u8) -> Option<Error> {
         // Fail closed: stop serving a stored value that was deleted, or that the client may no longer read.
         if !self.creates_credentials && invalidates_value(&error) {
             self.retire_value();
@@ -176,12 +177,12 @@ impl Upkeep {
             APPROVAL_RETRY_DELAY
         } else {
             let exponential = MIN_BACKOFF * (1 << count.min(8));
-            let remaining = self.valid_value(now).map_or(Duration::MAX, |held| held.use_until.saturating_sub(now));
+            let remaining = self.valid_value(ended).map_or(Duration::MAX, |held| held.use_until.remaining(ended));
             // Retry sooner as the value nears its expiry, so that it doesn't expire during a single long delay.
             exponential.min(remaining / 4).clamp(MIN_BACKOFF, MAX_BACKOFF)
         };
-        self.not_before = now.saturating_add(delay - scale_by_jitter(delay / 2, jitter));
-        self.failure = Some(Failure { error: error.clone(), at: now, count });
+        self.not_before = ended.monotonic.saturating_add(delay - scale_by_jitter(delay / 2, jitter));
+        self.failure = Some(Failure { error: error.clone(), at: ended.monotonic, count });
 
         // Warn once for a series of failures. Before the first value, the caller of `keep` gets the error instead.
         let should_warn = count == 1 && self.generation > 0 && !self.is_closed;
