@@ -107,6 +107,8 @@ kinds! {
         CredentialMissing = "errors returned instead of a credential",
         Orphaned = "orphaned leases",
         Suspended = "suspensions of the application",
+        Paused = "suspensions that stopped the monotonic clock",
+        Invoked = "invocations of a frozen function",
         CloseRevoked = "closes that left no lease",
         CloseWarned = "closes that warned of a lease",
         QuerySucceeded = "queries on a pool's connection",

@@ -81,7 +81,7 @@ const TABLE: &[(Invariant, bool, &str, &str)] = &[
     (Invariant::MoveKept, true, "move-kept", "after a successful move, the source is deleted"),
     (Invariant::WentBack, true, "went-back", "a watcher receives versions in order, without duplicates"),
     (Invariant::GaveUp, true, "gave-up", "a watcher keeps running while no node is available"),
-    (Invariant::MissedUpdate, true, "missed-update", "after healing, a watcher receives the latest version in time"),
+    (Invariant::MissedUpdate, true, "missed-update", "after healing, watches and kept secrets are updated in time"),
     (Invariant::TooManyPolls, true, "too-many-polls", "a client's watchers of a key share one poll per interval"),
     (Invariant::ExpiredCredential, true, "expired-credential", "a returned credential's lease and token are valid"),
     (Invariant::TooManyOrphans, true, "too-many-orphans", "a kept URI leaves at most 17 orphans in any minute"),

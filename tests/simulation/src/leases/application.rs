@@ -23,7 +23,7 @@ pub(super) struct Application {
     pub(super) scenario: Scenario,
 }
 
-fn uri(role: usize) -> String {
+pub(super) fn uri(role: usize) -> String {
     format!("openbao+database://database/{role}")
 }
 
@@ -34,6 +34,9 @@ impl Application {
             self.world.state_of(ClientId(0), |state| state.running += 1);
             self.spawn(async move |app| {
                 while !app.use_handle(role).await {}
+                if app.scenario.is_function {
+                    app.run_as_function().await;
+                }
                 app.world.state_of(ClientId(0), |state| state.running -= 1);
             });
         }
@@ -160,7 +163,7 @@ impl Application {
     }
 
     /// Checks the result of a call that began at `requested_at`. Returns the state of its user, if it has one.
-    fn check(&self, requested_at: Duration, result: Result<Arc<KeptValue>>) -> Option<User> {
+    pub(super) fn check(&self, requested_at: Duration, result: Result<Arc<KeptValue>>) -> Option<User> {
         let world = &self.world;
         let value = match result {
             Ok(value) => value,

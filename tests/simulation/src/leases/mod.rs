@@ -4,6 +4,7 @@
 
 mod application;
 pub(crate) mod checks;
+mod function;
 mod pool;
 mod process;
 mod scenario;
@@ -50,7 +51,7 @@ pub(crate) fn play(profile: Profile, mut random: Random, plan: &Plan) -> (Rc<Wor
     world.client_states.borrow_mut().push(ClientState::default());
     // Like Workers, a host without background tasks can't wake one task from another.
     let host = SimulatedHost::new(world.clone(), ClientId(0), random.fork(), scenario.has_background);
-    let process = Process::new(world.clone(), host, scenario.lost_credentials);
+    let process = Process::new(world.clone(), host, &scenario);
     let client = plan.apply_to(Client::new(process.clone(), settings));
     let application = Rc::new(Application { world: world.clone(), process, client, scenario });
     application.start();

@@ -1,4 +1,4 @@
-//! The application's process: a host that can be suspended, and that records which leases reach the client.
+//! The application's process: a host that can be suspended or frozen, and that records which leases reach the client.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -7,11 +7,14 @@ use std::time::Duration;
 use baokit_core::http::{Failure, FailureKind, Request, Response};
 use baokit_core::{Host, Notice, Now};
 
+use super::scenario::Scenario;
 use crate::cluster::effect::CREDENTIALS;
 use crate::history::SendId;
 use crate::network::SimulatedHost;
 use crate::tally::Event;
 use crate::world::World;
+
+const LATENCY_STEP: Duration = Duration::from_millis(10);
 
 /// A request for a credential.
 #[derive(Clone, Copy, Debug)]
@@ -28,6 +31,11 @@ struct State {
     world: Rc<World>,
     host: SimulatedHost,
     lost_credentials: f64,
+    pauses_clock: bool,
+    /// The furthest that the wall clock has been ahead of the simulation's time.
+    wall_lead: Cell<Duration>,
+    /// The delay of each response, in addition to the network's.
+    latency: Cell<Duration>,
     resumes_at: Cell<Duration>,
     /// The total length of all suspensions, including the current one.
     suspended_for: Cell<Duration>,
@@ -38,15 +46,37 @@ struct State {
 }
 
 impl Process {
-    pub(super) fn new(world: Rc<World>, host: SimulatedHost, lost_credentials: f64) -> Self {
-        let (resumes_at, suspended_for, fetches, warnings) = Default::default();
-        Self(Rc::new(State { world, host, lost_credentials, resumes_at, suspended_for, fetches, warnings }))
+    pub(super) fn new(world: Rc<World>, host: SimulatedHost, scenario: &Scenario) -> Self {
+        Self(Rc::new(State {
+            world,
+            host,
+            lost_credentials: scenario.lost_credentials,
+            pauses_clock: scenario.pauses_clock,
+            wall_lead: Cell::default(),
+            latency: Cell::default(),
+            resumes_at: Cell::default(),
+            suspended_for: Cell::default(),
+            fetches: RefCell::default(),
+            warnings: RefCell::default(),
+        }))
     }
 
-    /// Stops all tasks and their timers for `length`. The clock keeps running, as on a laptop that sleeps.
+    pub(super) fn set_latency(&self, latency: Duration) {
+        self.0.latency.set(latency);
+    }
+
+    /// Stops all tasks for `length`, like `SIGSTOP`. Clocks and timers keep running.
+    pub(super) async fn freeze(&self, length: Duration) {
+        let State { world, resumes_at, .. } = &*self.0;
+        world.trace(|| format!("FAULT the application is frozen for {} ms", length.as_millis()));
+        resumes_at.set(world.now() + length);
+        world.clock.sleep(length).await;
+    }
+
+    /// Stops all tasks and their timers for `length`, as on a laptop that sleeps. The wall clock keeps running.
     pub(super) async fn suspend(&self, length: Duration) {
-        let State { world, resumes_at, suspended_for, .. } = &*self.0;
-        world.note(Event::Suspended);
+        let State { world, resumes_at, suspended_for, pauses_clock, .. } = &*self.0;
+        world.note(if *pauses_clock { Event::Paused } else { Event::Suspended });
         world.trace(|| format!("FAULT the application is suspended for {} ms", length.as_millis()));
         resumes_at.set(world.now() + length);
         suspended_for.set(suspended_for.get() + length);
@@ -77,18 +107,35 @@ impl Process {
 
     /// Sends a request, and holds back its outcome while the process is suspended.
     async fn exchange(&self, request: Request) -> Result<Response, Failure> {
-        let State { world, host, resumes_at, .. } = &*self.0;
-        let outcome = host.send(request).await;
+        let outcome = self.0.host.send(request).await;
+        // The latency counts only while the process runs, as with a TLS handshake. So the timers that expired during a
+        // freeze fire before the response arrives.
+        for _ in 0..self.0.latency.get().as_millis() / LATENCY_STEP.as_millis() {
+            self.sleep(LATENCY_STEP).await;
+        }
+        self.wait_until_resumed().await;
+        outcome
+    }
+
+    async fn wait_until_resumed(&self) {
+        let State { world, resumes_at, .. } = &*self.0;
         while world.now() < resumes_at.get() {
             world.clock.sleep(resumes_at.get() - world.now()).await;
         }
-        outcome
     }
 }
 
 impl Host for Process {
     fn now(&self) -> Now {
-        self.0.host.now()
+        let State { host, pauses_clock, wall_lead, resumes_at, suspended_for, .. } = &*self.0;
+        let mut now = host.now();
+        if *pauses_clock {
+            // Keep only the wall clock's forward steps. If it were also set back, neither clock would show the pause.
+            wall_lead.set(wall_lead.get().max(now.wall - now.monotonic));
+            now.wall = now.monotonic + wall_lead.get();
+            now.monotonic = now.monotonic.max(resumes_at.get()) - suspended_for.get();
+        }
+        now
     }
 
     fn random(&self, buffer: &mut [u8]) {
@@ -122,6 +169,7 @@ impl Host for Process {
             world.clock.sleep(duration).await;
             duration = suspended_for.get() - before;
         }
+        self.wait_until_resumed().await;
     }
 
     fn notice(&self, notice: &Notice<'_>) {

@@ -52,6 +52,10 @@ pub(super) struct Scenario {
     pub(super) fault_phase: Duration,
     /// Set if the application uses a connection pool: how long a new user takes to reach the pool's database.
     pub(super) replica_lag: Option<Duration>,
+    /// Whether the monotonic clock stops while the application is suspended, as in a virtual machine that is paused.
+    pub(super) pauses_clock: bool,
+    /// Whether the application runs as a serverless function after the faults.
+    pub(super) is_function: bool,
 }
 
 impl Scenario {
@@ -63,10 +67,15 @@ impl Scenario {
         // Long enough for several renewals, or for a full minute of lost responses.
         let shortest = roles.iter().map(|role| role.ttl).fold(token.ttl, u64::min);
         let seconds = if lost_credentials.is_some() { 70 } else { (shortest * random.between(1, 4)).min(90) };
+        let logs_in = random.chance(0.8);
+        // Draw these from a copy, so that the seeds of earlier bugs keep their other parameters.
+        let mut extra = random.clone().fork();
         Self {
+            pauses_clock: extra.chance(0.5),
+            is_function: has_background && logs_in && roles.len() == 1 && extra.chance(0.2),
             roles,
             token,
-            logs_in: random.chance(0.8),
+            logs_in,
             knows_nodes: random.chance(0.7),
             may_revoke: random.chance(0.8),
             deadline: Duration::from_millis(random.pick(&[900, 2000, 5000, 12_000, 30_000]).copied().unwrap_or(5000)),
@@ -94,6 +103,7 @@ impl Scenario {
     /// Returns the paths and bodies of the requests that configure the cluster.
     pub(super) fn set_up(&self) -> Vec<(String, String)> {
         let mut policy = r#"path "database/creds/*" { capabilities = ["read"] }"#.to_owned();
+        policy += r#" path "secret/data/*" { capabilities = ["read"] }"#;
         if self.may_revoke {
             policy += r#" path "sys/leases/revoke" { capabilities = ["update"] }"#;
         }
@@ -120,6 +130,6 @@ impl Scenario {
         let credential =
             if self.logs_in { Credential::app_role(ROLE_ID, SECRET_ID).ok()? } else { Credential::token(FIXED) };
         let settings = Settings::builder(Provider::OpenBao).urls(urls).credential(credential).deadline(self.deadline);
-        settings.allowed_mounts(["openbao+database:database"]).build().ok()
+        settings.allowed_mounts(["secret", "openbao+database:database"]).build().ok()
     }
 }
