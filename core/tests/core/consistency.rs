@@ -106,7 +106,7 @@ fn missing_secret_is_confirmed_by_leader() {
     });
     let client = having_written(&world, 2, 5);
     assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::SecretNotFound);
-    assert_eq!(trace(&world, 1), "r1 w2 p2 p1 r1");
+    assert_eq!(trace(&world, 1), "r1 w2 p2 p1 w1");
     assert_eq!(world.notices().len(), 1);
     let seen = world.seen().len();
     assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::SecretNotFound);
@@ -124,7 +124,7 @@ fn not_found_from_deposed_leader_is_ignored() {
     });
     let client = having_written(&world, 3, 1);
     assert_eq!(version(&world.run(client.read(URI))), 1);
-    assert_eq!(trace(&world, 1), "r1 w2 p2 p3 r3");
+    assert_eq!(trace(&world, 1), "r1 w2 p2 p3 w3 u3");
     assert!(world.notices().is_empty());
 }
 
@@ -265,17 +265,15 @@ fn failing_unwrap_reports_stale_read_without_leaking_token() {
 
 #[test]
 fn read_retried_behind_load_balancer_probes_leader_again() {
-    let mut plain = 0;
+    let mut reads = 0;
     let (world, client) = World::wrapping(move |seen| match seen.target.as_str() {
         PROBE => json(200, ""),
-        _ if seen.is_wrapped() && plain < 3 => nothing(),
-        _ if seen.is_wrapped() => secret(3),
         _ => {
-            plain += 1;
-            match plain {
-                1 => Reply::Fail(FailureKind::AfterSend),
-                // A standby that hasn't replicated the secret yet.
-                2 => nothing(),
+            reads += 1;
+            match reads {
+                // A node that hasn't replicated the secret yet.
+                1 | 3 => nothing(),
+                2 => Reply::Fail(FailureKind::AfterSend),
                 _ => secret(3),
             }
         }
@@ -283,8 +281,7 @@ fn read_retried_behind_load_balancer_probes_leader_again() {
     .and_client(1);
     let read = world.run(client.read_with(URI, ReadOptions::new().strong()));
     assert_eq!(version(&read), 3);
-    let [one, two] = ["p1", "r1"].map(|kind| trace(&world, 0).matches(kind).count());
-    assert_eq!((one, two), (2, 3));
+    assert_eq!(["p1", "w1"].map(|kind| trace(&world, 0).matches(kind).count()), [2, 4]);
 }
 
 #[test]

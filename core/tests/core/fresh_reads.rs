@@ -4,6 +4,7 @@
 
 pub mod cluster;
 mod counters;
+mod erased;
 mod failover;
 mod key_writes;
 mod warnings;

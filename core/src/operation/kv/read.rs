@@ -232,7 +232,7 @@ impl<H: Host> Operation<'_, H> {
             if !accepts_standby {
                 continue;
             }
-            if let Some(result) = self.read_at_standby(read, key).await? {
+            if let Some(result) = self.read_at_standby(read, key, strong_read.is_missing()).await? {
                 return Ok(result);
             }
         };
@@ -258,8 +258,9 @@ impl<H: Host> Operation<'_, H> {
         Ok((value, run))
     }
 
-    /// Falls back to a standby when no leader is available. Returns `None` if the response is too old.
-    async fn read_at_standby(&self, read: &Read<'_>, key: &str) -> Result<Option<ReadResult>> {
+    /// Falls back to a standby when no leader is available. Returns `None` if the response is too old, or if it has a
+    /// secret that `is_missing` according to a wrapped read.
+    async fn read_at_standby(&self, read: &Read<'_>, key: &str, is_missing: bool) -> Result<Option<ReadResult>> {
         let (known, seen_revision) = self.with_session(|session| session.last_seen(key));
         let (response, run) = match self.send_request(read.call.spec.clone(), Routing::default()).await {
             Err(error) if error.code() == Code::StaleRead => return Ok(None),
@@ -267,7 +268,8 @@ impl<H: Host> Operation<'_, H> {
         };
         let result = self.annotate_result(read.call.parse(response), run)?;
         let seen = result.0.observation();
-        if !self.is_new_enough(read, &known, &seen, &result.1) {
+        let is_overruled = is_missing && !result.0.is_missing();
+        if is_overruled || !self.is_new_enough(read, &known, &seen, &result.1) {
             return Ok(None);
         }
         self.with_session(|session| session.record_regular_read(key, &seen, seen_revision, &self.shared_read));

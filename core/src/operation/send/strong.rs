@@ -4,7 +4,10 @@
 //! forwards the request and a deposed leader fails.
 //!
 //! Sometimes there is nothing to wrap, as for a missing secret. The read then finds the leader with a [`ProbeSearch`],
-//! and is sent there without wrapping. A *probe* is a dummy write, which only the leader can complete.
+//! and is sent there. A *probe* is a dummy write, which only the leader can complete.
+//!
+//! A wrapped read's 404 may be from a deposed leader, but a plain response may be from any stale node. So once a wrapped
+//! read has returned 404, only a wrapped response can overrule it.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -40,6 +43,8 @@ const MAX_DAMAGED_RESPONSES: u32 = 3;
 enum SearchOutcome {
     /// The response of the node that passed a probe.
     Read(CallResponse),
+    /// A probe passed, but the wrapped read after it failed. A load balancer may have sent it to another node.
+    NotWrapped,
     /// No node is the leader or knows of one.
     NoLeader,
     /// Nodes respond, but none accepts the probe's write.
@@ -65,6 +70,10 @@ pub(crate) struct StrongRead<'a, H> {
     /// Whether two requests may reach different nodes, because the only address may be a load balancer.
     may_be_load_balancer: bool,
     probes: ProbeSearch,
+    /// Whether any wrapped read has returned 404.
+    was_missing: bool,
+    /// Whether the last attempt's wrapped read returned 404.
+    is_missing: bool,
     /// The number of responses to wrapped reads that were truncated or not JSON.
     damaged_responses: u32,
     /// The time limit of the next unwrap. Other requests that can't be retried run until the deadline. An unwrap may
@@ -100,11 +109,25 @@ impl<'a, H: Host> StrongRead<'a, H> {
     pub fn new(operation: &'a Operation<'a, H>, spec: &'a Arc<RequestSpec>, standby_limit: Option<Duration>) -> Self {
         let probes = ProbeSearch::new(standby_limit.map(|limit| operation.now().saturating_add(limit)));
         let may_be_load_balancer = operation.client.settings.nodes().len() == 1;
-        Self { operation, spec, may_be_load_balancer, probes, damaged_responses: 0, unwrap_limit: ATTEMPT_TIMEOUT }
+        Self {
+            operation,
+            spec,
+            may_be_load_balancer,
+            probes,
+            was_missing: false,
+            is_missing: false,
+            damaged_responses: 0,
+            unwrap_limit: ATTEMPT_TIMEOUT,
+        }
+    }
+
+    /// Returns `true` if the last attempt found the secret missing, but no node that could confirm it.
+    pub fn is_missing(&self) -> bool {
+        self.is_missing
     }
 
     /// Like [`Self::attempt`], for a secret that the client has seen. If that secret is missing, the read is repeated:
-    /// after the probe, it may have taken another connection of a load balancer, to a standby that lacks a new secret.
+    /// after the probe, a load balancer may have sent it to a deposed leader or an old standby that lacks a new secret.
     pub async fn attempt_expecting_secret(&mut self) -> Result<Option<CallResponse>> {
         let operation = self.operation;
         let began = operation.now();
@@ -120,7 +143,10 @@ impl<'a, H: Host> StrongRead<'a, H> {
             if duration > budget || !self.may_reach_standby().await {
                 break;
             }
-            match StrongRead::new(operation, self.spec, Some(budget)).attempt().await {
+            let mut recheck = Self { was_missing: self.was_missing, ..Self::new(operation, self.spec, Some(budget)) };
+            let result = recheck.attempt().await;
+            self.was_missing = recheck.was_missing;
+            match result {
                 Ok(Some((response, run))) if shows_secret(&response) => return Ok(Some((response, run))),
                 Ok(Some((response, _))) if response.is_not_found() => {}
                 // The secret may really be gone. If a failure replaced the 404, the client might never learn that.
@@ -151,14 +177,18 @@ impl<'a, H: Host> StrongRead<'a, H> {
             } else {
                 None
             };
+            self.is_missing = matches!(&read, Some(Ok((response, _))) if response.is_not_found());
+            self.was_missing |= self.is_missing;
+            let must_wrap = state.can_wrap && self.was_missing;
             let (response, run) = match read {
-                Some(Ok((response, run))) if !response.is_not_found() => (response, run),
+                Some(Ok(read)) if !self.is_missing => read,
                 Some(Err(error)) if error.code() != Code::ServerError || error.is_outage() => {
                     return Err(into_stale_read_error(spec, error));
                 }
                 // No node has wrapped the read, so probe for the leader. Either the secret is missing, and that 404 may
                 // be from a stale node, or wrapping failed with a server error or is impossible for this request.
-                read => match self.probe_and_read(&mut state.last_error).await? {
+                read => match self.probe_and_read(must_wrap.then_some(&wrapped), &mut state.last_error).await? {
+                    SearchOutcome::Read(found) if must_wrap && shows_secret(&found.0) => found,
                     SearchOutcome::Read(found) => {
                         let (response, _) = &found;
                         let is_missing = response.is_not_found();
@@ -166,6 +196,14 @@ impl<'a, H: Host> StrongRead<'a, H> {
                         let failed_to_wrap = matches!(read, Some(Err(_)));
                         if !self.needs_confirmation(&state, is_missing, failed_to_wrap) {
                             return Ok(Some(found));
+                        }
+                        state.confirmations += 1;
+                        continue;
+                    }
+                    // A round-robin balancer may send every read after a probe to the same broken node.
+                    SearchOutcome::NotWrapped => {
+                        if let Some(Ok(missing)) = read.filter(|_| state.confirmations >= MAX_CONFIRMATIONS) {
+                            return Ok(Some(missing));
                         }
                         state.confirmations += 1;
                         continue;
@@ -303,9 +341,13 @@ impl<'a, H: Host> StrongRead<'a, H> {
         }
     }
 
-    /// Probes the nodes with a dummy write, and reads from the first node that accepts it. Stores each failure in
-    /// `last_error`.
-    async fn probe_and_read(&mut self, last_error: &mut Error) -> Result<SearchOutcome> {
+    /// Probes the nodes with a dummy write, and reads from the first node that accepts it. That read is `wrapped`, if it
+    /// is given. Stores each failure in `last_error`.
+    async fn probe_and_read(
+        &mut self,
+        wrapped: Option<&Arc<RequestSpec>>,
+        last_error: &mut Error,
+    ) -> Result<SearchOutcome> {
         let operation = self.operation;
         let spec = self.spec;
         let to_leader = Routing::new(Route::Leader);
@@ -316,8 +358,12 @@ impl<'a, H: Host> StrongRead<'a, H> {
             let probe_sent_at = operation.now();
             for &node in &nodes {
                 let probe = wrapping::leader_probe_call(WRAP_TTL_SECONDS)?.spec;
-                let read = match self.probe_operation(node, limit).send_request(probe, to_leader).await {
-                    Ok((response, _)) if response.is_success() => self.read_at_probed_node(node, limit).await,
+                let probe = self.probe_operation(node, limit).send_request(probe, to_leader).await;
+                let may_reach_other_node = probe.is_ok() && self.may_be_load_balancer;
+                let read = match probe {
+                    Ok((response, _)) if response.is_success() => {
+                        self.read_at_probed_node(wrapped.unwrap_or(spec), node, limit).await
+                    }
                     Ok((_, run)) => {
                         let denied = leader_read_error(spec).with_reason(Reason::ProbeDenied);
                         *last_error = operation.annotate_error(&run, denied.with_advice("grant update on that path"));
@@ -330,14 +376,21 @@ impl<'a, H: Host> StrongRead<'a, H> {
                     Err(error) if matches!(error.code(), Code::ClientClosed | Code::AuthenticationFailed) => {
                         return Err(error);
                     }
+                    Err(error) if wrapped.is_some() && may_reach_other_node && is_node_failure(&error) => {
+                        *last_error = into_stale_read_error(spec, error);
+                        let may_retry = operation.wait_to_retry().await;
+                        return if may_retry { Ok(SearchOutcome::NotWrapped) } else { Err(last_error.clone()) };
+                    }
                     Err(error) => {
                         self.probes.record_failure(&error);
                         *last_error = into_stale_read_error(spec, error);
                     }
+                    // A wrapping token proves that the leader responded, on whichever connection.
+                    Ok(read) if wrapped.is_some() && read.0.is_success() => return Ok(SearchOutcome::Read(read)),
                     // Discard this response. A retry or a token request since the probe may have opened a new
                     // connection, which the load balancer may have routed to a standby. That standby's 404 would be
                     // mistaken for the leader's.
-                    Ok((_, run)) if !run.is_single_request && self.may_be_load_balancer => {
+                    Ok((_, run)) if !run.is_single_request && may_reach_other_node => {
                         *last_error = leader_read_error(spec)
                     }
                     Ok(read) => return Ok(SearchOutcome::Read(read)),
@@ -394,15 +447,20 @@ impl<'a, H: Host> StrongRead<'a, H> {
         self.operation.sub_operation(Some(node), Duration::MAX).with_attempt_limit(limit)
     }
 
-    /// Sends the read to `node`, which has just passed a probe. `probe_limit` was that probe's timeout.
-    async fn read_at_probed_node(&mut self, node: NodeId, probe_limit: Duration) -> Result<CallResponse> {
+    /// Sends `read` to `node`, which has just passed a probe. `probe_limit` was that probe's timeout.
+    async fn read_at_probed_node(
+        &mut self,
+        read: &Arc<RequestSpec>,
+        node: NodeId,
+        probe_limit: Duration,
+    ) -> Result<CallResponse> {
         self.operation.with_session(|session| {
             session.nodes.record_acknowledged_write(node);
             session.close_circuits(NodeRequirement::Leader);
         });
         let limit = self.probes.read_limit(probe_limit);
         let at_node = self.operation.sub_operation(Some(node), limit).with_attempt_limit(limit);
-        let read = at_node.send_request(self.spec.clone(), Routing::new(Route::Leader)).await;
+        let read = at_node.send_request(read.clone(), Routing::new(Route::Leader)).await;
         if read.as_ref().is_err_and(|error| error.code() == Code::DeadlineExceeded) {
             self.probes.record_read_timeout(limit);
         }
@@ -414,6 +472,11 @@ impl<'a, H: Host> StrongRead<'a, H> {
 /// for example, a node that doesn't know the token yet returns 403.
 fn shows_secret(response: &ServerResponse) -> bool {
     response.is_success() || response.is_deleted_version()
+}
+
+/// Returns `true` if a node responded that it can neither execute a request nor forward it.
+fn is_node_failure(error: &Error) -> bool {
+    matches!(error.code(), Code::ServerError | Code::NoLeader)
 }
 
 /// Converts a transient or indeterminate failure into [`Code::StaleRead`]. Returns other errors unchanged.

@@ -202,11 +202,12 @@ fn strong_read_gives_slow_probes_more_time_in_each_round() {
 #[test]
 fn denial_after_a_probe_costs_a_missing_secret_only_one_more_search() {
     let mut probes = 0;
+    let mut was_denied = false;
     let world = World::slow(move |seen| {
         let reply = if seen.target == "/v1/sys/wrapping/wrap" {
             probes += 1;
             scenario::json(200, scenario::wrap_info("nothing"))
-        } else if probes == 1 && !seen.is_wrapped() {
+        } else if probes == 1 && !std::mem::replace(&mut was_denied, true) {
             errors(403, "1 error occurred:\n\t* permission denied\n\n")
         } else {
             scenario::nothing()
@@ -228,8 +229,8 @@ fn seen_behind_one_address() -> (Cluster, Client<World>) {
     (cluster, client)
 }
 
-/// Lets a probe pass at any node, as on 2.6.2, whose standbys forward it.
-fn forward_probe(seen: &Seen) -> Option<Reply> {
+/// Sends each probe to the leader, as a load balancer may. A standby would return 500.
+fn probe_at_leader(seen: &Seen) -> Option<Reply> {
     (seen.target == "/v1/sys/wrapping/wrap").then(|| scenario::json(200, scenario::wrap_info("nothing")))
 }
 
@@ -237,11 +238,11 @@ fn forward_probe(seen: &Seen) -> Option<Reply> {
 #[test]
 fn secret_that_the_client_has_seen_survives_a_stale_404_after_the_probe() {
     let (cluster, client) = seen_behind_one_address();
-    // The plain read, the wrapped read and the read after the probe all reach standbys that lack the secret.
+    // The plain read, the wrapped read and the read after the probe all reach stale nodes that lack the secret.
     let mut stale_responses = 0..3;
     cluster.proxy(move |seen, _| {
         let is_stale = seen.target == "/v1/secret/data/app" && stale_responses.next().is_some();
-        is_stale.then(scenario::nothing).or_else(|| forward_probe(seen))
+        is_stale.then(scenario::nothing).or_else(|| probe_at_leader(seen))
     });
     assert_eq!(version(&cluster, &client), 1);
 }
@@ -251,7 +252,7 @@ fn secret_that_another_client_removed_is_confirmed_missing_only_once() {
     let (cluster, client) = seen_behind_one_address();
     cluster.change("DELETE", "secret/metadata/app", json!({}));
     cluster.replicate();
-    cluster.proxy(|seen, _| forward_probe(seen));
+    cluster.proxy(|seen, _| probe_at_leader(seen));
     for expected_probes in [3, 0] {
         assert_eq!(cluster.world.run(client.read(URI)).unwrap_err().code(), Code::SecretNotFound);
         let probes = cluster.world.seen().iter().filter(|seen| seen.target == "/v1/sys/wrapping/wrap").count();
@@ -268,7 +269,7 @@ fn failed_recheck_does_not_hide_that_a_secret_is_missing() {
     let mut successful_reads = 0..3;
     cluster.proxy(move |seen, _| {
         let fails = seen.target == "/v1/secret/data/app" && successful_reads.next().is_none();
-        fails.then(|| errors(503, "Vault is sealed")).or_else(|| forward_probe(seen))
+        fails.then(|| errors(503, "Vault is sealed")).or_else(|| probe_at_leader(seen))
     });
     assert_eq!(cluster.world.run(client.read(URI)).unwrap_err().code(), Code::SecretNotFound);
 }
@@ -279,7 +280,7 @@ fn rechecks_of_a_missing_secret_end_before_the_deadline() {
     let (cluster, client) = seen_behind_one_address();
     cluster.change("DELETE", "secret/metadata/app", json!({}));
     cluster.replicate();
-    cluster.proxy(|seen, _| forward_probe(seen));
+    cluster.proxy(|seen, _| probe_at_leader(seen));
     cluster.delay(|_| SECOND * 15 / 100);
     let error = cluster.world.run(client.timeout(SECOND).read(URI)).unwrap_err();
     assert_eq!(error.code(), Code::SecretNotFound, "{error}");

@@ -1,0 +1,50 @@
+//! Strong reads of an erased secret on 2.6, behind a round-robin proxy. One standby was removed from the cluster, but
+//! still runs and has the secret.
+
+use baokit_core::{Code, ReadOptions};
+
+use super::URI;
+use crate::scenario::{Reply, SECOND, Seen, World, errors, health, json, nothing, secret, wrap_info};
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Node {
+    Leader,
+    Standby,
+    /// Forwards a wrapped read, as on 2.6.2.
+    Removed,
+    /// Fails to wrap its own data, as on 2.6.1.
+    RemovedOld,
+}
+
+/// Serves a request. The secret is erased after the first second.
+fn serve(node: Node, seen: &Seen) -> Reply {
+    match (node, seen.target.as_str()) {
+        (_, target) if target.starts_with("/v1/sys/health") => health(node != Node::Leader, "primary"),
+        _ if seen.at < SECOND => secret(1),
+        (Node::Leader, "/v1/sys/wrapping/wrap") => json(200, wrap_info("probe")),
+        (_, "/v1/sys/wrapping/wrap") => errors(500, "internal error"),
+        (Node::RemovedOld, _) if seen.is_wrapped() => errors(500, "internal error"),
+        (Node::Removed | Node::RemovedOld, _) if !seen.is_wrapped() => secret(1),
+        _ => nothing(),
+    }
+}
+
+#[test]
+fn plain_response_never_overrules_the_404_of_a_wrapped_read() {
+    for removed in [Node::Removed, Node::RemovedOld] {
+        for nodes in [[Node::Leader, removed, Node::Standby], [Node::Leader, Node::Standby, removed]] {
+            for (first, has_seen_secret) in (0..3).flat_map(|first| [(first, false), (first, true)]) {
+                let mut turns = nodes.into_iter().cycle().skip(first);
+                let world = World::of_closing_connections(move |seen| serve(turns.next().unwrap(), seen));
+                let (world, client) = world.with_health().and_client(1);
+                if has_seen_secret {
+                    world.run(client.read(URI)).unwrap();
+                }
+                world.pass(1);
+                let result = world.run(client.read_with(URI, ReadOptions::new().strong()));
+                let code = result.err().map(|error| error.code());
+                assert_eq!(code, Some(Code::SecretNotFound), "{nodes:?}, from {first}, seen: {has_seen_secret}");
+            }
+        }
+    }
+}
