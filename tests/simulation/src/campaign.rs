@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use crate::checker::{SEEDS_PER_INEFFICIENCY, is_inefficiency};
 use crate::run::{Plan, Report, run};
 use crate::tally::Tally;
 
@@ -37,6 +38,12 @@ pub(crate) struct Verdict {
 }
 
 impl Verdict {
+    /// Returns the number of violations, without the inefficiencies that are within their limit.
+    pub(crate) fn failures(&self) -> u64 {
+        let is_tolerated = |name, count| is_inefficiency(name) && count <= self.seeds / SEEDS_PER_INEFFICIENCY;
+        self.violations.iter().map(|(name, (count, _))| if is_tolerated(name, *count) { 0 } else { *count }).sum()
+    }
+
     fn add_report(&mut self, report: &Report) {
         self.seeds += 1;
         self.tally.add(&report.tally);

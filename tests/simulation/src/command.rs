@@ -41,7 +41,7 @@ struct Arguments {
     /// Number of threads (default: one per CPU)
     #[arg(long, value_name = "N")]
     threads: Option<NonZeroUsize>,
-    /// Continue after a failure, and count the failing seeds for each invariant
+    /// Continue after a failure, and count the failing seeds for each invariant. Rare inefficiencies then pass
     #[arg(long)]
     survey: bool,
     /// Also check the invariants that core is not expected to uphold yet
@@ -94,22 +94,25 @@ pub(crate) fn main() -> ExitCode {
 }
 
 fn report(campaign: &Campaign, verdict: &Verdict) -> ExitCode {
-    let failed = match verdict.failed {
-        Some(seed) if !campaign.survey => return replay(seed, campaign.plan.clone()),
-        failed => failed,
-    };
+    if let Some(seed) = verdict.failed.filter(|_| !campaign.survey) {
+        return replay(seed, campaign.plan.clone());
+    }
     print!("{}", verdict.tally.table());
     for fault in verdict.tally.never() {
         println!("never injected: {fault}");
     }
     for (name, (count, seeds)) in &verdict.violations {
         println!("{name}: {count} seeds, starting with {seeds:?}");
+        if checker::is_inefficiency(name) {
+            let share = 100.0 * *count as f64 / verdict.seeds as f64;
+            println!("  {share:.3} % of the seeds; the limit is 1 in {}", checker::SEEDS_PER_INEFFICIENCY);
+        }
     }
     let rate = verdict.seeds as f64 / verdict.time.as_secs_f64().max(0.001);
     println!("{:.1} s, {rate:.0} seeds per second", verdict.time.as_secs_f64());
-    let broken: u64 = verdict.violations.values().map(|(count, _)| count).sum();
+    let broken = verdict.failures();
     println!("{} seeds, {broken} violations", verdict.seeds);
-    if failed.is_some() { ExitCode::FAILURE } else { ExitCode::SUCCESS }
+    if broken > 0 { ExitCode::FAILURE } else { ExitCode::SUCCESS }
 }
 
 fn report_search(findings: &exhaustive::Findings) -> ExitCode {

@@ -40,7 +40,7 @@ const TABLE: &[(Invariant, bool, &str, &str)] = &[
     (Invariant::StaleRead, true, "stale-read", "no read is older than a version its client has seen"),
     (Invariant::StaleAfterDelete, true, "stale-after-delete", "no read predates its client's own delete (2.7)"),
     (Invariant::BehindIndex, true, "behind-its-index", "no read is behind the index its client has seen (2.7)"),
-    (Invariant::DestroyedRead, true, "destroyed-read", "no read returns a value that its client has destroyed"),
+    (Invariant::DestroyedRead, true, "destroyed-read", "no read returns a value that its client saw destroyed"),
     (Invariant::MissedChange, true, "missed-change", "while the leader responds, a read sees every earlier change"),
     (Invariant::NeedlessFallback, true, "needless-fallback", "while the leader responds, no standby serves a read"),
     (Invariant::StaleBase, true, "stale-base", "a key write keeps only what the secret held during the call"),
@@ -93,6 +93,17 @@ const TABLE: &[(Invariant, bool, &str, &str)] = &[
     (Invariant::SlowFailure, true, "slow-failure", "a healthy cluster serves every call, if requests take up to 8 s"),
     (Invariant::SlowToAdapt, true, "slow-to-adapt", "on such a link, the third read is fresh and takes one request"),
 ];
+
+/// The invariants whose violation only costs a fallback or extra requests. A campaign reports them as rates, and
+/// tolerates each in one of [`SEEDS_PER_INEFFICIENCY`] seeds. Below that, they get no special case in core.
+const INEFFICIENCIES: &[Invariant] = &[Invariant::NeedlessFallback, Invariant::NeverSettles, Invariant::TooManyPolls];
+
+pub(crate) const SEEDS_PER_INEFFICIENCY: u64 = 1000;
+
+/// Returns `true` if the invariant `name` is about efficiency instead of correctness.
+pub(crate) fn is_inefficiency(name: &str) -> bool {
+    INEFFICIENCIES.iter().any(|invariant| invariant.as_str() == name)
+}
 
 /// The longest backoff. An operation fails early rather than sleep past its deadline.
 const MAX_BACKOFF: Duration = Duration::from_secs(1);

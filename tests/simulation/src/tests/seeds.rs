@@ -4,7 +4,7 @@
 use std::collections::hash_map::DefaultHasher;
 use std::hash::{Hash, Hasher};
 
-use crate::campaign::Campaign;
+use crate::campaign::{Campaign, Verdict};
 use crate::cluster::Era;
 use crate::history::{Kind, Operation};
 use crate::profile::Profile;
@@ -62,6 +62,14 @@ fn campaign_covers_enabled_faults_without_violations() {
     let never = verdict.tally.never();
     // This fault is disabled in `profile`.
     assert_eq!(never, ["request delivered twice, second response returned"]);
+}
+
+#[test]
+fn only_rare_inefficiencies_are_tolerated() {
+    for (name, count, failures) in [("needless-fallback", 5, 0), ("needless-fallback", 6, 6), ("stale-read", 1, 1)] {
+        let verdict = Verdict { seeds: 5000, violations: [(name, (count, Vec::new()))].into(), ..Verdict::default() };
+        assert_eq!(verdict.failures(), failures, "{name} in {count} seeds");
+    }
 }
 
 /// In these runs, a strong read of a missing secret has a connection only to a standby, and new ones take 2 to 8 s.
