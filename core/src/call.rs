@@ -30,7 +30,7 @@ use crate::error::{Code, Error, Result};
 use crate::http::{Body, Header, Method, Transfer};
 use crate::secret::{SecretValue, to_body};
 use crate::uri::path::ApiPath;
-pub(crate) use observation::Observation;
+pub(crate) use observation::{Availability, Observation};
 pub(crate) use paths::{is_node_local, secret_path};
 pub(crate) use response::ServerResponse;
 

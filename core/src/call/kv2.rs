@@ -22,7 +22,7 @@ use serde_json::Value;
 use super::metadata::Metadata;
 use super::object::Object;
 use super::time::deserialize_timestamp;
-use super::{Call, Fields, Observation, Parser, RequestSpec, RetrySafety, ServerResponse};
+use super::{Availability, Call, Fields, Observation, Parser, RequestSpec, RetrySafety, ServerResponse};
 use crate::error::{Code, Error, Reason, Result};
 use crate::http::Method;
 use crate::secret::{MAX_DEPTH, Secret, SecretValue, check_depth};
@@ -122,9 +122,12 @@ impl VersionState {
     /// Summarises this state for staleness checks.
     pub fn observation(&self) -> Observation {
         match self {
-            Self::Data(secret) => Observation::new(secret.version, &secret.created_time, Some(false)),
-            Self::Deleted { version, created_time, .. } | Self::Destroyed { version, created_time } => {
-                Observation::new(*version, created_time, Some(true))
+            Self::Data(secret) => Observation::new(secret.version, &secret.created_time, Some(Availability::Live)),
+            Self::Deleted { version, created_time, .. } => {
+                Observation::new(*version, created_time, Some(Availability::Deleted))
+            }
+            Self::Destroyed { version, created_time } => {
+                Observation::new(*version, created_time, Some(Availability::Destroyed))
             }
             Self::Nothing => Observation::default(),
         }

@@ -2,6 +2,20 @@
 
 use crate::hash::{FNV_OFFSET_BASIS, fnv1a};
 
+/// Whether a version's data can be read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Availability {
+    Live,
+    Deleted,
+    Destroyed,
+}
+
+impl Availability {
+    pub fn is_gone(self) -> bool {
+        self != Self::Live
+    }
+}
+
 /// The state of a secret as seen in one response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Observation {
@@ -11,17 +25,17 @@ pub(crate) struct Observation {
     pub created: Option<u64>,
     /// A number that is higher for a later creation time; 0 if that time is unknown.
     pub creation_order: u64,
-    /// Whether the version is deleted or destroyed, if known.
-    pub gone: Option<bool>,
+    /// `None` if the response doesn't show it.
+    pub availability: Option<Availability>,
     /// Whether this state is assumed instead of confirmed by the leader. Only a copy operation sets it, for the
     /// destination secret that it is about to write.
     pub is_assumed: bool,
 }
 
 impl Observation {
-    pub fn new(version: u64, created_time: &str, gone: Option<bool>) -> Self {
+    pub fn new(version: u64, created_time: &str, availability: Option<Availability>) -> Self {
         let created = Some(fnv1a(FNV_OFFSET_BASIS, created_time.as_bytes()));
-        Self { version, created, creation_order: sort_key(created_time), gone, is_assumed: false }
+        Self { version, created, creation_order: sort_key(created_time), availability, is_assumed: false }
     }
 }
 

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use baokit_core::config::SettingsBuilder;
 use baokit_core::http::Method;
-use baokit_core::{Client, Host, ReadOptions, SecretValue};
-use scenario::{EPOCH, SECOND, World, at_index, holding, json, secret, wrap_info, written};
+use baokit_core::{Client, Code, Host, ReadOptions, SecretValue};
+use scenario::{EPOCH, Reply, SECOND, World, at_index, holding, json, secret, wrap_info, written};
 
 const URI: &str = "openbao+kv2://secret/app#token";
 const LATER: &str = "2026-03-01T00:00:00Z";
@@ -96,4 +96,43 @@ fn client_that_recreated_secret_never_reads_old_one() {
     assert_eq!(world.run(client.read(URI)).unwrap().version(), 5);
     write(&world, &client, 0);
     assert_eq!(world.run(client.read(URI)).unwrap().version(), 1);
+}
+
+/// Returns the response for version 1 after it was destroyed.
+fn destroyed() -> Reply {
+    let metadata = serde_json::json!({"version": 1, "created_time": EPOCH, "deletion_time": "", "destroyed": true});
+    json(404, serde_json::json!({"data": {"data": null, "metadata": metadata}}).to_string())
+}
+
+/// Returns a cluster in which only the leader and the node of the second plain read know that version 1 is destroyed.
+fn with_lagging_standby(newest: u64) -> (World, Client<World>) {
+    let mut plain_reads = 0;
+    let world = World::new(move |seen| match seen.target.as_str() {
+        UNWRAP => destroyed(),
+        _ if seen.is_wrapped() => json(200, wrap_info("w")),
+        target => {
+            plain_reads += 1;
+            let version = if target.contains("version=1") { 1 } else { newest };
+            if plain_reads == 2 { destroyed() } else { holding(version, "leaked", EPOCH) }
+        }
+    });
+    world.and_client(1)
+}
+
+#[test]
+fn version_that_an_overlapping_read_found_destroyed_is_not_served() {
+    let (world, client) = with_lagging_standby(1);
+    let results = world.run_all([None, Some(1)].map(|pin| client.kv2_read("secret", "app", pin, ReadOptions::new())));
+    assert_eq!(results[1].as_ref().unwrap_err().code(), Code::VersionDestroyed);
+    assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::SecretDestroyed);
+}
+
+#[test]
+fn old_version_that_a_read_found_destroyed_is_not_served() {
+    let (world, client) = with_lagging_standby(2);
+    assert_eq!(world.run(client.read(URI)).unwrap().version(), 2);
+    for _ in 0..2 {
+        let error = world.run(client.kv2_read("secret", "app", Some(1), ReadOptions::new())).unwrap_err();
+        assert_eq!(error.code(), Code::VersionDestroyed);
+    }
 }

@@ -6,9 +6,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::SecretLocation;
-use crate::call::Observation;
 use crate::call::object::{Object, null_as_default};
 use crate::call::time::{deserialize_timestamp, parse_timestamp};
+use crate::call::{Availability, Observation};
 use crate::error::{Code, Error, Result};
 
 /// One version of a secret, without its data. See [`Versions`].
@@ -126,7 +126,11 @@ impl Versions {
     /// time may still be in the future by the server's clock.
     pub(crate) fn observation(&self) -> Observation {
         match self.latest() {
-            Some(newest) => Observation::new(newest.version, &newest.created_time, newest.destroyed.then_some(true)),
+            Some(newest) => Observation::new(
+                newest.version,
+                &newest.created_time,
+                newest.destroyed.then_some(Availability::Destroyed),
+            ),
             None => Observation { version: self.current_version, ..Observation::default() },
         }
     }

@@ -7,6 +7,7 @@ use super::cas::is_read_denied;
 use super::guarantee::Guarantee;
 use super::rounds::Rounds;
 use super::versions::assume_applied_if_denied;
+use crate::call::Availability;
 use crate::call::Call;
 use crate::call::kv2::config::{self, Kv2Config};
 use crate::call::kv2::{SecretLocation, VersionState};
@@ -206,7 +207,9 @@ impl<H: Host> Operation<'_, H> {
                 self.with_session(|session| session.seen.expect_deletion(key, error.code() == Code::Indeterminate));
             })?;
             if before.version > 0 {
-                self.with_session(|session| session.seen.record_deletion_states(key, &[before.version], true));
+                self.with_session(|session| {
+                    session.seen.record_own_change(key, &[before.version], Availability::Deleted)
+                });
             }
             if run.is_current {
                 return Ok(());

@@ -3,6 +3,7 @@
 use super::Operation;
 use super::cas::is_read_denied;
 use super::guarantee::Guarantee;
+use crate::call::Availability;
 use crate::call::kv2::{self, SecretLocation, VersionChange, VersionState};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
@@ -59,9 +60,12 @@ impl<H: Host> Operation<'_, H> {
             Code::ValueTooLarge => error.with_advice("name fewer versions in one call"),
             _ => error,
         })?;
-        self.with_session(|session| {
-            session.seen.record_deletion_states(key, versions, change != VersionChange::Undelete)
-        });
+        let availability = match change {
+            VersionChange::Delete => Availability::Deleted,
+            VersionChange::Undelete => Availability::Live,
+            VersionChange::Destroy => Availability::Destroyed,
+        };
+        self.with_session(|session| session.seen.record_own_change(key, versions, availability));
         if run.is_current {
             return Ok(());
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::call::Observation;
+use crate::call::{Availability, Observation};
 use crate::secret::{Secret, SecretValue, json_object};
 
 /// A whole secret. Single keys are extracted on read.
@@ -41,7 +41,7 @@ impl CachedSecret {
     }
 
     pub fn observation(&self) -> Observation {
-        Observation::new(self.version, &self.created_time, Some(false))
+        Observation::new(self.version, &self.created_time, Some(Availability::Live))
     }
 
     /// Returns `true` if the version hasn't expired at the wall-clock time `wall`.

@@ -36,6 +36,9 @@ pub(super) fn check(it: &CheckedOp<'_, '_>) {
         if let Some(entry) = own_destruction(it, written) {
             return it.violate(Invariant::DestroyedRead, format!("the client had destroyed it with entry {entry}"));
         }
+        if let Some(op) = reported_destruction(it, written) {
+            return it.violate(Invariant::DestroyedRead, format!("op {op} had reported it as destroyed"));
+        }
     }
     // A cache may miss other clients' changes until its TTL expires. That exempts cached reads from the index
     // check, and cached pinned reads from all staleness checks.
@@ -69,6 +72,31 @@ fn own_destruction(it: &CheckedOp<'_, '_>, written: usize) -> Option<usize> {
             && !it.matches_since(*pos)
     })?;
     Some(pos)
+}
+
+/// Returns an earlier read with which the client reported the version that entry `written` created as destroyed, if
+/// that version hasn't come back since.
+fn reported_destruction(it: &CheckedOp<'_, '_>, written: usize) -> Option<usize> {
+    let (key, version, _) = it.case.wrote(written)?;
+    let timeline = &it.case.timeline;
+    let mut reports = it.case.operations().filter(|CheckedOp { op, .. }| {
+        let is_earlier = op.end.is_some_and(|end| end < it.op.start);
+        let is_report = matches!(op.code(), Some("SECRET_DESTROYED" | "VERSION_DESTROYED")) && is_read(op);
+        is_earlier && is_report && op.client == it.op.client && op.key == key
+    });
+    let report = reports.find(|report| {
+        let is_about_version = |pos: usize| {
+            let reported = if let Kind::ReadPinned(pin) = report.op.kind { pin } else { timeline.current(key, pos) };
+            reported == version && timeline.writes(key, pos).contains(&written)
+        };
+        // The outcome doesn't name the version, so every state that could have produced it must be about this one.
+        let states: Vec<_> = (0..report.op.end_length).filter(|pos| report.matches_at(*pos)).collect();
+        let stays_destroyed = |first: &usize| {
+            (*first..it.op.end_length).all(|pos| timeline.holds(key, pos, Some(version)) != Some(written))
+        };
+        states.iter().copied().all(is_about_version) && states.first().is_some_and(stays_destroyed)
+    })?;
+    Some(report.id)
 }
 
 /// Returns `true` if a cached result came from a real request: a read for the same partition that started before

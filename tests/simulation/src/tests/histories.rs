@@ -42,6 +42,11 @@ const HISTORIES: &str = "
     x commits 1, a destroy 1, b read, a destroys 1, a -> done, b -> 1
     x commits 1, a destroy 1, a destroys 1, a -> INDETERMINATE, b read -> 1
     x commits 1, a destroy 1, a destroys 1, a -> done, x restores 2, b read -> 1
+    // The same holds for a value that one of its reads has found destroyed.
+    x commits 1, o destroy 1, o destroys 1, o -> done, a read -> SECRET_DESTROYED, b read -> 1 | destroyed-read
+    x commits 1 2, o destroy 1, o destroys 1, o -> done, a read 1 -> VERSION_DESTROYED, b read 1 -> 1 | destroyed-read
+    x commits 1, o destroy 1, o destroys 1, o -> done, b read, a read -> SECRET_DESTROYED, b -> 1
+    x commits 1, o destroy 1, o destroys 1, o -> done, a read -> SECRET_DESTROYED, x restores 2, b read -> 1
     // A read at the leader sees every earlier change, unless a deposed leader served that very read.
     at the leader, x commits 1 2, a read -> 2, o read -> 1
     at the leader, x commits 1 2, a read, a gets 1, a -> 1 | missed-change
