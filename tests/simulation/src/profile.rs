@@ -88,12 +88,7 @@ impl Profile {
             rotates,
             external: random.chance(0.15),
             lingers: rotates && random.chance(0.25),
-            // Without an index, no request can prove through such a load balancer that a secret is missing.
-            balancing: if aside.chance(0.5) && era == Era::Indexed {
-                Balancing::PerRequest
-            } else {
-                Balancing::PerConnection
-            },
+            balancing: if aside.chance(0.5) { Balancing::PerRequest } else { Balancing::PerConnection },
             may_patch: aside.chance(0.5),
         }
     }

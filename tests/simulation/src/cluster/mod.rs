@@ -36,7 +36,7 @@ const EPOCH: Duration = Duration::from_secs(1_800_000_000);
 pub(crate) enum Era {
     /// OpenBao 2.7, which sends `X-Vault-Index` in responses and honours it in requests.
     Indexed,
-    /// OpenBao 2.6 and earlier, which neither send nor honour an index.
+    /// OpenBao 2.6.2, which neither sends nor honours an index.
     Unindexed,
 }
 

@@ -163,7 +163,8 @@ fn change_at_standby(world: &World, node_id: usize, inbound: &Inbound) -> Decisi
         return Decision::Respond(responses::internal_error());
     }
     let behind = cluster.node(node_id).is_some_and(|node| node.applied < cluster.log.len());
-    if behind && inbound.path().starts_with("secret/") {
+    // Since 2.6.2, a standby forwards a wrapped read even if it lacks the secret.
+    if behind && !inbound.wrapped && inbound.path().starts_with("secret/") {
         let response = cluster.dry_run(node_id, now, &inbound.request).filter(|response| match response.status {
             400 => true,
             404 => response.body.starts_with(br#"{"errors":"#),
@@ -193,7 +194,22 @@ fn at_leader(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
         let response = cluster.read_local(node_id, now, &inbound.request);
         return respond_locally(world, &cluster, node_id, inbound, response);
     }
-    if cluster.commits(node_id) { Decision::Execute } else { Decision::Stuck }
+    if cluster.commits(node_id) {
+        return Decision::Execute;
+    }
+    match unwrapped_not_found(&cluster, node_id, now, inbound) {
+        Some(response) => respond_locally(world, &cluster, node_id, inbound, response),
+        None => Decision::Stuck,
+    }
+}
+
+/// Returns the 404 for a wrapped read of a secret that the node lacks. There is nothing to wrap, so a leader sends it
+/// even if it can't commit.
+fn unwrapped_not_found(cluster: &Cluster, node_id: usize, now: Duration, inbound: &Inbound) -> Option<Response> {
+    if !inbound.wrapped {
+        return None;
+    }
+    cluster.dry_run(node_id, now, &inbound.request).filter(|response| response.status == 404)
 }
 
 /// Handles a request at a deposed leader, which serves stale reads and fails only when it tries to write.
@@ -206,6 +222,9 @@ fn at_deposed(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
         if behind {
             world.note(Event::StaleAtDeposed);
         }
+        return respond_locally(world, &cluster, node_id, inbound, response);
+    }
+    if let Some(response) = unwrapped_not_found(&cluster, node_id, now, inbound) {
         return respond_locally(world, &cluster, node_id, inbound, response);
     }
     if cluster.node(node_id).is_some_and(|node| node.yields) {

@@ -204,7 +204,7 @@ fn wrapped_read_at_standby_is_fresh() {
         let world = world(era);
         send(&world, LEADER, write("a", 0));
         let unknown = send(&world, STANDBY, get("secret/data/a").header("X-Vault-Wrap-TTL", "60s"));
-        assert_eq!(unknown.status, 404, "a 404 isn't wrapped, so it isn't forwarded");
+        assert_eq!(unknown.status, 200, "forwarded, although the standby lacks the secret");
         pass(&world, 1000);
         send(&world, LEADER, write("a", 1));
         let wrapped = send(&world, STANDBY, get("secret/data/a").header("X-Vault-Wrap-TTL", "60s"));
