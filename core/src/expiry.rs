@@ -24,7 +24,7 @@ impl Now {
 /// The end of a lifetime, on both clocks. The default has already passed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Expiry {
-    /// Once this time has passed, the lifetime is certainly over. The wall clock may only have been set forward.
+    /// Once this time has passed, the lifetime is certainly over. The wall clock gives no such certainty.
     pub monotonic: Duration,
     wall: Duration,
 }

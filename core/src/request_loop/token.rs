@@ -168,7 +168,7 @@ impl CallState {
                 session.tokens.complete_check(&login.requester, result.err());
                 true
             }
-            (_, result) => self.record_renewal(session, now, &login, result),
+            (_, result) => self.record_renewal(session, &login, result),
         };
         session.finished.push(login.requester);
         if must_recheck_token { self.get_token_then_send(session, now) } else { self.start_request(session, now) }
@@ -197,13 +197,7 @@ impl CallState {
 
     /// Records the result of a renewal, or the failure of a replacement. Returns `true` if the token's lease was
     /// unknown before. The caller must then check the token again, because it may be about to expire.
-    fn record_renewal(
-        &self,
-        session: &mut Session,
-        now: Duration,
-        login: &LoginState,
-        result: Result<(LeasedAuth, Now)>,
-    ) -> bool {
+    fn record_renewal(&self, session: &mut Session, login: &LoginState, result: Result<(LeasedAuth, Now)>) -> bool {
         let outcome = match result {
             Ok((grant, sent)) => RenewalOutcome::Lease(grant, sent),
             Err(error) if error.is_retryable() || login.purpose == LoginPurpose::Replacement => {
@@ -214,7 +208,7 @@ impl CallState {
             Err(_) => RenewalOutcome::Refused,
         };
         let Some(generation) = self.generation else { return false };
-        session.tokens.complete_renewal(&login.requester, generation, outcome, now, self.jitter())
+        session.tokens.complete_renewal(&login.requester, generation, outcome, self.clocks, self.jitter())
     }
 
     /// Records what a `response` shows about the client's token, if the request used it.

@@ -1,6 +1,6 @@
 //! The read cache, and the in-flight reads that callers share. Plain data under the session's lock.
 //!
-//! An entry has three phases. While fresh, it is simply served. From `refresh_age` on, one reader refreshes it while the
+//! An entry has three phases. While fresh, it is simply served. After `refresh_from`, one reader refreshes it while the
 //! others still get the cached value. After its TTL, it must be fetched again, and is only served for a bounded extra
 //! time if the cluster is unavailable.
 //!
@@ -20,6 +20,7 @@ use crate::call::Observation;
 use crate::call::kv2::{Version, Versions};
 use crate::config::{CacheConfig, DAY};
 use crate::error::{Code, Error};
+use crate::expiry::Expiry;
 use crate::host::Now;
 use crate::shared_request::{LEASE, Requester, Waiter};
 use crate::timeouts::{Extension, RequestKind, Timeouts};
@@ -181,7 +182,7 @@ impl Cache {
                 // for it.
                 record.read.is_in_flight(now) && (record.is_extended || is_timely_refresh())
             };
-            if has_fallback && (age < entry.refresh_age || is_refreshed_by_another()) {
+            if has_fallback && (!entry.refresh_from.has_passed(at) || is_refreshed_by_another()) {
                 record.is_used = true;
                 self.metrics.record_hit(age, ttl);
                 return Some(Lookup::Hit(Hit { secret: entry.secret.clone(), is_stale: age >= ttl }));
@@ -278,8 +279,8 @@ impl Cache {
         }
         // Refresh after 80 to 95% of the TTL, so that clients don't all refresh at the same time.
         let thousandths = 800 + u32::try_from(jitter % 150).unwrap_or_default();
-        let refresh_age = config.ttl.saturating_mul(thousandths) / 1000;
-        let before = self.store.put(number, secret.clone(), fetched, refresh_age);
+        let refresh_from = Expiry::after(fetched, config.ttl.saturating_mul(thousandths) / 1000);
+        let before = self.store.put(number, secret.clone(), fetched, refresh_from);
         self.removed.entries.extend(before);
         self.make_room(config, number, at);
     }
@@ -329,7 +330,7 @@ impl Cache {
                 error.code() == Code::DeadlineExceeded || timeouts.last_expiry > Some(record.started.monotonic);
             // Keep serving the entry, and let one reader retry later.
             let age = at.since(entry.fetched);
-            entry.refresh_age = age.saturating_add(RETRY_DELAY).min(max_age);
+            entry.refresh_from = Expiry::after(at, RETRY_DELAY.min(max_age.saturating_sub(age)));
             if query.accepts(entry, at) && age < max_age {
                 self.metrics.record_hit(age, config.ttl);
                 fallback = Some(Hit { secret: entry.secret.clone(), is_stale: age >= config.ttl });

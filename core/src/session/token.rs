@@ -382,7 +382,7 @@ impl Tokens {
         requester: &Requester,
         generation: Generation,
         outcome: RenewalOutcome,
-        now: Duration,
+        now: Now,
         jitter: Jitter,
     ) -> bool {
         let token = self.token.as_ref().filter(|token| token.generation == generation);
@@ -398,7 +398,7 @@ impl Tokens {
             // The lookup of a supplied token got no response, so its lease is still unknown.
             (RenewalOutcome::NoResponse, None) => {
                 if let Some(lookup) = &mut self.lookup {
-                    lookup.postpone(now);
+                    lookup.postpone(now.monotonic);
                 }
                 return true;
             }

@@ -20,7 +20,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use baokit_core::{Host, LEASE, Requester, SharedRequest, Waiter, within};
+use baokit_core::{Host, LEASE, Now, Requester, SharedRequest, Waiter, within};
 
 use super::issuer::Source;
 use super::jwk::{Algorithm, Key};
@@ -61,6 +61,8 @@ pub(super) struct KeySet {
     pub fetched: Duration,
     /// The upper bound for `fetched`, which limits how long failed fetches can extend the keys' lifetime.
     latest: Duration,
+    /// The wall-clock time of the last attempt to fetch keys. Only that clock advances while a machine is paused.
+    checked_at: Duration,
 }
 
 impl KeySet {
@@ -115,7 +117,7 @@ impl Keys {
             after > 0 && Arc::strong_count(&self.waiting) > self.lock().max_waiters(host.now().monotonic) + 1;
         loop {
             // The lock is released before anything is awaited.
-            let next = self.lock().next(host.now().monotonic, after, is_crowded);
+            let next = self.lock().next(host.now(), after, is_crowded);
             match next {
                 Next::Use(set) => return Ok(set),
                 Next::Fail(error) => {
@@ -174,6 +176,7 @@ struct State {
     /// The number of fetches started. `began` is the start time of the last one.
     fetches: u64,
     began: Duration,
+    began_wall: Duration,
     /// When the last fetch failed, and why.
     failed: Option<(Duration, Error)>,
     /// When the most recent tokens were rejected, newest first.
@@ -199,8 +202,9 @@ impl State {
         if is_flooded { MAX_WAITERS_IN_FLOOD } else { MAX_WAITERS }
     }
 
-    fn next(&mut self, now: Duration, after: u64, is_crowded: bool) -> Next {
-        let age = |set: &KeySet| now.saturating_sub(set.fetched);
+    fn next(&mut self, at: Now, after: u64, is_crowded: bool) -> Next {
+        let now = at.monotonic;
+        let age = |set: &KeySet| now.saturating_sub(set.fetched).max(at.wall.saturating_sub(set.checked_at));
         let current = self.set.clone().filter(|set| set.generation > after && age(set) < KEYS_MAX_AGE);
         let failed = self.failed.clone().filter(|(at, _)| now.saturating_sub(*at) < FAILURE_BACKOFF);
         let in_flight = self.request.in_flight(now);
@@ -226,6 +230,7 @@ impl State {
         }
         self.fetches = self.fetches.saturating_add(1);
         self.began = now;
+        self.began_wall = at.wall;
         Next::Fetch(self.request.begin(now, LEASE))
     }
 
@@ -235,15 +240,18 @@ impl State {
             return;
         }
         let began = self.began;
+        let checked_at = self.began_wall;
         match fetched {
             Ok(keys) => {
                 let latest = began.saturating_add(outage).saturating_sub(KEYS_MAX_AGE);
-                self.set = Some(KeySet { keys: keys.into(), generation: self.fetches, fetched: began, latest });
+                self.set =
+                    Some(KeySet { keys: keys.into(), generation: self.fetches, fetched: began, latest, checked_at });
                 self.failed = None;
             }
             Err(error) => {
                 if let Some(set) = &mut self.set {
                     set.fetched = set.fetched.max(began.min(set.latest));
+                    set.checked_at = checked_at;
                 }
                 self.failed = Some((now, error));
             }

@@ -5,12 +5,12 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
-use std::time::Duration;
 
 use hashbrown::HashTable;
 
 use super::cached_secret::CachedSecret;
 use super::partition::Partition;
+use crate::expiry::Expiry;
 use crate::hash::HashSet;
 use crate::host::Now;
 use crate::shared_request::{Requester, SharedRequest};
@@ -51,8 +51,8 @@ pub(super) struct Entry {
     pub secret: Arc<CachedSecret>,
     /// When the read that fetched the secret started. The entry's age counts from this time.
     pub fetched: Now,
-    /// The age at which the entry is due for a refresh.
-    pub refresh_age: Duration,
+    /// When the entry is due for a refresh.
+    pub refresh_from: Expiry,
     /// Whether the entry's last refresh timed out.
     pub timed_out: bool,
     /// The approximate size in bytes, which counts towards `max_bytes`.
@@ -180,19 +180,13 @@ impl Store {
     }
 
     /// Stores a secret in a record, and returns the previous entry.
-    pub fn put(
-        &mut self,
-        number: u32,
-        secret: Arc<CachedSecret>,
-        fetched: Now,
-        refresh_age: Duration,
-    ) -> Option<Entry> {
+    pub fn put(&mut self, number: u32, secret: Arc<CachedSecret>, fetched: Now, refresh_from: Expiry) -> Option<Entry> {
         let before = self.take(number);
         let record = self.records.get_mut(number as usize)?.as_mut()?;
         // Besides the secret, count the record twice: once for itself, and once for its share of the hash tables and
         // the allocator's overhead.
         let weight = secret.weight() + 2 * size_of::<Record>() + record.path.len();
-        record.entry = Some(Entry { secret, fetched, refresh_age, timed_out: false, weight });
+        record.entry = Some(Entry { secret, fetched, refresh_from, timed_out: false, weight });
         record.is_used = false;
         self.entries += 1;
         self.bytes += weight;
@@ -257,6 +251,8 @@ impl Store {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::secret::{Secret, SecretValue};
 
@@ -275,7 +271,7 @@ mod tests {
 
     fn filled(store: &mut Store, path: &str, pin: u64) -> u32 {
         let number = store.add(&key(path, pin));
-        store.put(number, secret(), Now::ZERO, Duration::ZERO);
+        store.put(number, secret(), Now::ZERO, Expiry::default());
         number
     }
 

@@ -333,7 +333,7 @@ impl Upkeep {
     }
 
     /// Records that the running job didn't finish while a caller waited for it. Later callers don't wait for that job,
-    /// or an outage would slow down every request of an application that calls `keep` in each one.
+    /// so an outage delays a busy application that calls `keep` in each request only once per attempt.
     pub fn mark_job_slow(&mut self) {
         if let Some(attempt) = &mut self.attempt {
             attempt.is_slow = true;
@@ -372,6 +372,7 @@ impl Upkeep {
             let reservation = self.charge_orphan_budget(now);
             if let Err(wait) = reservation {
                 self.not_before = now.monotonic.saturating_add(wait);
+                self.has_changed = true;
                 return Step::WaitUntil(self.not_before);
             }
             Job::Fetch

@@ -13,6 +13,10 @@ const MAX_EXPIRY_MARGIN: Duration = Duration::from_secs(30);
 /// The minimum delay before retrying a renewal that got no response.
 const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 
+/// The delay before retrying the renewal of a token that only the wall clock calls expired. If that clock is wrong, this
+/// can last for hours, and each attempt holds up a request.
+const UNSURE_RETRY_DELAY: Duration = Duration::from_secs(10);
+
 /// How long after its first use a supplied token's lease is looked up, if it has served fewer than
 /// [`EARLY_LOOKUP_USES`] requests. The delay spares a short-lived process the extra request, which would also spend a
 /// use of a limited-use token.
@@ -72,10 +76,14 @@ impl Lease {
 
     /// Returns the lease after a renewal that got no response. The next renewal is due after a quarter of the remaining
     /// time.
-    pub fn after_no_response(self, now: Duration) -> Self {
-        let remaining = self.use_until.monotonic.saturating_sub(now);
-        let delay = (remaining / 4).max(MIN_RETRY_DELAY);
-        Self { not_before: now.saturating_add(delay), ..self }
+    pub fn after_no_response(self, now: Now) -> Self {
+        let is_expiry_unsure = self.use_until.has_passed(now) && now.monotonic < self.use_until.monotonic;
+        let delay = if is_expiry_unsure {
+            UNSURE_RETRY_DELAY
+        } else {
+            (self.use_until.remaining(now) / 4).max(MIN_RETRY_DELAY)
+        };
+        Self { not_before: now.monotonic.saturating_add(delay), ..self }
     }
 
     /// Returns the lease after the server refused to renew it. The token is replaced once it is due.

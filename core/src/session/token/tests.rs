@@ -46,7 +46,7 @@ fn renew(tokens: &mut Tokens, seconds: u32, outcome: RenewalOutcome) {
     else {
         panic!("expected a renewal")
     };
-    tokens.complete_renewal(&requester, generation, outcome, SECOND * seconds, Jitter::default());
+    tokens.complete_renewal(&requester, generation, outcome, at(seconds), Jitter::default());
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn late_renewal_does_not_restore_evicted_token() {
         &requester,
         generation,
         RenewalOutcome::Lease(grant("one", 3000), at(240)),
-        242 * SECOND,
+        at(242),
         Jitter::default(),
     );
     assert!(waiter.result(SECOND).is_none());

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use baokit_core::pool::{Checkout, PoolCredential};
-use baokit_core::{ChangeReason, Client, Code, Host, within};
+use baokit_core::{CertificateRequest, ChangeReason, Client, Code, Host, within};
 use futures_util::future::join;
 use serde_json::{Value, json};
 
 use super::{CREATE, Network, RENEW, ROLE, Server};
-use crate::scenario::{SECOND, World};
+use crate::scenario::{self, SECOND, START, World};
 
 const SECRET: &str = "openbao+kv2://secret/app";
 const LOGIN: &str = "/v1/auth/approle/login";
@@ -116,6 +116,54 @@ fn token_is_renewed_in_time_despite_pauses() {
         read(&server, &client);
         assert_eq!(server.count(LOGIN), 1);
     }
+}
+
+#[test]
+fn renewal_that_fails_after_a_pause_is_repeated_before_the_token_expires() {
+    let server = server();
+    let client = server.world.client(server.login(json!({"token_ttl": 3600, "secret_id_num_uses": 1})));
+    read(&server, &client);
+    server.world.pause(3400 * SECOND);
+    server.network.set(Network::Down);
+    server.world.run(client.read(SECRET)).unwrap_err();
+    server.network.set(Network::Up);
+    for _ in 0..30 {
+        server.world.pass(10);
+        read(&server, &client);
+    }
+    assert_eq!(server.count(LOGIN), 1);
+}
+
+#[test]
+fn cache_is_refreshed_after_an_outage_during_a_false_step() {
+    let server = server();
+    let settings = server.login(json!({"token_ttl": 86_400})).option("cache_ttl", "60");
+    let client = server.world.client(settings.option("cache_stale_if_error", "7200"));
+    read(&server, &client);
+    write(&server, "new");
+    server.world.set_clock_ahead(3600 * SECOND);
+    server.network.set(Network::Down);
+    assert_eq!(read(&server, &client), "old");
+    server.world.set_clock_ahead(Duration::ZERO);
+    server.network.set(Network::Up);
+    server.world.pass(60);
+    assert_eq!(read(&server, &client), "new");
+}
+
+#[test]
+fn certificate_that_expired_during_a_pause_is_replaced() {
+    let world = World::new(|seen| {
+        let expiration = (START + seen.at).as_secs() + 86_400;
+        let data = json!({
+            "certificate": "c", "private_key": "k", "private_key_type": "ec", "serial_number": "1", "expiration": expiration,
+        });
+        scenario::json(200, json!({"data": data}).to_string())
+    });
+    let client = world.client(World::settings(1).allowed_mounts(["openbao+pki:pki"]));
+    let kept = world.run(client.keep_certificate("openbao+pki://pki/web", &CertificateRequest::new("web"))).unwrap();
+    world.pause(TWO_DAYS);
+    assert_eq!(kept.current().unwrap_err().code(), Code::CredentialExpired);
+    assert_eq!(world.run(kept.catch_up()).unwrap().generation, 2);
 }
 
 #[test]

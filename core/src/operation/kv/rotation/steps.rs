@@ -85,7 +85,7 @@ impl<H: Host, A: Apply> RotationRun<'_, H, A> {
         if let Some((_, apply)) = &self.external {
             let applied = apply.apply(old, &data).await;
             if self.is_lease_expired(&record) {
-                return RotationOutcome::Unfinished(self.overrun_error("apply"));
+                return RotationOutcome::Unfinished(self.overrun_error());
             }
             if let Err(error) = applied {
                 return self.undo(&record, old, &data, self.step_error("apply", &error)).await;
@@ -190,7 +190,7 @@ impl<H: Host, A: Apply> RotationRun<'_, H, A> {
         }
         let mut result = apply.apply(secret_data(&base), &newest.value).await;
         if self.is_lease_expired(record) {
-            return Err(self.overrun_error("apply"));
+            return Err(self.overrun_error());
         }
         if result.is_ok() {
             result = apply.test(&newest.value).await;
@@ -301,11 +301,11 @@ impl<H: Host, A: Apply> RotationRun<'_, H, A> {
         if !self.holds_lease(record).await {
             return RotationOutcome::Unfinished(self.lease_lost_error());
         }
-        let undone = apply.undo(old, data).await;
-        if self.is_lease_expired(record) {
-            return RotationOutcome::Unfinished(self.overrun_error("undo"));
-        }
-        match undone {
+        match apply.undo(old, data).await {
+            Ok(()) if self.is_lease_expired(record) => RotationOutcome::Abandoned(error.with_advice(
+                "the lease expired during the step undo, which may have overwritten the password of a later rotation: \
+                 rotate again, with a new operation ID",
+            )),
             Ok(()) => RotationOutcome::Abandoned(error),
             Err(undo) => {
                 let reason = format!("{error}, and restoring the old value failed: {undo}");
@@ -326,13 +326,11 @@ impl<H: Host, A: Apply> RotationRun<'_, H, A> {
         self.error(Code::RotationFailed, format!("{step} failed: {error}"))
     }
 
-    /// Returns the error for a `step` that changed the external system, possibly after another process had taken over.
-    fn overrun_error(&self, step: &str) -> Error {
-        let reason = format!(
-            "its lease expired during the step {step}, which may have overwritten the password of a later rotation"
-        );
-        self.error(Code::RotationInProgress, reason)
-            .with_advice("rotate again, so that the secret and the external system agree")
+    /// Returns the error for a change of the external system that may have come after another process took over.
+    fn overrun_error(&self) -> Error {
+        let reason =
+            "its lease expired during the step apply, which may have overwritten the password of a later rotation";
+        self.error(Code::RotationInProgress, reason).with_advice("rotate again, with a new operation ID")
     }
 
     fn lease_lost_error(&self) -> Error {

@@ -36,8 +36,8 @@ impl Upkeep {
             return None;
         };
 
-        // A job overruns its deadline only if the process was frozen. Its result describes the server before the
-        // freeze, so it must not delay the next job, or fail a caller who came afterwards.
+        // A job overruns its deadline if the process is frozen or blocked. Its result describes the server before
+        // that, so it must not delay the next job, or fail a caller who came afterwards.
         let was_frozen = now.monotonic >= takeover_at;
         let ended = if was_frozen { started } else { started.advanced_to(now.monotonic) };
 
