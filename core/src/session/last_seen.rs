@@ -7,9 +7,9 @@
 //! An older response isn't necessarily stale: the secret may have been recreated, or a snapshot restored. So a strong
 //! read confirms the current state, which becomes the new baseline.
 //!
-//! A higher version counts as later even if its creation time is earlier. It may be from before a recreation, but a new
-//! leader whose clock is behind looks the same. Demanding a strong read for it would fail correct reads whenever there
-//! is no leader or no response wrapping.
+//! A higher version that arrives later is accepted even if its creation time is earlier. It may be from before a
+//! recreation, but a new leader whose clock is behind looks the same. Demanding a strong read for it would fail correct
+//! reads whenever there is no leader or no response wrapping.
 
 mod deletions;
 
@@ -187,6 +187,10 @@ impl SeenVersions {
             // A slow read may be the first to see that the secret was recreated. It can't lower the version by itself,
             // because other requests have finished since it began.
             if has_changed_meanwhile && !may_predate_recreation && last.contradicts(observed) {
+                // The strong read that settles this shows only the newest version, so keep the deletion of another.
+                if let Some(gone) = observed.availability.filter(|seen| seen.is_gone()) {
+                    self.record_availability(key, &[observed.version], gone);
+                }
                 self.mark_uncertain(key, observed.version);
                 return;
             }
@@ -214,8 +218,8 @@ impl SeenVersions {
         }
     }
 
-    /// Records that this client has deleted, undeleted or destroyed `versions`.
-    pub fn record_own_change(&mut self, key: &str, versions: &[u64], availability: Availability) {
+    /// Records that `versions` were deleted, undeleted or destroyed.
+    pub fn record_availability(&mut self, key: &str, versions: &[u64], availability: Availability) {
         let Some(last) = self.entry_for_update(key) else { return };
         for &version in versions {
             // The server acknowledges a change to a destroyed version, and ignores it.

@@ -208,7 +208,7 @@ impl<H: Host> Operation<'_, H> {
             })?;
             if before.version > 0 {
                 self.with_session(|session| {
-                    session.seen.record_own_change(key, &[before.version], Availability::Deleted)
+                    session.seen.record_availability(key, &[before.version], Availability::Deleted)
                 });
             }
             if run.is_current {

@@ -65,7 +65,7 @@ impl<H: Host> Operation<'_, H> {
             VersionChange::Undelete => Availability::Live,
             VersionChange::Destroy => Availability::Destroyed,
         };
-        self.with_session(|session| session.seen.record_own_change(key, versions, availability));
+        self.with_session(|session| session.seen.record_availability(key, versions, availability));
         if run.is_current {
             return Ok(());
         }

@@ -6,8 +6,8 @@
 //! Sometimes there is nothing to wrap, as for a missing secret. The read then finds the leader with a [`ProbeSearch`],
 //! and is sent there. A *probe* is a dummy write, which only the leader can complete.
 //!
-//! A wrapped read's 404 may be from a deposed leader, but a plain response may be from any stale node. So once a wrapped
-//! read has returned 404, only a wrapped response can overrule it.
+//! A wrapped read's 404 may be from a deposed leader, but a plain response may be from any stale node. So once a
+//! wrapped read has returned 404, only a wrapped response can overrule it.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -44,7 +44,7 @@ enum SearchOutcome {
     /// The response of the node that passed a probe.
     Read(CallResponse),
     /// A probe passed, but the wrapped read after it failed. A load balancer may have sent it to another node.
-    NotWrapped,
+    Diverted,
     /// No node is the leader or knows of one.
     NoLeader,
     /// Nodes respond, but none accepts the probe's write.
@@ -89,6 +89,9 @@ struct AttemptState {
     last_error: Error,
     /// How often the wrapped read was repeated to confirm the result of a search.
     confirmations: u32,
+    /// After [`SearchOutcome::Diverted`], how many more wrapped reads must return 404 for that result to be accepted. A
+    /// round-robin balancer may divert every read that follows a probe, but sends consecutive reads to every node.
+    reads_without_probe: Option<u32>,
     /// The number of unwraps that the server or a proxy rejected.
     rejected_unwraps: u32,
     /// Whether any search found the secret, or a deleted version of it.
@@ -100,7 +103,14 @@ impl AttemptState {
         // OpenBao can't wrap a response for a path that contains `..`: its lease manager rejects the path. A `POST`,
         // such as a transit request, isn't wrapped either, because the server would store its response.
         let can_wrap = spec.method.is_read() && !spec.path().contains("..");
-        Self { can_wrap, last_error: leader_read_error(spec), confirmations: 0, rejected_unwraps: 0, was_found: false }
+        Self {
+            can_wrap,
+            last_error: leader_read_error(spec),
+            confirmations: 0,
+            reads_without_probe: None,
+            rejected_unwraps: 0,
+            was_found: false,
+        }
     }
 }
 
@@ -127,7 +137,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
     }
 
     /// Like [`Self::attempt`], for a secret that the client has seen. If that secret is missing, the read is repeated:
-    /// after the probe, a load balancer may have sent it to a deposed leader or an old standby that lacks a new secret.
+    /// a load balancer may have chosen a deposed leader, or a lagging standby of a version before 2.6.2.
     pub async fn attempt_expecting_secret(&mut self) -> Result<Option<CallResponse>> {
         let operation = self.operation;
         let began = operation.now();
@@ -182,6 +192,11 @@ impl<'a, H: Host> StrongRead<'a, H> {
             let must_wrap = state.can_wrap && self.was_missing;
             let (response, run) = match read {
                 Some(Ok(read)) if !self.is_missing => read,
+                Some(Ok(missing)) if state.reads_without_probe == Some(0) => return Ok(Some(missing)),
+                Some(Ok(_)) if state.reads_without_probe.is_some() => {
+                    state.reads_without_probe = state.reads_without_probe.map(|left| left - 1);
+                    continue;
+                }
                 Some(Err(error)) if error.code() != Code::ServerError || error.is_outage() => {
                     return Err(into_stale_read_error(spec, error));
                 }
@@ -200,12 +215,8 @@ impl<'a, H: Host> StrongRead<'a, H> {
                         state.confirmations += 1;
                         continue;
                     }
-                    // A round-robin balancer may send every read after a probe to the same broken node.
-                    SearchOutcome::NotWrapped => {
-                        if let Some(Ok(missing)) = read.filter(|_| state.confirmations >= MAX_CONFIRMATIONS) {
-                            return Ok(Some(missing));
-                        }
-                        state.confirmations += 1;
+                    SearchOutcome::Diverted => {
+                        state.reads_without_probe = Some(MAX_CONFIRMATIONS);
                         continue;
                     }
                     SearchOutcome::StandbysOnly => return Ok(None),
@@ -341,8 +352,8 @@ impl<'a, H: Host> StrongRead<'a, H> {
         }
     }
 
-    /// Probes the nodes with a dummy write, and reads from the first node that accepts it. That read is `wrapped`, if it
-    /// is given. Stores each failure in `last_error`.
+    /// Probes the nodes with a dummy write, and reads from the first node that accepts it. That read is `wrapped`,
+    /// if it is given. Stores each failure in `last_error`.
     async fn probe_and_read(
         &mut self,
         wrapped: Option<&Arc<RequestSpec>>,
@@ -379,7 +390,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
                     Err(error) if wrapped.is_some() && may_reach_other_node && is_node_failure(&error) => {
                         *last_error = into_stale_read_error(spec, error);
                         let may_retry = operation.wait_to_retry().await;
-                        return if may_retry { Ok(SearchOutcome::NotWrapped) } else { Err(last_error.clone()) };
+                        return if may_retry { Ok(SearchOutcome::Diverted) } else { Err(last_error.clone()) };
                     }
                     Err(error) => {
                         self.probes.record_failure(&error);

@@ -25,7 +25,7 @@ impl Deletions {
     /// Returns `true` if `availability`, the result of a read that started at `revision`, is later than what is known
     /// of `version`.
     pub fn is_outdated_by(&self, version: u64, availability: Availability, revision: u64) -> bool {
-        // Every version starts live, so only the others need an entry.
+        // Every version starts live, so it needs no entry until it is deleted or destroyed.
         let Some(known) = self.find(version) else { return availability.is_gone() };
         // A deletion can be undone, so of two overlapping results, only a destruction is certainly the later one.
         let is_later = known.revision <= revision || availability == Availability::Destroyed;

@@ -7,6 +7,8 @@ use crate::call::Observation;
 
 const KEY: &str = "secret/app";
 const PINS: [Option<u64>; 2] = [None, Some(1)];
+const TIMES: [&str; 4] = ["1", "2", "3", "4"];
+const SKEWED: [&str; 4] = ["4", "3", "2", "1"];
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Change {
@@ -96,7 +98,7 @@ impl Case {
                 Kind::Read(pin) if !known.admits(&result, pin) => return None,
                 Kind::Read(_) => table.record_observation(KEY, &result, revision),
                 Kind::StrongRead(pin) => drop(table.record_confirmed(KEY, &result, pin, revision)),
-                Kind::Own(Change::Set(availability)) => table.record_own_change(KEY, &[1], availability),
+                Kind::Own(Change::Set(availability)) => table.record_availability(KEY, &[1], availability),
                 Kind::Own(_) => drop(table.record_confirmed(KEY, &result, None, revision)),
             }
         }
@@ -149,10 +151,10 @@ fn cases(changes: [Change; 3], times: [&str; 4]) -> Vec<Case> {
 }
 
 /// Returns the cases of all histories that consist of `allowed` changes.
-fn all_cases(allowed: &[Change]) -> impl Iterator<Item = Case> {
+fn all_cases(allowed: &[Change], times: [&'static str; 4]) -> impl Iterator<Item = Case> {
     let count = allowed.len();
     let history = move |number: usize| [1, count, count * count].map(|place| allowed[number / place % count]);
-    (0..count.pow(3)).map(history).flat_map(|changes| cases(changes, ["1", "2", "3", "4"]))
+    (0..count.pow(3)).map(history).flat_map(move |changes| cases(changes, times))
 }
 
 #[track_caller]
@@ -174,7 +176,12 @@ fn assert_holds(cases: impl Iterator<Item = Case>, holds: impl Fn(&Case, &LastSe
 
 #[test]
 fn read_never_goes_back_unless_the_secret_was_recreated() {
-    assert_holds(all_cases(&CHANGES[..4]), |case, last, _| {
+    let cases = [TIMES, SKEWED].into_iter().flat_map(|times| all_cases(&CHANGES[..4], times));
+    assert_holds(cases, |case, last, table| {
+        if last.is_uncertain() {
+            table.record_confirmed(KEY, &case.states[3].read(None), None, table.revision());
+        }
+        let last = table.get(KEY).unwrap();
         let responses = case.states.iter().flat_map(|state| PINS.map(|pin| (state.read(pin), pin)));
         let mut admitted = responses.filter(|(response, pin)| last.admits(response, *pin));
         let results = case.calls.map(|call| case.result_of(call));
@@ -188,19 +195,22 @@ fn admits_current_state(case: &Case, last: &LastSeen, _: &mut SeenVersions) -> b
 
 #[test]
 fn concurrent_writes_and_deletions_cause_no_strong_read() {
-    assert_holds(all_cases(&[Change::Write, Change::Set(Deleted), Change::Set(Destroyed)]), admits_current_state);
+    assert_holds(
+        all_cases(&[Change::Write, Change::Set(Deleted), Change::Set(Destroyed)], TIMES),
+        admits_current_state,
+    );
 }
 
 #[test]
 fn responses_in_order_cause_no_strong_read_if_the_servers_clock_goes_back() {
     let is_in_order = |case: &Case| case.calls.map(|call| case.result_of(call).version).is_sorted();
-    let cases = cases([Change::Write; 3], ["4", "3", "2", "1"]);
+    let cases = cases([Change::Write; 3], SKEWED);
     assert_holds(cases.into_iter().filter(is_in_order), admits_current_state);
 }
 
 #[test]
 fn one_strong_read_settles_every_case() {
-    assert_holds(all_cases(&CHANGES), |case, _, table| {
+    assert_holds(all_cases(&CHANGES, TIMES), |case, _, table| {
         PINS.into_iter().all(|pin| {
             let current = case.states[3].read(pin);
             table.record_confirmed(KEY, &current, pin, table.revision());

@@ -50,7 +50,7 @@ fn write_during_a_recreation_may_be_the_newest_version() {
 fn recreation_is_noticed_despite_a_concurrent_deletion() {
     let mut table = Table::with_observations(&[data(3)]);
     let sent = table.0.revision();
-    table.0.record_own_change("s", &[2], Availability::Deleted);
+    table.0.record_availability("s", &[2], Availability::Deleted);
     table.0.record_confirmed("s", &observation(1, "new", false), None, sent);
     assert!(!table.admits(data(3), None));
     assert_eq!(table.confirm(observation(1, "new", false)), Some(3));
@@ -92,7 +92,7 @@ fn deleted_version_is_rejected_until_leader_confirms_it() {
     assert_eq!(table.confirm(data(5)), None);
     assert!(table.admits(data(5), None), "it was undeleted");
     assert!(!table.admits(observation(5, "old", true), None), "the deletion is now stale");
-    table.0.record_own_change("s", &[3, 4], Availability::Deleted);
+    table.0.record_availability("s", &[3, 4], Availability::Deleted);
     assert!(!table.admits(data(3), Some(3)) && table.admits(observation(4, "old", true), Some(4)));
 }
 
@@ -124,7 +124,7 @@ fn late_response_does_not_override_newer_state() {
 fn late_first_read_does_not_revive_a_destroyed_version() {
     let mut table = Table::default();
     let started = table.0.revision();
-    table.0.record_own_change("s", &[1], Availability::Deleted);
+    table.0.record_availability("s", &[1], Availability::Deleted);
     table.0.record_observation("s", &data(1), started);
     assert_eq!(table.last().version, 1);
     assert!(!table.admits(data(1), None));
@@ -182,7 +182,7 @@ fn recreated_secret_is_distinguished_from_old_one() {
     table.0.record_confirmed("s", &data(4), None, started);
     assert_eq!(table.last().version, 2, "late responses are ignored");
     let started = table.0.revision();
-    table.0.record_own_change("s", &[1], Availability::Deleted);
+    table.0.record_availability("s", &[1], Availability::Deleted);
     table.0.record_confirmed("s", &observation(3, "newer", false), None, started);
     assert_eq!(table.last().version, 3, "a write is recorded despite a concurrent deletion");
     assert_eq!(table.confirm(observation(3, "another", false)), Some(3), "the same version with another creation time");

@@ -48,3 +48,17 @@ fn plain_response_never_overrules_the_404_of_a_wrapped_read() {
         }
     }
 }
+
+/// On 2.6.1, the responses up to the failed read after the probe are the same as for an erased secret.
+#[test]
+fn new_secret_is_found_although_every_read_after_a_probe_reaches_a_standby() {
+    let mut turns = [Node::RemovedOld, Node::Leader, Node::Standby].into_iter().cycle();
+    let world = World::of_closing_connections(move |seen| match turns.next().unwrap() {
+        _ if seen.target == "/v1/sys/wrapping/unwrap" => secret(1),
+        Node::Leader => json(200, wrap_info("token")),
+        Node::RemovedOld if seen.target != "/v1/sys/wrapping/wrap" => nothing(),
+        _ => errors(500, "internal error"),
+    });
+    let (world, client) = world.and_client(1);
+    assert_eq!(world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap().version(), 1);
+}
