@@ -134,7 +134,11 @@ impl FetchHost {
     async fn exchange(&self, request: &Request, body: Option<&[u8]>, limit: usize) -> Result<Response, Failure> {
         let (method, url) = (request.method(), request.url());
         let target = [request.node().prefix(), request.target()].concat();
-        let headers = request.headers().iter().map(|header| Header::new(header.name(), header.expose())).collect();
+        let mut headers: Vec<_> =
+            request.headers().iter().map(|header| Header::new(header.name(), header.expose())).collect();
+        if request.closes_connection() && self.closes_connections() {
+            headers.push(Header::new("connection", "close"));
+        }
         let (is_change, connect_timeout) = (request.is_change(), request.connect_timeout().as_secs_f64() * 1000.0);
         let effect =
             send(&self.transport, method.as_str(), &url, &target, headers, body, limit, is_change, connect_timeout);
@@ -237,6 +241,11 @@ impl Host for FetchHost {
 
     fn close_idle_connections(&self, node: &Origin) {
         close_idle_connections(&self.transport, node.as_str());
+    }
+
+    fn closes_connections(&self) -> bool {
+        // Only a Node transport is an object. The Fetch standard forbids the `Connection` header.
+        self.transport.is_object()
     }
 
     fn limits_connections(&self) -> bool {
