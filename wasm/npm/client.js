@@ -2,13 +2,13 @@
 // are checked here, since those mistakes are the language's; every rule of baokit is in the module.
 
 import { borrow, call, invoke, operate, release } from "./boundary.js";
+import { ClientOwner } from "./client-owner.js";
 import { lookup, ownEnvironment } from "./environment.js";
 import { DpopKey } from "./dpop.js";
 import { BaokitError } from "./error.js";
 import { warn } from "./host.js";
 import { Kept, keep } from "./kept.js";
 import { fromAwsVariables, fromFunction } from "./login.js";
-import { RawObserver } from "./observer.js";
 import { checkOptions } from "./options.js";
 import { resolve } from "./references.js";
 import { checked, texts } from "./settings.js";
@@ -45,9 +45,8 @@ const observed = new WeakMap();
 
 /** A client of one OpenBao cluster. */
 export class Client {
-  #raw;
+  #owner;
   #revokes;
-  #kept = new Map();
 
   constructor(options = {}) {
     const { [OURS]: env, fetch, transport, revokeOnClose, dpopKey, login, jwt, awsCredentials, ...settings } = object(options, "options", SETTING);
@@ -57,7 +56,8 @@ export class Client {
     const { provider, urls, allowedMounts, ...others } = checked(token ? { ...settings, token: undefined } : settings);
     const key = dpopKey && new DpopKey(dpopKey);
     const supplier = fromFunction({ token, login, jwt, awsCredentials }) ?? fromAwsVariables(lookup(env ?? globalThis.process?.env ?? {}));
-    this.#raw = call(() => new RawClient(provider, texts(others), urls, allowedMounts, env && lookup(env), sender, supplier, key));
+    const create = (sender, supplier) => new RawClient(provider, texts(others), urls, allowedMounts, env && lookup(env), sender, supplier, key);
+    this.#owner = call(() => new ClientOwner(sender, supplier, create));
   }
 
   static viaSecretsApi(url, token, options = {}) {
@@ -74,48 +74,45 @@ export class Client {
   }
 
   static [READ_REFERENCES](client, references) {
-    return operate(() => readReferences(client.#raw, references));
+    return operate(() => client.#owner.use((raw) => readReferences(raw, references)));
   }
 
   get settings() {
-    return call(() => this.#raw.settings());
+    return call(() => this.#owner.settings());
   }
 
   observe(observer) {
-    call(() => {
-      const wrapped = new RawObserver(observer);
-      this.#raw.observe(wrapped, wrapped.includePaths);
-    });
-    observed.set(this.#raw, this);
+    call(() => this.#owner.observe(observer));
+    observed.set(this.#owner, this);
   }
 
   stats() {
-    return call(() => this.#raw.stats());
+    return call(() => this.#owner.stats());
   }
 
   sys() {
-    return sys(() => this.#raw.sys());
+    return sys(this.#owner, (client) => client.sys());
   }
 
   kv2(mount) {
-    return new Kv2(OURS, this.#raw, string(mount, "mount", URI));
+    return new Kv2(OURS, this.#owner, string(mount, "mount", URI));
   }
 
   transit(uri, options) {
-    return transit(this.#raw, uri, options);
+    return transit(this.#owner, uri, options);
   }
 
   keep(uri, options) {
-    return operate(() => keep(this.#raw, this.#kept, uri, options));
+    return operate(() => keep(this.#owner, uri, options));
   }
 
   /** Sends nothing: it asks the guard of the tenant's mounts. */
   admitPrefix(text) {
-    return new SecretPrefix(OURS, call(() => this.#raw.admitPrefix(string(text, "text", URI))));
+    return new SecretPrefix(OURS, call(() => this.#owner.use((raw) => raw.admitPrefix(string(text, "text", URI)))));
   }
 
   #run(name, ...values) {
-    return operate(() => invoke("client", this.#raw, name, values));
+    return operate(() => this.#owner.use((raw) => invoke("client", raw, name, values)));
   }
 
   read(uri, options) { return this.#run("read", uri, options); }
@@ -148,7 +145,8 @@ export class Client {
     const { value, length, alphabet, mustExist, operationId } = object(options ?? {}, "options");
     if (value !== undefined && (length ?? alphabet) !== undefined) throw mistake("a value that is given has no length and no alphabet");
     const saved = { value, length, alphabet, mustExist, operationId };
-    const rotation = Object.freeze({ operationId: call(() => borrow(this.#raw.rotation(saved), (raw) => raw.operationId)) });
+    const prepare = (client) => borrow(client.rotation(saved), (raw) => raw.operationId);
+    const rotation = Object.freeze({ operationId: call(() => this.#owner.use(prepare)) });
     // A copy, since the caller may modify the value. Core has checked its depth.
     if (value !== undefined) saved.value = JSON.parse(json(value, Infinity));
     rotations.set(rotation, saved);
@@ -172,14 +170,14 @@ export class Client {
   #rotate(uri, prepared, steps, options) {
     const rotation = prepared === undefined ? this.rotation() : prepared;
     const saved = rotations.get(rotation) ?? wrong("rotation", "one that client.rotation() has made", undefined, rotation);
-    return borrow(this.#raw.rotation(saved, rotation.operationId), (raw) => this.#raw.rotateWith(uri, raw, steps, options));
+    return this.#owner.use((client) => borrow(client.rotation(saved, rotation.operationId), (raw) => client.rotateWith(uri, raw, steps, options)));
   }
 
   async *watch(uri, options) {
     checkOptions("client.watch", options);
-    const watch = call(() => this.#raw.watch(uri, options));
+    const watch = call(() => this.#owner.use((raw) => raw.watch(uri, options)));
     try {
-      while (true) yield await operate(() => watch.next({ signal: options?.signal }));
+      while (true) yield await operate(() => this.#owner.use(() => watch.next({ signal: options?.signal })));
     } finally {
       release(watch);
     }
@@ -192,20 +190,20 @@ export class Client {
       const bytes = isBytes(body) ? body : undefined;
       // jsdom has no class Headers.
       const isHeaders = globalThis.Headers && headers instanceof Headers;
-      return this.#raw.send(
+      return this.#owner.use((raw) => raw.send(
         string(method, "method"), string(path, "path", URI),
         pairs(query, "query"), pairs(isHeaders ? Object.fromEntries(headers) : headers, "headers"),
         bytes ? undefined : body, bytes,
         optional(string)(token, "token"), optional(string)(namespace, "namespace"),
         optional(boolean)(checked, "checked") ?? true, options,
-      );
+      ));
     });
   }
 
   close(options) {
     checkOptions("client.close", options);
     if (this.#revokes) return this.logOut(options).catch((error) => warn(`could not revoke the token, which stays valid until it expires: ${error.message}`));
-    call(() => this.#raw.close());
+    call(() => this.#owner.use((raw) => raw.close()));
   }
 
   [DISPOSE]() {
@@ -241,7 +239,7 @@ class Kv2 {
   }
 
   #run(name, ...values) {
-    return operate(() => borrow(this.#client.kv2(this.#mount), (raw) => invoke("kv2", raw, name, values)));
+    return operate(() => this.#client.use((client) => borrow(client.kv2(this.#mount), (raw) => invoke("kv2", raw, name, values))));
   }
 
   read(path, options) { return this.#run("read", path, options); }

@@ -1,5 +1,6 @@
 // Sends one request with `fetch`. Also has the types and checks that the Node transport shares.
 
+import { unwrap } from "./callback.js";
 import { monotonic } from "./clock.js";
 import { bodyFailure, classify, interruption, refusal, tooLarge, unrelatedException } from "./failure.js";
 
@@ -46,7 +47,8 @@ export function sendWithFetch(fetch, request, settle) {
   const controller = new ((!fetch && NodeAbortController) || AbortController)();
   const failWithoutReason = () => settle({ failure: "after-send", reason: "fetch gave no reason" });
   const sent = fetch ? { ...request, headers: spreadable(request.headers) } : request;
-  exchange(fetch ?? globalThis.fetch, sent, controller.signal).then(settle, failWithoutReason);
+  // Clients that share a `fetch` share its connections, so `networked` needs the function itself.
+  exchange(fetch ? unwrap(fetch) : globalThis.fetch, sent, controller.signal).then(settle, failWithoutReason);
   return () => controller.abort();
 }
 

@@ -280,7 +280,7 @@ export class Client {
 
   /**
    * Reports this client's operations and attempts to `observer` from now on. A second observer throws `INVALID_VALUE`.
-   * An observer that refers to the client keeps it from being garbage-collected.
+   * An observer that refers to the client keeps it from being garbage-collected until it is closed.
    */
   observe(observer: Observer): void;
   /** Returns the client's counters, and how long its token and kept credentials remain valid. Sends no request. */

@@ -11,23 +11,30 @@ import { writePem } from "./pem.js";
 import { FOR_POOL, OURS, address, object, ours, seconds, signal, string } from "./shapes.js";
 import { closedHandle } from "./wasm/baokit.js";
 
-/** @typedef {{ raw: any, client: object, handles: number, forget(): void }} Shared `client` keeps the client in the gauges. */
+/** @import { ClientOwner } from "./client-owner.js" */
+/** @typedef {{ raw: any, owner: ClientOwner, handles: number, forget(): void }} Shared `raw` is undefined once the client is freed. */
 
 const INSPECT = Symbol.for("nodejs.util.inspect.custom");
 const ASYNC_DISPOSE = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose");
 
 /**
  * Obtains a credential and returns a new handle for it.
- * @param {any} client @param {Map<string, Shared>} open The client's credentials. @param {unknown} uri @param {unknown} options
+ * @param {ClientOwner} owner @param {unknown} uri @param {unknown} options
  */
-export async function keep(client, open, uri, options) {
+export function keep(owner, uri, options) {
+  return owner.use((client) => obtain(owner, client, uri, options));
+}
+
+/** @param {ClientOwner} owner @param {any} client @param {unknown} uri @param {unknown} options */
+async function obtain(owner, client, uri, options) {
   checkOptions("client.keep", options);
   const { commonName, altNames, ipSans, uriSans, ttl } = object(options ?? {}, "options");
   const isCertificate = (commonName ?? altNames ?? ipSans ?? uriSans ?? ttl ?? undefined) !== undefined;
   const obtained = client.keep(uri, isCertificate ? string(commonName, "commonName") : undefined, options);
   const key = JSON.stringify([address(uri), commonName, altNames, ipSans, uriSans, ttl]);
   const raw = await obtained;
-  const shared = open.get(key) ?? { raw, client, handles: 0, forget: () => open.delete(key) };
+  const open = owner.kept;
+  const shared = open.get(key) ?? { raw, owner, handles: 0, forget: () => open.delete(key) };
   if (shared.raw !== raw) release(raw);
   open.set(key, shared);
   shared.handles += 1;
@@ -52,8 +59,12 @@ export class Kept {
     this.#shared = shared;
   }
 
-  get #raw() {
+  #requireOpen() {
     if (this.#closed) throw closedHandle(this.#uri);
+  }
+
+  get #raw() {
+    if (this.#closed || !this.#shared.raw) throw closedHandle(this.#uri);
     return this.#shared.raw;
   }
 
@@ -69,7 +80,7 @@ export class Kept {
     this.#streams.add(stream);
     try {
       for (let seen = 0; ; ) {
-        const value = await operate(() => this.#raw.nextChange(seen, { signal: either }));
+        const value = await operate(() => this.#shared.owner.use(() => this.#raw.nextChange(seen, { signal: either })));
         seen = value.generation;
         // A failed write is reported and retried in the background.
         if (this.#files.length > 0) await Promise.allSettled(this.#files.map((write) => write(value)));
@@ -86,7 +97,7 @@ export class Kept {
   refresh(options) {
     return operate(() => {
       checkOptions("kept.refresh", options);
-      return this.#raw.refresh(options);
+      return this.#shared.owner.use(() => this.#raw.refresh(options));
     });
   }
 
@@ -120,16 +131,16 @@ export class Kept {
     this.#closed ??= operate(() => {
       for (const stream of this.#streams) stream.abort(closedHandle(this.#uri));
       this.#shared.handles -= 1;
-      if (this.#shared.handles > 0) return;
+      if (this.#shared.handles > 0 || !this.#shared.raw) return;
       this.#shared.forget();
-      return borrow(this.#shared.raw, (raw) => raw.close(options));
+      return this.#shared.owner.use(() => borrow(this.#shared.raw, (raw) => raw.close(options)));
     });
     return this.#closed;
   }
 
   /** Returns core's rules for one pool, and a function that throws once this handle is closed. */
   [FOR_POOL]() {
-    return { credential: call(() => this.#raw.forPool()), requireOpen: () => this.#raw };
+    return { credential: call(() => this.#raw.forPool()), requireOpen: () => this.#requireOpen() };
   }
 
   [ASYNC_DISPOSE]() {

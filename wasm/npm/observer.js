@@ -7,19 +7,22 @@ import { boolean, mistake, object, optional, wrong } from "./shapes.js";
 /** @import { Attributes, Observer, Span } from "./observer-types.js" */
 
 export class RawObserver {
+  /** @type {Observer | undefined} */
   #observer;
   /** The spans that have started and not ended. @type {Map<number, Span>} */
   #spans = new Map();
   #hasWarned = false;
+  #isDetached = false;
 
-  /** @param {Observer} observer */
-  constructor(observer) {
+  /** @param {Observer} observer @param {RawObserver} [previous] An earlier wrapper of the same observer. */
+  constructor(observer, previous) {
     const { onStart, onEnd, includePaths } = object(observer, "observer");
     for (const [key, method] of Object.entries({ onStart, onEnd })) {
       if (method && typeof method !== "function") wrong(key, "a function", undefined, method);
     }
     if (!onStart && !onEnd) throw mistake("the observer has no method: add onStart(span), onEnd(span, outcome) or both");
     this.#observer = observer;
+    if (previous) this.#hasWarned = previous.#hasWarned;
     this.includePaths = optional(boolean)(includePaths, "includePaths") ?? false;
     const around = Reflect.get(observer, AROUND_REQUEST);
     if (around) wrapTracedRequests(around);
@@ -34,7 +37,7 @@ export class RawObserver {
     /** @type {Span} */
     const span = { id, parent: parent ?? null, name, kind: isAttempt ? "attempt" : "operation", isBackground, attributes };
     this.#spans.set(id, span);
-    const traceparent = this.#guard(() => this.#observer.onStart?.(span));
+    const traceparent = this.#guard(() => this.#observer?.onStart?.(span));
     return typeof traceparent === "string" ? traceparent : "";
   }
 
@@ -43,7 +46,14 @@ export class RawObserver {
     const span = /** @type {Span} */ (this.#spans.get(id));
     this.#spans.delete(id);
     const error = /** @type {string | undefined} */ (attributes["error.type"]) ?? null;
-    this.#guard(() => this.#observer.onEnd?.(span, { duration, error, attributes }));
+    this.#guard(() => this.#observer?.onEnd?.(span, { duration, error, attributes }));
+    if (this.#isDetached) this.detach();
+  }
+
+  /** Releases the application's observer as soon as the open spans have ended. */
+  detach() {
+    this.#isDetached = true;
+    if (this.#spans.size === 0) this.#observer = undefined;
   }
 
   /** Calls a method of the observer, and reports its exception or rejection. @param {() => any} method */

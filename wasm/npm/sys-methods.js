@@ -2,18 +2,19 @@
 
 import { borrow, call, invoke, operate, release } from "./boundary.js";
 
+/** @import { ClientOwner } from "./client-owner.js" */
 /**
- * @typedef {() => any} Open Creates the wasm object, which is freed after each call.
+ * @typedef {(client: any) => any} Open Creates the wasm object, which is freed after each call.
  * @typedef {Readonly<Record<string, (...values: unknown[]) => unknown>>} Methods
  */
 
-/** @param {Open} open @returns {Methods} */
-export function sys(open) {
-  const run = runner("sys", open);
+/** @param {ClientOwner} owner @param {Open} open @returns {Methods} */
+export function sys(owner, open) {
+  const run = runner("sys", owner, open);
   return Object.freeze({
-    at: (node) => sys(() => borrow(open(), (raw) => raw.at(node))),
-    raft: () => raft(() => borrow(open(), (raw) => raw.raft())),
-    appRole: (mount) => appRole(() => borrow(open(), (raw) => raw.appRole(mount))),
+    at: (node) => sys(owner, (client) => borrow(open(client), (raw) => raw.at(node))),
+    raft: () => raft(owner, (client) => borrow(open(client), (raw) => raw.raft())),
+    appRole: (mount) => appRole(owner, (client) => borrow(open(client), (raw) => raw.appRole(mount))),
     health: (options) => run("health", options),
     sealStatus: (options) => run("sealStatus", options),
     leader: (options) => run("leader", options),
@@ -53,9 +54,9 @@ export function sys(open) {
   });
 }
 
-/** @param {Open} open @returns {Methods} */
-function raft(open) {
-  const run = runner("raft", open);
+/** @param {ClientOwner} owner @param {Open} open @returns {Methods} */
+function raft(owner, open) {
+  const run = runner("raft", owner, open);
   return Object.freeze({
     join: (leader, options) => run("join", leader, options),
     configuration: (options) => run("configuration", options),
@@ -71,9 +72,9 @@ function raft(open) {
   });
 }
 
-/** @param {Open} open @returns {Methods} */
-function appRole(open) {
-  const run = runner("appRole", open);
+/** @param {ClientOwner} owner @param {Open} open @returns {Methods} */
+function appRole(owner, open) {
+  const run = runner("appRole", owner, open);
   return Object.freeze({
     roles: (options) => run("roles", options),
     role: (name, options) => run("role", name, options),
@@ -90,9 +91,9 @@ function appRole(open) {
 
 /**
  * Returns a function that runs an operation by name. Throws immediately if the node or the mount is invalid.
- * @param {string} owner @param {Open} open @returns {(name: string, ...values: unknown[]) => Promise<unknown>}
+ * @param {string} label @param {ClientOwner} owner @param {Open} open @returns {(name: string, ...values: unknown[]) => Promise<unknown>}
  */
-function runner(owner, open) {
-  call(() => release(open()));
-  return (name, ...values) => operate(() => borrow(open(), (raw) => invoke(owner, raw, name, values)));
+function runner(label, owner, open) {
+  call(() => release(owner.use(open)));
+  return (name, ...values) => operate(() => owner.use((client) => borrow(open(client), (raw) => invoke(label, raw, name, values))));
 }

@@ -16,20 +16,20 @@ const METHODS = {
 
 /**
  * Returns the methods of a transit key. It holds none of the module's memory between calls.
- * @param {any} client @param {unknown} uri @param {unknown} options
+ * @param {import("./client-owner.js").ClientOwner} owner @param {unknown} uri @param {unknown} options
  */
-export function transit(client, uri, options) {
+export function transit(owner, uri, options) {
   checkOptions("client.transit", options);
   const { context, associatedData, hashAlgorithm, signatureAlgorithm } = object(options ?? {}, "options");
   // Copy the bytes, since the caller may reuse its buffers.
   const copy = optional((/** @type {unknown} */ value, /** @type {string} */ name) => Uint8Array.from(bytes(value, name)));
   const key = { context: copy(context, "context"), associatedData: copy(associatedData, "associatedData"), hashAlgorithm, signatureAlgorithm };
-  const open = () => client.transit(address(uri), key);
-  release(call(open));
+  const open = (/** @type {any} */ client) => client.transit(address(uri), key);
+  release(call(() => owner.use(open)));
   /** @param {string} name @param {number} length */
   const method = (name, length) => (/** @type {unknown[]} */ ...values) => {
     const withOptions = Array.from({ length }, (_, index) => values[index]);
-    return operate(() => borrow(open(), (raw) => invoke("transit", raw, name, withOptions)));
+    return operate(() => owner.use((client) => borrow(open(client), (raw) => invoke("transit", raw, name, withOptions))));
   };
   return Object.freeze(Object.fromEntries(Object.entries(METHODS).map(([name, length]) => [name, method(name, length)])));
 }

@@ -76,6 +76,34 @@ impl Client {
         Ok(Client(core))
     }
 
+    /// Creates a closed client, which serves later calls in place of one that was freed. Logs no warnings.
+    #[wasm_bindgen(skip_typescript)]
+    pub fn closed(
+        provider: Option<String>,
+        options: Vec<String>,
+        urls: Option<Vec<String>>,
+        mounts: Option<Vec<String>>,
+        supplier: &Supplier,
+    ) -> Result<Client, JsValue> {
+        let settings = settings(provider, &options, urls, mounts, None, Some(supplier))?;
+        let host = FetchHost::new(JsValue::UNDEFINED, supplier, &settings)?;
+        let client = Client(Rc::new(Core::new(host, settings)));
+        client.close();
+        Ok(client)
+    }
+
+    /// Returns `true` once `close`, `logOut` or `revokeSelf` has closed the client.
+    #[wasm_bindgen(js_name = isClosed, skip_typescript)]
+    pub fn is_closed(&self) -> bool {
+        self.0.host().is_disconnected()
+    }
+
+    /// Returns `true` if the client's node is a Secrets API.
+    #[wasm_bindgen(js_name = isViaSecretsApi, skip_typescript)]
+    pub fn is_via_secrets_api(&self) -> bool {
+        self.0.settings().is_via_secrets_api()
+    }
+
     /// Returns the settings, without the credential.
     #[wasm_bindgen(skip_typescript)]
     pub fn settings(&self) -> Result<JsValue, JsValue> {

@@ -38,11 +38,11 @@ impl Client {
     }
 }
 
-/// Returns the error of a handle that was closed.
+/// Returns the error of a handle that was closed, or whose client was.
 #[wasm_bindgen(js_name = closedHandle, skip_typescript)]
 #[must_use]
 pub fn closed_handle(uri: String) -> JsValue {
-    js_error(Error::new(Code::ClientClosed).about(uri).because("the handle was closed"))
+    js_error(Error::new(Code::ClientClosed).about(uri).because("the handle or its client was closed"))
 }
 
 /// Core's handle for a credential.
