@@ -57,13 +57,16 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     /// - The client's login doesn't keep failing, unless that is an outage that the cache covers. With
     ///   `keep_token_alive`, its first login has succeeded.
     /// - With `AUDIT_REQUIRED`, the audit log can be written.
+    /// - If callers use DPoP, the in-memory store won't reject their proofs for more than 10 s because the clock was
+    ///   set back.
     ///
     /// # Errors
-    /// [`Code::AuditFailed`], or the error from the last node probed.
+    /// [`Code::AuditFailed`], [`Code::ClockSetBack`], or the error from the last node probed.
     pub async fn ready(&self) -> Result<()> {
         if self.settings.audit_required && !self.audit.probe() {
             return Err(Error::new(Code::AuditFailed));
         }
+        self.store.check_readiness(self.host.now())?;
         self.availability().await.map(drop)
     }
 

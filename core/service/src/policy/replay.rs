@@ -26,7 +26,7 @@ use crate::settings::Settings;
 ///
 /// # Errors
 /// [`Code::ProofReplayed`]; [`Code::ProofInvalid`] if the proof has expired; [`Code::ReplayStoreFull`],
-/// [`Code::StoreUnreachable`].
+/// [`Code::ClockSetBack`], [`Code::StoreUnreachable`].
 pub async fn check_proof<S: Store>(
     store: &S,
     caller: &Caller,

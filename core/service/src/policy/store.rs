@@ -69,6 +69,15 @@ pub trait Store {
         true
     }
 
+    /// Called for each readiness check. It must not block.
+    ///
+    /// # Errors
+    /// The reason why this instance should receive no requests.
+    fn check_readiness(&self, now: Now) -> Result<()> {
+        let _ = now;
+        Ok(())
+    }
+
     /// Stores `key` with the expiry time `until`, and returns `true` if it wasn't stored already. Among concurrent
     /// calls with the same key, exactly one returns `true`.
     ///
@@ -98,6 +107,10 @@ pub trait Store {
 impl<S: Store> Store for Arc<S> {
     fn begin(&self, now: Now) -> bool {
         S::begin(self, now)
+    }
+
+    fn check_readiness(&self, now: Now) -> Result<()> {
+        S::check_readiness(self, now)
     }
 
     async fn insert_if_absent(&self, key: &Key, by: &Key, until: Duration, now: Now) -> Result<bool> {

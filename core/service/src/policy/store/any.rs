@@ -78,6 +78,13 @@ impl<H: Host> Store for AnyStore<H> {
         }
     }
 
+    fn check_readiness(&self, now: Now) -> Result<()> {
+        match self {
+            Self::Memory(store) => store.check_readiness(now),
+            Self::OpenBao(store) => store.check_readiness(now),
+        }
+    }
+
     async fn insert_if_absent(&self, key: &Key, by: &Key, until: Duration, now: Now) -> Result<bool> {
         match self {
             Self::Memory(store) => store.insert_if_absent(key, by, until, now).await,

@@ -12,6 +12,10 @@ use crate::caller::LEEWAY;
 use crate::error::{Code, Error, Result};
 use crate::policy::Key;
 
+/// How long new proofs may be rejected without failing readiness. Time synchronisation may step the clocks of all
+/// instances back by a few seconds, and clients retry for that long.
+const TOLERATED_CLOCK_LAG: Duration = Duration::from_secs(10);
+
 /// Stores grants, denials, and used proofs and tokens in the memory of this process.
 ///
 /// **State is not shared between processes**, or between isolates of an edge runtime: a DPoP proof or a grant with
@@ -23,7 +27,8 @@ use crate::policy::Key;
 /// When the proof or token table is full, requests are rejected until entries expire; one caller can fill at most half
 /// of it. When the decision table is full, the entry that expires first is evicted, and the PDP is queried again.
 ///
-/// Changing the system clock neither extends a grant nor allows a replay.
+/// Changing the system clock neither extends a grant nor allows a replay. If it is set back to before the store's
+/// start, new proofs fail with [`Code::ClockSetBack`] until it has caught up.
 ///
 /// ```
 /// # mod baokit { pub use {baokit_core::*, baokit_service as service}; }
@@ -52,9 +57,25 @@ pub struct MemoryStore {
 #[derive(Default)]
 struct Tables {
     proofs: Uses,
+    /// Whether any caller has sent a valid proof. A service without DPoP works whatever the clock did.
+    has_seen_proof: bool,
     /// Separate from the proofs, since tokens are kept longer.
     tokens: Uses,
     decisions: Table<Remembered>,
+}
+
+impl Tables {
+    /// Returns how long it takes until a new proof expires later than all that the store may have forgotten. This is
+    /// zero unless the wall clock was set back.
+    fn clock_lag(&self, now: Now) -> Duration {
+        self.proofs.forgotten.saturating_sub(now.wall.saturating_add(LEEWAY))
+    }
+}
+
+fn clock_set_back(lag: Duration) -> Error {
+    let seconds = lag.as_secs().saturating_add(1);
+    let reason = format!("the service's clock was set back, so it can't check DPoP proofs for replay for {seconds} s");
+    Error::new(Code::ClockSetBack).because(reason)
 }
 
 /// A set of used proofs or tokens.
@@ -201,8 +222,25 @@ impl Store for MemoryStore {
         false
     }
 
+    fn check_readiness(&self, now: Now) -> Result<()> {
+        let tables = self.tables();
+        let lag = tables.clock_lag(now);
+        if tables.has_seen_proof && lag > TOLERATED_CLOCK_LAG {
+            return Err(clock_set_back(lag));
+        }
+        Ok(())
+    }
+
     async fn insert_if_absent(&self, key: &Key, by: &Key, until: Duration, now: Now) -> Result<bool> {
-        self.tables().proofs.insert(key, by, until, now, self.capacity)
+        let mut tables = self.tables();
+        tables.has_seen_proof = true;
+        if tables.proofs.insert(key, by, until, now, self.capacity)? {
+            return Ok(true);
+        }
+        // The cutoff can't follow the clock back: an earlier process may have accepted proofs up to it.
+        let lag = tables.clock_lag(now);
+        let is_known_replay = tables.proofs.table.get(key).is_some();
+        if lag.is_zero() || is_known_replay { Ok(false) } else { Err(clock_set_back(lag)) }
     }
 
     async fn insert_for(&self, key: &Key, by: &Key, time: Duration, now: Now) -> Result<bool> {
