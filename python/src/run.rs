@@ -3,6 +3,7 @@
 
 use std::cell::Cell;
 use std::future::poll_fn;
+use std::io;
 use std::iter::once;
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -31,11 +32,16 @@ use crate::observe::{CONTEXT, copy_context};
 /// How often a blocked thread checks for signals such as Ctrl-C.
 const SIGNAL_CHECK: Duration = Duration::from_millis(50);
 
+/// The number of workers of the runtime for asyncio and background tasks.
+const WORKERS: usize = 2;
+/// The workers, `baokit-keep` and `baokit-wake`.
+const THREAD_COUNT: usize = WORKERS + 2;
+
 /// The runtimes and background threads of one process.
 struct Threads {
     process: u32,
     /// The runtime for blocking calls.
-    connections: Connections,
+    connections: Arc<Connections>,
     /// The runtime for calls from asyncio, trio and gevent.
     runtime: Runtime,
     /// The channel to the wake thread. Each message is a loop's thread-safe scheduling function and a waiter to wake.
@@ -116,7 +122,7 @@ fn _let_threads_finish(py: Python<'_>) -> PyResult<()> {
 
 /// Returns this process's threads, starting them on first use and after a fork. The mutex is only locked with the GIL
 /// held, which a fork also needs, so a child never inherits it locked.
-fn threads(_: Python<'_>) -> PyResult<&'static Threads> {
+fn threads(py: Python<'_>) -> PyResult<&'static Threads> {
     let mut slot = THREADS.lock().unwrap_or_else(PoisonError::into_inner);
     let process = std::process::id();
     match *slot {
@@ -125,18 +131,33 @@ fn threads(_: Python<'_>) -> PyResult<&'static Threads> {
         Some(_) => ATTACHED.store(0, Ordering::SeqCst),
         None => {}
     }
-    let runtime = Builder::new_multi_thread().worker_threads(2).thread_name("baokit").enable_all().build()?;
-    let (done, waiters) = channel();
     // Leak the runtimes: dropping them in a forked child would wait for threads that exist only in the parent.
-    let threads: &Threads = Box::leak(Box::new(Threads { process, connections: Connections::new()?, runtime, done }));
-    thread::Builder::new().name("baokit-keep".to_owned()).spawn(|| threads.connections.keep())?;
+    let started = start_threads(process).map(|threads| *slot.insert(Box::leak(Box::new(threads))));
+    // Creating the exception runs Python code, which may switch threads.
+    drop(slot);
+    started.map_err(|cause| {
+        let error = Error::new(Code::LocalIo).about("the background threads").because(cause.to_string());
+        raise(py, error.with_advice("try again, or raise the process's limits on threads and open files"))
+    })
+}
+
+/// Starts all threads, or leaves none running.
+fn start_threads(process: u32) -> io::Result<Threads> {
+    if baokit::threads::available(THREAD_COUNT) < THREAD_COUNT {
+        return Err(io::Error::other(format!("could not start {THREAD_COUNT} threads")));
+    }
+    let connections = Arc::new(Connections::new()?);
+    let runtime = Builder::new_multi_thread().worker_threads(WORKERS).thread_name("baokit").enable_all().build()?;
+    let (done, waiters) = channel();
     thread::Builder::new().name("baokit-wake".to_owned()).spawn(move || wake_all(&waiters))?;
-    *slot = Some(threads);
-    Ok(threads)
+    // This thread starts last, because it can't be stopped.
+    let idle = connections.clone();
+    thread::Builder::new().name("baokit-keep".to_owned()).spawn(move || idle.keep())?;
+    Ok(Threads { process, connections, runtime, done })
 }
 
 /// Wakes the waiters whose loop has no [`Inbox`]. Runs on a dedicated thread: runtime workers must not wait for the
-/// GIL, and the blocking pool may be exhausted by DNS lookups.
+/// GIL, and a thread that is started on demand may exceed the thread limit.
 fn wake_all(waiters: &Receiver<(Py<PyAny>, Waiter)>) {
     for first in waiters {
         attached(|py| {

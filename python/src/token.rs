@@ -6,7 +6,6 @@ use baokit::{Code, DpopKey, SettingsBuilder};
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyCFunction};
 use tokio::sync::oneshot;
-use tokio::task::spawn_blocking;
 
 use crate::errors::{Causes, raise, wrong_type};
 use crate::run::{attached, event_loop};
@@ -71,8 +70,9 @@ impl Callback {
             })?;
             self.0.call1(py, (data, event_loop(py), reply)).map(drop)
         };
-        // Use the blocking pool, so that waiting for the GIL doesn't block a runtime worker.
-        spawn_blocking(|| attached(begin));
+        // Use another thread, so that waiting for the GIL doesn't block a runtime worker.
+        let called = baokit::threads::run(|| attached(|py| drop(begin(py)))).await;
+        called.map_err(|error| error.to_string())?;
         receiver.await.unwrap_or_else(|_| Err("it could not be called".to_owned()))
     }
 }

@@ -4,6 +4,7 @@
 mod aws;
 mod clients;
 mod connect;
+pub(crate) mod dns;
 mod failure;
 mod identity;
 mod request_log;
@@ -25,8 +26,8 @@ use tokio::runtime::Handle;
 use zeroize::Zeroizing;
 
 use self::clients::HttpClients;
-use self::failure::failure;
 pub(crate) use self::failure::innermost;
+use self::failure::{failure, is_thread_limit};
 use self::request_log::RequestLog;
 use crate::body::BodyBuffer;
 use crate::boxed::BoxFuture;
@@ -129,7 +130,7 @@ impl NativeHost {
             *outgoing.body_mut() = Some(reqwest::Body::wrap(Upload::new(source).await?));
         }
         let response = connect::TIMEOUT.scope(request.connect_timeout(), client.execute(outgoing)).await;
-        let response = response.map_err(|error| on_failure(&clients, request, failure(&error)))?;
+        let response = response.map_err(|error| on_failure(&clients, request, &error))?;
         let mut reply = Response::new(response.status().as_u16(), Zeroizing::new(Vec::new()));
         for (name, value) in response.headers() {
             reply = reply.header(name.as_str(), value.as_bytes());
@@ -235,8 +236,12 @@ fn erased<'a, T>(future: impl Future<Output = T> + Send + 'a) -> BoxFuture<'a, T
     Box::pin(future)
 }
 
-/// Updates the node's client after a failure to connect, and adds advice about a proxy that may be the cause.
-fn on_failure(clients: &HttpClients, request: &Request, failure: Failure) -> Failure {
+/// Updates the node's client after a failure to connect, and adds advice about the likely cause.
+fn on_failure(clients: &HttpClients, request: &Request, error: &reqwest::Error) -> Failure {
+    let failure = failure(error);
+    if is_thread_limit(error) {
+        return failure.with_advice(crate::threads::ADVICE);
+    }
     if failure.kind() != FailureKind::Connect || request.node().socket().is_some() {
         return failure;
     }

@@ -195,6 +195,9 @@ pub mod doctor;
 pub mod observe;
 #[cfg(feature = "service")]
 pub mod service;
+#[cfg(not(target_family = "wasm"))]
+#[doc(hidden)]
+pub mod threads;
 
 mod body;
 mod boxed;

@@ -133,8 +133,8 @@ fn core_error(code: baokit_core::Code) -> Error {
     baokit_core::Error::new(code).into()
 }
 
-/// Runs file I/O on the blocking pool.
+/// Runs file I/O on another thread.
 async fn blocking<T: Send + 'static>(read: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
-    let stopped = || Error::new(Code::ProviderFailed).because("the tokio runtime is shutting down");
-    tokio::task::spawn_blocking(read).await.unwrap_or_else(|_| Err(stopped()))
+    let failed = |error: io::Error| Error::new(Code::ProviderFailed).because(error.to_string());
+    crate::threads::run_or_inline(read).await.map_err(failed)?
 }

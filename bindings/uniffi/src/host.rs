@@ -3,8 +3,6 @@
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-#[cfg(feature = "rust-transport")]
-use async_compat::Compat;
 use baokit_core::config::{DpopKey, Origin};
 use baokit_core::http::{Failure, FailureKind, Request, Response};
 use baokit_core::identity::AwsCredentials;
@@ -13,6 +11,9 @@ use baokit_core::identity::IdentityRequest;
 use baokit_core::{Code, Error, Host, Notice, Now, Result, Settings};
 use secrecy::SecretString;
 
+use crate::background;
+#[cfg(feature = "rust-transport")]
+use crate::runtime;
 use crate::transport::{self, Transport};
 
 /// Returns `true` if this build can send requests without a [`Transport`]. The mobile build can't.
@@ -25,12 +26,14 @@ pub fn has_rust_transport() -> bool {
 pub(crate) struct FfiHost {
     io: Io,
     dpop_key: Option<DpopKey>,
+    #[cfg(feature = "rust-transport")]
+    runtime: tokio::runtime::Handle,
 }
 
 #[derive(Clone)]
 enum Io {
     App(Closable),
-    /// Its futures need tokio, which `Compat` runs on a background thread.
+    /// Its futures need tokio, which runs on a background thread.
     #[cfg(feature = "rust-transport")]
     Rust(baokit::NativeHost),
 }
@@ -79,7 +82,16 @@ impl FfiHost {
                 return Err(Error::new(Code::MissingSetting).about("transport").because(reason));
             }
         };
-        Ok(Self { io, dpop_key: settings.dpop_key().cloned() })
+        // Start the timers' thread now, because `sleep` can't report a failure.
+        if !has_rust_transport() {
+            background::start_timers()?;
+        }
+        Ok(Self {
+            io,
+            dpop_key: settings.dpop_key().cloned(),
+            #[cfg(feature = "rust-transport")]
+            runtime: runtime::start().map_err(background::start_failed)?,
+        })
     }
 
     /// Drops the transport once its requests finish. Its connections would otherwise stay open until the JVM collects the
@@ -115,7 +127,7 @@ impl Host for FfiHost {
             #[cfg(feature = "rust-transport")]
             Io::Rust(host) => {
                 let host = host.clone();
-                crate::runtime::spawn(async move { host.send(request).await })
+                runtime::spawn(&self.runtime, async move { host.send(request).await })
                     .await
                     .map_err(crate::tls_advice::with_jvm_advice)
             }
@@ -126,19 +138,24 @@ impl Host for FfiHost {
         match &self.io {
             Io::App(_) => baokit_os::read_credential(path),
             #[cfg(feature = "rust-transport")]
-            Io::Rust(host) => Compat::new(host.load(path)).await,
+            Io::Rust(host) => {
+                let (host, path) = (host.clone(), path.to_owned());
+                runtime::spawn(&self.runtime, async move { host.load(&path).await }).await
+            }
         }
     }
 
     // An application's transport may have a proxy or interceptors, so these requests never use it.
     #[cfg(feature = "rust-transport")]
     async fn send_identity(&self, request: IdentityRequest) -> Result<Response, Failure> {
-        Compat::new(baokit::NativeHost::send_identity_request(request)).await
+        runtime::spawn(&self.runtime, baokit::NativeHost::send_identity_request(request)).await
     }
 
     #[cfg(feature = "rust-transport")]
     async fn aws_credentials(&self, metadata_url: Option<&str>) -> Result<AwsCredentials, Failure> {
-        Compat::new(baokit::NativeHost::find_aws_credentials(metadata_url)).await
+        let url = metadata_url.map(str::to_owned);
+        runtime::spawn(&self.runtime, async move { baokit::NativeHost::find_aws_credentials(url.as_deref()).await })
+            .await
     }
 
     #[cfg(not(feature = "rust-transport"))]
@@ -150,7 +167,11 @@ impl Host for FfiHost {
     // Also with an application's transport, because futures-timer wakes its thread whenever a timer is set or dropped.
     #[cfg(feature = "rust-transport")]
     async fn sleep(&self, duration: Duration) {
-        Compat::new(async { tokio::time::sleep(duration).await }).await;
+        let timer = {
+            let _runtime = self.runtime.enter();
+            tokio::time::sleep(duration)
+        };
+        timer.await;
     }
 
     #[cfg(not(feature = "rust-transport"))]

@@ -30,6 +30,8 @@ impl Client {
         certificate: Option<CertificateRequest>,
         timeout: Option<Seconds>,
     ) -> Result<Kept> {
+        // Without the thread, a lease would be neither renewed nor revoked.
+        background::start()?;
         let kept = match certificate {
             Some(request) => self.run(self.core(timeout).keep_certificate(uri, &request.into())).await?,
             None => self.run(self.core(timeout).keep(uri)).await?,

@@ -216,7 +216,7 @@ impl StoredLogin {
         });
         let token = move || {
             let load = Arc::clone(&load);
-            async { tokio::task::spawn_blocking(move || load()).await.map_err(|error| Error::new(FAILURE, error))? }
+            async { baokit::threads::run(move || load()).await.map_err(|error| Error::new(FAILURE, error))? }
         };
         Ok(Some(builder.token_from(token).build()?))
     }

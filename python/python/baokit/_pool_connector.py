@@ -70,7 +70,11 @@ class _Worker:
         """Starts `task` unless the last one is still running, and waits for it for at most `wait` seconds."""
         if self._thread is None or not self._thread.is_alive():
             self._thread = thread = threading.Thread(target=task, name=self._name, daemon=True)
-            thread.start()
+            try:
+                thread.start()
+            except RuntimeError:
+                # The thread limit is reached. Skip the task, so that checkouts and the maintenance continue.
+                return
             thread.join(wait)
 
 

@@ -52,7 +52,10 @@ class Callback:
 
     def __call__(self, data: bytes | None, loop: asyncio.AbstractEventLoop | None, reply: Reply) -> None:
         """Starts calling the function on a new thread."""
-        start(self._run, () if data is None else (data,), loop, reply)
+        try:
+            start(self._run, () if data is None else (data,), loop, reply)
+        except RuntimeError as error:
+            reply(None, f"could not start a thread: {error}")
 
     def _run(self, arguments: tuple[bytes, ...], loop: asyncio.AbstractEventLoop | None, reply: Reply) -> None:
         """Passes the result or a failure reason to `reply`. Omits exception messages, which may contain the token."""

@@ -45,7 +45,8 @@ pub async fn shown_certificates(client: &Client, node: &Origin) -> Vec<Vec<u8>> 
         let host = node.host().trim_matches(['[', ']']).to_owned();
         let name = ServerName::try_from(settings.tls().server_name().unwrap_or(&host).to_owned()).ok()?;
         let connector = TlsConnector::from(Arc::new(crate::tls::config(settings.tls(), true).ok()?));
-        let stream = TcpStream::connect((host, node.port())).await.ok()?;
+        let addresses = crate::host::dns::lookup(host, node.port()).await.ok()?;
+        let stream = TcpStream::connect(addresses.as_slice()).await.ok()?;
         let stream = connector.connect(name, stream).await.ok()?;
         let presented = stream.get_ref().1.peer_certificates()?;
         Some(presented.iter().map(|der| der.to_vec()).collect())

@@ -14,7 +14,6 @@ use std::borrow::Cow;
 use baokit_core::http::{Failure, FailureKind};
 use baokit_core::identity::{AwsCredentials, is_outage};
 use secrecy::SecretString;
-use tokio::task::spawn_blocking;
 
 use self::config::Config;
 use self::remote::Remote;
@@ -62,7 +61,7 @@ async fn find(metadata_url: Option<&str>) -> Result<Keys, Failure> {
 }
 
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T, Failure> + Send + 'static) -> Result<T, Failure> {
-    spawn_blocking(work).await.map_err(|error| permanent(error.to_string()))?
+    crate::threads::run_or_inline(work).await.map_err(|error| permanent(error.to_string()))?
 }
 
 /// Creates a failure that a retry can't fix.

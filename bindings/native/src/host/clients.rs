@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 use baokit_core::config::{ClientCertificate, Origin, Proxy, Scheme, Tls};
 use baokit_core::http::CONNECT_TIMEOUT;
 use baokit_core::{Code, Error, Result, Settings};
-use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::header::{ACCEPT_ENCODING, HeaderValue};
 use reqwest::{Client, ClientBuilder};
 use secrecy::ExposeSecret;
 
 use super::connect::WithTimeout;
+use super::dns::Resolver;
 use crate::tls::{self, Reloading};
 
 /// How long a connection may be idle and still be reused. A NAT may drop it silently, and a request on it would then
@@ -101,7 +101,7 @@ impl HttpClients {
         let builder = self.builder(connect_timeout);
         let client = build(match node.socket().filter(|_| own_pool.is_some()) {
             Some(path) => with_unix_socket(builder, path)?,
-            None if server_name.is_some() => builder.dns_resolver(NodeResolver::of(node)),
+            None if server_name.is_some() => builder.dns_resolver(Resolver::of(node)),
             None => builder,
         })?;
         let replaced = lock(pool).replace(Pool::new(client.clone(), connect_timeout));
@@ -137,6 +137,7 @@ impl HttpClients {
             .referer(false)
             // Ignore `HTTPS_PROXY` and similar variables: a system-wide proxy could see every token.
             .no_proxy()
+            .dns_resolver(Resolver::default())
             .connect_timeout(connect_timeout)
             .connector_layer(tower_layer::layer_fn(WithTimeout))
             .pool_max_idle_per_host(self.pool_size)
@@ -177,25 +178,6 @@ fn with_unix_socket(builder: ClientBuilder, path: &str) -> Result<ClientBuilder>
 #[cfg(not(unix))]
 fn with_unix_socket(_: ClientBuilder, path: &str) -> Result<ClientBuilder> {
     Err(Error::new(Code::InvalidSetting).about(format!("URL unix://{path}")).because("this system has no Unix sockets"))
-}
-
-/// Resolves the node's real host, regardless of the name in the URL.
-struct NodeResolver(String);
-
-impl NodeResolver {
-    fn of(node: &Origin) -> Self {
-        Self(node.host().trim_matches(['[', ']']).to_owned())
-    }
-}
-
-impl Resolve for NodeResolver {
-    fn resolve(&self, _: Name) -> Resolving {
-        let host = self.0.clone();
-        Box::pin(async move {
-            let found: Vec<_> = tokio::net::lookup_host((host, 0)).await?.collect();
-            Ok(Box::new(found.into_iter()) as Addrs)
-        })
-    }
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::{io, iter};
 
 use baokit_core::http::{Failure, FailureKind};
 
+use crate::threads::NoThread;
 use crate::transfer::ReaderFailed;
 
 /// Converts a reqwest error into a failure whose kind shows how far the request got.
@@ -32,6 +33,11 @@ pub(super) fn failure(error: &reqwest::Error) -> Failure {
         FailureKind::AfterSend
     };
     Failure::new(kind, reason)
+}
+
+/// Returns `true` if the host name wasn't resolved because no thread could be started.
+pub(super) fn is_thread_limit(error: &reqwest::Error) -> bool {
+    causes(error).any(|cause| cause.is::<NoThread>())
 }
 
 /// Classifies a TLS handshake failure, or returns `None` for any other TLS error. Certificate alerts count as handshake

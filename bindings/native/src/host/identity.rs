@@ -6,6 +6,7 @@ use baokit_core::identity::{IdentityRequest, check_url};
 use reqwest::header::{HeaderName, HeaderValue};
 use reqwest::{Client, Method, Request, Url};
 
+use super::dns::Resolver;
 use super::failure::failure;
 use super::{read_body, require_runtime};
 use crate::tls;
@@ -30,6 +31,7 @@ pub(super) async fn send(request: Request) -> Result<reqwest::Response, Failure>
         .redirect(reqwest::redirect::Policy::none())
         .retry(reqwest::retry::never())
         .no_proxy()
+        .dns_resolver(Resolver::default())
         .connect_timeout(CONNECT_TIMEOUT)
         .user_agent(crate::USER_AGENT);
     client.build().map_err(refused)?.execute(request).await.map_err(|error| failure(&error))

@@ -142,10 +142,10 @@ fn certified_key(value: &KeptValue) -> Result<Arc<CertifiedKey>> {
 /// Writes the value, and returns its generation.
 async fn write(path: &Path, value: &KeptValue) -> Result<u64> {
     let (target, pem) = (path.to_owned(), pem(value)?);
-    let written = tokio::task::spawn_blocking(move || replace(&target, pem.as_bytes())).await;
+    let written = crate::threads::run_or_inline(move || replace(&target, pem.as_bytes())).await;
     let failure =
         |error: io::Error| Error::new(Code::LocalIo).about(path.display().to_string()).because(error.to_string());
-    written.unwrap_or_else(|error| Err(error.into())).map(|()| value.generation).map_err(failure)
+    written.unwrap_or_else(Err).map(|()| value.generation).map_err(failure)
 }
 
 /// Writes a temporary file beside `path`, and renames it.

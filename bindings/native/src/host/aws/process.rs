@@ -4,11 +4,10 @@ use std::io::{self, Read};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use baokit_core::http::Failure;
+use baokit_core::http::{Failure, FailureKind};
 use reqsign_core::time::Timestamp;
 use secrecy::SecretString;
 use serde::Deserialize;
-use tokio::task::spawn_blocking;
 use zeroize::Zeroizing;
 
 use super::ini::{Quoting, words};
@@ -30,7 +29,7 @@ pub(super) async fn keys(command: &str) -> Result<Keys, Failure> {
     let words = words(command, if cfg!(windows) { Quoting::Windows } else { Quoting::Posix });
     let words = Zeroizing::new(words.ok_or_else(|| permanent("the command has an unmatched quote"))?);
     let (program, arguments) = words.split_first().ok_or_else(|| permanent("the command is empty"))?;
-    let output = Process::output(program, arguments).await.map_err(|error| permanent(error.to_string()))?;
+    let output = Process::output(program, arguments).await.map_err(|error| failure(&error))?;
     // serde_json would copy a string into its error, which isn't wiped.
     let is_object = output.trim_ascii_start().starts_with(b"{");
     let Some(Ok(output @ Output { version: 1, .. })) = is_object.then(|| serde_json::from_slice(&output)) else {
@@ -42,6 +41,14 @@ pub(super) async fn keys(command: &str) -> Result<Keys, Failure> {
     Ok(Keys { id: output.access_key_id, secret: output.secret_access_key, token: output.session_token })
 }
 
+fn failure(error: &io::Error) -> Failure {
+    // The limit on processes and threads is reached, so a retry may succeed.
+    if error.kind() == io::ErrorKind::WouldBlock {
+        return Failure::new(FailureKind::Connect, error.to_string());
+    }
+    permanent(error.to_string())
+}
+
 /// A `credential_process`. It is killed on drop, so that it ends with the operation's deadline.
 struct Process(Child);
 
@@ -50,7 +57,7 @@ impl Process {
         let mut process =
             Self(Command::new(program).args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?);
         let mut pipe = process.0.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?.take(MAX_OUTPUT as u64);
-        let output = spawn_blocking(move || {
+        let output = crate::threads::run(move || {
             let mut output = Zeroizing::new(Vec::with_capacity(MAX_OUTPUT + 1));
             pipe.read_to_end(&mut output)?;
             if pipe.limit() == 0 { Err(io::Error::other("its output is too long")) } else { Ok(output) }
