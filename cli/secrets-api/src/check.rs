@@ -22,7 +22,8 @@ pub fn check() -> ExitCode {
     }
     misspelled.iter().for_each(|warning| print_line(&format!("  {warning}")));
     let failures = if errors.is_empty() {
-        tokio::runtime::Runtime::new()
+        crate::runtime::require_threads()
+            .and_then(|()| crate::runtime::start())
             .map_or_else(|error| vec![error.to_string()], |runtime| runtime.block_on(probe(server)))
     } else {
         print_line("server checks were skipped because settings are missing or invalid");

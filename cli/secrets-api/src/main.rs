@@ -3,6 +3,7 @@
 mod check;
 mod layers;
 mod reload;
+mod runtime;
 mod serve;
 mod settings;
 mod shutdown;
@@ -97,6 +98,10 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     }
+    if let Err(error) = runtime::require_threads() {
+        eprintln!("secrets-api: {error}");
+        return ExitCode::FAILURE;
+    }
     let settings = settings::from_env();
     // The guard flushes the log when dropped.
     let (mut stderr, _log) = log(settings.as_ref().map_or(Level::INFO, |settings| settings.log_level));
@@ -120,9 +125,9 @@ fn log(level: Level) -> (NonBlocking, WorkerGuard) {
 /// Runs the service until a signal stops it, then flushes the audit log.
 fn start(settings: Settings) -> Result<(), Error> {
     let audit = Audit::open(settings.audit_file.clone())?;
-    let runtime = tokio::runtime::Runtime::new()?;
+    let runtime = runtime::start()?;
     let ended = runtime.block_on(run(settings, audit.clone()));
-    // Cancels the remaining requests, which audits them. The timeout keeps a hung DNS query from blocking exit.
+    // Cancels the remaining requests, which audits them. The timeout keeps a blocked worker from blocking exit.
     runtime.shutdown_timeout(Duration::from_secs(1));
     match audit.queue.finish(AUDIT_FLUSH_TIMEOUT) {
         0 => ended,

@@ -44,7 +44,7 @@ pub fn on_sighup(mut signals: Signal, tls: Option<Tls>, audit: Audit, enforcer: 
         while signals.recv().await.is_some() {
             let (tls, audit, enforcer) = (tls.clone(), audit.clone(), enforcer.clone());
             // File I/O may block.
-            let _ = tokio::task::spawn_blocking(move || reload(tls.as_ref(), &audit, &enforcer)).await;
+            let _ = baokit::threads::run_or_inline(move || reload(tls.as_ref(), &audit, &enforcer)).await;
         }
     });
 }

@@ -1,10 +1,11 @@
 //! Accepts and serves connections, with a connection limit and timeouts for slow clients.
 
 use std::convert::Infallible;
+use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use axum::Router;
 use axum::extract::ConnectInfo;
@@ -17,6 +18,7 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use rustix::io::Errno;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
@@ -35,6 +37,10 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 const EVICTION_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum size of a request head in bytes. An access token and a DPoP proof take at most 24 KiB.
 const MAX_HEAD: usize = 64 * 1024;
+/// The pause after a failure to accept a connection.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
+/// The minimum time between two log messages about failures to accept a connection.
+const ACCEPT_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// State shared by all connections.
 pub struct Server {
@@ -51,15 +57,19 @@ pub struct Server {
 /// Serves until shutdown starts, then drains in-flight requests. Fails if they don't finish in time.
 pub async fn serve(listener: TcpListener, server: Server) -> Result<(), &'static str> {
     let server = Arc::new(server);
+    let mut failures = AcceptFailures::default();
     loop {
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
             () = server.shutdown.started() => break,
         };
-        let Ok((stream, peer)) = accepted else {
-            // The process may be out of file descriptors, for example. Back off and retry.
-            tokio::time::sleep(Duration::from_millis(100)).await;
-            continue;
+        let (stream, peer) = match accepted {
+            Ok(accepted) => accepted,
+            Err(error) => {
+                failures.log(&error);
+                tokio::time::sleep(ACCEPT_BACKOFF).await;
+                continue;
+            }
         };
         let is_proxy = server.api.enforcer().settings().trusts(Some(peer.ip()));
         let Some(slot) = server.slots.admit(peer.ip(), is_proxy) else { continue };
@@ -72,6 +82,27 @@ pub async fn serve(listener: TcpListener, server: Server) -> Result<(), &'static
     };
     let limit = server.shutdown.limit();
     timeout(limit, drain).await.map_err(|_| "requests were cancelled because they exceeded SHUTDOWN_TIMEOUT")
+}
+
+/// Logs failures to accept a connection, at a limited rate.
+#[derive(Default)]
+struct AcceptFailures {
+    last_logged: Option<Instant>,
+}
+
+impl AcceptFailures {
+    fn log(&mut self, error: &io::Error) {
+        let has_client_left = error.kind() == io::ErrorKind::ConnectionAborted;
+        if has_client_left || self.last_logged.is_some_and(|at| at.elapsed() < ACCEPT_LOG_INTERVAL) {
+            return;
+        }
+        self.last_logged = Some(Instant::now());
+        let advice = match Errno::from_io_error(error) {
+            Some(Errno::MFILE | Errno::NFILE) => "raise the limit on open files (ulimit -n), or lower MAX_CONNECTIONS",
+            _ => "check the system's memory and network",
+        };
+        tracing::error!(target: "baokit", "could not accept a connection, and will retry: {error}; {advice}");
+    }
 }
 
 async fn connection(stream: TcpStream, peer: SocketAddr, slot: Arc<Slot>, server: Arc<Server>) {

@@ -2,6 +2,9 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
+#[cfg(target_os = "linux")]
+#[path = "running/limits.rs"]
+mod limits;
 mod support;
 
 use std::io::{Read, Write};
