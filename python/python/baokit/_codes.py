@@ -16,6 +16,7 @@ Code = Literal[
     "CAS_CONFLICT",
     "CAS_REQUIRED",
     "CLIENT_CLOSED",
+    "CLOCK_SET_BACK",
     "CONNECTION_LOST",
     "CORS_REFUSED",
     "CREDENTIAL_EXPIRED",

@@ -21,6 +21,7 @@ mod audit_metrics;
 mod bearer;
 mod bearer_bound;
 mod bearer_keys;
+mod clock;
 mod denials;
 mod enforcer;
 mod enforcer_authorize;
