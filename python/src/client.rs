@@ -107,7 +107,7 @@ macro_rules! client {
             ) -> PyResult<Self> {
                 let causes = Causes::new(py)?;
                 let settings = settings::for_secrets_api(&url.0, token, dpop_signer, settings, &causes)?;
-                Ok(Self(ProcessClient::new(py, (settings, false))?.with_causes(causes)))
+                Ok(Self(ProcessClient::new(py, settings)?.with_causes(causes)))
             }
 
             /// Returns the settings that from_env would use, without the credential.
@@ -119,7 +119,7 @@ macro_rules! client {
                 settings: Option<Keywords<'_>>,
             ) -> PyResult<Blocking<JsonObject>> {
                 let env = settings::environment(py, env)?;
-                Blocking::of(py, JsonObject(settings::from_keywords(py, Some(&env), settings)?.0.describe()))
+                Blocking::of(py, JsonObject(settings::from_keywords(py, Some(&env), settings)?.core.describe()))
             }
 
             /// The client's settings, without the credential.
@@ -512,20 +512,21 @@ macro_rules! client {
             /// Revokes the client's own token, and closes the client.
             #[pyo3(signature = (*, timeout = None))]
             fn revoke_self(&self, py: Python<'_>, timeout: Option<Timeout>) -> PyResult<$of<()>> {
-                $of::run(py, self.0.for_closing(py, timeout)?, |client| async move { client.revoke_self().await })
+                $of::run(py, self.0.for_closing(py, timeout)?, |client| {
+                    self.0.clone().release_after(async move { client.revoke_self().await })
+                })
             }
 
             /// Closes the client like close, but first revokes the token if the client obtained it by logging in.
             #[pyo3(signature = (*, timeout = None))]
             fn log_out(&self, py: Python<'_>, timeout: Option<Timeout>) -> PyResult<$of<()>> {
-                $of::run(py, self.0.for_closing(py, timeout)?, |client| async move { client.log_out().await })
+                $of::run(py, self.0.for_closing(py, timeout)?, |client| {
+                    self.0.clone().release_after(async move { client.log_out().await })
+                })
             }
 
-            // The observer or a callback's exception can refer to the client. All clones of `ProcessClient` share these
-            // references, so no other class may visit them.
             fn __traverse__(&self, visit: pyo3::PyVisit<'_>) -> Result<(), pyo3::PyTraverseError> {
-                visit.call(self.0.observer().and_then(PythonObserver::dispatcher))?;
-                visit.call(self.0.causes.by_reason())
+                self.0.traverse(&visit)
             }
 
             fn __repr__(&self) -> String {
@@ -580,7 +581,7 @@ client! {
     #[pyo3(signature = (*_exception: "object"))]
     fn __aexit__(&self, py: Python<'_>, _exception: &Bound<'_, PyTuple>) -> PyResult<Coroutine<()>> {
         if let Some(client) = self.0.to_revoke() {
-            return Coroutine::clean_up(py, client, revoke);
+            return Coroutine::clean_up(py, client, |client| self.0.clone().release_after(revoke(client)));
         }
         self.0.close(py)?;
         Coroutine::run(py, (), |()| ready(Ok(())))

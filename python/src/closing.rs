@@ -46,10 +46,13 @@ impl<'py> IntoPyObject<'py> for Awaitable {
 pub fn start(py: Python<'_>, client: &ProcessClient) -> PyResult<Awaitable> {
     let (sender, done) = watch::channel(());
     match client.to_revoke() {
-        Some(client) => background(py, async move {
-            let _sender = sender;
-            revoke(client).await
-        })?,
+        Some(native) => {
+            let closing = client.clone().release_after(revoke(native));
+            background(py, async move {
+                let _sender = sender;
+                closing.await
+            })?;
+        }
         None => client.close(py)?,
     }
     Py::new(py, Closing(done)).map(Awaitable)

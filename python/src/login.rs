@@ -7,7 +7,7 @@ use pyo3::types::PyTuple;
 
 use crate::arguments::text;
 use crate::errors::{Causes, raise, wrong_type, wrong_value};
-use crate::token::Callback;
+use crate::token::Callbacks;
 use crate::values::secret_value;
 
 const CODE: Code = Code::InvalidSetting;
@@ -37,6 +37,7 @@ impl Function {
         py: Python<'_>,
         builder: SettingsBuilder,
         mut given: impl Iterator<Item = &'a str>,
+        callbacks: &mut Callbacks,
     ) -> PyResult<SettingsBuilder> {
         if let Some(other) = given.find(|name| *name != self.0 && !self.allows(name)) {
             let reason = format!("{other} belongs to another login: remove one of them");
@@ -45,10 +46,10 @@ impl Function {
         // Drop its exceptions: a traceback would print their messages, which may contain a credential.
         let (function, causes) = (self.1.into_bound(py), &Causes::default());
         if self.0 == "jwt" {
-            let callback = Callback::new("TokenCallback", function, causes)?;
+            let callback = callbacks.add("TokenCallback", function, causes)?;
             return Ok(builder.jwt_from(move || callback.clone().call::<String>(None)));
         }
-        let callback = Callback::new("LoginCallback", function, causes)?;
+        let callback = callbacks.add("LoginCallback", function, causes)?;
         Ok(builder.login_from(move || {
             let returned = callback.clone().call::<Returned>(None);
             async { returned.await.and_then(|it| it.0) }

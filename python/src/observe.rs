@@ -60,6 +60,16 @@ impl PythonObserver {
         self.0.dispatcher.get()
     }
 
+    /// Releases the application's observer once the open spans have ended.
+    pub fn close(&self, py: Python<'_>) -> PyResult<()> {
+        self.upgrade(py).map_or(Ok(()), |dispatcher| dispatcher.call_method0("close").map(drop))
+    }
+
+    /// Returns the dispatcher, unless the garbage collector has cleared it.
+    fn upgrade<'py>(&self, py: Python<'py>) -> Option<Bound<'py, PyAny>> {
+        self.0.weak.get()?.bind(py).call0().ok().filter(|it| !it.is_none())
+    }
+
     /// Runs `call` with the dispatcher, and handles its exception.
     fn dispatch<T>(&self, call: impl FnOnce(&Bound<'_, PyAny>) -> PyResult<T>) -> Option<T> {
         attached(|py| {
@@ -71,8 +81,7 @@ impl PythonObserver {
             {
                 interrupt(error);
             }
-            let dispatcher = self.0.weak.get().and_then(|weak| weak.bind(py).call0().ok()).filter(|it| !it.is_none());
-            let result = dispatcher.and_then(|it| call(&it).map_err(|error| report(&it, error)).ok());
+            let result = self.upgrade(py).and_then(|it| call(&it).map_err(|error| report(&it, error)).ok());
             if let Some(pending) = pending {
                 pending.restore(py);
             }

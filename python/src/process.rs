@@ -4,12 +4,15 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use baokit::{Code, Error, Settings, Stats};
 use pyo3::prelude::*;
+use pyo3::{PyTraverseError, PyVisit};
 use tokio::runtime::Handle;
 
 use crate::arguments::Timeout;
 use crate::errors::{Causes, logged, raise};
 use crate::observe::PythonObserver;
-use crate::run::runtime;
+use crate::run::{attached, runtime};
+use crate::settings::ClientSettings;
+use crate::token::Callbacks;
 
 /// A fork-safe client. A forked child gets a new client with the same settings and observer, because on shared
 /// connections the two processes would read each other's responses.
@@ -19,6 +22,7 @@ pub struct ProcessClient {
     /// Whether closing revokes a token obtained by logging in.
     revokes: bool,
     pub causes: Causes,
+    callbacks: Arc<Callbacks>,
     observer: Arc<OnceLock<PythonObserver>>,
 }
 
@@ -41,9 +45,16 @@ impl Drop for ProcessState {
 }
 
 impl ProcessClient {
-    pub fn new(py: Python<'_>, (settings, revokes): (Settings, bool)) -> PyResult<Self> {
-        let state = ProcessState::new(py, settings)?;
-        Ok(Self { state: Arc::new(Mutex::new(state)), revokes, causes: Causes::default(), observer: Arc::default() })
+    pub fn new(py: Python<'_>, settings: ClientSettings) -> PyResult<Self> {
+        let ClientSettings { core, revokes, callbacks } = settings;
+        let state = ProcessState::new(py, core)?;
+        Ok(Self {
+            state: Arc::new(Mutex::new(state)),
+            revokes,
+            causes: Causes::default(),
+            callbacks: Arc::new(callbacks),
+            observer: Arc::default(),
+        })
     }
 
     pub fn with_causes(self, causes: Causes) -> Self {
@@ -131,7 +142,47 @@ impl ProcessClient {
             state.client.close();
         }
         drop(state);
+        self.release(py)
+    }
+
+    /// Awaits a call that closes the client, and then releases the callbacks, which that call may still need.
+    pub async fn release_after(self, closing: impl Future<Output = Result<(), Error>>) -> Result<(), Error> {
+        let result = closing.await;
+        if self.callbacks.is_empty() && self.observer().is_none() {
+            return result;
+        }
+        // Use another thread, so that neither the GIL nor a destructor blocks a runtime worker.
+        let release = move || attached(|py| self.release(py).unwrap_or_else(|error| error.write_unraisable(py, None)));
+        let _ = baokit::threads::run_or_inline(release).await;
+        result
+    }
+
+    /// Releases the application's objects. This can run destructors, so hold no lock.
+    fn release(&self, py: Python<'_>) -> PyResult<()> {
+        if let Some(observer) = self.observer() {
+            observer.close(py)?;
+        }
+        self.callbacks.close(py)?;
         self.causes.close(py)
+    }
+
+    /// Reports the references that can lead back to the client to the garbage collector. All clones share them, so only
+    /// `Client` and `AsyncClient` may call this.
+    pub fn traverse(&self, visit: &PyVisit<'_>) -> Result<(), PyTraverseError> {
+        visit.call(self.observer().and_then(PythonObserver::dispatcher))?;
+        visit.call(self.causes.by_reason())?;
+        // The collector treats an unreported callback as reachable, so it stays intact for the client's other users.
+        // They can end during a collection, which is harmless, but the first one can't appear without the GIL.
+        if self.is_shared() {
+            return Ok(());
+        }
+        self.callbacks.idle().try_for_each(|callback| visit.call(callback))
+    }
+
+    /// Returns `true` if a handle, a call or a background task may use the client.
+    fn is_shared(&self) -> bool {
+        let Ok(state) = self.state.try_lock() else { return true };
+        Arc::strong_count(&self.state) > 1 || state.client.is_shared()
     }
 }
 

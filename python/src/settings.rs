@@ -12,6 +12,7 @@ use pyo3::types::{PyDict, PyString, PyTuple};
 use crate::arguments::{Converter, count, file_path, flag, is_path_like, json_object, strings, text};
 use crate::durations::float_seconds;
 use crate::errors::{Causes, raise, with_cause, with_code, wrong_type};
+use crate::token::Callbacks;
 use crate::{login, token};
 
 const CODE: Code = Code::InvalidSetting;
@@ -23,6 +24,14 @@ const FOREIGN_NAMES: [(&str, &str); 3] = [
     ("proxies", "proxy="),
 ];
 
+/// What a client is created from.
+pub struct ClientSettings {
+    pub core: Settings,
+    /// The keyword `revoke_on_close`.
+    pub revokes: bool,
+    pub callbacks: Callbacks,
+}
+
 /// Rejects `Client(url)`. The message omits the arguments, which may include a token.
 pub fn reject_positional(class: &str, positional: &Bound<'_, PyTuple>) -> PyResult<()> {
     if positional.is_empty() {
@@ -33,14 +42,15 @@ pub fn reject_positional(class: &str, positional: &Bound<'_, PyTuple>) -> PyResu
     Err(with_code::<PyTypeError>(positional.py(), message, CODE))
 }
 
-/// Builds the settings from `env` and `keywords`, which take precedence. Also returns `revoke_on_close`.
+/// Builds the settings from `env` and `keywords`, which take precedence.
 pub fn from_keywords(
     py: Python<'_>,
     env: Option<&Bound<'_, PyAny>>,
     keywords: Option<Bound<'_, PyDict>>,
-) -> PyResult<(Settings, bool)> {
-    let (builder, revokes) = builder(env, &Keywords::new(py, keywords))?;
-    Ok((builder.build().map_err(|error| raise(py, error))?, revokes))
+) -> PyResult<ClientSettings> {
+    let mut callbacks = Callbacks::default();
+    let (builder, revokes) = builder(env, &Keywords::new(py, keywords), &mut callbacks)?;
+    Ok(ClientSettings { core: builder.build().map_err(|error| raise(py, error))?, revokes, callbacks })
 }
 
 /// Builds the settings of a Secrets API client. The exceptions of its callbacks are stored in `causes`.
@@ -50,7 +60,7 @@ pub fn for_secrets_api(
     signer: Option<Bound<'_, PyAny>>,
     keywords: Option<Bound<'_, PyDict>>,
     causes: &Causes,
-) -> PyResult<Settings> {
+) -> PyResult<ClientSettings> {
     let py = function.py();
     let keywords = Keywords::new(py, keywords);
     let names = SETTINGS.iter().filter(|setting| !setting.applies_to_secrets_api()).map(|setting| setting.name);
@@ -60,16 +70,21 @@ pub fn for_secrets_api(
             return Err(with_code::<PyTypeError>(py, message, CODE));
         }
     }
-    let (builder, _) = builder(None, &keywords)?;
-    let mut builder = token::from_function(builder.secrets_api(url), function, causes)?;
+    let mut callbacks = Callbacks::default();
+    let (builder, _) = builder(None, &keywords, &mut callbacks)?;
+    let mut builder = token::from_function(builder.secrets_api(url), function, causes, &mut callbacks)?;
     if let Some(signer) = signer {
-        builder = builder.dpop_key(token::dpop_key(&signer, causes)?);
+        builder = builder.dpop_key(token::dpop_key(&signer, causes, &mut callbacks)?);
     }
-    builder.build().map_err(|error| raise(py, error))
+    Ok(ClientSettings { core: builder.build().map_err(|error| raise(py, error))?, revokes: false, callbacks })
 }
 
 /// Consumes all keywords. Also returns `revoke_on_close`.
-fn builder(env: Option<&Bound<'_, PyAny>>, keywords: &Keywords<'_>) -> PyResult<(SettingsBuilder, bool)> {
+fn builder(
+    env: Option<&Bound<'_, PyAny>>,
+    keywords: &Keywords<'_>,
+    callbacks: &mut Callbacks,
+) -> PyResult<(SettingsBuilder, bool)> {
     let function = keywords.take_function("token")?;
     let provider = keywords.take("provider", text)?;
     let urls = keywords.take("urls", strings)?;
@@ -96,10 +111,10 @@ fn builder(env: Option<&Bound<'_, PyAny>>, keywords: &Keywords<'_>) -> PyResult<
     }
     if let Some(function) = function {
         // Drop its exceptions: a traceback would print their messages, which may contain an OpenBao token.
-        builder = token::from_function(builder, function, &Causes::default())?;
+        builder = token::from_function(builder, function, &Causes::default(), callbacks)?;
     }
     if let Some(login) = logins.pop() {
-        builder = login.apply(keywords.remaining.py(), builder, given.into_iter())?;
+        builder = login.apply(keywords.remaining.py(), builder, given.into_iter(), callbacks)?;
     }
     Ok((builder, revokes))
 }

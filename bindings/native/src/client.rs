@@ -250,6 +250,16 @@ impl Client {
         Self(Arc::new(Shared { allows_redacted_text: true, ..Shared::clone(&self.0) }))
     }
 
+    /// Returns `true` if a clone, a call, a handle or a background task can still use the client. It is public for
+    /// Python's garbage collector.
+    #[cfg(not(target_family = "wasm"))]
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_shared(&self) -> bool {
+        // Check from the outside in: another thread can turn an outer reference into an inner one.
+        Arc::strong_count(&self.0) > 1 || Arc::strong_count(self.core()) > 1 || self.host().is_shared()
+    }
+
     /// See [`baokit_core::Client::with_tenant`].
     #[doc(hidden)]
     #[must_use]

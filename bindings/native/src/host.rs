@@ -74,6 +74,11 @@ impl NativeHost {
         drop(clients);
     }
 
+    /// Returns `true` if the host has clones. Every handle and task of a client holds one, or the client itself.
+    pub(crate) fn is_shared(&self) -> bool {
+        Arc::strong_count(&self.clients) > 1
+    }
+
     fn clients(&self) -> Result<Arc<HttpClients>, Failure> {
         let clients = self.clients.read().unwrap_or_else(PoisonError::into_inner).clone();
         // After a failure that could be retried, core reports `ClientClosed`. A final one would be reported as a bug.

@@ -96,9 +96,11 @@ impl Client {
         check_secrets_api_options(|name| more.as_ref().is_some_and(|more| more.contains_key(name)))?;
         let options = Options { allowed_mounts, ..Options::default() };
         let mut builder = builder(options, more, Some(token_from), |_| None)?.secrets_api(url);
-        if let Some(key) = dpop_key {
-            builder = builder.dpop_key(key.try_into()?);
+        if let Some(key) = &dpop_key {
+            builder = builder.dpop_key(key.downgrade()?);
         }
-        Self::from_settings(builder.build()?, transport)
+        let client = Self::from_settings(builder.build()?, transport)?;
+        client.core.host().retain(dpop_key);
+        Ok(client)
     }
 }

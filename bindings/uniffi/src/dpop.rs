@@ -41,13 +41,16 @@ impl From<UnexpectedUniFFICallbackError> for SignerError {
     }
 }
 
-impl TryFrom<DpopKey> for config::DpopKey {
-    type Error = baokit_core::Error;
-
-    fn try_from(DpopKey { public_key, signer }: DpopKey) -> baokit_core::Result<Self> {
-        Self::from_public_key(&public_key, move |text| {
-            let signer = signer.clone();
-            async move { foreign::call(signer.sign(text.into_bytes())).await }
+impl DpopKey {
+    /// Returns core's key, which works as long as this one exists.
+    pub(crate) fn downgrade(&self) -> baokit_core::Result<config::DpopKey> {
+        let signer = Arc::downgrade(&self.signer);
+        config::DpopKey::from_public_key(&self.public_key, move |text| {
+            let signer = signer.upgrade();
+            async move {
+                let signer = signer.ok_or_else(|| SignerError::Failed { reason: "the client is closed".to_owned() })?;
+                foreign::call(signer.sign(text.into_bytes())).await
+            }
         })
     }
 }

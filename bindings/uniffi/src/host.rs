@@ -1,6 +1,6 @@
 //! The host of this binding: the application's transport, or the Rust one if this build has it.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
 use baokit_core::config::{DpopKey, Origin};
@@ -26,6 +26,9 @@ pub fn has_rust_transport() -> bool {
 pub(crate) struct FfiHost {
     io: Io,
     dpop_key: Option<DpopKey>,
+    /// The signer and the observer, until the client is closed. Core has only weak references to them: a garbage
+    /// collector can't see ours, so one that refers to its client would keep both alive forever.
+    callbacks: Arc<Mutex<Vec<Box<dyn Send>>>>,
     #[cfg(feature = "rust-transport")]
     runtime: tokio::runtime::Handle,
 }
@@ -89,14 +92,23 @@ impl FfiHost {
         Ok(Self {
             io,
             dpop_key: settings.dpop_key().cloned(),
+            callbacks: Arc::default(),
             #[cfg(feature = "rust-transport")]
             runtime: runtime::start().map_err(background::start_failed)?,
         })
     }
 
-    /// Drops the transport once its requests finish. Its connections would otherwise stay open until the JVM collects the
-    /// client.
+    /// Keeps `callback` alive until the client is closed.
+    pub fn retain(&self, callback: impl Send + 'static) {
+        self.callbacks.lock().unwrap_or_else(PoisonError::into_inner).push(Box::new(callback));
+    }
+
+    /// Drops the callbacks and the transport once their calls finish. The connections would otherwise stay open until
+    /// the JVM collects the client.
     pub fn disconnect(&self) {
+        // Release the lock first: dropping a callback can run the application's code.
+        let callbacks = std::mem::take(&mut *self.callbacks.lock().unwrap_or_else(PoisonError::into_inner));
+        drop(callbacks);
         match &self.io {
             Io::App(transport) => transport.close(),
             #[cfg(feature = "rust-transport")]

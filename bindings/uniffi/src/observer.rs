@@ -1,6 +1,7 @@
 //! The application's observer, and the client's counters.
 
 use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use baokit_core::observe::{AttributeValue, Kind, Observer, Outcome, Span, TraceParent};
 
@@ -62,7 +63,10 @@ impl Client {
     /// Reports the client's operations and attempts to `observer` from now on. `include_paths` adds attributes that
     /// name the secret. Fails with `INVALID_VALUE` if the client already has an observer.
     pub fn observe(&self, observer: Box<dyn ClientObserver>, include_paths: bool) -> Result<()> {
-        Ok(self.core.observe(Bridge { observer, include_paths })?)
+        let observer: Arc<dyn ClientObserver> = observer.into();
+        self.core.observe(Bridge { observer: Arc::downgrade(&observer), open: Mutex::default(), include_paths })?;
+        self.core.host().retain(observer);
+        Ok(())
     }
 
     /// Returns the client's counters, and how long its token and kept credentials remain valid. Sends no request.
@@ -78,11 +82,17 @@ pub fn library_version() -> String {
 }
 
 struct Bridge {
-    observer: Box<dyn ClientObserver>,
+    observer: Weak<dyn ClientObserver>,
+    /// A reference for each open span, so that the span's end is reported even after the client is closed.
+    open: Mutex<HashMap<u64, Arc<dyn ClientObserver>>>,
     include_paths: bool,
 }
 
 impl Bridge {
+    fn open(&self) -> MutexGuard<'_, HashMap<u64, Arc<dyn ClientObserver>>> {
+        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn convert(&self, span: &Span<'_>) -> ObservedSpan {
         let kind = match span.kind {
             Kind::Operation(_) => "operation",
@@ -101,16 +111,19 @@ impl Bridge {
 
 impl Observer for Bridge {
     fn start(&self, span: &Span<'_>) -> Option<TraceParent> {
-        TraceParent::parse(&self.observer.on_start(self.convert(span)))
+        let observer = self.observer.upgrade()?;
+        self.open().insert(span.id, observer.clone());
+        TraceParent::parse(&observer.on_start(self.convert(span)))
     }
 
     fn end(&self, span: &Span<'_>, outcome: &Outcome<'_>) {
+        let Some(observer) = self.open().remove(&span.id) else { return };
         let outcome = SpanOutcome {
             duration: outcome.duration.as_secs_f64(),
             error: outcome.error_type().map(String::from),
             attributes: attributes(outcome.attributes()),
         };
-        self.observer.on_end(self.convert(span), outcome);
+        observer.on_end(self.convert(span), outcome);
     }
 }
 

@@ -78,6 +78,7 @@ class Dispatcher:
             raise _wrong_type(f"include_paths must be bool, not {type(self.include_paths).__name__}")
         self._started: dict[int, tuple[Span, Context | None]] = {}
         self._has_failed = False
+        self._is_closed = False
         _greenlets.use_current_hub()
 
     def start(self, fields: tuple[Any, ...], context: Context | None) -> str | None:
@@ -87,15 +88,27 @@ class Dispatcher:
         return header if isinstance(header, str) else None
 
     def end(self, span_id: int, fields: tuple[Any, ...]) -> None:
+        # Read it first: once the span is removed, another thread may release the observer.
+        on_end = self._on_end
         if started := self._started.pop(span_id, None):
             span, context = started
-            self._call(self._on_end, context, span, Outcome(*fields))
+            self._call(on_end, context, span, Outcome(*fields))
+        self._release_if_done()
+
+    def close(self) -> None:
+        """Releases the observer once the open spans have ended."""
+        self._is_closed = True
+        self._release_if_done()
 
     def warn(self, exception: type[BaseException]) -> None:
         """Logs the class of the observer's first exception."""
         if not self._has_failed:
             self._has_failed = True
             _logger.warning("the observer raised %s; calls continue, and its later exceptions aren't logged", exception.__name__)
+
+    def _release_if_done(self) -> None:
+        if self._is_closed and not self._started:
+            self._on_start = self._on_end = None
 
     def _call(self, method: _Method | None, context: Context | None, *arguments: object, needs_result: bool = False) -> object:
         if method is None:

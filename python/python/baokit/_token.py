@@ -46,8 +46,8 @@ class Callback:
     returned: str
 
     def __init__(self, function: Callable[..., object], causes: Causes | None) -> None:
-        self._function = function
-        # The garbage collector can't see Rust's reference to this object, so a strong reference would pin the exceptions.
+        self._function: Callable[..., object] | None = function
+        # The garbage collector doesn't always see Rust's reference to this object, so a strong one would pin the exceptions.
         self._causes = (lambda: None) if causes is None else weakref.ref(causes)
 
     def __call__(self, data: bytes | None, loop: asyncio.AbstractEventLoop | None, reply: Reply) -> None:
@@ -57,14 +57,22 @@ class Callback:
         except RuntimeError as error:
             reply(None, f"could not start a thread: {error}")
 
+    def close(self) -> None:
+        """Releases the function. A call that is running continues."""
+        self._function = None
+
     def _run(self, arguments: tuple[bytes, ...], loop: asyncio.AbstractEventLoop | None, reply: Reply) -> None:
         """Passes the result or a failure reason to `reply`. Omits exception messages, which may contain the token."""
+        function = self._function
+        if function is None:
+            reply(None, "the client is closed")
+            return
         causes = self._causes()
         if causes is None:
             causes = Causes()
         failures = causes.failures
         try:
-            result = self._function(*arguments)
+            result = function(*arguments)
             if isawaitable(result):
                 # Use the event loop of the call that needs the result. Blocking calls have none.
                 if loop:
