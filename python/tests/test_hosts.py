@@ -287,6 +287,18 @@ Client(url="http://127.0.0.1:1", token="unused")
         subprocess.run([sys.executable, "-c", program], check=True, timeout=LIMIT)
 
 
+def test_client_survives_a_garbage_collection_during_its_allocation() -> None:
+    program = """
+import gc
+from baokit import Client
+
+for threshold in range(1, 8):
+    gc.set_threshold(threshold)
+    clients = [Client(url="http://127.0.0.1:1", token="unused") for _ in range(200)]
+"""
+    subprocess.run([sys.executable, "-c", program], check=True, timeout=LIMIT)
+
+
 def test_package_can_be_reloaded() -> None:
     """IPython reloads modules this way with `autoreload`."""
     program = "import importlib, baokit; importlib.reload(baokit); print(baokit.Names.__name__, hasattr(baokit, 'DevServer'))"
