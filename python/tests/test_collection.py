@@ -6,6 +6,7 @@ import asyncio
 import gc
 import time
 import weakref
+from collections.abc import Callable
 from typing import Any
 
 import pytest
@@ -13,7 +14,7 @@ from conftest import app_role
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from baokit import AsyncClient, Client
+from baokit import AsyncClient, Client, Span
 from baokit.testing import DevServer
 
 URI = "openbao+kv2://secret/app#token"
@@ -34,11 +35,11 @@ class Application:
     def sign(self, data: bytes) -> bytes:
         return bytes(64)
 
-    def on_end(self, span: Any, outcome: object) -> None:
+    def on_end(self, span: Span, outcome: object) -> None:
         self.ended.append(span.kind)
 
 
-def in_cycle(server: DevServer, cls: Any = Client) -> Application:
+def in_cycle(server: DevServer, cls: type[Client] = Client) -> Application:
     application = Application()
     application.client = cls(url=server.url, token=application.token, allowed_mounts=["secret"])
     return application
@@ -74,7 +75,9 @@ def test_unclosed_client_in_a_cycle_is_collected(baokit_server: DevServer) -> No
     ],
     ids=["kv2", "watch", "keep", "call", "call with a timeout"],
 )
-def test_handle_or_call_keeps_the_callback_alive(baokit_server: DevServer, client: Client, cls: Any, create: Any, use: Any) -> None:
+def test_handle_or_call_keeps_the_callback_alive(
+    baokit_server: DevServer, client: Client, cls: type[Client], create: Callable[..., object], use: Callable[..., object]
+) -> None:
     client.write(URI, "value")
     application = in_cycle(baokit_server, cls)
     handle, reference = create(application.client), weakref.ref(application)
@@ -88,7 +91,7 @@ def test_handle_or_call_keeps_the_callback_alive(baokit_server: DevServer, clien
 
 @pytest.mark.parametrize("cls", [Client, AsyncClient])
 @pytest.mark.parametrize("method", ["close", "log_out"])
-def test_closing_releases_all_callbacks(baokit_server: DevServer, cls: Any, method: str) -> None:
+def test_closing_releases_all_callbacks(baokit_server: DevServer, cls: type[Client], method: str) -> None:
     application = Application()
     client = cls.via_secrets_api(baokit_server.url, application.token, dpop_signer=application)
     client.observe(application)

@@ -109,6 +109,7 @@ def _run_tests(part, project, face, *arguments):
         "BAOKIT_BAO": str(servers.BAO),
         "BAOKIT_DEVSERVER": str(built.program("baokit-devserver")),
         "BAOKIT_TELEMETRY": str(ROOT / "tests" / "telemetry" / "expected.json"),
+        "BAOKIT_THREAD_LIMIT": str(ROOT / "tests" / "platforms" / "thread_limit.c"),
         "BAOKIT_LIBRARY": "mobile" if is_mobile else "desktop",
     }
     if is_mobile:

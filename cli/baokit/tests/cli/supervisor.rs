@@ -379,3 +379,27 @@ fn certificate_and_key_are_replaced_together() {
     let output = command.env("BAO_ADDR", format!("http://{}", server.address())).finish().success();
     assert_eq!(output, "-----BEGIN CERTIFICATE-----\n-----BEGIN EC PRIVATE KEY-----\n-----BEGIN CERTIFICATE-----\n");
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn supervision_survives_the_thread_limit() {
+    let (first, second) = (fixture(), fixture());
+    let library = second.home().join("limit.so");
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/platforms/thread_limit.c");
+    assert!(Command::new("cc").args(["-shared", "-fPIC", source, "-o"]).arg(&library).status().unwrap().success());
+    let mut command = supervise(&second, &WATCH, &format!("echo key $KEY; {IDLE}"));
+    command.env("KEY", KEY).env("LD_PRELOAD", library).env("THREAD_LIMIT_FILE", second.home().join("limit"));
+    // Only the second node needs a DNS lookup, and so a thread.
+    let nodes = format!("{},http://localhost:{}", first.server.url(), second.server.address().port());
+    let mut process = command.env("BAO_ADDR", nodes).env("OPENBAO_TIMEOUT", "2").start();
+    process.wait_for("key one");
+
+    let limit = second.file("limit", "1");
+    drop(first);
+    process.wait_for("SERVER_UNREACHABLE");
+    fs::remove_file(limit).unwrap();
+    second.put("app", json!({"key": "two"}));
+    process.wait_for("key two");
+    process.signal(Signal::TERM);
+    process.wait();
+}

@@ -251,14 +251,20 @@ public class KeptDataSource(config: HikariConfig, private val kept: Kept) : Hika
 private class Worker(private val name: String) {
     private var running: Thread? = null
 
-    /** Starts `task`, or returns null if the last one is still running. Either way, `login` is closed afterwards. */
+    /** Starts `task`, or returns null if the last one is still running or no thread is available. Either way, `login` is closed. */
     @Synchronized
     fun start(login: PoolLogin, task: () -> Unit): Thread? {
         if (running?.isAlive == true) {
             login.close()
             return null
         }
-        running = thread(name = name, isDaemon = true) { login.use { task() } }
+        running = try {
+            thread(name = name, isDaemon = true) { login.use { task() } }
+        } catch (_: OutOfMemoryError) {
+            // This is how the JVM reports the thread limit, which must not fail a checkout.
+            login.close()
+            null
+        }
         return running
     }
 }
