@@ -19,6 +19,7 @@ import part_flow
 import part_guide
 import part_install
 import part_kubernetes
+import part_leaks
 import part_lint
 import part_macos
 import part_mobile
@@ -170,6 +171,7 @@ NIGHTLY = {
     "simulation-long": Suite(part_rust.simulation_long, "simulation", "", CORE + "tests/simulation"),
     "chaos-long": Suite(part_clusters.chaos_long, "chaos", "OpenBao HAProxy Go", CLUSTER),
     "overload": Suite(part_overload.overload, "overload", part_overload.NEEDS, PYTHON + "tests/overload"),
+    "leaks": Suite(part_leaks.leaks, "leaks", "Linux Maven", PYTHON + FFI + "tests/leaks"),
     "pythons": Suite(part_python.all_pythons, "python", "OpenBao", PYTHON),
     "runtimes": Suite(part_wasm.all_runtimes, "javascript", "OpenBao Node conda", JS),
     "edge-long": Suite(part_edge.edge_long, "edge", "Linux OpenBao HAProxy Node", EDGE + CLUSTER),
