@@ -10,6 +10,7 @@ import built
 import downloads
 import tools
 from children import ROOT, CannotRun, run
+from part_flow import debug_package
 from report import Part
 from servers import launcher
 
@@ -23,7 +24,8 @@ CONFIG = {"reporting": {"license": {"enabled": False}}, "telemetry": {"prometheu
 def vault(part: Part) -> None:
     """the client, the shared flows' requests and the command on real Vault; LDAP with slapd"""
     built.test(part, "baokit-openbao".__eq__, "--ignored", "real_vault", env={"BAO_BIN": str(_vault())})
-    _pytest(part, "the command on Vault", [TESTS, f"--ignore={TESTS / 'test_aws.py'}"])
+    without_nightly = [f"--ignore={TESTS / name}" for name in ("test_aws.py", "test_failover.py")]
+    _pytest(part, "the command on Vault", [TESTS, *without_nightly])
 
 
 def vault_aws(part: Part) -> None:
@@ -34,6 +36,11 @@ def vault_aws(part: Part) -> None:
     moto = tools.python_packages(ROOT / "tests" / "logins" / "requirements.txt")
     offline = {"AWS_EC2_METADATA_DISABLED": "true"}
     _pytest(part, "the AWS login", [TESTS / "test_aws.py"], prefix=isolated, packages=[moto], env=offline)
+
+
+def vault_failover(part: Part) -> None:
+    """Python clients read, write and rotate on three real Vault nodes, whose leader is killed five times"""
+    _pytest(part, "failover on Vault", ["--capture=no", TESTS / "test_failover.py"], packages=[debug_package()])
 
 
 def browser(part: Part) -> None:

@@ -165,6 +165,7 @@ NIGHTLY = {
         API + PYTHON + "docs/kubernetes.md examples/crudservice examples/deploy tests/deployment/kubernetes",
     ),
     "vault-aws": Suite(part_vault.vault_aws, "servers", "Linux Python-3.11 conda", CLI + "tests/vault tests/logins"),
+    "vault-failover": Suite(part_vault.vault_failover, "servers", "Linux conda", PYTHON + "tests/vault"),
     "browser": Suite(
         part_vault.browser, "servers", "OpenBao Node conda chromium", CLI + "tests/logins/browser tests/service/identity"
     ),

@@ -27,7 +27,7 @@ PATH = os.environ["PATH"] + ":/usr/sbin"
 
 @dataclass
 class Server:
-    """A server in dev mode, with the root token `root`."""
+    """A server with the root token `root`."""
 
     url: str
 
