@@ -9,6 +9,7 @@ mod kv1;
 mod login;
 mod operations;
 mod output;
+mod private_folder;
 mod run;
 mod shell;
 #[cfg(unix)]

@@ -16,6 +16,7 @@ use tempfile::{Builder, NamedTempFile, TempDir};
 use super::reference::Bytes;
 use crate::environment::Environment;
 use crate::error::{Error, Result};
+use crate::private_folder;
 use crate::transfer::require_folder;
 pub use access::Access;
 
@@ -24,18 +25,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Creates a directory that only its owner can list, preferably in memory.
 pub fn private_directory(environment: &Environment, access: Access) -> Result<TempDir> {
-    let mut builder = Builder::new();
-    builder.prefix("baokit-");
-    #[cfg(unix)]
-    builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700));
-    // Other users can't enter this directory. After `su`, the variable may name another user's.
-    let in_memory = environment.path("XDG_RUNTIME_DIR").filter(|_| !access.is_shared());
-    let directory = in_memory.and_then(|parent| builder.tempdir_in(parent).ok()).map_or_else(|| builder.tempdir(), Ok);
-    #[cfg(unix)]
-    let directory = directory.and_then(|directory| {
-        let mode = std::os::unix::fs::PermissionsExt::from_mode(if access.is_shared() { 0o711 } else { 0o700 });
-        std::fs::set_permissions(&directory, mode).map(|()| directory)
-    });
+    let directory = private_folder::create(environment, "baokit-", access.is_shared());
     directory.map_err(|error| Error::io("the directory for --file (set TMPDIR to move it)", error))
 }
 

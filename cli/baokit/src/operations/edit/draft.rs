@@ -9,12 +9,13 @@ use baokit::SecretValue;
 use baokit::doctor::dotenv;
 use baokit::http::MAX_ANSWER_BYTES;
 use serde_json::Value;
-use tempfile::{Builder, TempDir};
+use tempfile::TempDir;
 use zeroize::Zeroizing;
 
 use crate::environment::Environment;
 use crate::error::{Error, Result};
 use crate::output::printable;
+use crate::private_folder;
 use crate::transfer::{json_map, parse_json};
 
 /// JSON with comments, so that editors accept the note.
@@ -34,13 +35,7 @@ pub struct Draft {
 impl Draft {
     /// Creates a folder that only its owner can enter, preferably in memory.
     pub fn new(environment: &Environment) -> Result<Self> {
-        let mut builder = Builder::new();
-        builder.prefix("baokit-edit-");
-        #[cfg(unix)]
-        builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700));
-        // After `su`, the variable may name another user's folder.
-        let in_memory = environment.path("XDG_RUNTIME_DIR").and_then(|parent| builder.tempdir_in(parent).ok());
-        let folder = in_memory.map_or_else(|| builder.tempdir(), Ok);
+        let folder = private_folder::create(environment, "baokit-edit-", false);
         let folder = folder.map_err(|error| Error::io("the folder for the editor (set TMPDIR to move it)", error))?;
         Ok(Self { folder })
     }
