@@ -8,8 +8,8 @@ use crate::output;
 
 pub async fn execute(revokes: bool, options: &Options, environment: &Environment) -> Result<()> {
     let mut environment = environment.clone();
-    // Erasing the token needs no server.
-    if !revokes && Server::configured(options, &environment).is_err() {
+    // Erasing the token needs no server. A malformed address is an error, because the address selects the token.
+    if !revokes && Server::if_configured(options, &environment)?.is_none() {
         environment.set("BAO_ADDR", DEFAULT_ADDRESS);
     }
     let environment = &environment;

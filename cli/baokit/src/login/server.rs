@@ -21,14 +21,17 @@ pub enum Failure {
 
 impl Server {
     pub fn configured(options: &Options, environment: &Environment) -> Result<Self> {
+        Self::if_configured(options, environment)?.ok_or_else(|| Error::usage("no server is configured: set BAO_ADDR"))
+    }
+
+    /// Returns `None` if no address is set.
+    pub fn if_configured(options: &Options, environment: &Environment) -> Result<Option<Self>> {
         if options.dev || options.secrets_api.is_some() {
             return Err(Error::usage("only OpenBao itself has logins: remove --dev and --secrets-api"));
         }
         match Builder::from_lookup(Provider::OpenBao, |name| environment.text(name)).without_credential().build() {
-            Ok(client) => Ok(Self(client)),
-            Err(error) if error.code() == Code::MissingSetting && error.subject() == Some("OPENBAO_URL") => {
-                Err(Error::usage("no server is configured: set BAO_ADDR"))
-            }
+            Ok(client) => Ok(Some(Self(client))),
+            Err(error) if error.code() == Code::MissingSetting && error.subject() == Some("OPENBAO_URL") => Ok(None),
             Err(error) => Err(error.into()),
         }
     }

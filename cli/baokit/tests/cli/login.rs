@@ -263,6 +263,17 @@ fn command_does_not_inherit_the_new_credentials() {
 }
 
 #[test]
+fn logout_keeps_the_token_if_the_address_is_malformed() {
+    let fixture = Fixture::new();
+    let token = fixture.file(".vault-token", "canary");
+    for name in ["BAO_ADDR", "VAULT_ADDR"] {
+        let mut logout = fixture.command(&["logout", "--no-revoke"]);
+        logout.env_remove("BAO_ADDR").env(name, "htp://127.0.0.1").finish().failure(2, name);
+        assert!(token.exists());
+    }
+}
+
+#[test]
 fn logout_erases_the_token_without_an_address() {
     let fixture = Fixture::new();
     let token = fixture.file(".vault-token", "canary");
