@@ -3,15 +3,15 @@
 mod leader_loss;
 mod new;
 mod replace;
+mod running;
 
+use std::fmt;
 use std::path::{Path, PathBuf};
-use std::{fmt, iter};
 
-use baokit::{Client, Origin};
+use baokit::Client;
 use zeroize::Zeroizing;
 
 use self::new::New;
-use self::replace::{Sent, Unseal, sealed, send, served};
 use crate::cluster::Cluster;
 use crate::keys::Keys;
 use crate::remote::lists_leader;
@@ -143,96 +143,11 @@ impl Restore {
     /// # Errors
     /// Fails if a step fails. The message states what was done and what to do next.
     pub async fn run(self, progress: &(dyn Fn(&Step<'_>) + Send + Sync)) -> Result<()> {
-        let Self { snapshot, target } = self;
-        let Running { client, cluster, key_source, backup } = match target {
-            Target::New(new) => return new.run(&snapshot, progress).await,
-            Target::Running(running) => *running,
-        };
-        let lock = match &cluster {
-            Some(cluster) => Some(cluster.folder().lock().await?),
-            None => None,
-        };
-        let saved = crate::snapshot::before(&client, &backup, "restore").await?;
-        report(progress, "save", format!("backed up the current data to {}", saved.path.display()));
-        // The given keys may be the cluster's own. No node seals then, and one that does must not be unsealed.
-        let key_source = match key_source {
-            KeySource::With(old) if saved.opens_with(&old.keys) => KeySource::Own,
-            other => other,
-        };
-        let kept = saved.path.with_extension("keys.json");
-        let own_keys = match (&cluster, &key_source) {
-            (Some(cluster), KeySource::With(_)) => files::read(&cluster.folder().keys())?.map(Zeroizing::new),
-            _ => None,
-        };
-        if let Some(text) = &own_keys {
-            // Save the current keys with the backup, which can't be decrypted without them.
-            files::replace(&kept, text.as_bytes())?;
+        match self.target {
+            Target::New(new) => new.run(&self.snapshot, progress).await,
+            Target::Running(running) => running.run(&self.snapshot, progress).await,
         }
-        let sent = send(&client, &snapshot, !matches!(key_source, KeySource::Own)).await?;
-        let waiting = "the leader has received the snapshot; applying it takes about 10 s".to_owned();
-        progress(&Step { name: "restore", text: waiting, outcome: Outcome::Waiting });
-        let applied = match (&cluster, &key_source) {
-            (Some(cluster), KeySource::With(old)) => {
-                // From here on, the nodes need the snapshot's keys.
-                files::replace(&cluster.folder().keys(), old.text.as_bytes())?;
-                report(
-                    progress,
-                    "keys",
-                    format!("keys.json now has the snapshot's keys; the previous file is {}", kept.display()),
-                );
-                let result = sealed(&client, &sent).await;
-                if let Some(text) = own_keys.filter(|_| result.is_err())
-                    && sent.require_not_lost(&client).await.is_err()
-                {
-                    files::replace(&cluster.folder().keys(), text.as_bytes())?;
-                    report(progress, "keys", "keys.json has the previous keys again".to_owned());
-                }
-                if result.is_ok() {
-                    for (id, _) in cluster.nodes() {
-                        cluster.service(id)?.ensure_down().await?;
-                    }
-                }
-                result.map(|_| true)
-            }
-            (_, KeySource::Own) => served(&client, &sent, Unseal::Same, progress).await,
-            (_, KeySource::With(old)) => served(&client, &sent, Unseal::With(&old.keys), progress).await,
-            (_, KeySource::Forced) => served(&client, &sent, Unseal::Manual, progress).await,
-        };
-        let has_fresh_caches = match (applied, &cluster) {
-            (Err(error), Some(cluster)) => return Err(sent.contain(&client, cluster, error).await),
-            (applied, _) => applied?,
-        };
-        if let Some(cluster) = cluster {
-            if !has_fresh_caches {
-                cluster.restart_standbys(progress).await.map_err(|error| stale_standbys(&error))?;
-            }
-            drop(lock);
-            up(cluster.path(), progress).await?;
-        } else if !has_fresh_caches && sent.receiver.standbys != Some(0) {
-            progress(&Step { name: "restart", text: restart_steps(&client, &sent).await, outcome: Outcome::Waiting });
-            let text = "the leader serves the restored data; each standby does once you have restarted it";
-            report(progress, "restore", text.to_owned());
-            return Ok(());
-        }
-        report(progress, "restore", "all nodes serve the restored data".to_owned());
-        Ok(())
     }
-}
-
-/// Returns the instructions for restarting the standbys of a remote cluster.
-async fn restart_steps(client: &Client, sent: &Sent) -> String {
-    let current = leader(client).await.map_or_else(|_| sent.receiver.url.clone(), |(url, _)| url);
-    let mut standbys: Vec<&str> = client.settings().nodes().iter().map(Origin::as_str).collect();
-    standbys.retain(|url| *url != current);
-    let unlisted = sent.receiver.standbys.unwrap_or(1).saturating_sub(standbys.len());
-    standbys.extend(iter::repeat_n("STANDBY_URL", unlisted));
-    let steps = "\n  systemctl restart openbao    # on the host of URL, or delete its pod\
-                 \n  bao operator unseal -address=URL";
-    let steps: String = standbys.iter().map(|url| steps.replace("URL", url)).collect();
-    format!(
-        "standbys keep their cached keys, policies and mounts, so what they encrypt may never decrypt. Restart every \
-         standby now, one at a time:{steps}"
-    )
 }
 
 /// Runs `up`, which starts the nodes and recreates anything missing from the snapshot, such as the client credential.
@@ -242,13 +157,6 @@ async fn up(folder: &Path, progress: &(dyn Fn(&Step<'_>) + Send + Sync)) -> Resu
 
 fn report(progress: &(dyn Fn(&Step<'_>) + Send + Sync), name: &str, text: String) {
     progress(&Step { name, text, outcome: Outcome::Changed });
-}
-
-fn stale_standbys(cause: &Error) -> Error {
-    Error::new(
-        format!("the data is restored, but standbys may still use their previous keys and policies: {}", cause.what()),
-        "restart all nodes with `down` and then `up`; `up` alone restarts none",
-    )
 }
 
 fn foreign(snapshot: &Snapshot) -> Error {
