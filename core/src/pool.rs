@@ -36,8 +36,8 @@ use crate::host::{Host, Notice, Now};
 use crate::operation::Kept;
 use crate::rules::{Rule, Rules};
 pub use login::{Login, is_rejected_login};
-pub use ownership::OWNERSHIP_QUERY;
 use ownership::Schedule;
+pub use ownership::{OWNERSHIP_QUERY, SWITCHED_ROLE_QUERY};
 use users::{Recovery, UserRollover};
 
 /// Returns the session's user in its first column. It fails if that user was dropped or disabled.

@@ -70,6 +70,11 @@ impl PyPoolCredential {
     }
 
     #[getter]
+    fn switched_role_query(&self) -> &'static str {
+        pool::SWITCHED_ROLE_QUERY
+    }
+
+    #[getter]
     fn probe_timeout(&self) -> f64 {
         pool::PROBE_TIMEOUT.as_secs_f64()
     }

@@ -46,6 +46,10 @@ impl PoolCredential {
         pool::OWNERSHIP_QUERY.to_owned()
     }
 
+    pub fn switched_role_query(&self) -> String {
+        pool::SWITCHED_ROLE_QUERY.to_owned()
+    }
+
     pub fn probe_timeout(&self) -> Seconds {
         Seconds(pool::PROBE_TIMEOUT)
     }

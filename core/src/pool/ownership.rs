@@ -5,6 +5,10 @@
 
 use std::time::Duration;
 
+/// Returns a row if the session runs as another role than its user, as after `ALTER ROLE … SET ROLE`. That role then
+/// owns what the session creates. The query works only on PostgreSQL.
+pub const SWITCHED_ROLE_QUERY: &str = "SELECT 1 WHERE current_user <> session_user";
+
 /// Returns the session's user, and how many objects that user owns in the session's database, including large objects.
 /// Temporary objects don't count, because they are dropped with their session. Default privileges and user mappings
 /// don't count either: the role's creation statements create them, and the next user doesn't need them. The query works

@@ -1655,6 +1655,8 @@ class _PoolCredential:
         """
         Returns False after timeout seconds.
         """
+    @property
+    def switched_role_query(self, /) -> str: ...
 
 @final
 class _SecretsApi:

@@ -134,6 +134,12 @@ class Connector:
         """Returns `True` if a returned connection may stay in the pool."""
         return not self._credential.check_in(state.login) or self._check(connection)
 
+    def has_switched_role(self, connection: Connection) -> bool:
+        """Returns `True` if the session runs as another role, which owns what it creates."""
+        with closing(connection.cursor()) as cursor:
+            cursor.execute(self._credential.switched_role_query)
+            return cursor.fetchone() is not None
+
     def _probe(self, login: _Login) -> None:
         try:
             self._log_in(self._dial, login).close()

@@ -175,7 +175,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
         with self.wrap_database_errors:
             connection, _ = self.connector().connect(log_in, time.monotonic() + self._timeout)
             with connection:
-                return connection.execute("SELECT 1 WHERE current_user <> session_user").fetchone() is not None
+                return self.connector().has_switched_role(connection)
 
     def warn_if_owner_is_unknown(self) -> None:
         if not self._knows_owner:

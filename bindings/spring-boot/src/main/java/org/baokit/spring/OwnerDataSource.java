@@ -3,7 +3,6 @@ package org.baokit.spring;
 import com.zaxxer.hikari.util.DriverDataSource;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
-import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
 import javax.sql.DataSource;
@@ -90,13 +89,8 @@ final class OwnerDataSource extends DelegatingDataSource {
 
     /** Returns true if the pool's sessions start as another role, which owns what they create. */
     boolean hasSwitchedRole() {
-      try (Connection connection = pool.getConnection();
-          Statement statement = connection.createStatement()) {
-        if (!"PostgreSQL".equals(connection.getMetaData().getDatabaseProductName())) {
-          return false;
-        }
-        ResultSet rows = statement.executeQuery("SELECT current_user <> session_user");
-        return rows.next() && rows.getBoolean(1);
+      try {
+        return pool.hasSwitchedRole();
       } catch (SQLException error) {
         throw new CannotGetJdbcConnectionException("could not query the pool's role", error);
       }

@@ -99,6 +99,11 @@ public class KeptDataSource(config: HikariConfig, private val kept: Kept) : Hika
     /** Returns the handle that the pool was created with, not a copy. */
     public fun credential(): BlockingKept = BlockingKept(kept)
 
+    /** Returns true if the pool's sessions start as another PostgreSQL role, which owns what they create. */
+    @Throws(SQLException::class)
+    public fun hasSwitchedRole(): Boolean =
+        connection.use { open -> isPostgres && statement(open).use { it.executeQuery(credential.switchedRoleQuery()).next() } }
+
     /** Closes the pool and its connections, but not the kept credential. */
     override fun close() {
         maintenance.cancel()
