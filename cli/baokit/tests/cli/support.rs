@@ -6,7 +6,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Once};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -61,6 +61,8 @@ impl Fixture {
 
     /// Returns a command for any program, with only `PATH`, `HOME`, `BAO_ADDR` and the root token in `BAO_TOKEN`.
     pub fn program(&self, program: impl AsRef<Path>) -> Command {
+        static SIGNALS: Once = Once::new();
+        SIGNALS.call_once(catch_ignored_signals);
         let mut command = Command::new(program.as_ref());
         command.env_clear().env("PATH", std::env::var_os("PATH").unwrap()).env("HOME", self.home());
         command.env("BAO_ADDR", self.server.url()).env("BAO_TOKEN", self.server.root_token()).current_dir(self.home());
@@ -251,6 +253,18 @@ impl Launch for Command {
         session.stdin(slave.try_clone().unwrap()).stdout(slave.try_clone().unwrap()).stderr(slave);
         let (stdout, stderr) = (Capture::of(master.try_clone().unwrap()), Capture::of(std::io::empty()));
         Process { child: session.spawn().unwrap(), stdout, stderr, terminal: Some(master) }
+    }
+}
+
+/// Gives each ignored signal, as under `nohup`, a handler that does nothing. Children would ignore the signal too, but
+/// don't inherit a handler.
+fn catch_ignored_signals() {
+    for signal in [Signal::HUP, Signal::INT, Signal::QUIT].map(Signal::as_raw) {
+        let script = format!("ulimit -c 0; kill -{signal} $$");
+        let survives = Command::new("sh").args(["-c", &script]).status().unwrap().success();
+        if survives {
+            signal_hook::flag::register(signal, Arc::default()).unwrap();
+        }
     }
 }
 
