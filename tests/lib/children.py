@@ -2,6 +2,7 @@
 killed with everything in it when the time is up, when we are interrupted, and when it is done."""
 
 import os
+import re
 import resource
 import shlex
 import signal
@@ -22,6 +23,8 @@ class CannotRun(Exception):
 
 # A command that takes longer says how long it took.
 SLOW = 5
+# What cargo prints when it starts or finishes a unit. Each such line restarts the time limit.
+BUILD_PROGRESS = re.compile(r'(\x1b\[[0-9;]*m)* +(Compiling|Checking|Finished)\b|{"reason":"compiler-artifact"')
 # Settings of the caller's own OpenBao are not for the tests.
 PRIVATE = ("OPENBAO_", "BAO_", "VAULT_", "HASHICORP_", "TENANT_", "SECRET_URI_")
 
@@ -73,6 +76,10 @@ def run(command, *, timeout, env=None, cwd=ROOT, quiet=False):
     try:
         for line in child.stdout:
             lines.append(line)
+            if BUILD_PROGRESS.match(line):
+                timer.cancel()
+                timer = threading.Timer(timeout, time_is_up)
+                timer.start()
             # What cargo tells programs in JSON is for them.
             if not quiet and not line.startswith('{"reason":'):
                 print(line, end="", flush=True)

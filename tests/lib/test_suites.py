@@ -1,11 +1,18 @@
-"""Tests the table of suites, and what `tests/run changed` selects from it."""
+"""Tests the time limit of commands, the table of suites, and what `tests/run changed` selects from it."""
 
 import unittest
 
 import needs
 from changed import affected
-from children import ROOT
+from children import ROOT, run
 from suites import MORE, NIGHTLY, SUITES, USUAL
+
+
+class TimeLimit(unittest.TestCase):
+    def test_only_a_build_that_progresses_may_exceed_it(self) -> None:
+        for line, status in (("   Compiling baokit", 0), ("waiting", None)):
+            script = f"for step in $(seq 35); do echo '{line}'; sleep 0.1; done"
+            self.assertEqual(run(["sh", "-c", script], timeout=3, quiet=True)[0], status, line)
 
 
 class Table(unittest.TestCase):
