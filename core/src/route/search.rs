@@ -272,14 +272,15 @@ impl ProbeSearch {
         }
     }
 
-    /// Ends a round that found no leader, and returns the pause before the next one.
-    pub fn end_round(&mut self, can_reconnect: bool, pace: Pace) -> Duration {
+    /// Ends a round that found no leader, and returns the pause before the next one. `left` is the time until the
+    /// deadline.
+    pub fn end_round(&mut self, can_reconnect: bool, pace: Pace, left: Duration) -> Duration {
         let reached_standby = self.nodes == 1 && self.unavailable == 0;
         if reached_standby && can_reconnect && self.rounds <= ROUNDS_WITHOUT_PAUSE {
             return Duration::ZERO;
         }
         self.pauses += 1;
-        if self.unavailable == 0 { self.pause } else { self.pause.max(pace.min_pause(self.rounds)) }
+        if self.unavailable == 0 { self.pause } else { self.pause.max(pace.min_pause(self.rounds).min(left / 2)) }
     }
 
     /// Decides what follows the round that has just ended.

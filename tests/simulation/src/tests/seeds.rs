@@ -80,6 +80,12 @@ fn search_for_the_leader_waits_for_a_slow_connection() {
     }
 }
 
+/// In this run, a Worker's search for the leader has less time left than its usual pause.
+#[test]
+fn search_for_the_leader_uses_its_whole_deadline() {
+    assert_eq!(run(1300, &Plan::default()).violations, []);
+}
+
 /// In this run, the token lookup before a new lease overtakes another call's renewal of the token.
 #[test]
 fn new_lease_accounts_for_concurrent_token_renewal() {
