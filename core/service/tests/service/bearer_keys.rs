@@ -108,6 +108,15 @@ fn withdrawn_key_is_rejected_within_one_minute() {
 }
 
 #[test]
+fn key_that_was_withdrawn_during_a_pause_is_rejected() {
+    let (world, bearer) = (World::new([jwk(1)]), service());
+    assert!(world.bearer(&bearer, &token(1)).is_ok());
+    world.state().keys = vec![jwk(2)];
+    world.host.pause(Duration::from_secs(600));
+    assert_eq!(rejection(world.bearer(&bearer, &token(1))).0, Code::TokenInvalid);
+}
+
+#[test]
 fn cached_token_does_not_outlive_its_key() {
     // A different key under the same `kid` invalidates the tokens verified with the old one.
     let (world, bearer) = (World::new([jwk(1)]), service());
