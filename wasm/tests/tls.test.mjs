@@ -57,7 +57,8 @@ test("a client reloads its CA file and ignores unusable content", async (t) => {
   const file = join(folder, "ca.crt");
   writeFileSync(file, old.cert);
   const client = Client.fromEnv({ ...env, OPENBAO_CACERT: file });
-  const read = () => client.read(URI).then((secret) => secret.version, (error) => error.code);
+  // A TLS failure of an address that has verified before is retried until the timeout.
+  const read = () => client.read(URI, { timeout: 8 }).then((secret) => secret.version, (error) => error.code);
   const warned = t.mock.method(console, "warn", () => {});
 
   assert.equal(await read(), 1);
