@@ -1,7 +1,7 @@
 """The `leaks` suite: closed clients leave nothing behind.
 
-Each program in tests/leaks takes numbers of clients as its arguments. After each batch, it prints a JSON object with some
-of the keys of `GROWTH`.
+The Python and Java programs in tests/leaks take numbers of clients as their arguments. After each batch, they print a JSON
+object with some of the keys of `GROWTH`. Node's program has its own limits, since it also measures the WebAssembly memory.
 """
 
 import json
@@ -14,6 +14,7 @@ import built
 import jvm
 import part_flow
 import part_uniffi
+import part_wasm
 from children import ROOT, run
 from report import Part
 
@@ -30,6 +31,8 @@ FIXED_HEAP = ["-Xms64m", "-Xmx64m", "-XX:+AlwaysPreTouch"]
 def leaks(part: Part) -> None:
     """10,000 clients that are created, used and closed leave memory, threads and descriptors level"""
     _measure(part, "Python", ["env", f"PYTHONPATH={part_flow.debug_package()}", sys.executable, FOLDER / "clients.py"])
+    node = ["node", "--expose-gc", FOLDER / "node.mjs", str(CLIENTS), part_wasm.package(part)]
+    part.check("Node", [built.program("baokit-devserver"), *node], timeout=RUN_LIMIT)
     jvm.install_jar()
     with part_uniffi.java_app(part) as (_, jars), tempfile.TemporaryDirectory() as classes:
         part.require("javac", ["javac", "-cp", ":".join(map(str, jars)), "-d", classes, FOLDER / "Clients.java"])

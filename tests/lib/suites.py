@@ -172,7 +172,7 @@ NIGHTLY = {
     "simulation-long": Suite(part_rust.simulation_long, "simulation", "", CORE + "tests/simulation"),
     "chaos-long": Suite(part_clusters.chaos_long, "chaos", "OpenBao HAProxy Go", CLUSTER),
     "overload": Suite(part_overload.overload, "overload", part_overload.NEEDS, PYTHON + "tests/overload"),
-    "leaks": Suite(part_leaks.leaks, "leaks", "Linux Maven", PYTHON + FFI + "tests/leaks"),
+    "leaks": Suite(part_leaks.leaks, "leaks", "Linux Maven Node", EVERY_LANGUAGE + "tests/leaks"),
     "pythons": Suite(part_python.all_pythons, "python", "OpenBao", PYTHON),
     "runtimes": Suite(part_wasm.all_runtimes, "javascript", "OpenBao Node conda", JS),
     "edge-long": Suite(part_edge.edge_long, "edge", "Linux OpenBao HAProxy Node", EDGE + CLUSTER),
