@@ -25,14 +25,16 @@ fn verify_patch(held: &Value, changes: Value, wanted: &Value) -> Option<SecretVa
     eq_as_stored(wanted, patched.expose()).then_some(changes)
 }
 
-/// Applies a JSON merge patch as OpenBao does: an array replaces the old value, and objects inside it lose their nulls.
+/// Applies a JSON merge patch as OpenBao does: an array replaces the old value, and objects inside it lose their nulls,
+/// unless the old value is an object.
 pub(super) fn apply_patch(held: &Value, changes: &Value) -> Value {
     let Value::Object(changes) = changes else { return changes.clone() };
     let unchanged = held.as_object().into_iter().flatten().filter(|(name, _)| !changes.contains_key(*name));
     let mut all = json_object(unchanged.map(|(name, value)| (name, value.clone())));
     for (name, change) in changes.iter().filter(|(_, change)| !change.is_null()) {
         let stored = held.get(name).unwrap_or(&Value::Null);
-        all.insert(name.clone(), if change.is_array() { without_nulls(change) } else { apply_patch(stored, change) });
+        let loses_nulls = change.is_array() && !stored.is_object();
+        all.insert(name.clone(), if loses_nulls { without_nulls(change) } else { apply_patch(stored, change) });
     }
     Value::Object(all)
 }

@@ -79,6 +79,22 @@ fn key_write_stores_exactly_its_value_although_a_patch_merges() {
 }
 
 #[test]
+fn patch_that_replaces_an_object_with_an_array_is_stored_once_after_a_lost_response() {
+    let (cluster, client) = warm(1, WITH_PATCH);
+    cluster.write(json!({"b": {"c": 1}}));
+    let mut is_first = true;
+    cluster.proxy(move |seen, execute| {
+        (is_patch(seen) && std::mem::take(&mut is_first)).then(|| {
+            execute();
+            raw(502, "text/plain", b"Bad Gateway".to_vec())
+        })
+    });
+    let changes = json!({"b": [{"a": null}]});
+    cluster.world.run(client.patch(URI, changes.clone())).unwrap();
+    assert_eq!((cluster.stored(), version(&cluster, &client)), (changes, 3));
+}
+
+#[test]
 fn key_writes_without_the_capability_cause_no_denial() {
     let (cluster, client) = warm(1, WITHOUT_PATCH);
     write(&cluster, &client, "b", json!("1")).unwrap();

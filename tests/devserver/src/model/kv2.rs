@@ -373,8 +373,13 @@ pub(crate) fn merge(target: Json, patch: Json) -> Json {
         _ => BTreeMap::new(),
     };
     for (name, change) in changes {
-        let change = if let Json::List(_) = change { without_nulls(change) } else { change };
         let held = all.remove(&name);
+        let change = match (&held, change) {
+            // A list that replaces an object is stored unchanged.
+            (Some(Json::Object(_)), change) => change,
+            (_, list @ Json::List(_)) => without_nulls(list),
+            (_, change) => change,
+        };
         if change != Json::Null {
             all.insert(name, merge(held.unwrap_or(Json::Null), change));
         }
