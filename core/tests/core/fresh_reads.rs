@@ -312,13 +312,13 @@ fn changes_report_no_false_conflict_or_missing_secret() {
 }
 
 #[test]
-fn deletion_of_a_version_that_standbys_lack_reaches_the_leader() {
+fn deletion_of_a_secret_that_standbys_lack_reaches_the_leader() {
     let cluster = Cluster::with_secret(Server::V2_7);
     let client = cluster.client(1, Consistency::Session);
     version(&cluster, &client);
-    cluster.write(json!({"a": "2"}));
-    cluster.world.run(client.destroy(URI, &[2])).unwrap();
-    assert!(cluster.stored().is_null());
+    cluster.change("POST", "secret/data/new", json!({"data": {"a": "1"}}));
+    cluster.world.run(client.destroy("openbao+kv2://secret/new", &[1])).unwrap();
+    assert_eq!(cluster.change("GET", "secret/data/new", json!(null))["data"]["metadata"]["destroyed"], true);
 }
 
 #[test]

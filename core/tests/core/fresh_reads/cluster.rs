@@ -148,10 +148,14 @@ impl State {
             (None, Leader::Dead) => redirect(&format!("http://127.0.0.1:3{}", seen.target)),
             (None, Leader::Frozen) => Reply::Never,
         };
+        if self.has_index(&reply) { at_index(reply, "c", index) } else { reply }
+    }
+
+    /// Returns `true` if the server adds its index to `reply`. Errors and the 404 of a missing secret have none.
+    fn has_index(&self, reply: &Reply) -> bool {
         let is_deleted =
-            matches!(&reply, Reply::Response(it) if it.value().is_ok_and(|it| it.expose()["data"].is_object()));
-        let has_index = self.server == Server::V2_7 && (matches!(status(&reply), Some(200 | 204)) || is_deleted);
-        if has_index { at_index(reply, "c", index) } else { reply }
+            matches!(reply, Reply::Response(it) if it.value().is_ok_and(|it| it.expose()["data"].is_object()));
+        self.server == Server::V2_7 && (matches!(status(reply), Some(200 | 204)) || is_deleted)
     }
 
     fn health(&self, standby: bool) -> Reply {
@@ -167,16 +171,26 @@ impl State {
 
     /// A deposed leader serves reads, and fails when it has to write.
     fn at_deposed(&self, seen: &Seen) -> Reply {
-        match self.at_standby(seen) {
+        match self.without_writing(seen) {
             _ if seen.target.starts_with("/v1/sys/health") => self.health(false),
-            Some(reply) if self.server == Server::V2_7 => at_index(reply, "c", INDEX),
+            Some(reply) if self.has_index(&reply) => at_index(reply, "c", INDEX),
             Some(reply) => reply,
             None => errors(500, "node is not the leader"),
         }
     }
 
-    /// Runs the request against the standby's data. Returns `None` if it has to be forwarded, because it writes.
+    /// Returns a standby's own reply, or `None` if it forwards the request.
     fn at_standby(&self, seen: &Seen) -> Option<Reply> {
+        // Since 2.6.2, a standby forwards a wrapped read even if it lacks the secret.
+        if seen.method == Method::Get && seen.is_wrapped() {
+            return None;
+        }
+        self.without_writing(seen)
+    }
+
+    /// Runs the request against the standbys' data. Returns `None` if it has to write.
+    fn without_writing(&self, seen: &Seen) -> Option<Reply> {
+        // A real standby rejects a wrapping token that it lacks. These have every token, as healthy ones usually do.
         if seen.target.ends_with("/unwrap") {
             return None;
         }
@@ -185,9 +199,19 @@ impl State {
         }
         let reply = execute(&mut self.replica.clone(), 1, seen);
         let is_read = (seen.method == Method::Get && !seen.is_wrapped()) || seen.target.starts_with("/v1/transit/");
-        // Destroying a version that the standby lacks changes nothing.
-        let is_ignored = seen.target.contains("/destroy/") && !seen.body.contains('1');
-        (is_read || is_ignored || matches!(status(&reply), Some(400 | 404))).then_some(reply)
+        (is_read || self.is_noop_deletion(seen) || matches!(status(&reply), Some(400 | 404))).then_some(reply)
+    }
+
+    /// Returns `true` if the request deletes something, but the standbys find nothing to change.
+    fn is_noop_deletion(&self, seen: &Seen) -> bool {
+        let Some((kind, path)) = seen.target.trim_start_matches("/v1/secret/").split_once('/') else { return false };
+        let needed = match (seen.method, kind) {
+            (Method::Delete, "data") => "data",
+            (Method::Delete, "metadata") | (_, "delete" | "undelete" | "destroy") => "metadata",
+            _ => return false,
+        };
+        let read = Request::new("GET", format!("/v1/secret/{needed}/{path}")).token(ROOT);
+        self.replica.clone().handle(START + seen.at, &read).status == 404
     }
 }
 

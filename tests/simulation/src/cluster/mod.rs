@@ -27,7 +27,9 @@ pub(crate) const ROOT: &str = "root-token";
 pub(crate) const FIXED: &str = "fixed-token";
 pub(crate) const ROLE_ID: &str = "role-id";
 pub(crate) const SECRET_ID: &str = "secret-id";
-const CLUSTER_ID: &str = "c0ffee00-0000-4000-8000-000000000001";
+pub(crate) const CLUSTER_ID: &str = "c0ffee00-0000-4000-8000-000000000001";
+/// The longest replication delay of a node that no fault affects.
+const MAX_USUAL_LAG_MILLIS: u64 = 120;
 /// The servers' wall clock at the start of a run. Unlike client clocks, it never jumps.
 const EPOCH: Duration = Duration::from_secs(1_800_000_000);
 
@@ -64,7 +66,7 @@ impl Cluster {
         let model = set_up(random.next(), lease);
         let nodes = (0..count).map(|node_id| {
             let view = if node_id == 0 { LeaderView::Leads } else { LeaderView::Follows(0) };
-            Node::new(view, random.millis(20, 120))
+            Node::new(view, random.millis(20, MAX_USUAL_LAG_MILLIS))
         });
         let mut nodes: Vec<_> = nodes.collect();
         nodes.iter_mut().for_each(|node| node.applied = 1);
@@ -237,27 +239,17 @@ impl Cluster {
         Some(state.handle(EPOCH.saturating_add(now), request))
     }
 
-    /// Returns `true` if a deletion targets a key or versions that the node doesn't have.
+    /// Returns `true` if a deletion writes nothing on the node: it lacks the secret, or the request deletes the newest
+    /// version, and the node's is already gone.
     pub(crate) fn is_noop_delete(&self, node_id: usize, now: Duration, request: &Request) -> bool {
-        let mut parts = request.target.trim_start_matches("/v1/secret/").splitn(2, '/');
-        let (Some(kind), Some(key)) = (parts.next(), parts.next()) else { return false };
-        if !matches!((request.method.as_str(), kind), ("DELETE", _) | ("POST", "delete" | "undelete" | "destroy")) {
-            return false;
-        }
-        let metadata_read = Request {
-            method: "GET".to_owned(),
-            target: format!("/v1/secret/metadata/{key}"),
-            body: Vec::new(),
-            ..request.clone()
+        let Some((kind, key)) = request.target.trim_start_matches("/v1/secret/").split_once('/') else { return false };
+        let needed = match (request.method.as_str(), kind) {
+            ("DELETE", "data") => "data",
+            ("DELETE", "metadata") | ("POST", "delete" | "undelete" | "destroy") => "metadata",
+            _ => return false,
         };
-        let Some(known) = self.dry_run(node_id, now, &metadata_read) else { return false };
-        let parse = |bytes: &[u8]| serde_json::from_slice::<serde_json::Value>(bytes).unwrap_or_default();
-        let versions = parse(&known.body).pointer("/data/versions").and_then(|it| it.as_object().cloned());
-        let Some(versions) = versions else { return known.status == 404 };
-        match parse(&request.body).get("versions").and_then(|it| it.as_array()) {
-            Some(requested) => !requested.iter().any(|version| versions.contains_key(&version.to_string())),
-            None => versions.is_empty(),
-        }
+        let read = Request::new("GET", format!("/v1/secret/{needed}/{key}")).token(ROOT);
+        self.dry_run(node_id, now, &read).is_some_and(|response| response.status == 404)
     }
 
     /// Returns the node's `X-Vault-Index` value.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::MAX_USUAL_LAG_MILLIS;
 use super::queue::Queue;
 
 /// The state of a node's process.
@@ -100,6 +101,11 @@ impl Node {
     /// Returns `true` if the node participates in Raft.
     pub(crate) fn votes(&self) -> bool {
         self.process == ProcessState::Up && self.member && !self.isolated && !self.sealed
+    }
+
+    /// Returns `true` if the node replicates with the usual delay.
+    pub(crate) fn keeps_up(&self) -> bool {
+        self.votes() && self.lag <= Duration::from_millis(MAX_USUAL_LAG_MILLIS)
     }
 }
 

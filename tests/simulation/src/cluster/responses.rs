@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use baokit_devserver::model::Response;
 
+use super::Era;
+
 /// Builds a JSON response.
 pub(crate) fn json(status: u16, body: impl Into<Vec<u8>>) -> Response {
     let headers = vec![("Content-Type".to_owned(), "application/json".to_owned())];
@@ -84,18 +86,22 @@ pub(crate) fn health(sealed: bool, standby: bool, target: &str) -> Response {
     } else {
         200
     };
+    let mode = if sealed { "unknown" } else { "primary" };
     let body = serde_json::json!({
         "initialized": true, "sealed": sealed, "standby": sealed || standby, "version": "2.7.2",
-        "replication_performance_mode": "primary", "replication_dr_mode": "disabled",
+        "replication_performance_mode": mode, "replication_dr_mode": "disabled",
     });
     json(status, body.to_string())
 }
 
 /// Returns the `sys/leader` response, which reports the node's own view of the leader.
-pub(crate) fn leader(is_self: bool, address: &str) -> Response {
-    let body = serde_json::json!({
+pub(crate) fn leader(era: Era, is_self: bool, address: &str) -> Response {
+    let mut body = serde_json::json!({
         "ha_enabled": true, "is_self": is_self, "leader_address": address, "leader_cluster_address": "",
     });
+    if let Some(fields) = body.as_object_mut().filter(|_| era == Era::Unindexed && !is_self) {
+        fields.remove("is_self");
+    }
     json(200, body.to_string())
 }
 

@@ -1,5 +1,5 @@
 //! Request handling on a node: serve, forward to the leader, reject or hang. Each branch reproduces
-//! behaviour measured on real clusters; see docs/openbao.md.
+//! behaviour measured on real clusters; see tests/facts and docs/openbao.md.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -9,7 +9,7 @@ use std::time::Duration;
 use baokit_devserver::model::{Request, Response};
 
 use super::effect::CREDENTIALS;
-use super::node::{LeaderView, ProcessState, address};
+use super::node::{LeaderView, Node, ProcessState, address};
 use super::{Cluster, Era, parse_index, responses};
 use crate::history::{Role, SendId, Source};
 use crate::tally::{Event, Fault};
@@ -130,7 +130,7 @@ fn decide(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
         _ if node.sealed => return Decision::Respond(responses::sealed()),
         "sys/leader" => {
             let known = if leads { Some(node_id) } else { cluster.leader };
-            return Decision::Respond(responses::leader(leads, &known.map(address).unwrap_or_default()));
+            return Decision::Respond(responses::leader(cluster.era, leads, &known.map(address).unwrap_or_default()));
         }
         _ => {}
     }
@@ -164,10 +164,13 @@ fn change_at_standby(world: &World, node_id: usize, inbound: &Inbound) -> Decisi
     }
     let behind = cluster.node(node_id).is_some_and(|node| node.applied < cluster.log.len());
     // Since 2.6.2, a standby forwards a wrapped read even if it lacks the secret.
-    if behind && !inbound.wrapped && inbound.path().starts_with("secret/") {
+    let is_kv_change = !inbound.wrapped && inbound.path().starts_with("secret/");
+    // A standby rejects a wrapping token that it lacks. Real wrapping takes several entries, so a standby that keeps up
+    // almost always has the token before the client does.
+    let may_lack_token = inbound.path() == "sys/wrapping/unwrap" && !cluster.node(node_id).is_some_and(Node::keeps_up);
+    if behind && (is_kv_change || may_lack_token) {
         let response = cluster.dry_run(node_id, now, &inbound.request).filter(|response| match response.status {
-            400 => true,
-            404 => response.body.starts_with(br#"{"errors":"#),
+            400 | 404 => true,
             204 => cluster.is_noop_delete(node_id, now, &inbound.request),
             _ => false,
         });
