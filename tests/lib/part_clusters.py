@@ -7,6 +7,7 @@ import built
 import part_flow
 import part_wasm
 import tools
+from children import ROOT
 from report import Part
 
 
@@ -38,6 +39,16 @@ def chaos_long(part: Part) -> None:
     failures = ["pauses --pauses=30", "kills --kills=20"]
     for scenario in ["throttled", "partition", "shared", *failures, *(f"{it} --version=2.6.2" for it in failures)]:
         part.check(f"chaos {scenario}", [executable, *scenario.split()])
+
+
+def facts(part: Part) -> None:
+    """the simulator's server facts on real clusters of three versions; strong reads on 2.6 behind a load balancer"""
+    folders = [part_flow.debug_package(), ROOT / "tests" / "lib", ROOT / "tests" / "overload"]
+    env = {"PYTHONPATH": os.pathsep.join(map(str, folders))}
+    for version in ["2.6.1", "2.6.2", "2.7.2"]:
+        part.check(f"the facts hold on {version}", [sys.executable, "-B", "tests/facts/check_table.py", version], env=env)
+    for version in ["2.6.1", "2.6.2"]:
+        part.check(f"strong reads on {version}", [sys.executable, "-B", "tests/facts/strong_reads.py", version], env=env)
 
 
 def changes(part: Part) -> None:

@@ -144,7 +144,9 @@ MORE = {
     "arm64": Suite(part_processors.arm64, "jvm", "Linux x86-64 Maven", FFI, LAST),
     "released": Suite(part_released.released, "all-languages", "OpenBao Maven Node", EVERY_LANGUAGE + "tests/released", FILLER),
     "wasm-core": Suite(part_rust.wasm_core, "rust", "Node", CORE, FILLER),
-    "others": Suite(part_rust.others, "rust", "", WORKSPACE + "examples tests/inputs tests/fuzz tests/vectors", FILLER),
+    "others": Suite(
+        part_rust.others, "rust", "", WORKSPACE + "examples tests/facts tests/inputs tests/fuzz tests/vectors", FILLER
+    ),
     "deny": Suite(part_rust.deny, "checks", "", "*.toml *.lock deny.toml", FILLER),
     "mobile": Suite(part_mobile.mobile, "checks", "", "*.toml", FILLER),
     "packages": Suite(part_release.packages, "checks", "", CLI + "bindings release *.xml", FILLER),
@@ -171,6 +173,7 @@ NIGHTLY = {
     ),
     "simulation-long": Suite(part_rust.simulation_long, "simulation", "", CORE + "tests/simulation"),
     "chaos-long": Suite(part_clusters.chaos_long, "chaos", "OpenBao HAProxy Go", CLUSTER),
+    "facts": Suite(part_clusters.facts, "chaos", "Linux OpenBao OpenBao-2.6.1 HAProxy", PYTHON + "tests/facts tests/overload"),
     "overload": Suite(part_overload.overload, "overload", part_overload.NEEDS, PYTHON + "tests/overload"),
     "leaks": Suite(part_leaks.leaks, "leaks", "Linux Maven Node", EVERY_LANGUAGE + "tests/leaks"),
     "pythons": Suite(part_python.all_pythons, "python", "OpenBao", PYTHON),

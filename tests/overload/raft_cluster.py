@@ -62,7 +62,7 @@ listen openbao
 
 
 class Node:
-    def __init__(self, stack: ExitStack, folder: Path, *, is_alone: bool) -> None:
+    def __init__(self, stack: ExitStack, folder: Path, bao: Path, *, is_alone: bool) -> None:
         self.address = f"127.0.0.1:{free_port()}"
         self.url = f"http://{self.address}"
         folder.mkdir()
@@ -77,7 +77,7 @@ class Node:
         # Ubuntu lets strace attach only to its own children, or to a process that has named one of its ancestors.
         allow_strace = partial(ctypes.CDLL(None).prctl, PR_SET_PTRACER, ctypes.c_ulong(os.getpid()), 0, 0, 0)
         with log.open("a") as errors:
-            command = [str(servers.BAO), "server", f"-config={config}"]
+            command = [str(bao), "server", f"-config={config}"]
             self.process = subprocess.Popen(
                 command, stdout=self.audit.write_end, stderr=errors, text=True, preexec_fn=allow_strace
             )
@@ -93,11 +93,11 @@ class Node:
 class Cluster:
     """Runs until `stack` closes. Clients connect to `url`."""
 
-    def __init__(self, stack: ExitStack, *, has_balancer: bool) -> None:
+    def __init__(self, stack: ExitStack, *, has_balancer: bool, bao: Path = servers.BAO) -> None:
         self.has_balancer = has_balancer
         self._folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         count = 3 if has_balancer else 1
-        self.nodes = [Node(stack, self._folder / f"node-{number}", is_alone=count == 1) for number in range(count)]
+        self.nodes = [Node(stack, self._folder / f"node-{number}", bao, is_alone=count == 1) for number in range(count)]
         first, *standbys = self.nodes
         keys = first.request("sys/init", {"secret_shares": 1, "secret_threshold": 1})
         self.root_token = str(keys["root_token"])

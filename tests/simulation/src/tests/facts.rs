@@ -1,4 +1,5 @@
-//! Tests that the simulated cluster reproduces the behaviour measured on real ones (see docs/openbao.md).
+//! Tests the simulated behaviour that the [table of facts](super::fact_table) can't run, mostly because it depends on
+//! timing. See docs/openbao.md for the measurements.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -16,10 +17,10 @@ use crate::random::Random;
 use crate::world::World;
 
 const LEADER: usize = 0;
-const STANDBY: usize = 1;
-const FORWARD: (&str, &str) = ("X-Vault-Inconsistent", "forward-active-node");
+pub(super) const STANDBY: usize = 1;
+pub(super) const FORWARD: (&str, &str) = ("X-Vault-Inconsistent", "forward-active-node");
 
-fn world(era: Era) -> Rc<World> {
+pub(super) fn world(era: Era) -> Rc<World> {
     let mut random = Random::new(11);
     let profile = Profile::calm(era, 3);
     let mut cluster = Cluster::new(era, 3, 3600, random.fork());
@@ -27,7 +28,7 @@ fn world(era: Era) -> Rc<World> {
     Rc::new(World::new(profile, cluster, random, false))
 }
 
-fn pass(world: &World, millis: u64) {
+pub(super) fn pass(world: &World, millis: u64) {
     let end = world.now() + Duration::from_millis(millis);
     while world.executor.turn(end) {}
     world.clock.pass(end);
@@ -43,7 +44,7 @@ fn send_with_timeout(world: &Rc<World>, node: usize, request: Request, millis: u
     seen.take()
 }
 
-fn send(world: &Rc<World>, node: usize, request: Request) -> Response {
+pub(super) fn send(world: &Rc<World>, node: usize, request: Request) -> Response {
     match send_with_timeout(world, node, request, 60_000) {
         Some(Reply::Response(response)) => response,
         other => panic!("no response: {other:?}"),
@@ -62,7 +63,7 @@ fn write(key: &str, cas: u64) -> Request {
     post(&format!("secret/data/{key}"), &format!(r#"{{"data":{{"w":"{cas}"}},"options":{{"cas":{cas}}}}}"#))
 }
 
-fn header<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
+pub(super) fn header<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
     response.headers.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
 }
 
@@ -91,66 +92,6 @@ fn standby_reads_are_stale_until_it_catches_up() {
         pass(&world, 200);
         assert_eq!(version(&send(&world, STANDBY, get("secret/data/a"))), 2);
     }
-}
-
-#[test]
-fn index_with_forward_header_gives_fresh_reads() {
-    let world = world(Era::Indexed);
-    for cas in 0..20 {
-        let written = send(&world, LEADER, write("a", cas));
-        let read = get("secret/data/a").header("X-Vault-Index", &index(&written)).header(FORWARD.0, FORWARD.1);
-        assert_eq!(version(&send(&world, STANDBY, read)), cas + 1);
-    }
-}
-
-#[test]
-fn lagging_standby_returns_429_without_forward_header() {
-    let world = world(Era::Indexed);
-    let written = send(&world, LEADER, write("a", 0));
-    let read = get("secret/data/a").header("X-Vault-Index", &index(&written));
-    let response = send(&world, STANDBY, read.clone());
-    assert_eq!((response.status, response.text().as_str()), (429, r#"{"errors":[]}"#));
-    assert_eq!(header(&response, "Retry-After"), Some("1"));
-    pass(&world, 200);
-    assert_eq!(version(&send(&world, STANDBY, read)), 1);
-}
-
-#[test]
-fn error_responses_omit_index_except_for_deleted_version() {
-    let world = world(Era::Indexed);
-    send(&world, LEADER, write("a", 0));
-    let missing = send(&world, LEADER, get("secret/data/none"));
-    let mismatch = send(&world, LEADER, write("a", 7));
-    let denied = send(&world, LEADER, Request::new("GET", "/v1/secret/data/a").token("unknown"));
-    assert_eq!((missing.status, mismatch.status, denied.status), (404, 400, 403));
-    assert!([missing, mismatch, denied].iter().all(|response| header(response, "X-Vault-Index").is_none()));
-    send(&world, LEADER, Request::new("DELETE", "/v1/secret/data/a").token(ROOT));
-    let deleted = send(&world, LEADER, get("secret/data/a"));
-    assert_eq!(deleted.status, 404);
-    assert!(header(&deleted, "X-Vault-Index").is_some());
-}
-
-#[test]
-fn leader_ignores_index_and_standby_ignores_foreign_index() {
-    use base64ct::{Base64, Encoding};
-    let world = world(Era::Indexed);
-    let foreign = Base64::encode_string(br#"{"cluster":"another","value":"999999"}"#);
-    assert_eq!(send(&world, STANDBY, get("secret/data/a").header("X-Vault-Index", &foreign)).status, 404);
-    let mine = index(&send(&world, LEADER, write("a", 0)));
-    let text = String::from_utf8(Base64::decode_vec(&mine).unwrap()).unwrap();
-    let value = crate::cluster::parse_index(&mine).unwrap();
-    let far = Base64::encode_string(text.replace(&value.to_string(), "999999").as_bytes());
-    assert_eq!(send(&world, LEADER, get("secret/data/a").header("X-Vault-Index", &far)).status, 200);
-    assert_eq!(send(&world, STANDBY, get("secret/data/a").header("X-Vault-Index", &far)).status, 429);
-}
-
-#[test]
-fn index_is_neither_sent_nor_honoured_before_2_7() {
-    let world = world(Era::Unindexed);
-    let written = send(&world, LEADER, write("a", 0));
-    assert!(header(&written, "X-Vault-Index").is_none());
-    let read = get("secret/data/a").header("X-Vault-Index", "eyJ9").header(FORWARD.0, FORWARD.1);
-    assert_eq!(send(&world, STANDBY, read).status, 404);
 }
 
 #[test]
@@ -185,6 +126,8 @@ fn deposed_leader_serves_stale_reads_and_rejects_valid_cas() {
         assert!(responses.iter().any(|response| response.status == 307));
         let wrapped = send(&world, LEADER, get("secret/data/a").header("X-Vault-Wrap-TTL", "60s"));
         assert_eq!(wrapped.status, 500, "never stale");
+        let missing = send(&world, LEADER, get("secret/data/new").header("X-Vault-Wrap-TTL", "60s"));
+        assert_eq!(missing.status, 404, "there is nothing to wrap, so it needn't commit");
     }
 }
 
@@ -196,24 +139,6 @@ fn depose(world: &Rc<World>) {
     cluster.elect(world.now()).unwrap();
     cluster.nodes[LEADER].process = ProcessState::Up;
     assert!(cluster.is_deposed(LEADER));
-}
-
-#[test]
-fn wrapped_read_at_standby_is_fresh() {
-    for era in [Era::Indexed, Era::Unindexed] {
-        let world = world(era);
-        send(&world, LEADER, write("a", 0));
-        let unknown = send(&world, STANDBY, get("secret/data/a").header("X-Vault-Wrap-TTL", "60s"));
-        assert_eq!(unknown.status, 200, "forwarded, although the standby lacks the secret");
-        pass(&world, 1000);
-        send(&world, LEADER, write("a", 1));
-        let wrapped = send(&world, STANDBY, get("secret/data/a").header("X-Vault-Wrap-TTL", "60s"));
-        let body: Value = serde_json::from_slice(&wrapped.body).unwrap();
-        let token = body.pointer("/wrap_info/token").and_then(Value::as_str).unwrap().to_owned();
-        let unwrap = Request::new("POST", "/v1/sys/wrapping/unwrap").token(&token);
-        assert_eq!(version(&send(&world, STANDBY, unwrap.clone())), 2);
-        assert_eq!(send(&world, LEADER, unwrap).status, 400, "a wrapping token is single-use");
-    }
 }
 
 #[test]
@@ -273,40 +198,6 @@ fn timed_out_request_executes_when_node_resumes() {
 }
 
 #[test]
-fn removed_node_acts_as_standby_and_serves_stale_reads() {
-    let world = world(Era::Unindexed);
-    send(&world, LEADER, write("a", 0));
-    let created = send(&world, LEADER, post("auth/token/create", r#"{"id":"mine","policies":["app"]}"#));
-    assert_eq!(created.status, 200);
-    pass(&world, 200);
-    send(&world, STANDBY, get("secret/data/a"));
-    let mut cluster = world.cluster.borrow_mut();
-    (cluster.nodes[STANDBY].member, cluster.nodes[STANDBY].forwards) = (false, true);
-    drop(cluster);
-    assert_eq!(send(&world, STANDBY, get("sys/health")).status, 429);
-    assert_eq!(send(&world, STANDBY, write("a", 1)).status, 200, "forwarded");
-    send(&world, LEADER, post("auth/token/revoke", r#"{"token":"mine"}"#));
-    pass(&world, 5000);
-    let read = || Request::new("GET", "/v1/secret/data/a").token("mine");
-    let frozen = send(&world, STANDBY, read());
-    assert_eq!((frozen.status, version(&frozen)), (200, 1), "with a revoked token");
-    assert_eq!(send(&world, LEADER, read()).text(), "{\"errors\":[\"permission denied\"]}\n");
-}
-
-#[test]
-fn new_token_is_immediately_valid_on_other_standby() {
-    let world = world(Era::Unindexed);
-    for _ in 0..20 {
-        let login =
-            Request::new("POST", "/v1/auth/approle/login").body(r#"{"role_id":"role-id","secret_id":"secret-id"}"#);
-        let body: Value = serde_json::from_slice(&send(&world, STANDBY, login).body).unwrap();
-        let token = body.pointer("/auth/client_token").and_then(Value::as_str).unwrap().to_owned();
-        let read = Request::new("GET", "/v1/auth/token/lookup-self").token(&token);
-        assert_eq!(send(&world, 2, read).status, 200);
-    }
-}
-
-#[test]
 fn policy_and_mount_replicate_late_to_standby() {
     let world = world(Era::Indexed);
     let soon = world.now() + Duration::from_millis(100);
@@ -318,30 +209,6 @@ fn policy_and_mount_replicate_late_to_standby() {
     assert_eq!((unknown.status, unknown.text().contains("no handler for route")), (404, true));
     pass(&world, 200);
     assert_eq!(send(&world, STANDBY, get("secret/data/a")).text(), "{\"errors\":[]}\n");
-}
-
-#[test]
-fn sealed_node_returns_503_except_for_seal_status() {
-    let world = world(Era::Indexed);
-    world.cluster.borrow_mut().nodes[STANDBY].sealed = true;
-    for request in [get("secret/data/a"), write("a", 0), get("sys/leader")] {
-        let response = send(&world, STANDBY, request);
-        assert_eq!((response.status, response.text().as_str()), (503, r#"{"errors":["Vault is sealed"]}"#));
-    }
-    assert_eq!(send(&world, STANDBY, get("sys/seal-status")).status, 200);
-}
-
-#[test]
-fn snapshot_restore_advances_index_and_rolls_back_versions() {
-    let world = world(Era::Indexed);
-    for cas in 0..5 {
-        send(&world, LEADER, write("a", cas));
-    }
-    let before = send(&world, LEADER, get("secret/data/a"));
-    world.cluster.borrow_mut().restore(world.now(), 3);
-    let after = send(&world, LEADER, get("secret/data/a"));
-    assert_eq!((version(&before), version(&after)), (5, 2));
-    assert!(number(&after) > number(&before));
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //! the cluster is as hostile as a real one.
 
 mod executor;
+mod fact_table;
 mod facts;
 mod histories;
 mod host;
