@@ -32,6 +32,8 @@ impl Application {
 
     async fn invoke_repeatedly(&self) -> Result<()> {
         self.write_time();
+        // Before 2.7, the first read may reach a standby, which must have the secret.
+        self.process.sleep(Duration::from_secs(1)).await;
         let handles = [self.client.keep(uri(0)).await?, self.client.keep(SECRET).await?];
         for handle in &handles {
             self.world.executor.spawn(handle.upkeep());
