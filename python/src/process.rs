@@ -179,7 +179,7 @@ impl ProcessClient {
         visit.call(self.observer().and_then(PythonObserver::dispatcher))?;
         visit.call(self.causes.by_reason())?;
         // The collector treats an unreported callback as reachable, so it stays intact for the client's other users.
-        // They can end during a collection, which is harmless, but the first one can't appear without the GIL.
+        // A client can stop being shared during a collection, which is harmless. It becomes shared only with the GIL.
         if self.is_shared() {
             return Ok(());
         }

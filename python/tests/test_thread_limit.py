@@ -63,13 +63,13 @@ def test_upkeep_resumes(run: Run, client: Client) -> None:
     run("""
 with DevServer() as first:
     # Only the second node needs a DNS lookup, and so a thread.
-    client = Client(urls=[first.url, by_name], token="root", allowed_mounts=["openbao+database:database"], timeout=2)
+    client = Client(urls=[first.url, by_name], token="root", allowed_mounts=["openbao+database:database"], timeout=5)
     setup = Client(url=first.url, token="root")
     setup.request("POST", "sys/mounts/database", {"type": "database"})
-    setup.request("POST", "database/roles/app", {"default_ttl": 2, "max_ttl": 2})
+    setup.request("POST", "database/roles/app", {"default_ttl": 6, "max_ttl": 6})
     limit.write_text("1")
     kept = client.keep("openbao+database://database/app")
-time.sleep(3)
+time.sleep(7)
 limit.unlink()
 for _ in range(200):
     try:

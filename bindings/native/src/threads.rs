@@ -13,11 +13,11 @@ use tokio::time::sleep;
 /// What to do if a thread can't be started.
 pub const ADVICE: &str = "raise the limit on threads (ulimit -u, or the container's PID limit)";
 
-/// The size of tokio's blocking pool. Without a maximum, lookups would pile up while a DNS server hangs.
+/// The maximum number of workers. Without it, lookups would pile up while a DNS server hangs.
 const MAX_WORKERS: usize = 512;
 /// How often to check whether another worker has finished.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// How often a failed start is retried while other workers are running.
+/// How many times a failed start is retried while other workers are running.
 const MAX_RETRIES: usize = 20;
 
 /// The number of workers. It isn't a semaphore, because a forked child could inherit that locked.
@@ -94,7 +94,7 @@ impl Worker {
     }
 
     pub async fn start_or_inline() -> Self {
-        Self::spawn(Permit::acquire().await).unwrap_or(Self::Inline)
+        Self::start().await.unwrap_or(Self::Inline)
     }
 
     fn spawn(permit: Permit) -> Result<Self, NoThread> {

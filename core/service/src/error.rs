@@ -126,7 +126,7 @@ codes! {
     /// The PDP's permit has an obligation that the service can't fulfil, such as step-up or approval.
     ObligationNotSupported = "OBLIGATION_NOT_SUPPORTED", 403, "access_denied", "ask the policy administrator for a permit without this obligation";
     /// The service's clock was set back, so it can't tell new DPoP proofs from those that were used before.
-    ClockSetBack = "CLOCK_SET_BACK", 503, "temporarily_unavailable", "try again later or on another instance; the operator should check this instance's clock, and then restart it";
+    ClockSetBack = "CLOCK_SET_BACK", 503, "temporarily_unavailable", "try again later or on another instance; the operator should check this instance's clock, and restart it only if the callers' clocks weren't ahead too";
 }
 
 impl fmt::Display for Code {

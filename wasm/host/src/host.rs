@@ -2,8 +2,8 @@
 //!
 //! The platform calls themselves are plain JavaScript in `npm/host.js`.
 
-use std::cell::Cell;
-use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use baokit_core::config::Origin;
@@ -101,14 +101,14 @@ pub struct FetchHost {
     token: JsValue,
     dpop_key: Option<DpopKey>,
     is_page: bool,
-    is_disconnected: Rc<Cell<bool>>,
+    is_disconnected: Arc<AtomicBool>,
 }
 
 impl FetchHost {
     /// Creates a host. `transport` is a `fetch` function, a Node transport, or undefined for the global `fetch`.
     pub fn new(transport: JsValue, supplier: &Supplier, settings: &Settings) -> Result<Self, JsValue> {
         let token = supplier.function(settings).map_err(js_error)?;
-        Ok(Self { transport, token, dpop_key: None, is_page: is_page(), is_disconnected: Rc::default() })
+        Ok(Self { transport, token, dpop_key: None, is_page: is_page(), is_disconnected: Arc::default() })
     }
 
     /// Returns the function that supplies the credential, or undefined.
@@ -130,14 +130,14 @@ impl FetchHost {
 
     /// Closes the client's own connections, each as soon as it is idle. Those that clients share stay open.
     pub fn disconnect(&self) {
-        self.is_disconnected.set(true);
+        self.is_disconnected.store(true, Ordering::Relaxed);
         disconnect(&self.transport);
     }
 
     /// Returns `true` once [`disconnect`](Self::disconnect) was called on this host or one of its clones.
     #[must_use]
     pub fn is_disconnected(&self) -> bool {
-        self.is_disconnected.get()
+        self.is_disconnected.load(Ordering::Relaxed)
     }
 
     /// Sends the request with this body, and reads a response of at most `limit` bytes.

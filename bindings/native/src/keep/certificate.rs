@@ -142,7 +142,9 @@ fn certified_key(value: &KeptValue) -> Result<Arc<CertifiedKey>> {
 /// Writes the value, and returns its generation.
 async fn write(path: &Path, value: &KeptValue) -> Result<u64> {
     let (target, pem) = (path.to_owned(), pem(value)?);
-    let written = crate::threads::run_or_inline(move || replace(&target, pem.as_bytes())).await;
+    // Boxed, so that the compiler doesn't descend into it from the application's task.
+    let writing: BoxFuture<'_, _> = Box::pin(crate::threads::run_or_inline(move || replace(&target, pem.as_bytes())));
+    let written = writing.await;
     let failure =
         |error: io::Error| Error::new(Code::LocalIo).about(path.display().to_string()).because(error.to_string());
     written.unwrap_or_else(Err).map(|()| value.generation).map_err(failure)

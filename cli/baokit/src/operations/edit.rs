@@ -200,9 +200,10 @@ impl Session<'_> {
         output::note("the editor didn't save the file. To keep your edit, answer no, and save it (in vim, with :wq)");
         self.phase.set(Phase::Asking);
         // Read on another thread, so that a signal still removes the file.
-        let answer = baokit::threads::run_or_inline(|| prompt::confirm("Discard the edit?")).await;
+        let answer = baokit::threads::run(|| prompt::confirm("Discard the edit?")).await;
         self.phase.set(Phase::Editing);
-        answer.map_err(|error| Error::new(FAILURE, error))?
+        // At the thread limit, the question can't be asked, so keep the edit.
+        answer.unwrap_or(Ok(false))
     }
 
     fn cancel(&self) -> Result<()> {

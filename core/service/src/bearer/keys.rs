@@ -61,8 +61,9 @@ pub(super) struct KeySet {
     pub fetched: Duration,
     /// The upper bound for `fetched`, which limits how long failed fetches can extend the keys' lifetime.
     latest: Duration,
-    /// The wall-clock time of the last attempt to fetch keys. Only that clock advances while a machine is paused.
-    checked_at: Duration,
+    /// The same two times on the wall clock. Only that clock advances while a machine is paused.
+    fetched_wall: Duration,
+    latest_wall: Duration,
 }
 
 impl KeySet {
@@ -204,7 +205,7 @@ impl State {
 
     fn next(&mut self, at: Now, after: u64, is_crowded: bool) -> Next {
         let now = at.monotonic;
-        let age = |set: &KeySet| now.saturating_sub(set.fetched).max(at.wall.saturating_sub(set.checked_at));
+        let age = |set: &KeySet| now.saturating_sub(set.fetched).max(at.wall.saturating_sub(set.fetched_wall));
         let current = self.set.clone().filter(|set| set.generation > after && age(set) < KEYS_MAX_AGE);
         let failed = self.failed.clone().filter(|(at, _)| now.saturating_sub(*at) < FAILURE_BACKOFF);
         let in_flight = self.request.in_flight(now);
@@ -240,18 +241,23 @@ impl State {
             return;
         }
         let began = self.began;
-        let checked_at = self.began_wall;
         match fetched {
             Ok(keys) => {
-                let latest = began.saturating_add(outage).saturating_sub(KEYS_MAX_AGE);
-                self.set =
-                    Some(KeySet { keys: keys.into(), generation: self.fetches, fetched: began, latest, checked_at });
+                let latest = |began: Duration| began.saturating_add(outage).saturating_sub(KEYS_MAX_AGE);
+                self.set = Some(KeySet {
+                    keys: keys.into(),
+                    generation: self.fetches,
+                    fetched: began,
+                    latest: latest(began),
+                    fetched_wall: self.began_wall,
+                    latest_wall: latest(self.began_wall),
+                });
                 self.failed = None;
             }
             Err(error) => {
                 if let Some(set) = &mut self.set {
                     set.fetched = set.fetched.max(began.min(set.latest));
-                    set.checked_at = checked_at;
+                    set.fetched_wall = set.fetched_wall.max(self.began_wall.min(set.latest_wall));
                 }
                 self.failed = Some((now, error));
             }

@@ -117,6 +117,15 @@ fn key_that_was_withdrawn_during_a_pause_is_rejected() {
 }
 
 #[test]
+fn failed_fetch_does_not_revive_keys_that_expired_during_a_pause() {
+    let (world, bearer) = (World::new([jwk(1)]), Bearer::new(&settings(&[("AUTH_JWKS_TTL_S", "300")])));
+    assert!(world.bearer(&bearer, &token(1)).is_ok());
+    world.state().down = true;
+    world.host.pause(Duration::from_secs(600));
+    assert_eq!(rejection(world.bearer(&bearer, &token(1))).0, Code::KeysUnreachable);
+}
+
+#[test]
 fn cached_token_does_not_outlive_its_key() {
     // A different key under the same `kid` invalidates the tokens verified with the old one.
     let (world, bearer) = (World::new([jwk(1)]), service());
