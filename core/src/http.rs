@@ -26,6 +26,7 @@ use crate::error::{Code, Error};
 pub const MAX_ANSWER_BYTES: usize = 32 * 1024 * 1024;
 
 /// The default timeout for opening a connection. A host should apply [`Request::connect_timeout`], which may differ.
+/// `fetch` and URLSession have their own connect timeouts, so there only the attempt's limit applies.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The HTTP methods of OpenBao's API.

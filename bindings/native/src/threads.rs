@@ -111,7 +111,7 @@ impl Worker {
         Ok(Self::Thread(sender))
     }
 
-    /// Returns the receiver of `work`'s result, which fails after a panic. Dropping it cancels work that hasn't started.
+    /// Returns a receiver for the result, which fails after a panic. Dropping it cancels work that hasn't started.
     pub fn submit<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> oneshot::Receiver<T> {
         let (sender, result) = oneshot::channel();
         let job = move || {

@@ -178,7 +178,7 @@ impl SeenVersions {
 
     /// Records the result of a read that started at `revision`.
     ///
-    /// Whichever of two overlapping results arrives first, the entry gets the higher version and the later availability.
+    /// Of two overlapping results, the entry keeps the higher version and the later availability.
     /// If the secret was recreated while the read was in flight, a result that may describe the old secret is ignored.
     pub fn record_observation(&mut self, key: &str, observed: &Observation, revision: u64) {
         if let Some(last) = self.get(key) {

@@ -94,6 +94,9 @@ const MAX_READS_PER_SECRET: usize = 8;
 ///
 /// Without this limit, OpenBao's Raft storage can deadlock. It allows 64 open transactions. A read opens a transaction
 /// and then waits for the secret's lock, while a write holds that lock and waits for a free transaction.
+///
+/// The limit can't prevent every deadlock. The reads of all clients queue behind a write that waits for a stalled disk,
+/// and a second write then deadlocks the node. That write can be this client's own retry.
 #[derive(Debug, Default)]
 pub(crate) struct Queues {
     /// The client's overall concurrency limit.

@@ -13,8 +13,8 @@ const MAX_EXPIRY_MARGIN: Duration = Duration::from_secs(30);
 /// The minimum delay before retrying a renewal that got no response.
 const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// The delay before retrying the renewal of a token that only the wall clock calls expired. If that clock is wrong, this
-/// can last for hours, and each attempt holds up a request.
+/// The delay before retrying the renewal of a token that only the wall clock calls expired. If that clock is wrong,
+/// this can last for hours, and each attempt holds up a request.
 const UNSURE_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// How long after its first use a supplied token's lease is looked up, if it has served fewer than

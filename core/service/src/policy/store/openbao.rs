@@ -13,6 +13,9 @@
 //! {"kind": "grant", "until_ms": 1800000300000, "uses": 2, "sender": "9f86…", "decision_id": "d-1", "writer": "a1b2…"}
 //! ```
 //!
+//! This is format 1, which every later version must read. `kind` is `used`, `grant` or `denial`, and `sender` is the
+//! hash of the caller's DPoP key or certificate. Hashes are SHA-256.
+//!
 //! `writer` is random for each operation. Without it, two processes racing for the last use would write identical
 //! documents, and one that lost its response would mistake the other's write for its own.
 //!
