@@ -125,11 +125,11 @@ fn wrapped_reads_to_old_standby_are_not_retried_until_deadline() {
 
     let world = old_standby(|_| json(204, ""), || gone(3));
     world.run(world.client(World::settings(1)).delete("openbao+kv2://secret/app")).unwrap();
-    assert_eq!((wrapped(&world), world.elapsed() < SECOND), (6, true), "{:?}", world.elapsed());
+    assert_eq!((wrapped(&world), world.elapsed() < SECOND), (11, true), "{:?}", world.elapsed());
 
     let world = old_standby(|_| errors(400, MISMATCH), || secret(5));
     let error = write(&world, &world.client(World::settings(1)), 3).unwrap_err();
-    assert_eq!((error.code(), wrapped(&world), world.elapsed() < SECOND), (Code::CasConflict, 6, true), "{error}");
+    assert_eq!((error.code(), wrapped(&world), world.elapsed() < SECOND), (Code::CasConflict, 11, true), "{error}");
 }
 
 #[test]

@@ -7,7 +7,7 @@
 //! and is sent there. A *probe* is a dummy write, which only the leader can complete.
 //!
 //! A wrapped read's 404 may be from a deposed leader, but a plain response may be from any stale node. So once a
-//! wrapped read has returned 404, only a wrapped response can overrule it.
+//! wrapped read has returned 404 or a token, only a wrapped response is accepted.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -17,6 +17,7 @@ use super::{CallResponse, Operation};
 use crate::call::{NodeRequirement, RequestSpec, ServerResponse, approval, wrapping};
 use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
+use crate::route::leader::StandbyMode;
 use crate::route::search::{NextRound, ProbeSearch};
 use crate::route::{LeaderAccess, Route, Routing};
 use crate::rules::Rule;
@@ -31,6 +32,10 @@ const WRAP_TTL_SECONDS: u64 = 61;
 /// How many times a wrapped read is repeated to confirm the response that a probed node gave. This is only needed if
 /// the address may be a load balancer, which can send the probe and the read to different nodes.
 const MAX_CONFIRMATIONS: u32 = 5;
+
+/// How many times in a row a wrapped read is repeated if a load balancer may also reach a stale node. A round-robin
+/// balancer may send every probe to the leader and no read, but consecutive reads reach each of up to five nodes.
+const MAX_REPEATS: u32 = 5;
 
 /// How many times a whole strong read is repeated if a secret that the client has seen is missing.
 const MAX_RECHECKS: u32 = 2;
@@ -70,10 +75,13 @@ pub(crate) struct StrongRead<'a, H> {
     /// Whether two requests may reach different nodes, because the only address may be a load balancer.
     may_be_load_balancer: bool,
     probes: ProbeSearch,
-    /// Whether any wrapped read has returned 404.
-    was_missing: bool,
+    /// Whether any wrapped read has returned a token or 404. A plain response can't overrule either.
+    must_wrap: bool,
     /// Whether the last attempt's wrapped read returned 404.
     is_missing: bool,
+    /// Whether the address may also reach a stale node: a wrapped read has failed although a probe passed, or a known
+    /// secret is missing.
+    is_in_doubt: bool,
     /// The number of responses to wrapped reads that were truncated or not JSON.
     damaged_responses: u32,
     /// The time limit of the next unwrap. Other requests that can't be retried run until the deadline. An unwrap may
@@ -89,9 +97,8 @@ struct AttemptState {
     last_error: Error,
     /// How often the wrapped read was repeated to confirm the result of a search.
     confirmations: u32,
-    /// After [`SearchOutcome::Diverted`], how many more wrapped reads must return 404 for that result to be accepted. A
-    /// round-robin balancer may divert every read that follows a probe, but sends consecutive reads to every node.
-    reads_without_probe: Option<u32>,
+    /// How often the wrapped read was repeated without a probe.
+    repeats: u32,
     /// The number of unwraps that the server or a proxy rejected.
     rejected_unwraps: u32,
     /// Whether any search found the secret, or a deleted version of it.
@@ -107,7 +114,7 @@ impl AttemptState {
             can_wrap,
             last_error: leader_read_error(spec),
             confirmations: 0,
-            reads_without_probe: None,
+            repeats: 0,
             rejected_unwraps: 0,
             was_found: false,
         }
@@ -124,8 +131,9 @@ impl<'a, H: Host> StrongRead<'a, H> {
             spec,
             may_be_load_balancer,
             probes,
-            was_missing: false,
+            must_wrap: false,
             is_missing: false,
+            is_in_doubt: false,
             damaged_responses: 0,
             unwrap_limit: ATTEMPT_TIMEOUT,
         }
@@ -147,15 +155,17 @@ impl<'a, H: Host> StrongRead<'a, H> {
             return Ok(first);
         }
         let duration = operation.now().saturating_sub(began);
-        for _ in 0..MAX_RECHECKS {
+        for number in 0..MAX_RECHECKS {
             // Leave most of the time to a change that may follow this read.
             let budget = operation.deadline.saturating_sub(operation.now()) / 3;
-            if duration > budget || !self.may_reach_standby().await {
+            if duration > budget || !self.may_reach_stale_node().await {
                 break;
             }
-            let mut recheck = Self { was_missing: self.was_missing, ..Self::new(operation, self.spec, Some(budget)) };
+            let mut recheck = Self { must_wrap: self.must_wrap, ..Self::new(operation, self.spec, Some(budget)) };
+            // The repeated reads need no probe to pass, but make a recheck take up to three times as long.
+            recheck.is_in_doubt = number == 0 && duration <= budget / 3;
             let result = recheck.attempt().await;
-            self.was_missing = recheck.was_missing;
+            self.must_wrap = recheck.must_wrap;
             match result {
                 Ok(Some((response, run))) if shows_secret(&response) => return Ok(Some((response, run))),
                 Ok(Some((response, _))) if response.is_not_found() => {}
@@ -166,9 +176,11 @@ impl<'a, H: Host> StrongRead<'a, H> {
         Ok(first)
     }
 
-    /// Returns `true` if standbys serve reads, and the client can't make them forward those to the leader.
-    async fn may_reach_standby(&self) -> bool {
-        matches!(self.operation.discover_leader_access().await, Ok(LeaderAccess::WrappedOnly))
+    /// Returns `true` if the server may be a cluster whose nodes respond from their own data.
+    async fn may_reach_stale_node(&self) -> bool {
+        let access = self.operation.discover_leader_access().await;
+        let is_alone = self.operation.with_session(|session| session.leader.standbys() == StandbyMode::Absent);
+        matches!(access, Ok(LeaderAccess::WrappedOnly | LeaderAccess::Forwarded)) && !is_alone
     }
 
     /// Reads from the leader. Returns `None` if the only responses come from standbys that can't forward the request,
@@ -188,17 +200,16 @@ impl<'a, H: Host> StrongRead<'a, H> {
                 None
             };
             self.is_missing = matches!(&read, Some(Ok((response, _))) if response.is_not_found());
-            self.was_missing |= self.is_missing;
-            let must_wrap = state.can_wrap && self.was_missing;
+            self.must_wrap |= matches!(read, Some(Ok(_)));
+            let must_wrap = state.can_wrap && self.must_wrap;
             let (response, run) = match read {
                 Some(Ok(read)) if !self.is_missing => read,
-                Some(Ok(missing)) if state.reads_without_probe == Some(0) => return Ok(Some(missing)),
-                Some(Ok(_)) if state.reads_without_probe.is_some() => {
-                    state.reads_without_probe = state.reads_without_probe.map(|left| left - 1);
-                    continue;
-                }
                 Some(Err(error)) if error.code() != Code::ServerError || error.is_outage() => {
                     return Err(into_stale_read_error(spec, error));
+                }
+                Some(_) if self.is_in_doubt && state.repeats < MAX_REPEATS => {
+                    state.repeats += 1;
+                    continue;
                 }
                 // No node has wrapped the read, so probe for the leader. Either the secret is missing, and that 404 may
                 // be from a stale node, or wrapping failed with a server error or is impossible for this request.
@@ -213,10 +224,15 @@ impl<'a, H: Host> StrongRead<'a, H> {
                             return Ok(Some(found));
                         }
                         state.confirmations += 1;
+                        self.is_in_doubt |= failed_to_wrap;
                         continue;
                     }
                     SearchOutcome::Diverted => {
-                        state.reads_without_probe = Some(MAX_CONFIRMATIONS);
+                        // The repeated reads found no secret either, so accept the 404 without a probe's confirmation.
+                        if let Some(Ok(missing)) = read.filter(|_| state.repeats == MAX_REPEATS) {
+                            return Ok(Some(missing));
+                        }
+                        self.is_in_doubt = true;
                         continue;
                     }
                     SearchOutcome::StandbysOnly => return Ok(None),

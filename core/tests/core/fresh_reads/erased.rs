@@ -62,3 +62,22 @@ fn new_secret_is_found_although_every_read_after_a_probe_reaches_a_standby() {
     let (world, client) = world.and_client(1);
     assert_eq!(world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap().version(), 1);
 }
+
+/// Found by the simulator's seed 861003487.
+#[test]
+fn plain_response_is_not_accepted_once_the_leader_has_wrapped_the_secret() {
+    let mut wrapped_reads = 0;
+    let world = World::new(move |seen| match seen.target.as_str() {
+        "/v1/sys/wrapping/wrap" => json(200, wrap_info("probe")),
+        "/v1/sys/wrapping/unwrap" if wrapped_reads == 1 => errors(400, "wrapping token is not valid or does not exist"),
+        "/v1/sys/wrapping/unwrap" => secret(2),
+        _ if seen.is_wrapped() => {
+            wrapped_reads += 1;
+            let is_at_deposed_leader = (2..20).contains(&wrapped_reads);
+            if is_at_deposed_leader { errors(500, "internal error") } else { json(200, wrap_info("token")) }
+        }
+        _ => secret(1),
+    });
+    let (world, client) = world.and_client(1);
+    assert_eq!(world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap().version(), 2);
+}

@@ -247,6 +247,19 @@ fn secret_that_the_client_has_seen_survives_a_stale_404_after_the_probe() {
     assert_eq!(version(&cluster, &client), 1);
 }
 
+/// Found by the simulator's seed 861009476.
+#[test]
+fn secret_that_the_client_has_seen_survives_a_deposed_leaders_404s_on_2_7() {
+    let cluster = Cluster::with_secret(Server::V2_7);
+    let client = cluster.client(1, Consistency::Leader);
+    version(&cluster, &client);
+    let mut stale_responses = 0..5;
+    cluster.proxy(move |seen, _| {
+        (seen.target == "/v1/secret/data/app" && stale_responses.next().is_some()).then(scenario::nothing)
+    });
+    assert_eq!(version(&cluster, &client), 1);
+}
+
 #[test]
 fn secret_that_another_client_removed_is_confirmed_missing_only_once() {
     let (cluster, client) = seen_behind_one_address();

@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::{CheckedOp, reads};
 use crate::cluster::Era;
 use crate::cluster::effect::Effect;
-use crate::history::{Invariant, Kind, Outcome, Transfer};
+use crate::history::{Invariant, Kind, Outcome, Role, Transfer};
 use crate::workload::{copied, number_after};
 
 /// The checks for a single copy or move.
@@ -89,14 +89,14 @@ impl<'a> TransferCheck<'_, 'a> {
         }
     }
 
-    /// Returns `true` if a strong read accepted a plain 404 from a load balancer without indexes. It may be stale, as
-    /// docs/reads.md says: the read can reach another node than the probe before it.
+    /// Returns `true` if a strong read accepted a 404 from a load balancer: a deposed leader's, or a plain one without
+    /// indexes. No request can prove there that a secret is missing, which docs/reads.md lists as an exception.
     fn settled_for_not_found(&self, code: &str) -> bool {
         let reads: Vec<_> = self.it.requests().filter(|sent| sent.reads_secret()).collect();
-        code.ends_with("NOT_FOUND")
-            && self.it.case.era == Era::Unindexed
-            && reads.iter().any(|sent| sent.is_wrapped)
-            && reads.last().is_some_and(|sent| !sent.is_wrapped && sent.node.is_none())
+        let Some(last) = reads.last().filter(|sent| sent.node.is_none()) else { return false };
+        let is_from_deposed = last.source.is_some_and(|source| source.role == Role::Deposed);
+        let is_plain = !last.is_wrapped && self.it.case.era == Era::Unindexed;
+        code.ends_with("NOT_FOUND") && reads.iter().any(|sent| sent.is_wrapped) && (is_from_deposed || is_plain)
     }
 
     /// Checks that the operation deleted only what it had copied.

@@ -86,6 +86,14 @@ fn search_for_the_leader_uses_its_whole_deadline() {
     assert_eq!(run(1300, &Plan::default()).violations, []);
 }
 
+/// In these runs, a load balancer sends several requests of a strong read to a deposed leader.
+#[test]
+fn deposed_leader_does_not_decide_a_strong_read() {
+    for seed in [861_003_487, 861_004_405, 861_009_476, 861_013_575, 861_017_917] {
+        assert_eq!(run(seed, &Plan::default()).violations, [], "seed {seed}");
+    }
+}
+
 /// In this run, the token lookup before a new lease overtakes another call's renewal of the token.
 #[test]
 fn new_lease_accounts_for_concurrent_token_renewal() {
