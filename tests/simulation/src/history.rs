@@ -292,6 +292,7 @@ pub(crate) enum Invariant {
     WaitPastDeadline,
     NoAgreement,
     NeverSettles,
+    MissedLeader,
     RotatedTwice,
     IntentLast,
     RotationLost,

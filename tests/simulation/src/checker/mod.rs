@@ -64,6 +64,7 @@ const TABLE: &[(Invariant, bool, &str, &str)] = &[
     (Invariant::WaitPastDeadline, true, "wait-past-deadline", "no sleep extends past the deadline"),
     (Invariant::NoAgreement, true, "no-agreement", "after healing, every client reads the current state"),
     (Invariant::NeverSettles, true, "never-settles", "after healing, a repeated read takes one request"),
+    (Invariant::MissedLeader, true, "missed-leader", "after healing, a probe reaches the leader in time (2.6)"),
     (Invariant::OverloadFailure, true, "overload-failure", "no read fails in a stall of up to 12 s, or a mass start"),
     (Invariant::AddedLoad, true, "added-load", "a slow server gets each request once, and a cluster recovers"),
     (Invariant::RotatedTwice, true, "rotated-twice", "an operation ID creates one version, even if resumed"),
@@ -94,9 +95,10 @@ const TABLE: &[(Invariant, bool, &str, &str)] = &[
     (Invariant::SlowToAdapt, true, "slow-to-adapt", "on such a link, the third read is fresh and takes one request"),
 ];
 
-/// The invariants whose violation only costs a fallback or extra requests. A campaign reports them as rates, and
+/// The invariants whose violation costs a fallback, requests or time. A campaign reports them as rates, and
 /// tolerates each in one of [`SEEDS_PER_INEFFICIENCY`] seeds. Below that, they get no special case in core.
-const INEFFICIENCIES: &[Invariant] = &[Invariant::NeedlessFallback, Invariant::NeverSettles, Invariant::TooManyPolls];
+const INEFFICIENCIES: &[Invariant] =
+    &[Invariant::NeedlessFallback, Invariant::NeverSettles, Invariant::TooManyPolls, Invariant::MissedLeader];
 
 pub(crate) const SEEDS_PER_INEFFICIENCY: u64 = 1000;
 
@@ -185,7 +187,17 @@ impl<'c, 'a> CheckedOp<'c, 'a> {
         let Operation { client, kind, key, outcome, .. } = self.op;
         let outcome = crate::world::describe(outcome);
         let text = format!("op {} of client {} ({kind:?} {key}: {outcome}): {}", self.id, client.0, text.as_ref());
+        let is_after_healing = matches!(invariant, Invariant::NeverFinished | Invariant::NoAgreement);
+        let invariant = if is_after_healing && self.timed_out_probing() { Invariant::MissedLeader } else { invariant };
         self.case.found.borrow_mut().push(Violation { invariant, text });
+    }
+
+    /// Returns `true` if the operation ran out of time while a load balancer sent its probes to standbys. Before 2.7,
+    /// they don't forward a probe, so reaching the leader is a matter of chance.
+    fn timed_out_probing(&self) -> bool {
+        let last = self.requests().filter(|sent| !sent.request_line.starts_with("GET /v1/sys/health")).last();
+        let was_probing = last.is_some_and(|sent| sent.node.is_none() && sent.request_line.contains("/wrapping/wrap"));
+        self.case.era == Era::Unindexed && self.op.code() == Some("STALE_READ") && was_probing
     }
 
     /// Returns the operation's requests, excluding token requests and status queries.

@@ -91,10 +91,7 @@ fn reported_destruction(it: &CheckedOp<'_, '_>, written: usize) -> Option<usize>
         };
         // The outcome doesn't name the version, so every state that could have produced it must be about this one.
         let states: Vec<_> = (0..report.op.end_length).filter(|pos| report.matches_at(*pos)).collect();
-        let stays_destroyed = |first: &usize| {
-            (*first..it.op.end_length).all(|pos| timeline.holds(key, pos, Some(version)) != Some(written))
-        };
-        states.iter().copied().all(is_about_version) && states.first().is_some_and(stays_destroyed)
+        states.iter().copied().all(is_about_version) && states.first().is_some_and(|first| !it.matches_since(*first))
     })?;
     Some(report.id)
 }
