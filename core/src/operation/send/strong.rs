@@ -97,7 +97,7 @@ struct AttemptState {
     last_error: Error,
     /// How often the wrapped read was repeated to confirm the result of a search.
     confirmations: u32,
-    /// How often the wrapped read was repeated without a probe.
+    /// How often the wrapped read was repeated without a probe, since the last wrapping token.
     repeats: u32,
     /// The number of unwraps that the server or a proxy rejected.
     rejected_unwraps: u32,
@@ -252,6 +252,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
                     .map_err(|error| operation.annotate_error(&run, error))?;
                 continue;
             };
+            state.repeats = 0;
             if let Some(read) = self.try_unwrap(&mut state, &token).await? {
                 return Ok(Some(read));
             }
