@@ -110,12 +110,21 @@ impl<'a> Sources<'a> {
             }
         };
         let (values, errors) = tokio::select! {
-            change = change => return change.map_or_else(Update::Expired, |()| Update::Values(self.replaced())),
+            change = change => return self.on_change(change).await,
             read = poll => read,
         };
         self.last_read = Instant::now();
         self.failures.report(&errors);
         Update::Values(Ok(values))
+    }
+
+    async fn on_change(&mut self, change: Result<()>) -> Update {
+        if let Err(error) = change {
+            return Update::Expired(error);
+        }
+        // After a pause, all credentials expire together. Don't restart the command with only one of them replaced.
+        join_all(self.leases.iter().map(Lease::settle)).await;
+        Update::Values(self.replaced())
     }
 
     /// Returns the credentials that were replaced since the last call.

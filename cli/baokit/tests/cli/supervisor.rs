@@ -384,9 +384,7 @@ fn certificate_and_key_are_replaced_together() {
 #[test]
 fn supervision_survives_the_thread_limit() {
     let (first, second) = (fixture(), fixture());
-    let library = second.home().join("limit.so");
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/platforms/thread_limit.c");
-    assert!(Command::new("cc").args(["-shared", "-fPIC", source, "-o"]).arg(&library).status().unwrap().success());
+    let library = compile_shim(&second, "thread_limit");
     let mut command = supervise(&second, &WATCH, &format!("echo key $KEY; {IDLE}"));
     command.env("KEY", KEY).env("LD_PRELOAD", library).env("THREAD_LIMIT_FILE", second.home().join("limit"));
     // Only the second node needs a DNS lookup, and so a thread.
@@ -402,4 +400,33 @@ fn supervision_survives_the_thread_limit() {
     process.wait_for("key two");
     process.signal(Signal::TERM);
     process.wait();
+}
+
+/// Builds a library of tests/platforms for `LD_PRELOAD`, and returns its path.
+#[cfg(target_os = "linux")]
+fn compile_shim(fixture: &Fixture, name: &str) -> std::path::PathBuf {
+    let library = fixture.home().join(format!("{name}.so"));
+    let source = format!("{}/../../tests/platforms/{name}.c", env!("CARGO_MANIFEST_DIR"));
+    assert!(Command::new("cc").args(["-shared", "-fPIC", &source, "-o"]).arg(&library).status().unwrap().success());
+    library
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn clock_step_during_a_short_outage_does_not_stop_the_command() {
+    let fixture = fixture();
+    fixture.add_database("1h");
+    let mut command = supervise(&fixture, &["--exit-on-failure"], &format!("echo login $NAME; {IDLE}"));
+    command.env("LD_PRELOAD", compile_shim(&fixture, "clock_step")).env("CLOCK_STEP_FILE", fixture.home().join("step"));
+    let mut process = command.env("NAME", "openbao+database://database/app#username").start();
+    process.wait_for("login");
+
+    fixture.server.with_model(Model::seal);
+    fixture.file("step", "");
+    std::thread::sleep(std::time::Duration::from_secs(4));
+    fixture.server.with_model(Model::unseal);
+    wait_until("the renewal", || fixture.server.requests().iter().any(|it| it.target.contains("leases/renew")));
+    process.signal(Signal::TERM);
+    let outcome = process.wait();
+    assert!(outcome.stdout.matches("login").count() == 1 && !outcome.stderr.contains("expired"), "{outcome:?}");
 }

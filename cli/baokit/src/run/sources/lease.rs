@@ -1,6 +1,6 @@
 //! A database credential or a certificate, and the references to its fields.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use baokit::uri::{Engine, unescape};
 use baokit::{CertificateRequest, Client, Kept, SecretValue};
@@ -16,6 +16,9 @@ const EXPIRY_CHECK: Duration = Duration::from_millis(500);
 /// How long a replacement may take before the credential counts as expired. A static role is read only after its
 /// rotation, and a revoked lease is replaced only after it was noticed.
 const GRACE: Duration = Duration::from_secs(2);
+/// The same after the wall clock has jumped. Only the server knows whether that clock is right, and after a pause of
+/// the machine, the network may need a moment.
+const GRACE_AFTER_JUMP: Duration = Duration::from_secs(30);
 
 pub struct Lease<'a> {
     kept: Kept,
@@ -27,6 +30,8 @@ pub struct Lease<'a> {
     expires_at: Option<u64>,
     /// When an earlier generation expires, if the command still has it.
     previous_expires_at: Option<u64>,
+    /// When the credential was last seen valid, on both clocks.
+    valid_at: (Instant, SystemTime),
     invalid_since: Option<Instant>,
     has_expired: bool,
 }
@@ -41,6 +46,7 @@ impl<'a> Lease<'a> {
             generation: 0,
             expires_at: None,
             previous_expires_at: None,
+            valid_at: (Instant::now(), SystemTime::now()),
             invalid_since: None,
             has_expired: false,
         })
@@ -88,9 +94,10 @@ impl<'a> Lease<'a> {
                 Ok(credential) if credential.generation > self.generation => return Ok(()),
                 Ok(credential) => {
                     (self.expires_at, self.invalid_since, self.has_expired) = (credential.expires_at, None, false);
+                    self.valid_at = (Instant::now(), SystemTime::now());
                 }
                 Err(error) => {
-                    let is_overdue = self.invalid_since.get_or_insert_with(Instant::now).elapsed() >= GRACE;
+                    let is_overdue = self.invalid_since.get_or_insert_with(Instant::now).elapsed() >= self.grace();
                     if is_overdue && !std::mem::replace(&mut self.has_expired, true) {
                         let message = format!("{} has expired: {}", name(&self.fields), Error::from(error));
                         return Err(Error::new(error::UNAVAILABLE, message));
@@ -101,6 +108,20 @@ impl<'a> Lease<'a> {
             }
             // The loop checks the outcome.
             let _ = timeout(EXPIRY_CHECK, self.kept.next_change(self.generation)).await;
+        }
+    }
+
+    fn grace(&self) -> Duration {
+        let (monotonic, wall) = self.valid_at;
+        let jump = wall.elapsed().unwrap_or_default().saturating_sub(monotonic.elapsed());
+        if jump > GRACE { GRACE_AFTER_JUMP } else { GRACE }
+    }
+
+    /// Waits briefly for the replacement of a credential that has just expired.
+    pub async fn settle(&self) {
+        if !self.has_expired {
+            // `change` reports a credential that stays invalid.
+            let _ = timeout(GRACE, self.kept.next_change(0)).await;
         }
     }
 
