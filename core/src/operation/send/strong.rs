@@ -79,9 +79,9 @@ pub(crate) struct StrongRead<'a, H> {
     must_wrap: bool,
     /// Whether the last attempt's wrapped read returned 404.
     is_missing: bool,
-    /// Whether the address may also reach a stale node: a wrapped read has failed although a probe passed, or a known
-    /// secret is missing.
-    is_in_doubt: bool,
+    /// Until when a wrapped read is [repeated](MAX_REPEATS) without a probe. It is zero unless the address may reach a
+    /// stale node: a wrapped read has failed although a probe passed, or a known secret is missing.
+    repeat_until: Duration,
     /// The number of responses to wrapped reads that were truncated or not JSON.
     damaged_responses: u32,
     /// The time limit of the next unwrap. Other requests that can't be retried run until the deadline. An unwrap may
@@ -133,7 +133,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             probes,
             must_wrap: false,
             is_missing: false,
-            is_in_doubt: false,
+            repeat_until: Duration::ZERO,
             damaged_responses: 0,
             unwrap_limit: ATTEMPT_TIMEOUT,
         }
@@ -162,8 +162,9 @@ impl<'a, H: Host> StrongRead<'a, H> {
                 break;
             }
             let mut recheck = Self { must_wrap: self.must_wrap, ..Self::new(operation, self.spec, Some(budget)) };
-            // The repeated reads need no probe to pass, but make a recheck take up to three times as long.
-            recheck.is_in_doubt = number == 0 && duration <= budget / 3;
+            if number == 0 {
+                recheck.repeat_until = operation.now().saturating_add(budget / 3);
+            }
             let result = recheck.attempt().await;
             self.must_wrap = recheck.must_wrap;
             match result {
@@ -207,7 +208,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
                 Some(Err(error)) if error.code() != Code::ServerError || error.is_outage() => {
                     return Err(into_stale_read_error(spec, error));
                 }
-                Some(_) if self.is_in_doubt && state.repeats < MAX_REPEATS => {
+                Some(_) if state.repeats < MAX_REPEATS && operation.now() < self.repeat_until => {
                     state.repeats += 1;
                     continue;
                 }
@@ -224,7 +225,9 @@ impl<'a, H: Host> StrongRead<'a, H> {
                             return Ok(Some(found));
                         }
                         state.confirmations += 1;
-                        self.is_in_doubt |= failed_to_wrap;
+                        if failed_to_wrap {
+                            self.repeat_until = operation.deadline;
+                        }
                         continue;
                     }
                     SearchOutcome::Diverted => {
@@ -232,7 +235,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
                         if let Some(Ok(missing)) = read.filter(|_| state.repeats == MAX_REPEATS) {
                             return Ok(Some(missing));
                         }
-                        self.is_in_doubt = true;
+                        self.repeat_until = operation.deadline;
                         continue;
                     }
                     SearchOutcome::StandbysOnly => return Ok(None),
