@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use zeroize::Zeroizing;
 
 use super::{AbortOnDrop, Kept, runtime};
-use crate::boxed;
+use crate::boxed::{self, BoxFuture};
 
 /// The delay before a failed write is retried.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
