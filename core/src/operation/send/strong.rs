@@ -79,6 +79,8 @@ pub(crate) struct StrongRead<'a, H> {
     must_wrap: bool,
     /// Whether the last attempt's wrapped read returned 404.
     is_missing: bool,
+    /// Whether any response has shown or wrapped the secret, or a deleted version of it.
+    was_found: bool,
     /// Until when a wrapped read is [repeated](MAX_REPEATS) without a probe. It is zero unless the address may reach a
     /// stale node: a wrapped read has failed although a probe passed, or a known secret is missing.
     repeat_until: Duration,
@@ -101,8 +103,6 @@ struct AttemptState {
     repeats: u32,
     /// The number of unwraps that the server or a proxy rejected.
     rejected_unwraps: u32,
-    /// Whether any search found the secret, or a deleted version of it.
-    was_found: bool,
 }
 
 impl AttemptState {
@@ -110,14 +110,7 @@ impl AttemptState {
         // OpenBao can't wrap a response for a path that contains `..`: its lease manager rejects the path. A `POST`,
         // such as a transit request, isn't wrapped either, because the server would store its response.
         let can_wrap = spec.method.is_read() && !spec.path().contains("..");
-        Self {
-            can_wrap,
-            last_error: leader_read_error(spec),
-            confirmations: 0,
-            repeats: 0,
-            rejected_unwraps: 0,
-            was_found: false,
-        }
+        Self { can_wrap, last_error: leader_read_error(spec), confirmations: 0, repeats: 0, rejected_unwraps: 0 }
     }
 }
 
@@ -133,6 +126,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             probes,
             must_wrap: false,
             is_missing: false,
+            was_found: false,
             repeat_until: Duration::ZERO,
             damaged_responses: 0,
             unwrap_limit: ATTEMPT_TIMEOUT,
@@ -170,6 +164,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             match result {
                 Ok(Some((response, run))) if shows_secret(&response) => return Ok(Some((response, run))),
                 Ok(Some((response, _))) if response.is_not_found() => {}
+                Err(error) if recheck.was_found => return Err(error),
                 // The secret may really be gone. If a failure replaced the 404, the client might never learn that.
                 _ => break,
             }
@@ -219,7 +214,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
                     SearchOutcome::Read(found) => {
                         let (response, _) = &found;
                         let is_missing = response.is_not_found();
-                        state.was_found |= shows_secret(response);
+                        self.was_found |= shows_secret(response);
                         let failed_to_wrap = matches!(read, Some(Err(_)));
                         if !self.needs_confirmation(&state, is_missing, failed_to_wrap) {
                             return Ok(Some(found));
@@ -255,6 +250,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
                     .map_err(|error| operation.annotate_error(&run, error))?;
                 continue;
             };
+            self.was_found = true;
             state.repeats = 0;
             if let Some(read) = self.try_unwrap(&mut state, &token).await? {
                 return Ok(Some(read));
@@ -279,7 +275,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
         let reached_other_node = failed_to_wrap || (has_failed_probe && state.confirmations == 0);
         // The wrapped read returned no secret. The nodes therefore disagree unless the probed node returned 404, and no
         // earlier search found the secret.
-        let nodes_disagree = !is_missing || state.was_found;
+        let nodes_disagree = !is_missing || self.was_found;
         nodes_disagree || reached_other_node
     }
 

@@ -260,6 +260,22 @@ fn secret_that_the_client_has_seen_survives_a_deposed_leaders_404s_on_2_7() {
     assert_eq!(version(&cluster, &client), 1);
 }
 
+/// Found by the simulator's seed 861050201.
+#[test]
+fn secret_that_a_recheck_has_wrapped_is_not_reported_missing() {
+    let (cluster, client) = seen_behind_one_address();
+    let mut reads = 0;
+    cluster.proxy(move |seen, _| match seen.target.as_str() {
+        "/v1/sys/wrapping/unwrap" => Some(Reply::Fail(FailureKind::AfterSend)),
+        "/v1/secret/data/app" => {
+            reads += 1;
+            (reads <= 3).then(scenario::nothing)
+        }
+        _ => probe_at_leader(seen),
+    });
+    assert_eq!(cluster.world.run(client.read(URI)).unwrap_err().code(), Code::StaleRead);
+}
+
 #[test]
 fn secret_that_another_client_removed_is_confirmed_missing_only_once() {
     let (cluster, client) = seen_behind_one_address();
