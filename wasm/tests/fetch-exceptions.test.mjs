@@ -135,7 +135,10 @@ test("a token renewal is retried after an exception", async (t) => {
   const { client, state } = await setUp();
   await read(client);
   let now = Date.now();
+  const started = now;
+  const uptime = performance.now.bind(performance);
   t.mock.method(Date, "now", () => now);
+  t.mock.method(performance, "now", () => uptime() + now - started);
   throwOnce(state, new WrapperError(), /renew-self/);
   now += 51 * 60_000;
   assert.equal(await read(client), "value");
