@@ -103,8 +103,18 @@ def build(project: Path, *options: str) -> Path:
     # The default of Swift 6.4 puts the products elsewhere, and creates no .xctest file.
     shared += ["--build-system", "native"]
     with _locked(SCRATCH):
+        _remove_stale_executables()
         _require(f"building {project.name}", command("swift", "build", "--package-path", project, *shared, *options))
     return SCRATCH / "debug"
+
+
+def _remove_stale_executables() -> None:
+    """Makes SwiftPM link again, which it doesn't do if only the Rust library has changed."""
+    changed = max((library.stat().st_mtime for library in PACKAGE.glob("*/*.a")), default=0.0)
+    for product in SCRATCH.glob("debug/*.product"):
+        for executable in (product.with_suffix(""), product.with_suffix(".xctest")):
+            if executable.is_file() and executable.stat().st_mtime < changed:
+                executable.unlink()
 
 
 def _require(action: str, line: Sequence[str | Path], env: dict[str, str] | None = None) -> None:
