@@ -46,7 +46,7 @@ test("a slow token function times out only at the request's deadline", async () 
   expect(token).toHaveBeenCalledTimes(2);
 });
 
-test("a kept credential survives fake timers that leave the date alone", async () => {
+test("a kept credential survives fake timers that set the date back", async () => {
   const { env, fetch } = new DevServer();
   const client = Client.fromEnv(env, { fetch, allowedMounts: ["openbao+database:database"] });
   await client.request("POST", "sys/mounts/database", { type: "database" });
@@ -59,7 +59,7 @@ test("a kept credential survives fake timers that leave the date alone", async (
     kept.current();
   };
   travel(["Date", "performance"]);
-  // Returning to the real date looks like years of system sleep.
-  expect(() => travel(["performance"])).toThrow("CREDENTIAL_EXPIRED");
+  travel(["performance"]);
+  expect(kept.current().generation).toBe(1);
   client.close();
 });
