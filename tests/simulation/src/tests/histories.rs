@@ -301,6 +301,8 @@ fn checker_finds_expected_violations_in_sample_histories() {
     covered.extend(["dead-connection", "needless-wait", "needless-replacement"]);
     // So do the slow and overload workloads.
     covered.extend(["slow-failure", "slow-to-adapt", "overload-failure", "added-load"]);
+    // A seed in seeds.rs shows this one.
+    covered.insert("missed-leader");
     assert_eq!(covered, checker::table().map(|(name, ..)| name).collect());
 }
 
