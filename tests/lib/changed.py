@@ -7,8 +7,8 @@ from functools import partial
 from children import output, run
 from suites import SUITES
 
-# Every build depends on these.
-SHARED = ("Cargo.toml", "Cargo.lock", ".cargo/config.toml", "tests/features/Cargo.toml")
+# Many builds depend on these.
+SHARED = ("Cargo.toml", "Cargo.lock", ".cargo/config.toml", "tests/features/Cargo.toml", "release/builder/part_release.py")
 
 
 def files(since: str | None) -> list[str]:

@@ -72,7 +72,8 @@ def _tsc_errors(status: int | None, text: str) -> str:
 def workflows(part: Part) -> None:
     """actionlint with ShellCheck, and zizmor, on the GitHub workflows; the tables that yield their jobs"""
     part.check("the table of suites", [sys.executable, "-B", "tests/lib/test_suites.py"])
-    part.check("the release's platforms", [sys.executable, "-B", "tests/lib/test_platforms.py"])
+    platforms = [sys.executable, "-B", "release/builder/test_platforms.py"]
+    part.check("the release's platforms", platforms, env={"PYTHONPATH": str(ROOT / "tests" / "lib")})
     actionlint, shellcheck, zizmor = (downloads.conda(f"{name}={version}") / name for name, version in WORKFLOW_TOOLS.items())
     part.check("actionlint", [actionlint, f"-shellcheck={shellcheck}", "-pyflakes="])
     part.check("zizmor", [zizmor, "--offline", "--no-progress", "--strict-collection", ".github"])

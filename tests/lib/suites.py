@@ -2,7 +2,11 @@
 
 import sys
 from collections.abc import Callable
+from pathlib import Path
 from typing import NamedTuple
+
+# The suites of the site and the release are beside what they build.
+sys.path.extend(str(Path(__file__).resolve().parents[2] / name / "builder") for name in ("release", "site"))
 
 import generate
 import needs
@@ -150,7 +154,7 @@ MORE = {
     "deny": Suite(part_rust.deny, "checks", "", "*.toml *.lock deny.toml", FILLER),
     "mobile": Suite(part_mobile.mobile, "checks", "", "*.toml", FILLER),
     "packages": Suite(part_release.packages, "checks", "", CLI + "bindings release *.xml", FILLER),
-    "workflows": Suite(part_lint.workflows, "checks", "conda", ".github release/platforms.py", FILLER),
+    "workflows": Suite(part_lint.workflows, "checks", "conda", ".github release", FILLER),
 }
 NIGHTLY = {
     "msrv": Suite(part_rust.msrv, "compile", "", WORKSPACE),

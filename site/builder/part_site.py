@@ -36,7 +36,7 @@ FRONT_MATTER = {"README.md": "---\nhide: [toc]\n---\n", "CHANGELOG.md": UNSEARCH
 
 def manual(part: Part) -> None:
     """builds the manual; tests its search, tabs and layout in Chromium, at the widths of a laptop and a phone"""
-    part.check("the markup of tabs", [sys.executable, "-B", "tests/lib/test_site_tabs.py"])
+    part.check("the markup of tabs", [sys.executable, "-B", "site/builder/test_site_tabs.py"])
     if build(part):
         env = {"NODE_PATH": str(tools.npm_packages("site", CONFIG)), "CHROMIUM": str(shutil.which("chromium"))}
         part.tap("the manual in Chromium", ["node", "--test-reporter=tap", CONFIG / "manual.test.mjs"], env=env)
