@@ -212,12 +212,20 @@ fn uris(count: usize) -> Vec<String> {
 }
 
 #[test]
-fn read_many_opens_only_the_connections_that_it_needs() {
-    for (milliseconds, connections) in [(1, 1), (20, 3), (40, 5), (400, 5)] {
-        let (world, client) = World::slow(move |_| (MILLISECOND * milliseconds, secret(1))).and_client(1);
+fn read_many_sends_one_read_and_then_eight_at_a_time() {
+    for round_trip in [1, 20, 100].map(|count| MILLISECOND * count) {
+        let (world, client) = World::slow(move |_| (round_trip, secret(1))).and_client(1);
         assert!(world.run(client.read_many(&uris(30))).unwrap().iter().all(Result::is_ok));
-        assert_eq!(world.most_in_flight(), connections, "{milliseconds} ms");
+        assert_eq!((world.most_in_flight(), world.elapsed()), (8, round_trip * 5));
     }
+}
+
+#[test]
+fn read_many_stays_within_max_concurrent() {
+    let world = World::slow(|_| (MILLISECOND, secret(1)));
+    let client = world.client(World::settings(1).max_concurrent(3));
+    assert!(world.run(client.read_many(&uris(30))).unwrap().iter().all(Result::is_ok));
+    assert_eq!(world.most_in_flight(), 3);
 }
 
 #[test]

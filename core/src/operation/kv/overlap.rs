@@ -1,7 +1,7 @@
 //! Decides how many reads run concurrently when one call reads several secrets.
 //!
 //! Each concurrent read needs its own connection, whose TLS handshake costs the server as much as several reads. So
-//! concurrency stays low unless the reads would miss the deadline.
+//! concurrency is limited unless the reads would miss the deadline.
 
 use std::time::Duration;
 
@@ -15,12 +15,8 @@ use crate::secret::Secret;
 
 /// The default number of reads in flight. A large call uses one connection per [`READS_PER_CONNECTION`] reads, if that
 /// is more.
-const DEFAULT_CONCURRENCY: usize = 5;
+const DEFAULT_CONCURRENCY: usize = 8;
 const READS_PER_CONNECTION: usize = 6;
-
-/// How quickly a new client adds connections. It estimates how long the remaining reads would take on one connection,
-/// and opens one extra connection for each multiple of this duration.
-const TIME_PER_CONNECTION: Duration = Duration::from_millis(200);
 
 /// How often to check whether the reads will finish before the deadline.
 const DEADLINE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -33,8 +29,6 @@ struct Window {
     unfinished: usize,
     /// The value of `unfinished` when [`Self::grow_if_behind`] last ran.
     unfinished_at_review: usize,
-    /// The shortest time between two results.
-    fastest: Option<Duration>,
 }
 
 impl Window {
@@ -43,22 +37,12 @@ impl Window {
         // A new client learns from its first response how to reach the leader. Send that read alone, because concurrent
         // reads would have to be repeated.
         let size = if is_connected { default_size } else { 1 };
-        Self { size, default_size, max, unfinished: reads, unfinished_at_review: reads, fastest: None }
+        Self { size, default_size, max, unfinished: reads, unfinished_at_review: reads }
     }
 
-    /// Records a result that came `step` after the previous one.
-    fn record_result(&mut self, step: Duration) {
+    fn record_result(&mut self) {
         self.unfinished -= 1;
-        let is_first = self.fastest.is_none();
-        let fastest = self.fastest.map_or(step, |fastest| fastest.min(step));
-        self.fastest = Some(fastest);
-        // Grow the window according to the estimated time for the remaining reads. Skip this for the first result: its
-        // time includes the handshake, the login and the runtime's warm-up, so it says little about the network.
-        if !is_first {
-            let serial = fastest.saturating_mul(u32::try_from(self.unfinished).unwrap_or(u32::MAX));
-            let more = usize::try_from(serial.as_millis() / TIME_PER_CONNECTION.as_millis()).unwrap_or(usize::MAX);
-            self.size = self.size.max(more.saturating_add(1).min(self.default_size));
-        }
+        self.size = self.size.max(self.default_size);
     }
 
     /// Doubles the window if, at the rate of the last `interval`, the remaining reads would take more than half of the
@@ -109,9 +93,11 @@ impl<H: Host> Operation<'_, H> {
                 _ => within(&self.client.host, left.min(next_review - now), running.next()).await.flatten(),
             };
             let Some((index, result)) = finished else { continue };
-            let is_served = !result.as_ref().is_err_and(Error::is_retryable);
-            window.record_result(if is_served { progress.advance() } else { Duration::MAX });
-            served += usize::from(is_served);
+            window.record_result();
+            if !result.as_ref().is_err_and(Error::is_retryable) {
+                progress.advance();
+                served += 1;
+            }
             let explain = |error| progress.explain(error, &format!("{served} of {total} secrets were read"));
             results.push((index, result.map_err(explain)));
         }
