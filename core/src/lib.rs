@@ -68,6 +68,8 @@ pub mod sys {
     };
 }
 
+#[doc(hidden)]
+pub use call::auth::is_token_replaced;
 pub use call::auth::{Renewal, TokenInfo};
 #[doc(hidden)]
 pub use call::engine::EngineAction;

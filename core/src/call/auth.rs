@@ -188,6 +188,16 @@ impl fmt::Debug for TokenInfo {
     }
 }
 
+/// Returns `true` if an Agent or proxy has replaced the token of a `lookup-self` request with its own. It is public for
+/// the command, and isn't part of the stable API.
+///
+/// `shown` is the response's `id` or `accessor`, or empty if that is missing. `sent` is the same field of the request's
+/// token, if it is known. An Agent removes both fields, and other proxies show those of their own token.
+#[must_use]
+pub fn is_token_replaced(sent: Option<&str>, shown: &str) -> bool {
+    shown.is_empty() || sent.is_some_and(|sent| sent != shown)
+}
+
 /// The fields of a token lookup that describe its lease.
 #[derive(Deserialize)]
 struct TokenLease {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use secrecy::SecretString;
 
 use super::{Client, Operation};
-use crate::call::auth::{Renewal, TokenInfo};
+use crate::call::auth::{Renewal, TokenInfo, is_token_replaced};
 use crate::call::{self, Call};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
@@ -207,14 +207,12 @@ impl<H: Host> Operation<'_, H> {
         if kind == RevocationReason::OwnLogin {
             let lookup = self.client.in_login_namespace(call::auth::lookup_self()).with_token(token.clone());
             let seen = self.run(lookup).await?;
-            let is_other_token =
-                self.with_session(|session| session.tokens.accessor().is_some_and(|own| own != seen.accessor()));
-            if seen.is_batch && !is_other_token {
+            let accessor = self.with_session(|session| session.tokens.accessor().map(str::to_owned));
+            // A batch token has no accessor, and can't be revoked.
+            if seen.is_batch && accessor.as_deref().is_none_or(|own| own == seen.accessor()) {
                 return Ok(());
             }
-            // Detect a replaced token by its accessor. An Agent that forces its own token removes the accessor from the
-            // response. Other proxies return the accessor of their own token.
-            if is_other_token || seen.accessor().is_empty() {
+            if is_token_replaced(accessor.as_deref(), seen.accessor()) {
                 return Err(replaced_token_error());
             }
         }

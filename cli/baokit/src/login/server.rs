@@ -1,6 +1,7 @@
 //! The requests of a login. They never carry a credential from the environment.
 
 use baokit::{Builder, Client, Code, Provider, Request, SecretValue, Settings};
+use baokit_core::is_token_replaced;
 use base64ct::{Base64UrlUnpadded, Encoding};
 use serde_json::Value;
 
@@ -56,8 +57,9 @@ impl Server {
     }
 
     pub async fn revoke(&self, token: &str) -> Result<(), Failure> {
-        // A proxy that forces its own token shows that one, and an Agent removes the field.
-        if self.look_up(token).await?.expose().pointer("/data/id").is_none_or(|seen| seen != token) {
+        let lookup = self.look_up(token).await?;
+        let shown = lookup.expose().pointer("/data/id").and_then(Value::as_str).unwrap_or_default();
+        if is_token_replaced(Some(token), shown) {
             let message = "an Agent or proxy replaces the token with its own, which would be revoked instead: set \
                            the address of OpenBao itself";
             return Err(Failure::Other(Error::new(FAILURE, message)));

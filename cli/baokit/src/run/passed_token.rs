@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use baokit::observe::{Kind, Observer, Outcome, Span};
 use baokit::{Client, Origin, Pem, Provider, Scheme};
+use baokit_core::is_token_replaced;
 use serde_json::Value;
 use zeroize::Zeroizing;
 
@@ -103,9 +104,11 @@ impl PassedToken {
         if response.expose().pointer("/data/num_uses").and_then(Value::as_i64).is_some_and(|uses| uses < 0) {
             return Err(Error::usage("--pass-token: the token has no uses left for the command: raise its num_uses"));
         }
-        // An agent that replaces the client's token removes it from the response.
-        let token = response.expose().pointer("/data/id").and_then(Value::as_str).filter(|token| !token.is_empty());
-        token.map(|token| token.to_owned().into()).ok_or_else(|| Error::usage(AGENT_HAS_TOKEN))
+        let token = response.expose().pointer("/data/id").and_then(Value::as_str).unwrap_or_default();
+        if is_token_replaced(None, token) {
+            return Err(Error::usage(AGENT_HAS_TOKEN));
+        }
+        Ok(token.to_owned().into())
     }
 
     /// Gives the tools the result of [`Self::look_up`], and the node that responded to it. They have no failover.
