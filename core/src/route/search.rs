@@ -203,12 +203,16 @@ const ROUNDS_BEFORE_PLAIN_READ: u32 = 10;
 /// The minimum pause between rounds.
 const ROUND_PAUSE: Duration = Duration::from_millis(100);
 
+/// The pause after [`MAX_STANDBY_PAUSES`], for a read that can't use a standby. Each round may cost a new connection.
+const LATE_ROUND_PAUSE: Duration = Duration::from_millis(500);
+
 /// Finds the leader by sending a test write, the probe, to each node in turn. One pass over the nodes is a round. A
 /// node that accepts the write is the leader or forwards to it, so its next response is current. This doesn't hold for
 /// a single address, where a load balancer may send the next request to another node.
 #[derive(Debug, Default)]
 pub(crate) struct ProbeSearch {
     pub rounds: u32,
+    pub round_began: Duration,
     pauses: u32,
     /// When to stop searching among nodes that can't write, even before [`MAX_STANDBY_PAUSES`].
     standby_deadline: Option<Duration>,
@@ -245,8 +249,9 @@ impl ProbeSearch {
     }
 
     /// Begins a round among `nodes` nodes.
-    pub fn begin_round(&mut self, nodes: usize) {
+    pub fn begin_round(&mut self, nodes: usize, now: Duration) {
         self.rounds += 1;
+        self.round_began = now;
         self.nodes = nodes;
         self.denials = 0;
         self.unavailable = 0;
@@ -280,6 +285,9 @@ impl ProbeSearch {
             return Duration::ZERO;
         }
         self.pauses += 1;
+        if self.pauses > MAX_STANDBY_PAUSES {
+            self.pause = self.pause.max(LATE_ROUND_PAUSE.min(left / 2));
+        }
         if self.unavailable == 0 { self.pause } else { self.pause.max(pace.min_pause(self.rounds).min(left / 2)) }
     }
 

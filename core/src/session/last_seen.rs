@@ -21,6 +21,13 @@ use crate::hash::{FNV_OFFSET_BASIS, fnv1a};
 const ROWS: usize = 1024;
 const ROW_SIZE: usize = 8;
 
+/// The number of versions that OpenBao keeps by default. It is no surprise if an older one is missing.
+const KEPT_VERSIONS: u64 = 10;
+
+/// After this many reads have failed to confirm a 404, the next one accepts it. Otherwise a client whose rechecks
+/// always fail, as under a tight rate limit, would never learn that a secret is gone. A cached read makes two attempts.
+const MAX_FAILED_RECHECKS: u8 = 2;
+
 /// The last seen state of one secret. A revision is a value of [`SeenVersions::revision`], which counts the changes to
 /// all secrets and so orders them in time.
 #[derive(Clone, Debug, Default)]
@@ -45,6 +52,11 @@ pub(crate) struct LastSeen {
     deletions: Deletions,
     /// The value of `version` when this client deleted the whole secret; 0 if it didn't.
     version_at_deletion: u64,
+    /// The highest pinned version that a strong read has found missing; 0 if there is none. OpenBao prunes the oldest
+    /// versions first, so those below it are missing too.
+    pruned_up_to: u64,
+    /// How many reads have failed to confirm a 404 since the last one that had a result.
+    failed_rechecks: u8,
     /// The revision of the last change to this entry.
     revision: u64,
 }
@@ -101,9 +113,17 @@ impl LastSeen {
             self.created = created;
             self.creation_order = observed.creation_order;
         }
+        if self.is_pruned(version) {
+            self.pruned_up_to = 0;
+        }
+        self.failed_rechecks = 0;
         if let Some(availability) = self.later_availability(observed, revision) {
             self.set_availability(version, availability);
         }
+    }
+
+    fn is_pruned(&self, version: u64) -> bool {
+        (1..=self.pruned_up_to).contains(&version)
     }
 
     /// Returns the observed availability, if it is later than what this state knows of the same version.
@@ -151,7 +171,9 @@ impl LastSeen {
     fn subsumes(&self, observed: &Observation, revision: u64) -> bool {
         let adds_creation_time =
             observed.version == self.version && self.created.is_none() && observed.created.is_some();
-        observed.version <= self.version && !adds_creation_time && self.later_availability(observed, revision).is_none()
+        let was_doubted = self.failed_rechecks > 0 || self.is_pruned(observed.version);
+        let is_known_version = observed.version <= self.version && !was_doubted;
+        is_known_version && !adds_creation_time && self.later_availability(observed, revision).is_none()
     }
 }
 
@@ -241,9 +263,20 @@ impl SeenVersions {
         self.get(key).is_some_and(|last| last.version_at_deletion == last.version)
     }
 
-    /// Returns `true` if this client has seen a version of the secret, and hasn't deleted the whole secret since.
-    pub fn should_exist(&self, key: &str) -> bool {
-        self.get(key).is_some_and(|last| last.version > 0) && !self.is_deletion_expected(key)
+    /// Returns `true` if the client knows that the secret, or its version `pin`, existed, and has no reason to believe
+    /// that it is gone.
+    pub fn should_exist(&self, key: &str, pin: Option<u64>) -> bool {
+        let Some(last) = self.get(key) else { return false };
+        let gone_up_to = last.pruned_up_to.max(last.version.saturating_sub(KEPT_VERSIONS));
+        let is_known = pin.map_or(last.version > 0, |pin| gone_up_to < pin && pin <= last.version);
+        is_known && last.failed_rechecks < MAX_FAILED_RECHECKS && !self.is_deletion_expected(key)
+    }
+
+    /// Records that a read couldn't confirm a 404 for data that [should exist](Self::should_exist).
+    pub fn record_failed_recheck(&mut self, key: &str) {
+        if let Some(last) = self.touch_or_insert(key) {
+            last.failed_rechecks = last.failed_rechecks.saturating_add(1);
+        }
     }
 
     /// Records the result of a strong read that started at `revision`, even if it is older than the stored state. If
@@ -292,6 +325,9 @@ impl SeenVersions {
             }
         }
         new.merge(observed, revision);
+        if let Some(missing) = pin.filter(|pin| observed.version == 0 && *pin <= new.version) {
+            new.pruned_up_to = new.pruned_up_to.max(missing);
+        }
         // Clear the log position, which serves to detect lagging standbys. After a strong read or a write, standbys
         // must reach that response's index anyway.
         new.position = 0;

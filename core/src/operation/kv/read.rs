@@ -220,13 +220,9 @@ impl<H: Host> Operation<'_, H> {
         // has time left.
         let standby_limit = self.strategy_for(read).is_for_change().then(|| self.leader_search_timeout());
         let mut strong_read = StrongRead::new(self, &call.spec, standby_limit);
-        // A pinned version may have been pruned, so its 404 contradicts nothing.
-        let expects_secret = pin.is_none() && self.with_session(|session| session.seen.should_exist(key));
         let (seen_revision, response, run) = loop {
             let seen_revision = self.with_session(|session| session.seen.revision());
-            let attempt =
-                if expects_secret { strong_read.attempt_expecting_secret().await } else { strong_read.attempt().await };
-            if let Some((response, run)) = attempt? {
+            if let Some((response, run)) = strong_read.attempt_for_secret(key, *pin).await? {
                 break (seen_revision, response, run);
             }
             if !accepts_standby {

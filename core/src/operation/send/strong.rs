@@ -9,21 +9,23 @@
 //! A wrapped read's 404 may be from a deposed leader, but a plain response may be from any stale node. So once a
 //! wrapped read has returned 404 or a token, only a wrapped response is accepted.
 
+mod probe;
+mod recheck;
+mod unwrap;
+
 use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
+use self::probe::SearchOutcome;
 use super::{CallResponse, Operation};
-use crate::call::{NodeRequirement, RequestSpec, ServerResponse, approval, wrapping};
-use crate::error::{Code, Error, Reason, Result};
+use crate::call::{RequestSpec, ServerResponse, wrapping};
+use crate::error::{Code, Error, Result};
 use crate::host::Host;
-use crate::route::leader::StandbyMode;
-use crate::route::search::{NextRound, ProbeSearch};
-use crate::route::{LeaderAccess, Route, Routing};
+use crate::route::search::ProbeSearch;
+use crate::route::{Route, Routing};
 use crate::rules::Rule;
-use crate::secret::SecretValue;
-use crate::session::nodes::NodeId;
-use crate::timeouts::{ATTEMPT_TIMEOUT, next_attempt_limit};
+use crate::timeouts::ATTEMPT_TIMEOUT;
 
 /// The TTL of a strong read's wrapping token. The token is unwrapped immediately, so the TTL hardly matters. An unusual
 /// value distinguishes this token from one that a control group returns with its own TTL.
@@ -37,25 +39,6 @@ const MAX_CONFIRMATIONS: u32 = 5;
 /// balancer may send every probe to the leader and no read, but consecutive reads reach each of up to five nodes.
 const MAX_REPEATS: u32 = 5;
 
-/// How many times a whole strong read is repeated if a secret that the client has seen is missing.
-const MAX_RECHECKS: u32 = 2;
-
-/// How many times a wrapped read is repeated after a truncated or non-JSON response. Each attempt may leave a wrapped
-/// copy of the secret on the server.
-const MAX_DAMAGED_RESPONSES: u32 = 3;
-
-/// The result of probing the nodes for the leader. A probe is a dummy write, which only the leader can complete.
-enum SearchOutcome {
-    /// The response of the node that passed a probe.
-    Read(CallResponse),
-    /// A probe passed, but the wrapped read after it failed. A load balancer may have sent it to another node.
-    Diverted,
-    /// No node is the leader or knows of one.
-    NoLeader,
-    /// Nodes respond, but none accepts the probe's write.
-    StandbysOnly,
-}
-
 impl<H: Host> Operation<'_, H> {
     /// Sends a strong read. If only standbys respond, it retries until the deadline.
     pub(crate) async fn read_strong(&self, spec: &Arc<RequestSpec>) -> Result<CallResponse> {
@@ -68,6 +51,17 @@ impl<H: Host> Operation<'_, H> {
     }
 }
 
+/// The strongest response that a wrapped read has had, weakest first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Evidence {
+    /// No wrapped read has had a result, so a plain response after a probe is the best available.
+    Nothing,
+    /// A 404, which a deposed leader can send too.
+    Missing,
+    /// A wrapping token, which only the leader can create.
+    Found,
+}
+
 /// The state of one strong read, kept across attempts.
 pub(crate) struct StrongRead<'a, H> {
     operation: &'a Operation<'a, H>,
@@ -75,12 +69,11 @@ pub(crate) struct StrongRead<'a, H> {
     /// Whether two requests may reach different nodes, because the only address may be a load balancer.
     may_be_load_balancer: bool,
     probes: ProbeSearch,
-    /// Whether any wrapped read has returned a token or 404. A plain response can't overrule either.
-    must_wrap: bool,
+    /// When the last attempt began to probe for the leader.
+    search_began: Option<Duration>,
+    evidence: Evidence,
     /// Whether the last attempt's wrapped read returned 404.
     is_missing: bool,
-    /// Whether any response has shown or wrapped the secret, or a deleted version of it.
-    was_found: bool,
     /// Until when a wrapped read is [repeated](MAX_REPEATS) without a probe. It is zero unless the address may reach a
     /// stale node: a wrapped read has failed although a probe passed, or a known secret is missing.
     repeat_until: Duration,
@@ -124,59 +117,19 @@ impl<'a, H: Host> StrongRead<'a, H> {
             spec,
             may_be_load_balancer,
             probes,
-            must_wrap: false,
+            search_began: None,
+            evidence: Evidence::Nothing,
             is_missing: false,
-            was_found: false,
             repeat_until: Duration::ZERO,
             damaged_responses: 0,
             unwrap_limit: ATTEMPT_TIMEOUT,
         }
     }
 
-    /// Returns `true` if the last attempt found the secret missing, but no node that could confirm it.
+    /// Returns `true` if the last attempt found the secret missing, but no node that could confirm it. Earlier
+    /// attempts don't count, because their 404 may be from a standby that has caught up since.
     pub fn is_missing(&self) -> bool {
         self.is_missing
-    }
-
-    /// Like [`Self::attempt`], for a secret that the client has seen. If that secret is missing, the read is repeated:
-    /// a load balancer may have chosen a deposed leader, or a lagging standby of a version before 2.6.2.
-    pub async fn attempt_expecting_secret(&mut self) -> Result<Option<CallResponse>> {
-        let operation = self.operation;
-        let began = operation.now();
-        let first = self.attempt().await?;
-        let is_missing = first.as_ref().is_some_and(|(response, _)| response.is_not_found());
-        if !is_missing || !self.may_be_load_balancer {
-            return Ok(first);
-        }
-        let duration = operation.now().saturating_sub(began);
-        for number in 0..MAX_RECHECKS {
-            // Leave most of the time to a change that may follow this read.
-            let budget = operation.deadline.saturating_sub(operation.now()) / 3;
-            if duration > budget || !self.may_reach_stale_node().await {
-                break;
-            }
-            let mut recheck = Self { must_wrap: self.must_wrap, ..Self::new(operation, self.spec, Some(budget)) };
-            if number == 0 {
-                recheck.repeat_until = operation.now().saturating_add(budget / 3);
-            }
-            let result = recheck.attempt().await;
-            self.must_wrap = recheck.must_wrap;
-            match result {
-                Ok(Some((response, run))) if shows_secret(&response) => return Ok(Some((response, run))),
-                Ok(Some((response, _))) if response.is_not_found() => {}
-                Err(error) if recheck.was_found => return Err(error),
-                // The secret may really be gone. If a failure replaced the 404, the client might never learn that.
-                _ => break,
-            }
-        }
-        Ok(first)
-    }
-
-    /// Returns `true` if the server may be a cluster whose nodes respond from their own data.
-    async fn may_reach_stale_node(&self) -> bool {
-        let access = self.operation.discover_leader_access().await;
-        let is_alone = self.operation.with_session(|session| session.leader.standbys() == StandbyMode::Absent);
-        matches!(access, Ok(LeaderAccess::WrappedOnly | LeaderAccess::Forwarded)) && !is_alone
     }
 
     /// Reads from the leader. Returns `None` if the only responses come from standbys that can't forward the request,
@@ -189,6 +142,11 @@ impl<'a, H: Host> StrongRead<'a, H> {
         }
         let wrapped = Arc::new(spec.wrapped(WRAP_TTL_SECONDS));
         let mut state = AttemptState::new(spec);
+        // The last attempt reached only standbys, and a load balancer would send this one to the same node.
+        if self.search_began.take().is_some() && self.may_be_load_balancer {
+            self.repeat_until = Duration::ZERO;
+            self.reconnect().await;
+        }
         loop {
             let read = if state.can_wrap {
                 Some(operation.send_request(wrapped.clone(), Routing::new(Route::Leader)).await)
@@ -196,8 +154,10 @@ impl<'a, H: Host> StrongRead<'a, H> {
                 None
             };
             self.is_missing = matches!(&read, Some(Ok((response, _))) if response.is_not_found());
-            self.must_wrap |= matches!(read, Some(Ok(_)));
-            let must_wrap = state.can_wrap && self.must_wrap;
+            if self.is_missing {
+                self.evidence = self.evidence.max(Evidence::Missing);
+            }
+            let must_wrap = state.can_wrap && self.evidence > Evidence::Nothing;
             let (response, run) = match read {
                 Some(Ok(read)) if !self.is_missing => read,
                 Some(Err(error)) if error.code() != Code::ServerError || error.is_outage() => {
@@ -212,9 +172,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
                 read => match self.probe_and_read(must_wrap.then_some(&wrapped), &mut state.last_error).await? {
                     SearchOutcome::Read(found) if must_wrap && shows_secret(&found.0) => found,
                     SearchOutcome::Read(found) => {
-                        let (response, _) = &found;
-                        let is_missing = response.is_not_found();
-                        self.was_found |= shows_secret(response);
+                        let is_missing = found.0.is_not_found();
                         let failed_to_wrap = matches!(read, Some(Err(_)));
                         if !self.needs_confirmation(&state, is_missing, failed_to_wrap) {
                             return Ok(Some(found));
@@ -227,7 +185,8 @@ impl<'a, H: Host> StrongRead<'a, H> {
                     }
                     SearchOutcome::Diverted => {
                         // The repeated reads found no secret either, so accept the 404 without a probe's confirmation.
-                        if let Some(Ok(missing)) = read.filter(|_| state.repeats == MAX_REPEATS) {
+                        let is_settled = state.repeats == MAX_REPEATS && self.evidence == Evidence::Missing;
+                        if let Some(Ok(missing)) = read.filter(|_| is_settled) {
                             return Ok(Some(missing));
                         }
                         self.repeat_until = operation.deadline;
@@ -250,7 +209,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
                     .map_err(|error| operation.annotate_error(&run, error))?;
                 continue;
             };
-            self.was_found = true;
+            self.evidence = Evidence::Found;
             state.repeats = 0;
             if let Some(read) = self.try_unwrap(&mut state, &token).await? {
                 return Ok(Some(read));
@@ -274,225 +233,9 @@ impl<'a, H: Host> StrongRead<'a, H> {
         let has_failed_probe = self.probes.rounds > 1;
         let reached_other_node = failed_to_wrap || (has_failed_probe && state.confirmations == 0);
         // The wrapped read returned no secret. The nodes therefore disagree unless the probed node returned 404, and no
-        // earlier search found the secret.
-        let nodes_disagree = !is_missing || self.was_found;
+        // earlier read wrapped the secret.
+        let nodes_disagree = !is_missing || self.evidence == Evidence::Found;
         nodes_disagree || reached_other_node
-    }
-
-    /// Unwraps `token`. Returns `None` if the read must start again: a failed unwrap may have consumed the token, so
-    /// the unwrap can't be retried.
-    async fn try_unwrap(&mut self, state: &mut AttemptState, token: &SecretValue) -> Result<Option<CallResponse>> {
-        let operation = self.operation;
-        let spec = self.spec;
-        // The wrapping token normally goes in the token header. Some proxies overwrite that header with their own
-        // token, and then it must go in the body. Start with the location that worked last time. After a rejection use
-        // the header, except for the third attempt, which tries the body.
-        let in_body = match state.rejected_unwraps {
-            0 => operation.with_session(|session| session.leader.unwraps_in_body()),
-            2 => true,
-            _ => false,
-        };
-        let unwrap = if in_body { wrapping::unwrap_with_client_token(token) } else { wrapping::unwrap(token) };
-        match self.send_unwrap(unwrap?.spec).await {
-            // The path has a control group: unwrapping only repeats the request, and returns another wrapping token.
-            // Stop wrapping, and find the leader with a probe instead.
-            Ok((response, _)) if approval::is_wrapped(&response.response) => {
-                state.can_wrap = false;
-                return Ok(None);
-            }
-            Ok((response, run)) if response.is_wrappable() && !response.is_blocked() => {
-                operation.with_session(|session| session.leader.record_unwrap(in_body));
-                return Ok(Some((response, run)));
-            }
-            // Each failed unwrap leaves a copy of the secret in storage, so give up if the endpoint stays blocked.
-            Ok((response, run)) if response.is_blocked() && state.rejected_unwraps > 0 && !in_body => {
-                return Err(operation.annotate_error(&run, leader_read_error(spec).with_reason(Reason::UnwrapBlocked)));
-            }
-            Ok((_, run)) => {
-                state.rejected_unwraps += 1;
-                state.last_error = operation.annotate_error(&run, leader_read_error(spec));
-            }
-            Err(error) if error.code() == Code::ClientClosed => return Err(error),
-            Err(error) => state.last_error = into_stale_read_error(spec, error),
-        }
-        let may_retry = operation.wait_to_retry().await;
-        if may_retry { Ok(None) } else { Err(state.last_error.clone()) }
-    }
-
-    /// Sends the unwrap request. Raises its time limit after a failure, because a large secret can be slow to download.
-    async fn send_unwrap(&mut self, spec: Arc<RequestSpec>) -> Result<CallResponse> {
-        let sent = self.operation.now();
-        let result = self.operation.with_attempt_limit(self.unwrap_limit).send_request(spec, Routing::default()).await;
-        let elapsed = self.operation.now().saturating_sub(sent);
-        if result.is_err() {
-            self.unwrap_limit = self.unwrap_limit.max(next_attempt_limit(elapsed));
-        }
-        result
-    }
-
-    /// Handles a `response` to a wrapped read that has no wrapping token. Pauses before a retry if the response looks
-    /// damaged, and fails otherwise.
-    ///
-    /// After an error with [`Reason::NotWrapped`], changes skip their strong reads for a while. A temporary problem
-    /// must not have that effect, such as one damaged response or the error page of a restarting proxy.
-    async fn on_missing_wrapping_token(&mut self, response: &ServerResponse) -> Result<()> {
-        let not_wrapped = leader_read_error(self.spec).with_reason(Reason::NotWrapped);
-        let is_truncated = response.is_truncated();
-        if response.response.is_json() && !is_truncated {
-            return Err(not_wrapped);
-        }
-        self.damaged_responses += 1;
-        let is_persistent = self.damaged_responses > MAX_DAMAGED_RESPONSES;
-        if is_persistent && !is_truncated {
-            return Err(not_wrapped);
-        }
-        let may_retry = if is_persistent { false } else { self.operation.wait_to_retry().await };
-        if !may_retry {
-            return Err(stale_read_error(
-                self.spec.path(),
-                "the response to the wrapped read is truncated or isn't OpenBao's",
-            ));
-        }
-        Ok(())
-    }
-
-    /// Closes the connection after a failed probe, so that a load balancer can route the next one to another node. Does
-    /// nothing if another search has reconnected since `probe_sent_at`.
-    async fn reconnect(&self, probe_sent_at: Duration) {
-        let operation = self.operation;
-        let now = operation.now();
-        if operation.with_session(|session| session.leader.begin_reconnect(probe_sent_at, now)) {
-            drop(operation.send(&wrapping::close_connection_call(), Route::Any).await);
-            let now = operation.now();
-            operation.with_session(|session| session.leader.end_reconnect(now));
-        }
-    }
-
-    /// Probes the nodes with a dummy write, and reads from the first node that accepts it. That read is `wrapped`,
-    /// if it is given. Stores each failure in `last_error`.
-    async fn probe_and_read(
-        &mut self,
-        wrapped: Option<&Arc<RequestSpec>>,
-        last_error: &mut Error,
-    ) -> Result<SearchOutcome> {
-        let operation = self.operation;
-        let spec = self.spec;
-        let to_leader = Routing::new(Route::Leader);
-        loop {
-            let nodes = operation.with_session(|session| session.nodes.in_order());
-            self.probes.begin_round(nodes.len());
-            let limit = operation.with_session(|session| session.timeouts.probe_limit(self.probes.rounds, nodes.len()));
-            let probe_sent_at = operation.now();
-            for &node in &nodes {
-                let probe = wrapping::leader_probe_call(WRAP_TTL_SECONDS)?.spec;
-                let probe = self.probe_operation(node, limit).send_request(probe, to_leader).await;
-                let may_reach_other_node = probe.is_ok() && self.may_be_load_balancer;
-                let read = match probe {
-                    Ok((response, _)) if response.is_success() => {
-                        self.read_at_probed_node(wrapped.unwrap_or(spec), node, limit).await
-                    }
-                    Ok((_, run)) => {
-                        let denied = leader_read_error(spec).with_reason(Reason::ProbeDenied);
-                        *last_error = operation.annotate_error(&run, denied.with_advice("grant update on that path"));
-                        self.probes.denials += 1;
-                        continue;
-                    }
-                    Err(error) => Err(error),
-                };
-                match read {
-                    Err(error) if matches!(error.code(), Code::ClientClosed | Code::AuthenticationFailed) => {
-                        return Err(error);
-                    }
-                    Err(error) if wrapped.is_some() && may_reach_other_node && is_node_failure(&error) => {
-                        *last_error = into_stale_read_error(spec, error);
-                        let may_retry = operation.wait_to_retry().await;
-                        return if may_retry { Ok(SearchOutcome::Diverted) } else { Err(last_error.clone()) };
-                    }
-                    Err(error) => {
-                        self.probes.record_failure(&error);
-                        *last_error = into_stale_read_error(spec, error);
-                    }
-                    // A wrapping token proves that the leader responded, on whichever connection.
-                    Ok(read) if wrapped.is_some() && read.0.is_success() => return Ok(SearchOutcome::Read(read)),
-                    // Discard this response. A retry or a token request since the probe may have opened a new
-                    // connection, which the load balancer may have routed to a standby. That standby's 404 would be
-                    // mistaken for the leader's.
-                    Ok((_, run)) if !run.is_single_request && may_reach_other_node => {
-                        *last_error = leader_read_error(spec)
-                    }
-                    Ok(read) => return Ok(SearchOutcome::Read(read)),
-                }
-            }
-            let can_reconnect = operation.client.host.closes_connections();
-            let left = operation.deadline.saturating_sub(operation.now());
-            let pause = self.probes.end_round(can_reconnect, operation.with_session(|session| session.pace), left);
-            // Every node denied the probe, so the token lacks the capability and another round won't help.
-            if self.probes.denials == nodes.len() {
-                return Err(last_error.clone());
-            }
-            let may_retry = operation.wait_to_retry_after(pause).await;
-            if !may_retry {
-                return Err(last_error.clone());
-            }
-            if self.probes.rounds == 1 {
-                // Discovery may learn the cluster's index, which makes standbys forward the next probes to the leader.
-                drop(operation.discover_leader_access().await);
-            }
-            let now = operation.now();
-            match self.probes.next_round(now, can_reconnect) {
-                NextRound::Probe => {}
-                NextRound::Reconnect => self.reconnect(probe_sent_at).await,
-                NextRound::PlainRead => {
-                    let read = operation.send_request(spec.clone(), to_leader).await?;
-                    // A standby may have served this read, so accept only a 404. For any other response, report
-                    // `StandbysOnly`: the caller can then send a plain read and check that read for staleness.
-                    let is_missing = read.0.is_not_found();
-                    return Ok(if is_missing { SearchOutcome::Read(read) } else { SearchOutcome::StandbysOnly });
-                }
-                NextRound::StandbysOnly => return Ok(SearchOutcome::StandbysOnly),
-                NextRound::NoLeader => {
-                    let failure = (last_error.clone().without_response(), None);
-                    operation.with_session(|session| {
-                        session.breaker.open_after_failure(NodeRequirement::Leader, now, nodes.len(), failure)
-                    });
-                    return Ok(SearchOutcome::NoLeader);
-                }
-            }
-        }
-    }
-
-    /// Returns the operation that probes `node` with the attempt limit `limit`, or a longer one for a slow connection.
-    ///
-    /// Otherwise a connected standby could keep the search from ever reaching the leader: each of its quick responses
-    /// resets the limits that the other nodes' timeouts have raised.
-    fn probe_operation(&self, node: NodeId, limit: Duration) -> Operation<'a, H> {
-        let time_to_connect = self.operation.with_session(|session| {
-            session.timeouts.allowance_to_connect_slowly().filter(|_| !session.nodes.is_connected(node))
-        });
-        // The link may have become fast again, and the node may hang. So leave half of the time for the other nodes.
-        let max_limit = self.operation.deadline.saturating_sub(self.operation.now()) / 2;
-        let limit = time_to_connect.map_or(limit, |needed| needed.min(max_limit).max(limit));
-        self.operation.sub_operation(Some(node), Duration::MAX).with_attempt_limit(limit)
-    }
-
-    /// Sends `read` to `node`, which has just passed a probe. `probe_limit` was that probe's timeout.
-    async fn read_at_probed_node(
-        &mut self,
-        read: &Arc<RequestSpec>,
-        node: NodeId,
-        probe_limit: Duration,
-    ) -> Result<CallResponse> {
-        self.operation.with_session(|session| {
-            session.nodes.record_acknowledged_write(node);
-            session.close_circuits(NodeRequirement::Leader);
-        });
-        let limit = self.probes.read_limit(probe_limit);
-        let at_node = self.operation.sub_operation(Some(node), limit).with_attempt_limit(limit);
-        let read = at_node.send_request(read.clone(), Routing::new(Route::Leader)).await;
-        if read.as_ref().is_err_and(|error| error.code() == Code::DeadlineExceeded) {
-            self.probes.record_read_timeout(limit);
-        }
-        read
     }
 }
 
@@ -500,11 +243,6 @@ impl<'a, H: Host> StrongRead<'a, H> {
 /// for example, a node that doesn't know the token yet returns 403.
 fn shows_secret(response: &ServerResponse) -> bool {
     response.is_success() || response.is_deleted_version()
-}
-
-/// Returns `true` if a node responded that it can neither execute a request nor forward it.
-fn is_node_failure(error: &Error) -> bool {
-    matches!(error.code(), Code::ServerError | Code::NoLeader)
 }
 
 /// Converts a transient or indeterminate failure into [`Code::StaleRead`]. Returns other errors unchanged.

@@ -81,3 +81,26 @@ fn plain_response_is_not_accepted_once_the_leader_has_wrapped_the_secret() {
     let (world, client) = world.and_client(1);
     assert_eq!(world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap().version(), 2);
 }
+
+#[test]
+fn unconfirmed_404_does_not_overrule_a_wrapping_token() {
+    let mut has_wrapped = false;
+    let mut follows_probe = false;
+    let world = World::new(move |seen| {
+        let is_probe = seen.target == "/v1/sys/wrapping/wrap";
+        let is_diverted = std::mem::replace(&mut follows_probe, is_probe);
+        match seen.target.as_str() {
+            _ if is_probe => json(200, wrap_info("probe")),
+            "/v1/sys/wrapping/unwrap" => errors(400, "wrapping token is not valid or does not exist"),
+            _ if is_diverted => errors(500, "internal error"),
+            _ if has_wrapped => nothing(),
+            _ => {
+                has_wrapped = true;
+                json(200, wrap_info("token"))
+            }
+        }
+    });
+    let (world, client) = world.and_client(1);
+    let error = world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap_err();
+    assert_eq!(error.code(), Code::StaleRead);
+}

@@ -277,6 +277,45 @@ fn secret_that_a_recheck_has_wrapped_is_not_reported_missing() {
 }
 
 #[test]
+fn secret_that_a_recheck_has_wrapped_is_not_reported_missing_by_standbys() {
+    let (cluster, client) = seen_behind_one_address();
+    let mut reads = 0;
+    cluster.proxy(move |seen, _| {
+        let is_read = seen.target == "/v1/secret/data/app";
+        reads += usize::from(is_read);
+        match reads {
+            ..=3 if is_read => Some(scenario::nothing()),
+            ..=3 => probe_at_leader(seen),
+            4 if is_read => None,
+            _ if is_read && !seen.is_wrapped() => Some(scenario::nothing()),
+            _ => Some(errors(500, "internal error")),
+        }
+    });
+    assert_eq!(cluster.world.run(client.read(URI)).unwrap_err().code(), Code::StaleRead);
+}
+
+/// Found by the simulator's search with two faults.
+#[test]
+fn strong_read_still_changes_its_connection_after_a_long_search() {
+    let mut is_at_leader = false;
+    let world = World::of_closing_connections(move |seen| match seen.target.as_str() {
+        // This request closes its connection.
+        target if target.contains("perfstandbyok") => {
+            is_at_leader = seen.at > 20 * SECOND;
+            scenario::health(true, "primary")
+        }
+        target if target.starts_with("/v1/sys/health") => scenario::health(true, "primary"),
+        _ if !is_at_leader => errors(500, "internal error"),
+        _ if seen.is_wrapped() => scenario::json(200, scenario::wrap_info("token")),
+        _ => scenario::secret(1),
+    });
+    let (world, client) = world.with_health().and_client(1);
+    let secret = world.run(client.read_with(URI, baokit_core::ReadOptions::new().strong())).unwrap();
+    assert_eq!(secret.version(), 1);
+    assert!(world.seen().len() < 200, "{} requests", world.seen().len());
+}
+
+#[test]
 fn secret_that_another_client_removed_is_confirmed_missing_only_once() {
     let (cluster, client) = seen_behind_one_address();
     cluster.change("DELETE", "secret/metadata/app", json!({}));
@@ -290,17 +329,51 @@ fn secret_that_another_client_removed_is_confirmed_missing_only_once() {
     }
 }
 
+/// Found by the simulator's seed 861009476.
 #[test]
-fn failed_recheck_does_not_hide_that_a_secret_is_missing() {
+fn failed_rechecks_fail_two_reads_and_then_the_404_is_accepted() {
     let (cluster, client) = seen_behind_one_address();
     cluster.change("DELETE", "secret/metadata/app", json!({}));
     cluster.replicate();
-    let mut successful_reads = 0..3;
+    for expected in [Code::StaleRead, Code::StaleRead, Code::SecretNotFound] {
+        let mut successful_reads = 0..3;
+        cluster.proxy(move |seen, _| {
+            let fails = seen.target == "/v1/secret/data/app" && successful_reads.next().is_none();
+            fails.then(|| errors(503, "Vault is sealed")).or_else(|| probe_at_leader(seen))
+        });
+        assert_eq!(cluster.world.run(client.read(URI)).unwrap_err().code(), expected);
+        cluster.world.pass(60);
+    }
+}
+
+/// Found by the simulator's seed 861045309.
+#[test]
+fn version_that_the_client_has_seen_survives_a_stale_404_after_the_probe() {
+    let (cluster, client) = seen_behind_one_address();
+    let mut stale_responses = 0..3;
     cluster.proxy(move |seen, _| {
-        let fails = seen.target == "/v1/secret/data/app" && successful_reads.next().is_none();
-        fails.then(|| errors(503, "Vault is sealed")).or_else(|| probe_at_leader(seen))
+        let is_stale = seen.target.ends_with("?version=1") && stale_responses.next().is_some();
+        is_stale.then(scenario::nothing).or_else(|| probe_at_leader(seen))
     });
-    assert_eq!(cluster.world.run(client.read(URI)).unwrap_err().code(), Code::SecretNotFound);
+    assert_eq!(cluster.world.run(client.read(format!("{URI}?version=1"))).unwrap().version(), 1);
+}
+
+#[test]
+fn pruned_version_is_rechecked_once_and_only_if_it_is_recent() {
+    let (cluster, client) = seen_behind_one_address();
+    cluster.change("POST", "secret/metadata/app", json!({"max_versions": 2}));
+    for _ in 0..11 {
+        cluster.change("POST", "secret/data/app", json!({"data": {"key": "value"}}));
+    }
+    cluster.replicate();
+    assert_eq!(version(&cluster, &client), 12);
+    cluster.proxy(|seen, _| probe_at_leader(seen));
+    for (pin, expected_probes) in [(2, 1), (10, 3), (10, 1), (9, 1)] {
+        cluster.world.forget();
+        let error = cluster.world.run(client.read(format!("{URI}?version={pin}"))).unwrap_err();
+        let probes = cluster.world.seen().iter().filter(|seen| seen.target == "/v1/sys/wrapping/wrap").count();
+        assert_eq!((error.code(), probes), (Code::VersionNotFound, expected_probes), "version {pin}");
+    }
 }
 
 /// Found by the simulator's seed 81050479.

@@ -15,7 +15,7 @@ use baokit_core::config::Consistency;
 use crate::balancer::Balancing;
 use crate::checker;
 use crate::cluster::{Cluster, Era};
-use crate::history::{Kind, Transfer, Violation};
+use crate::history::{Invariant, Kind, Transfer, Violation};
 use crate::profile::{ClientProfile, Profile};
 use crate::random::Random;
 use crate::run::Plan;
@@ -29,6 +29,9 @@ pub(crate) const RULES: [(&str, &str); 2] =
 
 const NODES: usize = 3;
 const DEADLINE: Duration = Duration::from_secs(30);
+
+/// A change that sends more requests is stuck in a loop, and extending its schedule would take hours.
+const MAX_REQUESTS: usize = 100;
 
 /// Long enough for every standby to catch up.
 const SETTLING: Duration = Duration::from_secs(1);
@@ -88,10 +91,17 @@ impl Scenario {
 
     /// Runs the schedule `events`, and every schedule that extends it with up to `faults` more faults.
     fn explore(&self, events: &mut Events, faults: usize, plan: &Plan, findings: &Mutex<Findings>) {
-        let (world, violations) = self.play(events, plan);
-        self.record(events, &violations, plan, &mut findings.lock().unwrap_or_else(PoisonError::into_inner));
+        let (world, mut violations) = self.play(events, plan);
         let requests = world.schedule.take().map_or(0, |schedule| schedule.position);
         drop(world);
+        if requests > MAX_REQUESTS {
+            let text = format!("the change sent {requests} requests");
+            violations.push(Violation { invariant: Invariant::NeverSettles, text });
+        }
+        self.record(events, &violations, plan, &mut findings.lock().unwrap_or_else(PoisonError::into_inner));
+        if requests > MAX_REQUESTS {
+            return;
+        }
         let last = events.last().copied();
         let choices = self.choices(events, faults);
         for position in last.map_or(0, |(position, _)| position)..=requests {
