@@ -46,7 +46,7 @@ def schedule(lanes: dict[str, str], run_part: Callable[[str], None]) -> None:
     def names(lane: str) -> list[str]:
         return [name for name in lanes if lanes[name] == lane]
 
-    is_parallel = names(IDLE) and names(BUSY)
+    is_parallel = (names(IDLE) or names(LIGHT)) and names(BUSY)
     for name in names(FIRST) if is_parallel else lanes:
         run_part(name)
     if is_parallel:

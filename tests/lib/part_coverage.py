@@ -26,7 +26,7 @@ def coverage(part: Part) -> None:
     tests = [*tool, "--no-report", *packages, "--tests", "--", "--skip", "tests::seeds", "--skip", "tests::leases"]
     part.require("the tests", tests, env=env, timeout=built.LIMIT)
     for title, options in WORKLOADS.items():
-        simulation = [*tool, "run", "--no-report", "-p", "simulation", "--locked", "--", "--seeds", "100", *options]
+        simulation = [*tool, "run", "--no-report", "-p", "simulation", "--locked", "--", "--seeds", "300", *options]
         part.require(title, simulation, env=env, timeout=built.LIMIT)
     report = [*tool, "report", "--ignore-filename-regex", OTHER_FILES]
     part.check("the report", [*report, "--html", "--output-dir", REPORT], env=env)

@@ -20,6 +20,8 @@ FUZZ = "--manifest-path=tests/fuzz/Cargo.toml"
 REAL = {
     "baokit-openbao", "ha-cluster", "chaos", "rotate-postgres", "pool-postgres", "secrets-api", "baokit-released", "baokit-cli",
 }
+# Their tests run on virtual time, so a busy machine can't fail them.
+SANS_IO = {"baokit-core", "baokit-core-testing", "baokit-service"}
 WASM_TARGET = "wasm32-unknown-unknown"
 WASM_IMPORTS = "JSON.stringify(WebAssembly.Module.imports(new WebAssembly.Module(fs.readFileSync(process.argv[1]))))"
 
@@ -43,10 +45,15 @@ def build(part: Part) -> None:
     built.lint(part, built.WORKSPACE)
 
 
+def core(part: Part) -> None:
+    """unit and integration tests of core and the service, without sockets"""
+    built.test(part, SANS_IO.__contains__, scope=built.CLIENT_SCOPE)
+
+
 def rust(part: Part) -> None:
-    """unit and integration tests of the client and the service in Rust, with the shared vectors"""
+    """unit and integration tests of the Rust client, with the shared vectors"""
     report = {"VECTORS_REPORT": str(servers.new_report("rust"))}
-    built.test(part, lambda package: package not in REAL, scope=built.CLIENT_SCOPE, env=report)
+    built.test(part, lambda package: package not in REAL | SANS_IO, scope=built.CLIENT_SCOPE, env=report)
 
 
 def others(part: Part) -> None:
@@ -159,7 +166,8 @@ def simulation(part: Part) -> None:
     command = ["cargo", "run", "--release", "--locked", "-p", "simulation", "--features", "broken-rules", "--", "--seeds"]
     # Full optimisation would take longer than it saves.
     env = {"CARGO_PROFILE_RELEASE_LTO": "off", "CARGO_PROFILE_RELEASE_CODEGEN_UNITS": "16"}
-    part.check("simulation", [*command, "1000"], expect=says("1000 seeds, 0 violations"), env=env, timeout=2 * built.LIMIT)
+    env["CARGO_PROFILE_RELEASE_OVERFLOW_CHECKS"] = "true"
+    part.check("simulation", [*command, "1000"], expect=_campaign_problem, env=env, timeout=2 * built.LIMIT)
     part.check("kept credentials", [*command, "3000", "--leases"], expect=says("3000 seeds, 0 violations"), env=env)
     part.check("slow links", [*command, "1000", "--slow"], expect=says("1000 seeds, 0 violations"), env=env)
     part.check("overload", [*command, "100", "--overload"], expect=says("100 seeds, 0 violations"), env=env)
@@ -168,6 +176,14 @@ def simulation(part: Part) -> None:
     # Each rule stops at the first seed that notices it.
     variants = [*command, "3000", "--variants", "--first-seed", "1"]
     part.check("every rule that is left out is noticed", variants, env=env, timeout=built.LIMIT)
+
+
+def _campaign_problem(text: str) -> object:
+    never = re.findall(r"^never injected: (.+)$", text, re.MULTILINE)
+    # The simulator's `profile` disables this fault.
+    if never != ["request delivered twice, second response returned"]:
+        return f"the faults that were never injected are {never}"
+    return says("1000 seeds, 0 violations")(text)
 
 
 def broken_rules(part: Part) -> None:

@@ -90,7 +90,8 @@ REGISTRIES = "Linux x86-64 Maven Node curl gh gpg"
 USUAL = {
     "format": Suite(part_rust.format_, "rust", "", WORKSPACE, FIRST),
     "lint": Suite(part_rust.lint, "rust", "", WORKSPACE + "*.py *.pyi tests/lint", FIRST),
-    "rust": Suite(part_rust.rust, "rust", "", EVERY_LANGUAGE + "docs tests/docs tests/telemetry examples/quickstart", IDLE),
+    "core": Suite(part_rust.core, "rust", "", EVERY_LANGUAGE + "docs", BUSY),
+    "rust": Suite(part_rust.rust, "rust", "", EVERY_LANGUAGE + "docs tests/docs tests/telemetry examples/quickstart", LIGHT),
     "quickstart": Suite(part_rust.quickstart, "rust", "OpenBao", RUST + "examples/quickstart", IDLE),
     "flow": Suite(part_flow.flow, "rust", "OpenBao", PYTHON, IDLE),
     "cli": Suite(part_cli.cli, "rust", "Linux OpenBao", CLI + "examples/cli tests/vectors docs", IDLE),
@@ -203,7 +204,7 @@ NIGHTLY = {
     ),
     "failover": Suite(part_apps.failover, "apps", "Linux OpenBao HAProxy Maven", FFI + CLUSTER + "tests/platforms/failover"),
     "robolectric": Suite(part_android.robolectric, "android", "Linux x86-64 Maven conda", FFI),
-    "android": Suite(part_android.android, "android", "Maven conda", FFI),
+    "android": Suite(part_android.android, "android", "Linux x86-64 Maven conda", FFI),
     "targets": Suite(part_mobile.targets, "android", "", FFI),
     "windows": Suite(
         part_windows.windows, "windows", "Linux x86-64 OpenBao Maven conda", PYTHON + FFI + "tests/platforms/windows"
@@ -215,7 +216,7 @@ NIGHTLY = {
     "sizes-limit": Suite(part_sizes.sizes_limit, "apps", "Linux Maven Node", EVERY_LANGUAGE),
     "bench": Suite(part_rust.bench, "benchmarks", "", CORE + "tests/bench"),
     "times": Suite(part_rust.times, "benchmarks", "", RUST + "tests/bench"),
-    "peers": Suite(part_rust.peers, "benchmarks", "OpenBao HAProxy Maven Node", EVERY_LANGUAGE + "tests/bench"),
+    "peers": Suite(part_rust.peers, "benchmarks", "OpenBao HAProxy Maven Node conda", EVERY_LANGUAGE + "tests/bench"),
     "cli-times": Suite(part_cli.times, "benchmarks", "OpenBao", CLI + "tests/bench"),
 }
 # release.yml names these itself.
@@ -233,7 +234,7 @@ RELEASE = {
 }
 SUITES = USUAL | MORE | NIGHTLY | RELEASE
 GROUPS = {
-    "quick": {name: SUITES[name] for name in ("format", "lint", "rust", "docs")},
+    "quick": {name: SUITES[name] for name in ("format", "lint", "core", "rust", "docs")},
     "usual": USUAL,
     "more": MORE,
     "nightly": NIGHTLY,

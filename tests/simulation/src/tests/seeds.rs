@@ -1,10 +1,9 @@
-//! End-to-end tests: runs are deterministic, every enabled fault is injected, and core upholds the
-//! expected invariants.
+//! End-to-end tests: runs are deterministic, and core upholds the invariants in runs that once failed.
 
 use std::collections::hash_map::DefaultHasher;
 use std::hash::{Hash, Hasher};
 
-use crate::campaign::{Campaign, Verdict};
+use crate::campaign::Verdict;
 use crate::cluster::Era;
 use crate::history::{Kind, Operation};
 use crate::profile::Profile;
@@ -54,17 +53,6 @@ fn fault_free_run_has_no_unexpected_indeterminate_results() {
 }
 
 #[test]
-fn campaign_covers_enabled_faults_without_violations() {
-    let plan = Plan::default();
-    let verdict = Campaign { first: 1, count: 300, threads: 2, plan, survey: true, progress: false }.run();
-    assert_eq!(verdict.violations, std::collections::BTreeMap::new());
-    assert_eq!(verdict.seeds, 300);
-    let never = verdict.tally.never();
-    // This fault is disabled in `profile`.
-    assert_eq!(never, ["request delivered twice, second response returned"]);
-}
-
-#[test]
 fn only_rare_inefficiencies_are_tolerated() {
     for (name, count, failures) in [("needless-fallback", 5, 0), ("needless-fallback", 6, 6), ("stale-read", 1, 1)] {
         let verdict = Verdict { seeds: 5000, violations: [(name, (count, Vec::new()))].into(), ..Verdict::default() };
@@ -89,7 +77,7 @@ fn search_for_the_leader_uses_its_whole_deadline() {
 /// In these runs, a load balancer sends several requests of a strong read to a deposed leader.
 #[test]
 fn deposed_leader_does_not_decide_a_strong_read() {
-    for seed in [861_003_487, 861_004_405, 861_013_575, 861_017_917] {
+    for seed in [861_003_487, 861_004_405, 861_009_476, 861_013_575, 861_017_917, 861_045_309] {
         assert_eq!(run(seed, &Plan::default()).violations, [], "seed {seed}");
     }
 }
