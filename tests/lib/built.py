@@ -22,7 +22,7 @@ CLIENT = [
     "baokit-python", "baokit-python-testing", "baokit-service", "baokit-vectors", "quickstart",
 ]
 CLIENT_SCOPE = (*(word for name in CLIENT for word in ("-p", name)), "--features", "baokit/axum,baokit/ring", "--locked")
-KINDS = ["--lib", "--bins", "--tests", "--examples"]  # All but the documentation's, which are the part docs.
+KINDS = ["--lib", "--bins", "--tests"]  # The suite `docs` has the doc tests.
 LINTED = {"RUSTC_WORKSPACE_WRAPPER": "clippy-driver"}
 # Writes down what is public in each library, as JSON.
 RUSTDOC, PUBLIC_ITEMS = ROOT / "tests" / "lib" / "rustdoc", ROOT / "target" / "public-items"
@@ -64,7 +64,8 @@ def build(scope):
     """Compiles and lints packages and their tests, once in a run. Returns what cargo tells programs, and what is wrong."""
     tools.rustup_component("clippy", ["clippy-driver", "--version"])
     # `cargo test` would also compile a test harness for each target with `test = false`, such as the Python module.
-    command = ["cargo", "build", *scope, *KINDS, "--message-format=json"]
+    examples = ["--examples"] if scope == WORKSPACE else []
+    command = ["cargo", "build", *scope, *KINDS, *examples, "--message-format=json"]
     status, text = run(command, timeout=LIMIT, env=LINTED)
     messages = [json.loads(line) for line in text.splitlines() if line.startswith('{"reason":')]
     for one in messages:

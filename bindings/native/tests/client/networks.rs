@@ -1,19 +1,16 @@
 //! Tests the host on networks that misbehave: silent handshakes, dropped connections, proxies and gateways.
 
-#![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
-
-mod support;
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use baokit::{Client, Code};
 use futures_util::future::join_all;
-use support::{MockServer, SECRET, URI, builder, child, json, response};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Barrier;
+
+use crate::support::{MockServer, SECRET, URI, builder, child, json, response};
 
 #[tokio::test]
 async fn gateway_gets_its_header_and_is_told_not_to_compress() {
@@ -52,9 +49,10 @@ async fn print_error_of_unreachable_server() {
 
 #[test]
 fn unreachable_server_error_names_an_ignored_proxy() {
-    let output = child("print_error_of_unreachable_server", &[("HTTPS_PROXY", "http://ada:hunter2@127.0.0.1:2")]);
+    let output =
+        child("networks::print_error_of_unreachable_server", &[("HTTPS_PROXY", "http://ada:hunter2@127.0.0.1:2")]);
     assert!(output.contains("HTTPS_PROXY is set") && !output.contains("hunter2"), "{output}");
-    let output = child("print_error_of_unreachable_server", &[]);
+    let output = child("networks::print_error_of_unreachable_server", &[]);
     assert!(output.contains("SERVER_UNREACHABLE") && !output.contains("HTTPS_PROXY"), "{output}");
 }
 

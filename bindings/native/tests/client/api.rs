@@ -1,10 +1,6 @@
 //! Tests the parts of the API that only Rust has: conversions, typed setters, handles and the details of errors.
 
-#![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
-
-#[path = "api/futures.rs"]
 mod futures;
-mod support;
 
 use std::collections::{BTreeMap, HashMap};
 use std::error::Error as _;
@@ -17,7 +13,8 @@ use baokit::{
 use baokit_devserver::DevServer;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use support::{Behaviour, MockServer, URI};
+
+use crate::support::{self, Behaviour, MockServer, URI};
 
 const DATABASE: &str = "openbao+kv2://secret/app/db";
 

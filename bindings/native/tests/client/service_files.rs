@@ -1,8 +1,5 @@
 //! Tests file pointers on real files: allowed files are readable, and nothing escapes the folder.
 
-#![cfg(all(feature = "service", unix))]
-#![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
-
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};

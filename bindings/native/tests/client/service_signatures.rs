@@ -1,10 +1,7 @@
 //! Tests that the native verifier and the Rust implementation accept the same access tokens and DPoP proofs.
 
-#![cfg(feature = "service")]
-#![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
-
 #[allow(dead_code, reason = "shared with the service's tests")]
-#[path = "../../../core/service/tests/service/bearer/keys.rs"]
+#[path = "../../../../core/service/tests/service/bearer/keys.rs"]
 mod keys;
 
 use std::future::pending;

@@ -1,7 +1,5 @@
 //! Tokens and the cache keep aging while the system is suspended.
 
-#![allow(clippy::unwrap_used)]
-
 use std::cell::Cell;
 use std::time::Duration;
 
@@ -85,7 +83,7 @@ fn native_clock_counts_suspended_time() {
         eprintln!("time namespaces are unavailable: checking the clock without a suspension");
         return native_clock_matches_uptime();
     }
-    let test = ["--exact", "native_clock_matches_uptime"];
+    let test = ["--exact", "suspend::native_clock_matches_uptime"];
     let output = unshare().arg(std::env::current_exe().unwrap()).args(test).output().unwrap();
     let report = String::from_utf8_lossy(&output.stdout);
     assert!(report.contains("1 passed"), "{report}");

@@ -1,8 +1,5 @@
 //! Tests that `doctor --env-file` reports likely mistakes and settings that would prevent startup.
 
-#![cfg(feature = "doctor")]
-#![allow(clippy::unwrap_used)]
-
 use std::fs;
 use std::path::PathBuf;
 

@@ -1,8 +1,5 @@
 //! Tests the YAML provider (lookup, reloading, parse errors, the development-only guard) and YAML policy files.
 
-#![cfg(feature = "service")]
-#![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
-
 use std::fs;
 use std::path::PathBuf;
 

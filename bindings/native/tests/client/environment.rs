@@ -1,19 +1,15 @@
 //! Tests configuration from environment variables, the files they refer to, and the resulting warnings. Each case runs
 //! in a child process, since a multithreaded process can't change its environment safely.
 
-#![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
-
 #[cfg(all(feature = "aws", feature = "axum"))]
-#[path = "environment/aws.rs"]
 mod aws;
-#[path = "environment/identity.rs"]
 mod identity;
-mod support;
 
 use std::path::PathBuf;
 
 use baokit::{Client, Code};
-use support::{CAPTURE, MockServer, SECRET, TestCa, URI, child, json as json_response};
+
+use crate::support::{CAPTURE, MockServer, SECRET, TestCa, URI, child, json as json_response};
 
 /// A response that serves both a login and a read.
 const LOGIN_AND_SECRET: &str = r#"{
@@ -46,8 +42,10 @@ impl Drop for TempFolder {
 
 /// Reads a secret in a child process. Returns the result and the whole log, after checking them for canaries.
 fn logged_child(variables: &[(&str, &str)]) -> String {
-    let printed =
-        child("child_main", &[variables, &[("TENANT_ALLOWED_MOUNTS", "secret"), ("WHOLE_LOG", "1")]].concat());
+    let printed = child(
+        "environment::child_main",
+        &[variables, &[("TENANT_ALLOWED_MOUNTS", "secret"), ("WHOLE_LOG", "1")]].concat(),
+    );
     assert!(!printed.contains("canary"), "{printed}");
     printed
 }
@@ -88,7 +86,7 @@ async fn tls_variables_are_honoured() {
     ];
     let client = [("OPENBAO_CLIENT_CERT", certificate.as_str()), ("OPENBAO_CLIENT_KEY", key.as_str())];
 
-    let with = |more: &[(&str, &str)]| child("child_main", &[&base[..], &client[..], more].concat());
+    let with = |more: &[(&str, &str)]| child("environment::child_main", &[&base[..], &client[..], more].concat());
     let trusted = with(&[("OPENBAO_CACERT", ca_file.as_str())]);
     assert!(trusted.contains("result: 1\n") && !trusted.contains("WARN"), "{trusted}");
     let bundle = with(&[("REQUESTS_CA_BUNDLE", ca_file.as_str())]);
@@ -102,7 +100,10 @@ async fn tls_variables_are_honoured() {
     );
     let absent = with(&[("OPENBAO_CACERT", "/absent/ca.pem")]);
     assert!(absent.contains("INVALID_SETTING") && absent.contains("/absent/ca.pem"), "{absent}");
-    assert!(child("child_main", &[]).contains("MISSING_SETTING"), "an empty environment names what is missing");
+    assert!(
+        child("environment::child_main", &[]).contains("MISSING_SETTING"),
+        "an empty environment names what is missing"
+    );
     std::fs::remove_dir_all(folder).unwrap();
 }
 
@@ -117,10 +118,11 @@ async fn invalid_ca_bundle_fails_https_but_only_warns_for_http() {
     let file = file.to_str().unwrap();
     for (key, path) in [("SSL_CERT_FILE", "/absent/ca.pem"), ("REQUESTS_CA_BUNDLE", file), ("VAULT_CACERT", folder)] {
         let base = [("VAULT_TOKEN", "root"), ("TENANT_ALLOWED_MOUNTS", "secret"), (key, path)];
-        let plain = child("child_main", &[&base[..], &[("OPENBAO_URL", server.url.as_str())]].concat());
+        let plain = child("environment::child_main", &[&base[..], &[("OPENBAO_URL", server.url.as_str())]].concat());
         assert!(plain.contains("result: 1\n"), "{plain}");
         assert!(plain.contains(&format!("{key} {path} can't be used")), "{plain}");
-        let secured = child("child_main", &[&base[..], &[("OPENBAO_URL", "https://127.0.0.1:1")]].concat());
+        let secured =
+            child("environment::child_main", &[&base[..], &[("OPENBAO_URL", "https://127.0.0.1:1")]].concat());
         assert!(secured.contains(&format!("INVALID_SETTING: {key} {path}")), "{secured}");
     }
     std::fs::remove_dir_all(folder).unwrap();
@@ -143,13 +145,13 @@ mod service {
     #[test]
     fn quoted_values_are_accepted_and_errors_name_variable() {
         for store in ["\"openbao+kv2://pep/state\"", "openbao+kv2://pep/state\r"] {
-            let printed = child("service::child_main", &[("SECRETS_STORE", store)]);
+            let printed = child("environment::service::child_main", &[("SECRETS_STORE", store)]);
             assert!(printed.contains("result: Ok(())"), "{store}: {printed}");
         }
         let issuer = ("OIDC_ISSUER", "https://issuer.example");
-        let printed = child("service::child_main", &[issuer, ("SSL_CERT_FILE", "\"/absent/ca.pem\"")]);
+        let printed = child("environment::service::child_main", &[issuer, ("SSL_CERT_FILE", "\"/absent/ca.pem\"")]);
         assert!(printed.contains("INVALID_SETTING: SSL_CERT_FILE /absent/ca.pem"), "{printed}");
-        let printed = child("service::child_main", &[("SECRETS_STORE", "\"openbao+kv2://pep/state")]);
+        let printed = child("environment::service::child_main", &[("SECRETS_STORE", "\"openbao+kv2://pep/state")]);
         assert!(printed.contains("INVALID_SETTING: SECRETS_STORE"), "{printed}");
     }
 

@@ -11,8 +11,8 @@ use base64ct::{Base64, Encoding};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
+use super::{LOGIN_AND_SECRET, TempFolder, logged_child};
 use crate::support::{self, MockServer};
-use crate::{LOGIN_AND_SECRET, TempFolder, logged_child};
 
 const EXPIRATION: &str = "2099-01-01T00:00:00Z";
 const PROFILES: &str = "
@@ -210,7 +210,7 @@ async fn outages_are_told_from_denials() {
     let web = [("AWS_WEB_IDENTITY_TOKEN_FILE", token.as_str()), ("AWS_ROLE_ARN", "arn:aws:iam::123456789012:role/app")];
     let check = |url: &str, more: &[(&str, &str)], is_outage: bool, source: &str| {
         let base = [("MOCK_URL", url), ("AWS_ENDPOINT_URL_STS", url), ("HOME", home), ("USERPROFILE", home)];
-        let printed = support::child("aws::child_main", &[&base, more].concat());
+        let printed = support::child("environment::aws::child_main", &[&base, more].concat());
         let expected = format!("outage: {is_outage}, {source}");
         assert!(printed.contains(&expected) && !printed.contains("canary"), "{url}: {printed}");
     };

@@ -1,7 +1,7 @@
 //! Identity requests use none of the transport settings for OpenBao. Every case names its own issuer on 127.0.0.1.
 
+use super::{LOGIN_AND_SECRET, logged_child};
 use crate::support::{MockServer, json, response};
-use crate::{LOGIN_AND_SECRET, logged_child};
 
 const TOKEN: &str = r#"{"value":"canary.canary.canary"}"#;
 
@@ -50,7 +50,7 @@ async fn redirect_and_oversized_response_are_refused() {
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
 async fn issuer_is_verified_with_system_cas_and_gets_no_client_certificate() {
-    use crate::TempFolder;
+    use crate::environment::TempFolder;
     use crate::support::TestCa;
 
     let (private, system, folder) = (TestCa::new(), TestCa::new(), TempFolder::new("identity"));

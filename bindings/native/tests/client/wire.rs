@@ -1,15 +1,12 @@
 //! Tests behaviour that needs real sockets: deadlines, cancellation and TLS. The vectors cover request contents and
 //! response handling.
 
-#![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
-
-mod support;
-
 use std::time::{Duration, Instant};
 
 use baokit::{Builder, Code};
 use serde_json::json;
-use support::{Behaviour, MockServer, SECRET, TestCa, URI, json as json_response};
+
+use crate::support::{self, Behaviour, MockServer, SECRET, TestCa, URI, json as json_response};
 
 fn builder(server: &MockServer) -> Builder {
     support::builder(&server.url).deadline(Duration::from_secs(1))

@@ -1,8 +1,5 @@
 //! Tests the audit sinks: JSON lines under write failures, `tracing` attributes, and the queue.
 
-#![cfg(feature = "service")]
-#![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
-
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
