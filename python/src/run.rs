@@ -14,6 +14,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use baokit::{Code, Error};
+use futures_util::FutureExt;
 use log::{LevelFilter, Log, Metadata, Record};
 use pyo3::exceptions::{PyImportError, PyRuntimeError};
 use pyo3::intern;
@@ -181,6 +182,10 @@ pub fn block<C, T: Send + 'static, F: Future<Output = Result<T, Error>> + Send +
     convert: impl FnOnce(Python<'_>, T) -> ObjectResult + Send + 'static,
     call: impl FnOnce(C) -> F,
 ) -> ObjectResult {
+    block_on(py, boxed(call(client), causes, convert))
+}
+
+fn block_on(py: Python<'_>, call: BoxedCall) -> ObjectResult {
     static WAIT: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
     let runtime = Handle::try_current();
     if runtime.is_ok() && !IS_PAUSED.get() {
@@ -190,20 +195,19 @@ pub fn block<C, T: Send + 'static, F: Future<Output = Result<T, Error>> + Send +
         ));
     }
     if has_greenlets(py)? && !EXITING.load(Ordering::SeqCst) {
-        let call = Call::new(call(client), causes, convert);
-        return WAIT.import(py, "baokit._coroutine", "wait")?.call1((call,)).map(Bound::unbind);
+        return WAIT.import(py, "baokit._coroutine", "wait")?.call1((Call::new(call),)).map(Bound::unbind);
     }
     follow_log_level(py)?;
-    let (connections, call) = (&threads(py)?.connections, interruptible(call(client)));
+    let (connections, call) = (&threads(py)?.connections, interruptible(call));
     let wait = move || with_paused(false, || INTERRUPT.sync_scope(Cell::new(None), || connections.wait(call)));
-    let result = if runtime.is_err_and(|error| error.is_thread_local_destroyed()) {
+    let convert = if runtime.is_err_and(|error| error.is_thread_local_destroyed()) {
         // uWSGI runs `atexit` hooks from C's `exit`, which has already destroyed tokio's state for this thread.
         let helper = thread::Builder::new().name("baokit-exit".to_owned()).spawn(wait)?;
         py.detach(|| helper.join()).map_err(|_| raise(py, Error::new(Code::Internal)))??
     } else {
         py.detach(wait)?
     };
-    convert(py, result.map_err(|error| causes.raise(py, error))?)
+    convert(py)
 }
 
 fn with_paused<T>(is_paused: bool, work: impl FnOnce() -> T) -> T {
@@ -259,15 +263,31 @@ pub fn coroutine<C, T: Send + 'static, F: Future<Output = Result<T, Error>> + Se
     convert: impl FnOnce(Python<'_>, T) -> ObjectResult + Send + 'static,
     call: impl FnOnce(C) -> F,
 ) -> ObjectResult {
+    named_coroutine(py, method_of(&call), boxed(call(client), causes, convert))
+}
+
+fn named_coroutine(py: Python<'_>, name: String, call: BoxedCall) -> ObjectResult {
     static RUN: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
-    let name = method_of(&call);
-    let coroutine = RUN.import(py, "baokit._coroutine", "run")?.call1((Call::new(call(client), causes, convert),))?;
+    let coroutine = RUN.import(py, "baokit._coroutine", "run")?.call1((Call::new(call),))?;
     coroutine.setattr(intern!(py, "__qualname__"), name)?;
     Ok(coroutine.unbind())
 }
 
 /// Converts the result to a Python object, on the thread that waited for it.
 type Convert = Box<dyn FnOnce(Python<'_>) -> ObjectResult + Send>;
+
+type BoxedCall = Pin<Box<dyn Future<Output = Convert> + Send>>;
+
+/// Erases the types of a call, so that the code that runs it is compiled once instead of for each method.
+fn boxed<T: Send + 'static>(
+    call: impl Future<Output = Result<T, Error>> + Send + 'static,
+    causes: Causes,
+    convert: impl FnOnce(Python<'_>, T) -> ObjectResult + Send + 'static,
+) -> BoxedCall {
+    Box::pin(call.map(move |result| -> Convert {
+        Box::new(move |py| convert(py, result.map_err(|error| causes.raise(py, error))?))
+    }))
+}
 
 /// A call driven by `baokit/_coroutine.py`. It keeps the arguments out of Python frames, where a traceback with local
 /// variables would reveal them.
@@ -276,24 +296,15 @@ type Convert = Box<dyn FnOnce(Python<'_>) -> ObjectResult + Send>;
 struct Call(Arc<Mutex<Stage>>);
 
 enum Stage {
-    Ready(Pin<Box<dyn Future<Output = Convert> + Send>>),
+    Ready(BoxedCall),
     Running(AbortHandle, Scheduler, Waiter),
     Done(Convert),
     Over,
 }
 
 impl Call {
-    fn new<T: Send + 'static>(
-        call: impl Future<Output = Result<T, Error>> + Send + 'static,
-        causes: Causes,
-        convert: impl FnOnce(Python<'_>, T) -> ObjectResult + Send + 'static,
-    ) -> Self {
-        let call = async move {
-            let result = call.await;
-            let convert: Convert = Box::new(move |py| convert(py, result.map_err(|error| causes.raise(py, error))?));
-            convert
-        };
-        Self(Arc::new(Mutex::new(Stage::Ready(Box::pin(call)))))
+    fn new(call: BoxedCall) -> Self {
+        Self(Arc::new(Mutex::new(Stage::Ready(call))))
     }
 
     fn stage(&self) -> MutexGuard<'_, Stage> {

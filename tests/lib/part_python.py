@@ -123,7 +123,8 @@ def _build(part):
     """Packs the wheel with maturin."""
     (maturin, options), wheels = _maturin(part), ROOT / "target" / "wheels"
     shutil.rmtree(wheels, ignore_errors=True)
-    part.require("maturin build", [maturin, "build", "--manifest-path", FACE / "Cargo.toml", "--out", wheels, *options], env=built.LINTED)
+    # `stubs` needs the symbols, and would otherwise compile the module again.
+    part.require("maturin build", [maturin, "build", "--strip=false", "--manifest-path", FACE / "Cargo.toml", "--out", wheels, *options], env=built.LINTED)
     (wheel,) = wheels.glob("baokit-*.whl")
     part.verdict("the wheel is for every Python from 3.10 on", "-cp310-abi3-" not in wheel.name and wheel.name)
     return wheel
