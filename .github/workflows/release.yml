@@ -42,7 +42,7 @@ jobs:
       - uses: ./.github/actions/rust
       - run: python release/stamp.py "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
       - run: python -m pip install --require-hashes -r python/requirements-build.txt
-      - run: python -m maturin build --profile release --locked --manifest-path python/Cargo.toml --out target/packages
+      - run: python -m maturin build --profile wheel --locked --manifest-path python/Cargo.toml --out target/packages
       - run: |
           python -m pip install --no-index target/packages/*.whl
           python -c "import baokit; print(baokit.Client)"
@@ -51,6 +51,7 @@ jobs:
           mkdir -p "target/libraries/$SYSTEM"
           cp "target/release/$LIBRARY" "target/libraries/$SYSTEM/"
         env:
+          CARGO_PROFILE_RELEASE_STRIP: "true"
           SYSTEM: ${{ matrix.system }}
           LIBRARY: ${{ matrix.library }}
       - name: Build, try and pack the baokit command

@@ -8,7 +8,7 @@ COPY --from=rust /usr/local/rustup /usr/local/rustup
 ENV CARGO_HOME=/usr/local/cargo RUSTUP_HOME=/usr/local/rustup PATH=/usr/local/cargo/bin:$PATH
 WORKDIR /source
 COPY . .
-RUN MATURIN_PEP517_ARGS="--profile release" \
+RUN MATURIN_PEP517_ARGS="--profile wheel" \
     pip install --no-cache-dir --prefix=/installed ./python fastapi==0.162.5 uvicorn==0.54.0
 
 FROM docker.io/library/python:3.13.5-slim-bookworm

@@ -90,7 +90,7 @@ def wheels(part: Part) -> None:
     maturin(part, "sdist")
     for target, system in WHEELS.items():
         tools.rust_target(target)
-        maturin(part, "build", "--locked", "--profile=release", "--zig", f"--target={target}", f"--compatibility={system}")
+        maturin(part, "build", "--locked", "--profile=wheel", "--zig", f"--target={target}", f"--compatibility={system}")
         name = f"{system}_{target.split('-')[0]}"
         [wheel] = OUT.glob(f"baokit-{version()}-*{name}.whl")
         _check_licences(part, wheel)
@@ -141,13 +141,14 @@ def npm(part: Part) -> None:
 
 def jar(part: Part) -> None:
     """the jar, with libraries for glibc, for musl, and for the other systems in target/libraries; the Spring Boot starter"""
-    # UniFFI generates the Kotlin sources from the library's symbols, which Zig strips along with debug information.
-    options = ["--release", "--config", "profile.release.package.baokit-uniffi.strip=false"]
     for triple, entry in SYSTEMS.items():
+        # UniFFI generates the Kotlin sources from the symbols of this machine's library, so only its copy is stripped.
+        strip = f"profile.release.package.baokit-uniffi.strip={json.dumps(triple != HOST)}"
         generator = ["--features", "cli"] if triple == HOST else []
-        jar_library(part, triple, *options, *generator)
+        jar_library(part, triple, "--release", "--config", strip, *generator)
         (LIBRARIES / entry).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(tools.target_folder() / triple / "release" / "libbaokit_uniffi.so", LIBRARIES / entry)
+    part.require("strip", ["strip", LIBRARIES / SYSTEMS[HOST]])
     pack_jars(part, tools.target_folder() / HOST / "release")
 
 

@@ -48,9 +48,9 @@ def cluster() -> None:
 
 
 def python() -> None:
-    _cargo("-p", "baokit-python")
+    _run("cargo", "build", "--profile=wheel", "--locked", "-p", "baokit-python")
     folder = _copy(ROOT / "python" / "python", "python")
-    shutil.copy(target("release", "lib_baokit.so"), folder / "baokit" / "_baokit.abi3.so")
+    shutil.copy(target("wheel", "lib_baokit.so"), folder / "baokit" / "_baokit.abi3.so")
     # As pip does. Otherwise each start would compile the package.
     compileall.compile_dir(folder, quiet=1)
 
