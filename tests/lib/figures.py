@@ -93,6 +93,8 @@ def files() -> Iterator[tuple[str, str]]:
         yield "docs/failover.svg", charts.failover(figures["failover"])
     if "login" in figures:
         blocks["login"] = login_table(figures["login"])
+    if "distant" in figures:
+        blocks["distant"] = distant_table(figures["distant"])
     if "rotation" in figures:
         blocks["rotation"] = rotation_table(figures["rotation"])
     if "login" in figures and "sizes" in figures:
@@ -167,6 +169,11 @@ def login_table(login: dict[str, Any]) -> str:
         for client, cell in clients.items()
     ]
     return _table([("", "client", "time", "requests", "connections", "server CPU"), *rows])
+
+
+def distant_table(clients: dict[str, Any]) -> str:
+    rows = [(client, _time(cell, "first"), _time(cell, "warm"), cell["connections"]) for client, cell in clients.items()]
+    return _table([("client", "new client", "connected client", "connections"), *rows])
 
 
 def _footprint(languages: dict[str, Any], sizes: dict[str, Any]) -> str:

@@ -51,6 +51,9 @@ def _connect(client: socket.socket, port: int, shape: Shape) -> None:
     time.sleep(shape.setup)
     with suppress(OSError), client, socket.create_connection(("127.0.0.1", port), IDLE_LIMIT) as server:
         client.settimeout(IDLE_LIMIT)
+        # Nagle's algorithm would add delays of its own.
+        for end in (client, server):
+            end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         threading.Thread(target=_carry, args=(server, client, shape._replace(server=0)), daemon=True).start()
         _carry(client, server, shape)
 

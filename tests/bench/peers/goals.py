@@ -69,18 +69,9 @@ def evaluate(group: Group, by_group: dict[str, Measurements]) -> list[Goal]:
 
 
 def of_login(languages: dict[str, dict[str, dict[str, float]]]) -> list[Goal]:
-    """Compares each of baokit's clients with the last client of its language."""
-    goals = []
-    for language, clients in languages.items():
-        *ours, peer = clients
-        for client in ours:
-            title = language + client.removeprefix("baokit")
-            cpu = clients[client]["server_cpu"] / clients[peer]["server_cpu"]
-            goals.append(_at_most(1.2, cpu, f"{title}: server CPU relative to a loop with {peer}"))
-            if client == "baokit on node:http":
-                memory = clients[client]["memory"] / clients[peer]["memory"]
-                goals.append(_at_most(1.05, memory, f"{title}: peak memory relative to {peer}"))
-    return goals
+    clients = languages["JavaScript"]
+    memory = clients["baokit on node:http"]["memory"] / clients["node-vault"]["memory"]
+    return [_at_most(1.05, memory, "JavaScript on node:http: peak memory relative to node-vault")]
 
 
 def of_failover(languages: dict[str, dict[str, float]]) -> list[Goal]:

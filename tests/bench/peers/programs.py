@@ -7,6 +7,7 @@ import sys
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+import downloads
 import tools
 from children import CannotRun, run
 
@@ -17,6 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
 
+NODE = "nodejs=24.16.0"
 # The beginnings of the names of each JVM library's jars, with those of its dependencies.
 BAOKIT_JARS = ("baokit-", "jna-", "kotlinx-coroutines-", "kotlin-stdlib-", "annotations-")
 OKHTTP_JARS = ("okhttp-", "okio-", "gson-")
@@ -64,7 +66,7 @@ def python_peers() -> Path:
 
 
 def node(server: Server, script: str, *arguments: str, **env: str) -> Command:
-    words = [_which("node"), str(target("peers", "javascript", f"{script}.mjs")), *arguments]
+    words = [str(downloads.conda(NODE) / "node"), str(target("peers", "javascript", f"{script}.mjs")), *arguments]
     return Command(words, server.env(NODE_EXTRA_CA_CERTS=server.ca, **env))
 
 

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import figures
 from children import CannotRun
 
-from . import builds, failover, goals, groups, login, reads, rotation, rounds, sizes, summary, workloads
+from . import builds, distant, failover, goals, groups, login, reads, rotation, rounds, sizes, summary, workloads
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 GROUPS = [group.name for group in groups.ALL]
 WORKLOADS = [workload.name for workload in workloads.CLIENT + workloads.API]
 # The parts that aren't a group of clients on the stub.
-OTHERS = ["failover", "login", "rotation", "sizes", "cluster"]
+OTHERS = ["failover", "login", "distant", "rotation", "sizes", "cluster"]
 # A connection per lane, for each client in a group.
 OPEN_FILES = 4096
 # Some of the figures, in the format of figures.json.
@@ -90,6 +90,9 @@ def _parts(names: list[str], *, is_smoke_test: bool) -> list[Part]:
     others = [
         Part("failover", with_cluster, partial(on_cluster, "failover", failover.measure, figures.failover_table)),
         Part("login", with_cluster, partial(on_cluster, "login", login.measure, figures.login_table)),
+        Part(
+            "distant", [builds.javascript, builds.cluster], partial(on_cluster, "distant", distant.measure, figures.distant_table)
+        ),
         Part(
             "rotation", [builds.python, builds.cluster], partial(on_cluster, "rotation", rotation.measure, figures.rotation_table)
         ),

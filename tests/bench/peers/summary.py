@@ -6,6 +6,8 @@ from operator import truediv
 from statistics import mean, median, quantiles
 from typing import TYPE_CHECKING, Any
 
+from children import CannotRun
+
 if TYPE_CHECKING:
     from .rounds import Measurements, Sample
 
@@ -53,6 +55,8 @@ def _spread(values: list[float]) -> float:
 
 def disagreement(first: dict[str, Any], second: dict[str, Any]) -> str:
     """Describes the ratios that differ most between two runs."""
+    if first["machine"] != second["machine"]:
+        raise CannotRun(f"the runs are from {first['machine']} and from {second['machine']}: measure both on one machine")
     before, after = _ratios_of(first), _ratios_of(second)
     gaps = {name: max(ratio / after[name], after[name] / ratio) - 1 for name, ratio in before.items() if name in after}
     if not gaps:
