@@ -145,7 +145,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
         // The last attempt reached only standbys, and a load balancer would send this one to the same node.
         if self.search_began.take().is_some() && self.may_be_load_balancer {
             self.repeat_until = Duration::ZERO;
-            self.reconnect().await;
+            self.reconnect(self.probes.round_began).await;
         }
         loop {
             let read = if state.can_wrap {

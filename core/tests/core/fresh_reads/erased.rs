@@ -104,3 +104,36 @@ fn unconfirmed_404_does_not_overrule_a_wrapping_token() {
     let error = world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap_err();
     assert_eq!(error.code(), Code::StaleRead);
 }
+
+/// Here the load balancer chooses a node for each connection.
+#[test]
+fn strong_read_leaves_a_removed_standby_that_rejects_every_unwrap() {
+    let mut has_reconnected = false;
+    let world = World::of_closing_connections(move |seen| match seen.target.as_str() {
+        target if target.starts_with("/v1/sys/health") => {
+            has_reconnected |= target.contains("perfstandbyok");
+            health(true, "primary")
+        }
+        "/v1/sys/wrapping/unwrap" if has_reconnected => secret(2),
+        "/v1/sys/wrapping/unwrap" => errors(400, "wrapping token is not valid or does not exist"),
+        _ => json(200, wrap_info("token")),
+    });
+    let (world, client) = world.with_health().and_client(1);
+    assert_eq!(world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap().version(), 2);
+    assert_eq!(world.seen().iter().filter(|seen| seen.is_wrapped()).count(), 4);
+}
+
+#[test]
+fn rechecks_do_not_spend_a_token_with_limited_uses() {
+    let world = World::new(|seen| match seen.target.as_str() {
+        "/v1/auth/approle/login" => json(200, r#"{"auth":{"client_token":"t","lease_duration":60,"num_uses":50}}"#),
+        target if target.starts_with("/v1/sys/health") => health(true, "primary"),
+        _ => serve(Node::Leader, seen),
+    });
+    let world = world.with_health();
+    let client = world.client(World::app_role(1));
+    world.run(client.read(URI)).unwrap();
+    world.pass(1);
+    assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::SecretNotFound);
+    assert_eq!(world.seen().iter().filter(|seen| seen.target == "/v1/sys/wrapping/wrap").count(), 1);
+}

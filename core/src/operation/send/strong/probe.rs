@@ -99,7 +99,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             let now = operation.now();
             match self.probes.next_round(now, can_reconnect) {
                 NextRound::Probe => {}
-                NextRound::Reconnect => self.reconnect().await,
+                NextRound::Reconnect => self.reconnect(self.probes.round_began).await,
                 NextRound::PlainRead => {
                     let read = operation.send_request(spec.clone(), to_leader).await?;
                     // A standby may have served this read, so accept only a 404. For any other response, report
@@ -153,15 +153,15 @@ impl<'a, H: Host> StrongRead<'a, H> {
         read
     }
 
-    /// Closes the connection after a failed probe, so that a load balancer can route the next one to another node. Does
-    /// nothing if another search has reconnected since that probe.
-    pub(super) async fn reconnect(&self) {
+    /// Closes the connection after a request has failed, so that a load balancer can route the next one to another
+    /// node. Does nothing if another read has reconnected since that request's `sent_at`.
+    pub(super) async fn reconnect(&self, sent_at: Duration) {
         let operation = self.operation;
         if !operation.client.host.closes_connections() {
             return;
         }
         let now = operation.now();
-        if operation.with_session(|session| session.leader.begin_reconnect(self.probes.round_began, now)) {
+        if operation.with_session(|session| session.leader.begin_reconnect(sent_at, now)) {
             drop(operation.send(&wrapping::close_connection_call(), Route::Any).await);
             let now = operation.now();
             operation.with_session(|session| session.leader.end_reconnect(now));

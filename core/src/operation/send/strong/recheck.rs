@@ -70,6 +70,10 @@ impl<H: Host> StrongRead<'_, H> {
 
     /// Returns `true` if the server may be a cluster whose nodes respond from their own data.
     async fn may_reach_stale_node(&self) -> bool {
+        // Only the leader can count a token's use, so it has sent the 404.
+        if self.operation.with_session(|session| session.tokens.has_limited_uses()) {
+            return false;
+        }
         let access = self.operation.discover_leader_access().await;
         let is_alone = self.operation.with_session(|session| session.leader.standbys() == StandbyMode::Absent);
         matches!(access, Ok(LeaderAccess::WrappedOnly | LeaderAccess::Forwarded)) && !is_alone

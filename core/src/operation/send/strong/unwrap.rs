@@ -14,6 +14,9 @@ use crate::timeouts::next_attempt_limit;
 /// copy of the secret on the server.
 const MAX_DAMAGED_RESPONSES: u32 = 3;
 
+/// After this many rejected unwraps, the next one has the wrapping token in its body.
+const REJECTIONS_BEFORE_BODY: u32 = 2;
+
 impl<H: Host> StrongRead<'_, H> {
     /// Unwraps `token`. Returns `None` if the read must start again: a failed unwrap may have consumed the token, so
     /// the unwrap can't be retried.
@@ -29,10 +32,11 @@ impl<H: Host> StrongRead<'_, H> {
         // the header, except for the third attempt, which tries the body.
         let in_body = match state.rejected_unwraps {
             0 => operation.with_session(|session| session.leader.unwraps_in_body()),
-            2 => true,
+            REJECTIONS_BEFORE_BODY => true,
             _ => false,
         };
         let unwrap = if in_body { wrapping::unwrap_with_client_token(token) } else { wrapping::unwrap(token) };
+        let sent_at = operation.now();
         match self.send_unwrap(unwrap?.spec).await {
             // The path has a control group: unwrapping only repeats the request, and returns another wrapping token.
             // Stop wrapping, and find the leader with a probe instead.
@@ -51,6 +55,11 @@ impl<H: Host> StrongRead<'_, H> {
             Ok((_, run)) => {
                 state.rejected_unwraps += 1;
                 state.last_error = operation.annotate_error(&run, leader_read_error(spec));
+                // Both locations have failed, so try another node. A standby that was removed from the cluster still
+                // forwards a wrapped read, but never learns of its token.
+                if state.rejected_unwraps > REJECTIONS_BEFORE_BODY && self.may_be_load_balancer {
+                    self.reconnect(sent_at).await;
+                }
             }
             Err(error) if error.code() == Code::ClientClosed => return Err(error),
             Err(error) => state.last_error = into_stale_read_error(spec, error),
