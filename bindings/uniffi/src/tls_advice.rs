@@ -36,20 +36,3 @@ pub(crate) fn tls_advice(os: &str, url: &str) -> &'static str {
         }
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::tls_advice;
-
-    #[test]
-    fn phones_get_their_own_advice() {
-        for (os, url, expected) in [
-            ("android", "http://a", "cleartext for this host in the network security configuration"),
-            ("android", "https://a", "CA in the network security configuration"),
-            ("ios", "http://a", "App Transport Security exception"),
-            ("ios", "https://a", "CA in a configuration profile"),
-        ] {
-            assert!(tls_advice(os, url).contains(expected), "{os} {url}");
-        }
-    }
-}

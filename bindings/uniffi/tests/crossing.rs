@@ -1,5 +1,9 @@
 //! FFI tests that can't be written in Kotlin: every error family, and values that Kotlin code can't construct.
 
+#[allow(dead_code, reason = "the Kotlin tests cover the advice for the JVM")]
+#[path = "../src/tls_advice.rs"]
+mod tls_advice;
+
 use baokit_core::{Code, Error, MAX_DEPTH};
 use baokit_uniffi::{BaokitError, Nested, UniFfiTag, Value, require_depth};
 use uniffi::{Lift, Lower};
@@ -45,4 +49,16 @@ fn nesting_limit_matches_core() {
         value = items.remove(0);
     }
     assert_eq!(levels, MAX_DEPTH);
+}
+
+#[test]
+fn phones_get_their_own_advice() {
+    for (os, url, expected) in [
+        ("android", "http://a", "cleartext for this host in the network security configuration"),
+        ("android", "https://a", "CA in the network security configuration"),
+        ("ios", "http://a", "App Transport Security exception"),
+        ("ios", "https://a", "CA in a configuration profile"),
+    ] {
+        assert!(tls_advice::tls_advice(os, url).contains(expected), "{os} {url}");
+    }
 }
