@@ -151,22 +151,22 @@ test("a search result opens the tab that has the query, and Kotlin falls back to
   assert.deepEqual(await chosen(), ["Java", "Java"]);
 });
 
-test("the home page's first screen has client code, and the chart beside or right after it", async () => {
+test("the home page's first screen has the demo, and both commands come before the chart", async () => {
   for (const viewport of [LAPTOP, PHONE]) {
     const page = await newPage(viewport);
     await visit(page, "index.html");
-    const code = await page.locator("article pre", { hasText: "Client.from_env" }).boundingBox();
+    const code = await page.locator("article pre", { hasText: "--example failover" }).boundingBox();
+    const tests = await page.locator("article pre", { hasText: "tests/run" }).boundingBox();
     const chart = await page.locator("article img[src$='failover.svg']").boundingBox();
     assert.ok(code.y + code.height <= viewport.height, `the code is below the first screen at ${viewport.width} pixels`);
-    if (viewport === LAPTOP) assert.ok(chart.y + chart.height <= viewport.height, "the chart is below the first screen");
-    else assert.ok(Math.abs(chart.y - code.y - code.height) < 40, "the chart doesn't follow the code");
+    assert.ok(tests.y < chart.y, "the chart comes before the command for the tests");
   }
 });
 
 test("copying a wrapped code block yields its source", async () => {
   const page = await newPage(PHONE, { permissions: ["clipboard-read", "clipboard-write"] });
   await visit(page, "index.html");
-  await page.locator("article pre button").first().click();
+  await page.locator("article pre", { hasText: "Client.from_env" }).locator("button").first().click();
   const source = readFileSync(new URL("../README.md", import.meta.url), "utf8").match(/```python\n(.*?)\n```/s)[1];
   assert.equal((await page.evaluate(() => navigator.clipboard.readText())).trimEnd(), source);
 });
