@@ -40,6 +40,7 @@ def android(part: Part) -> None:
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         part_mobile.linux_library(part, folder / LIBRARY)
+        part_mobile.print_arm64_size(part, folder)
         build_with(part, programs, folder / LIBRARY)
         project = _new_project("jvm", folder)
         _unpack(part, project / "aar")

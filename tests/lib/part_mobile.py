@@ -8,6 +8,7 @@ import repository
 import swift
 import tools
 from children import output
+from emulation import ARM64, toolchain
 from report import Part
 
 MOBILE = ("--locked", "-p", "baokit-uniffi", "--no-default-features")
@@ -20,7 +21,11 @@ MACOS_TARGETS = {"aarch64-apple-darwin": "ARM64", "x86_64-apple-darwin": "X86_64
 MACOS_LIBRARIES = {"/usr/lib/libSystem.B.dylib", "/usr/lib/libiconv.2.dylib", "/usr/lib/libcharset.1.dylib"}
 # The Rust transport, the search for AWS credentials, and the crates that compile or link C code.
 FORBIDDEN = re.compile(r"(reqwest|reqsign|hyper|tokio|rustls)(-.+)?|cc|cmake|bindgen|pkg-config")
-MAX_SIZE = 3_300_000
+LIBRARY = "libbaokit_uniffi.so"
+RELEASE_BUILD = ("cargo", "rustc", *MOBILE, "--lib", "--crate-type=cdylib", "--profile=mobile")
+PAGE_SIZE = ("--", "-Clink-arg=-Wl,-z,max-page-size=16384")
+# 5 % above the size in docs/install/android.md.
+MAX_SIZE = 3_710_000
 
 
 def mobile(part: Part) -> None:
@@ -41,7 +46,7 @@ def targets(part: Part) -> None:
     for target in (*ANDROID_TARGETS, IOS_TARGET):
         tools.rust_target(target)
         part.check(target, ["cargo", "rustc", *options, "--crate-type=staticlib", "--target", target])
-    exports = _uniffi_symbols(_objdump("--dynamic-syms", linux / "libbaokit_uniffi.so"))
+    exports = _uniffi_symbols(_objdump("--dynamic-syms", linux / LIBRARY))
     part.verdict(f"the library for Linux exports {len(exports)} UniFFI symbols", not exports and "llvm-objdump lists none")
     for target in MACOS_TARGETS:
         tools.rust_target(target)
@@ -52,13 +57,20 @@ def targets(part: Part) -> None:
 
 def linux_library(part: Part, stripped: Path) -> None:
     """Builds and strips the mobile library for this machine, with Android's page size, and checks its size."""
-    build = ["cargo", "rustc", *MOBILE, "--lib", "--crate-type=cdylib", "--profile=mobile"]
-    library = tools.target_folder() / "mobile" / "libbaokit_uniffi.so"
-    part.require("the mobile library", [*build, "--", "-Clink-arg=-Wl,-z,max-page-size=16384"])
-    part.require("strip", ["strip", "-o", stripped, library])
+    part.require("the mobile library", [*RELEASE_BUILD, *PAGE_SIZE])
+    part.require("strip", ["strip", "-o", stripped, tools.target_folder() / "mobile" / LIBRARY])
     size = stripped.stat().st_size
     print(f"the mobile library, stripped: {size / 1e6:.2f} MB")
-    part.verdict(f"it is smaller than {MAX_SIZE / 1e6:.1f} MB", size >= MAX_SIZE and f"it has {size} bytes")
+    part.verdict(f"it is smaller than {MAX_SIZE / 1e6:.2f} MB", size >= MAX_SIZE and f"it has {size} bytes")
+
+
+def print_arm64_size(part: Part, folder: Path) -> None:
+    """Prints the size on the processor of most phones. It builds for Linux, which needs no NDK."""
+    build = [*RELEASE_BUILD, "--target", ARM64.rust, *PAGE_SIZE]
+    part.require("the mobile library for arm64", build, env=toolchain(ARM64))
+    stripped = folder / "arm64.so"
+    part.require("strip", [f"{ARM64.gnu}-strip", "-o", stripped, tools.target_folder() / ARM64.rust / "mobile" / LIBRARY])
+    print(f"the mobile library for arm64, stripped: {stripped.stat().st_size / 1e6:.2f} MB")
 
 
 def _check_dylib(part: Part, target: str, library: Path, exports: set[str]) -> None:
