@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import time
 from dataclasses import replace
 from statistics import median
 
 import shaping
 
 from . import cluster, programs
-from .login import PATHS
+from .login import PATHS, write_secrets
 from .processes import started
 
 ROUND_TRIP = 0.1
@@ -27,10 +26,7 @@ def measure(*, is_smoke_test: bool) -> dict[str, dict[str, float]]:
     """Returns each client's times in µs, and its number of connections."""
     samples: dict[str, list[dict[str, float]]] = {client: [] for client in CLIENTS}
     with cluster.running() as nodes:
-        api = cluster.Api(nodes.with_token)
-        for path in PATHS:
-            api.write(path, path)
-        time.sleep(cluster.SETTLE)
+        write_secrets(nodes)
         host, port = nodes.with_token.url.rsplit(":", 1)
         with shaping.proxy(int(port), shaping.Shape(setup=ROUND_TRIP, latency=ROUND_TRIP / 2)) as distant_port:
             server = replace(nodes.with_token, url=f"{host}:{distant_port}")

@@ -35,10 +35,7 @@ class Sample(NamedTuple):
 def measure(*, is_smoke_test: bool) -> dict[str, Any]:
     """Returns the goals, and the figures by language and client. Times are in µs, and memory is in bytes."""
     with cluster.running() as nodes:
-        api = cluster.Api(nodes.with_token)
-        for path in PATHS:
-            api.write(path, path)
-        time.sleep(cluster.SETTLE)
+        write_secrets(nodes)
         languages = {}
         for language, clients in _commands(nodes.with_role).items():
             # These starts also warm up the file cache.
@@ -51,6 +48,14 @@ def measure(*, is_smoke_test: bool) -> dict[str, Any]:
                     samples[client] += [_start(nodes, command, idle) for _ in range(cluster.NODES)]
             languages[language] = {client: _cell(samples[client]) | {"memory": memory[client]} for client in clients}
     return {"languages": languages, "goals": goals.of_login(languages)}
+
+
+def write_secrets(nodes: cluster.Cluster) -> None:
+    """Writes the secrets at `PATHS`, and waits for the standbys to apply them."""
+    api = cluster.Api(nodes.with_token)
+    for path in PATHS:
+        api.write(path, path)
+    time.sleep(cluster.SETTLE)
 
 
 def _commands(server: Server) -> dict[str, dict[str, Command]]:
