@@ -7,6 +7,7 @@ mod counters;
 mod erased;
 mod failover;
 mod key_writes;
+mod rechecks;
 mod warnings;
 
 use std::time::Duration;

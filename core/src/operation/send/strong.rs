@@ -7,7 +7,7 @@
 //! and is sent there. A *probe* is a dummy write, which only the leader can complete.
 //!
 //! A wrapped read's 404 may be from a deposed leader, but a plain response may be from any stale node. So once a
-//! wrapped read has returned 404 or a token, only a wrapped response is accepted.
+//! wrapped read has had a response other than a server error, only a wrapped response is accepted.
 
 mod probe;
 mod recheck;
@@ -56,8 +56,8 @@ impl<H: Host> Operation<'_, H> {
 enum Evidence {
     /// No wrapped read has had a result, so a plain response after a probe is the best available.
     Nothing,
-    /// A 404, which a deposed leader can send too.
-    Missing,
+    /// A 404, which a deposed leader can send too, or a damaged response, which may have held a token.
+    Unproven,
     /// A wrapping token, which only the leader can create.
     Found,
 }
@@ -92,6 +92,8 @@ struct AttemptState {
     last_error: Error,
     /// How often the wrapped read was repeated to confirm the result of a search.
     confirmations: u32,
+    /// Whether the plain response after a probe has shown the secret.
+    was_shown: bool,
     /// How often the wrapped read was repeated without a probe, since the last wrapping token.
     repeats: u32,
     /// The number of unwraps that the server or a proxy rejected.
@@ -103,7 +105,14 @@ impl AttemptState {
         // OpenBao can't wrap a response for a path that contains `..`: its lease manager rejects the path. A `POST`,
         // such as a transit request, isn't wrapped either, because the server would store its response.
         let can_wrap = spec.method.is_read() && !spec.path().contains("..");
-        Self { can_wrap, last_error: leader_read_error(spec), confirmations: 0, repeats: 0, rejected_unwraps: 0 }
+        Self {
+            can_wrap,
+            last_error: leader_read_error(spec),
+            confirmations: 0,
+            was_shown: false,
+            repeats: 0,
+            rejected_unwraps: 0,
+        }
     }
 }
 
@@ -154,8 +163,8 @@ impl<'a, H: Host> StrongRead<'a, H> {
                 None
             };
             self.is_missing = matches!(&read, Some(Ok((response, _))) if response.is_not_found());
-            if self.is_missing {
-                self.evidence = self.evidence.max(Evidence::Missing);
+            if matches!(read, Some(Ok(_))) {
+                self.evidence = self.evidence.max(Evidence::Unproven);
             }
             let must_wrap = state.can_wrap && self.evidence > Evidence::Nothing;
             let (response, run) = match read {
@@ -173,6 +182,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
                     SearchOutcome::Read(found) if must_wrap && shows_secret(&found.0) => found,
                     SearchOutcome::Read(found) => {
                         let is_missing = found.0.is_not_found();
+                        state.was_shown |= shows_secret(&found.0);
                         let failed_to_wrap = matches!(read, Some(Err(_)));
                         if !self.needs_confirmation(&state, is_missing, failed_to_wrap) {
                             return Ok(Some(found));
@@ -185,7 +195,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
                     }
                     SearchOutcome::Diverted => {
                         // The repeated reads found no secret either, so accept the 404 without a probe's confirmation.
-                        let is_settled = state.repeats == MAX_REPEATS && self.evidence == Evidence::Missing;
+                        let is_settled = state.repeats == MAX_REPEATS && self.evidence == Evidence::Unproven;
                         if let Some(Ok(missing)) = read.filter(|_| is_settled) {
                             return Ok(Some(missing));
                         }
@@ -233,8 +243,8 @@ impl<'a, H: Host> StrongRead<'a, H> {
         let has_failed_probe = self.probes.rounds > 1;
         let reached_other_node = failed_to_wrap || (has_failed_probe && state.confirmations == 0);
         // The wrapped read returned no secret. The nodes therefore disagree unless the probed node returned 404, and no
-        // earlier read wrapped the secret.
-        let nodes_disagree = !is_missing || self.evidence == Evidence::Found;
+        // earlier read showed or wrapped the secret.
+        let nodes_disagree = !is_missing || state.was_shown || self.evidence == Evidence::Found;
         nodes_disagree || reached_other_node
     }
 }

@@ -83,6 +83,46 @@ fn plain_response_is_not_accepted_once_the_leader_has_wrapped_the_secret() {
 }
 
 #[test]
+fn plain_response_is_not_accepted_after_a_truncated_wrapped_response() {
+    let mut wrapped_reads = 0;
+    let world = World::new(move |seen| match seen.target.as_str() {
+        "/v1/sys/wrapping/wrap" => json(200, wrap_info("probe")),
+        "/v1/sys/wrapping/unwrap" => secret(2),
+        _ if seen.is_wrapped() => {
+            wrapped_reads += 1;
+            match wrapped_reads {
+                1 => json(200, r#"{"request_id":"#),
+                2..50 => errors(500, "internal error"),
+                _ => json(200, wrap_info("token")),
+            }
+        }
+        _ => secret(1),
+    });
+    let (world, client) = world.and_client(1);
+    assert_eq!(world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap().version(), 2);
+}
+
+/// On 2.6.1, a standby that has the secret fails to wrap it, and a standby that lags returns 404.
+#[test]
+fn missing_secret_is_confirmed_more_often_after_a_plain_response_has_shown_it() {
+    let mut wrapped_reads = 0;
+    let world = World::new(move |seen| match seen.target.as_str() {
+        "/v1/sys/wrapping/wrap" => json(200, wrap_info("probe")),
+        _ if seen.is_wrapped() => {
+            wrapped_reads += 1;
+            match wrapped_reads {
+                1 => errors(500, "internal error"),
+                2..12 => nothing(),
+                _ => json(200, wrap_info("token")),
+            }
+        }
+        _ => secret(1),
+    });
+    let (world, client) = world.and_client(1);
+    assert_eq!(world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap().version(), 1);
+}
+
+#[test]
 fn unconfirmed_404_does_not_overrule_a_wrapping_token() {
     let mut has_wrapped = false;
     let mut follows_probe = false;

@@ -44,7 +44,7 @@ impl<H: Host> StrongRead<'_, H> {
                 break;
             }
             // The first attempt's 404 has already overruled any wrapping token before it.
-            let evidence = self.evidence.min(Evidence::Missing);
+            let evidence = self.evidence.min(Evidence::Unproven);
             let mut recheck = Self { evidence, ..Self::new(operation, self.spec, Some(budget)) };
             if number == 0 {
                 recheck.repeat_until = operation.now().saturating_add(budget / 3);
