@@ -16,7 +16,7 @@ use serde_json::json as value;
 
 use crate::fresh_reads::cluster::is_forwarded;
 use crate::scenario::{
-    CANARY_TOKEN, Reply, SECOND, World, at_index, errors, json, logged_in, modelled, raw, secret, written,
+    CANARY_TOKEN, Reply, SECOND, World, at_index, errors, json, logged_in, modelled, raw, retry_after, secret, written,
 };
 
 const URI: &str = "openbao+kv2://secret/app";
@@ -218,6 +218,13 @@ fn read_many_sends_one_read_and_then_eight_at_a_time() {
         assert!(world.run(client.read_many(&uris(30))).unwrap().iter().all(Result::is_ok));
         assert_eq!((world.most_in_flight(), world.elapsed()), (8, round_trip * 5));
     }
+}
+
+#[test]
+fn read_many_opens_no_more_connections_while_every_read_is_throttled() {
+    let (world, client) = World::slow(|_| (MILLISECOND, retry_after(errors(429, "rate limit"), "60"))).and_client(1);
+    assert!(world.run(client.read_many(&uris(30))).unwrap().iter().all(Result::is_err));
+    assert_eq!(world.most_in_flight(), 1);
 }
 
 #[test]

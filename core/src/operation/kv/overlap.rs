@@ -40,9 +40,12 @@ impl Window {
         Self { size, default_size, max, unfinished: reads, unfinished_at_review: reads }
     }
 
-    fn record_result(&mut self) {
+    /// Records a result. One that wasn't served, as at a rate limit, is no reason to open more connections.
+    fn record_result(&mut self, is_served: bool) {
         self.unfinished -= 1;
-        self.size = self.size.max(self.default_size);
+        if is_served {
+            self.size = self.size.max(self.default_size);
+        }
     }
 
     /// Doubles the window if, at the rate of the last `interval`, the remaining reads would take more than half of the
@@ -93,8 +96,9 @@ impl<H: Host> Operation<'_, H> {
                 _ => within(&self.client.host, left.min(next_review - now), running.next()).await.flatten(),
             };
             let Some((index, result)) = finished else { continue };
-            window.record_result();
-            if !result.as_ref().is_err_and(Error::is_retryable) {
+            let is_served = !result.as_ref().is_err_and(Error::is_retryable);
+            window.record_result(is_served);
+            if is_served {
                 progress.advance();
                 served += 1;
             }
