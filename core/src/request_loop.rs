@@ -31,6 +31,7 @@ use std::time::Duration;
 
 use secrecy::SecretString;
 
+pub(crate) use self::backoff::Backoff;
 use crate::call::auth::RequestAuth;
 use crate::call::{RequestSpec, RetrySafety, ServerResponse};
 use crate::error::{Code, Error, Result};

@@ -16,7 +16,7 @@ const MAX_RATE_LIMIT_JITTER: Duration = Duration::from_secs(30);
 
 /// The backoff state of one request. Its methods take the time that is `left` until the deadline.
 #[derive(Debug)]
-pub(super) struct Backoff {
+pub(crate) struct Backoff {
     rounds: u32,
     /// How many of the rounds ended at a rate limit with `Retry-After`.
     rate_limited_rounds: u32,

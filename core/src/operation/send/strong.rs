@@ -22,6 +22,7 @@ use super::{CallResponse, Operation};
 use crate::call::{RequestSpec, ServerResponse, wrapping};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
+use crate::request_loop::Backoff;
 use crate::route::search::ProbeSearch;
 use crate::route::{Route, Routing};
 use crate::rules::Rule;
@@ -82,6 +83,8 @@ pub(crate) struct StrongRead<'a, H> {
     /// The time limit of the next unwrap. Other requests that can't be retried run until the deadline. An unwrap may
     /// time out earlier, because the read can start again with a new wrapping token.
     unwrap_limit: Duration,
+    /// The pauses after failed unwraps, from the first one on.
+    unwrap_backoff: Option<Backoff>,
 }
 
 /// The progress of one [`StrongRead::attempt`].
@@ -132,6 +135,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             repeat_until: Duration::ZERO,
             damaged_responses: 0,
             unwrap_limit: ATTEMPT_TIMEOUT,
+            unwrap_backoff: None,
         }
     }
 
@@ -151,8 +155,9 @@ impl<'a, H: Host> StrongRead<'a, H> {
         }
         let wrapped = Arc::new(spec.wrapped(WRAP_TTL_SECONDS));
         let mut state = AttemptState::new(spec);
+        self.search_began = None;
         // The last attempt reached only standbys, and a load balancer would send this one to the same node.
-        if self.search_began.take().is_some() && self.may_be_load_balancer {
+        if self.probes.rounds > 0 && self.may_be_load_balancer {
             self.repeat_until = Duration::ZERO;
             self.reconnect(self.probes.round_began).await;
         }

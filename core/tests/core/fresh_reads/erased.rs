@@ -163,6 +163,24 @@ fn strong_read_leaves_a_removed_standby_that_rejects_every_unwrap() {
     assert_eq!(world.seen().iter().filter(|seen| seen.is_wrapped()).count(), 4);
 }
 
+/// Each wrapped read writes to the leader's storage, and each new connection costs a handshake.
+#[test]
+fn strong_read_backs_off_if_every_unwrap_fails() {
+    for (status, message) in [(400, "wrapping token is not valid or does not exist"), (500, "internal error")] {
+        let world = World::of_closing_connections(move |seen| match seen.target.as_str() {
+            target if target.starts_with("/v1/sys/health") => health(true, "primary"),
+            "/v1/sys/wrapping/unwrap" => errors(status, message),
+            _ => json(200, wrap_info("token")),
+        });
+        let (world, client) = world.with_health().and_client(1);
+        let error = world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap_err();
+        assert_eq!(error.code(), Code::StaleRead);
+        let wrapped_reads = world.seen().iter().filter(|seen| seen.is_wrapped()).count();
+        assert!(wrapped_reads <= 30, "{wrapped_reads} wrapped reads, if unwraps fail with {status}");
+        assert!(world.elapsed() >= 29 * SECOND, "it gave up after {:?}", world.elapsed());
+    }
+}
+
 #[test]
 fn rechecks_do_not_spend_a_token_with_limited_uses() {
     let world = World::new(|seen| match seen.target.as_str() {

@@ -1,11 +1,14 @@
 //! The second request of a strong read, which exchanges the wrapping token for the response.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::{AttemptState, CallResponse, StrongRead, into_stale_read_error, leader_read_error, stale_read_error};
 use crate::call::{RequestSpec, ServerResponse, approval, wrapping};
 use crate::error::{Code, Reason, Result};
 use crate::host::Host;
+use crate::operation::RETRY_DELAY;
+use crate::request_loop::Backoff;
 use crate::route::Routing;
 use crate::secret::SecretValue;
 use crate::timeouts::next_attempt_limit;
@@ -64,8 +67,15 @@ impl<H: Host> StrongRead<'_, H> {
             Err(error) if error.code() == Code::ClientClosed => return Err(error),
             Err(error) => state.last_error = into_stale_read_error(spec, error),
         }
-        let may_retry = operation.wait_to_retry().await;
+        let may_retry = operation.wait_to_retry_after(self.pause_after_failed_unwrap()).await;
         if may_retry { Ok(None) } else { Err(state.last_error.clone()) }
+    }
+
+    /// Returns a pause that grows with each failure. Starting again costs the leader a write, and may cost a handshake.
+    fn pause_after_failed_unwrap(&mut self) -> Duration {
+        let client = self.operation.client;
+        let backoff = self.unwrap_backoff.get_or_insert_with(|| Backoff::new(client.shared.next_seed(&client.host)));
+        backoff.delay_after_failure(RETRY_DELAY, self.operation.deadline.saturating_sub(self.operation.now()))
     }
 
     /// Sends the unwrap request. Raises its time limit after a failure, because a large secret can be slow to download.
