@@ -39,6 +39,8 @@ async fn revoke(server: &Server, token: &str) -> Result<&'static str> {
         Err(Failure::Rejected(_)) => {
             Ok("wasn't revoked: it has expired, belongs to another server, or may not look up and revoke itself")
         }
-        Err(Failure::Other(error)) => Err(error.and(Error::usage("the token was kept: try again, or add --no-revoke"))),
+        Err(Failure::Other(error)) => {
+            Err(error.and(Error::usage("the token was kept: --no-revoke erases it without revoking it")))
+        }
     }
 }
