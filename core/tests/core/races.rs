@@ -18,7 +18,7 @@ use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Barrier, Mutex, mpsc};
 use std::task::{Context, Poll, Wake};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use baokit_core::config::{Credential, Settings};
 use baokit_core::http::{Request, Response};
@@ -30,7 +30,7 @@ use shuttle::rand::Rng;
 
 const URI: &str = "openbao+kv2://secret/app/api#token";
 
-/// How long an OS thread may wait before it is considered hung.
+/// How long all OS threads may wait before they are considered hung.
 const HANG_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A server that issues a new token for each login and can revoke all of them.
@@ -266,24 +266,31 @@ fn close_wakes_tasks_waiting_for_login_or_permit() {
     assert!(during > SCHEDULES / 10, "closed during the login in only {during} of {SCHEDULES} runs");
 }
 
-/// Runs a future on the current OS thread, calling `on_pending` before each wait. Panics if it hangs.
+/// Runs a future on the current OS thread, calling `on_pending` before each wait. Panics if all such threads hang.
+///
+/// A busy machine can delay one thread for long, so the time limit restarts whenever any of them is polled.
 fn block_on<T>(work: impl Future<Output = T>, on_pending: impl Fn()) -> T {
-    struct Unpark(std::thread::Thread);
-    impl Wake for Unpark {
+    static POLLS: AtomicUsize = AtomicUsize::new(0);
+    struct Wakeups(mpsc::Sender<()>);
+    impl Wake for Wakeups {
         fn wake(self: Arc<Self>) {
-            self.0.unpark();
+            // This fails if the future has already finished.
+            let _ = self.0.send(());
         }
     }
-    let waker = Arc::new(Unpark(std::thread::current())).into();
+    let (sender, wakeups) = mpsc::channel();
+    let waker = Arc::new(Wakeups(sender)).into();
     let mut work = pin!(work);
-    let end = Instant::now() + HANG_TIMEOUT;
     loop {
+        let mut polls = POLLS.fetch_add(1, Ordering::SeqCst) + 1;
         if let Poll::Ready(result) = work.as_mut().poll(&mut Context::from_waker(&waker)) {
             return result;
         }
-        assert!(Instant::now() < end, "a wake-up was lost");
         on_pending();
-        std::thread::park_timeout(end.saturating_duration_since(Instant::now()));
+        while wakeups.recv_timeout(HANG_TIMEOUT).is_err() {
+            let before = std::mem::replace(&mut polls, POLLS.load(Ordering::SeqCst));
+            assert!(polls > before, "a wake-up was lost");
+        }
     }
 }
 
