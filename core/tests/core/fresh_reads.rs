@@ -8,6 +8,7 @@ mod erased;
 mod failover;
 mod key_writes;
 mod rechecks;
+mod restarts;
 mod warnings;
 
 use std::time::Duration;

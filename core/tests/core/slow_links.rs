@@ -221,7 +221,7 @@ fn read_many_sends_one_read_and_then_eight_at_a_time() {
 }
 
 #[test]
-fn read_many_opens_no_more_connections_while_every_read_is_throttled() {
+fn read_many_opens_no_more_connections_after_a_rate_limit_has_failed_a_read() {
     let (world, client) = World::slow(|_| (MILLISECOND, retry_after(errors(429, "rate limit"), "60"))).and_client(1);
     assert!(world.run(client.read_many(&uris(30))).unwrap().iter().all(Result::is_err));
     assert_eq!(world.most_in_flight(), 1);

@@ -29,7 +29,7 @@ pub async fn execute(revokes: bool, options: &Options, environment: &Environment
     output::print_line(&outcome)
 }
 
-/// Returns what became of the token. Fails if another attempt could revoke it.
+/// Returns what became of the token. Fails if it may still be valid and revocable.
 async fn revoke(server: &Server, token: &str) -> Result<&'static str> {
     match server.revoke(token).await {
         Ok(()) => Ok("revoked"),

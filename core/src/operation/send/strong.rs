@@ -11,6 +11,7 @@
 
 mod probe;
 mod recheck;
+mod restart;
 mod unwrap;
 
 use std::borrow::Cow;
@@ -18,11 +19,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use self::probe::SearchOutcome;
+use self::restart::Restarts;
 use super::{CallResponse, Operation};
 use crate::call::{RequestSpec, ServerResponse, wrapping};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
-use crate::request_loop::Backoff;
 use crate::route::search::ProbeSearch;
 use crate::route::{Route, Routing};
 use crate::rules::Rule;
@@ -75,6 +76,8 @@ pub(crate) struct StrongRead<'a, H> {
     evidence: Evidence,
     /// Whether the last attempt's wrapped read returned 404.
     is_missing: bool,
+    /// Whether the plain response after a probe has shown the secret.
+    was_shown: bool,
     /// Until when a wrapped read is [repeated](MAX_REPEATS) without a probe. It is zero unless the address may reach a
     /// stale node: a wrapped read has failed although a probe passed, or a known secret is missing.
     repeat_until: Duration,
@@ -83,8 +86,7 @@ pub(crate) struct StrongRead<'a, H> {
     /// The time limit of the next unwrap. Other requests that can't be retried run until the deadline. An unwrap may
     /// time out earlier, because the read can start again with a new wrapping token.
     unwrap_limit: Duration,
-    /// The pauses after failed unwraps, from the first one on.
-    unwrap_backoff: Option<Backoff>,
+    restarts: Restarts,
 }
 
 /// The progress of one [`StrongRead::attempt`].
@@ -95,8 +97,6 @@ struct AttemptState {
     last_error: Error,
     /// How often the wrapped read was repeated to confirm the result of a search.
     confirmations: u32,
-    /// Whether the plain response after a probe has shown the secret.
-    was_shown: bool,
     /// How often the wrapped read was repeated without a probe, since the last wrapping token.
     repeats: u32,
     /// The number of unwraps that the server or a proxy rejected.
@@ -108,14 +108,7 @@ impl AttemptState {
         // OpenBao can't wrap a response for a path that contains `..`: its lease manager rejects the path. A `POST`,
         // such as a transit request, isn't wrapped either, because the server would store its response.
         let can_wrap = spec.method.is_read() && !spec.path().contains("..");
-        Self {
-            can_wrap,
-            last_error: leader_read_error(spec),
-            confirmations: 0,
-            was_shown: false,
-            repeats: 0,
-            rejected_unwraps: 0,
-        }
+        Self { can_wrap, last_error: leader_read_error(spec), confirmations: 0, repeats: 0, rejected_unwraps: 0 }
     }
 }
 
@@ -132,10 +125,11 @@ impl<'a, H: Host> StrongRead<'a, H> {
             search_began: None,
             evidence: Evidence::Nothing,
             is_missing: false,
+            was_shown: false,
             repeat_until: Duration::ZERO,
             damaged_responses: 0,
             unwrap_limit: ATTEMPT_TIMEOUT,
-            unwrap_backoff: None,
+            restarts: Restarts::default(),
         }
     }
 
@@ -187,7 +181,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
                     SearchOutcome::Read(found) if must_wrap && shows_secret(&found.0) => found,
                     SearchOutcome::Read(found) => {
                         let is_missing = found.0.is_not_found();
-                        state.was_shown |= shows_secret(&found.0);
+                        self.was_shown |= shows_secret(&found.0);
                         let failed_to_wrap = matches!(read, Some(Err(_)));
                         if !self.needs_confirmation(&state, is_missing, failed_to_wrap) {
                             return Ok(Some(found));
@@ -249,7 +243,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
         let reached_other_node = failed_to_wrap || (has_failed_probe && state.confirmations == 0);
         // The wrapped read returned no secret. The nodes therefore disagree unless the probed node returned 404, and no
         // earlier read showed or wrapped the secret.
-        let nodes_disagree = !is_missing || state.was_shown || self.evidence == Evidence::Found;
+        let nodes_disagree = !is_missing || self.was_shown || self.evidence == Evidence::Found;
         nodes_disagree || reached_other_node
     }
 }

@@ -92,7 +92,7 @@ fn plain_response_is_not_accepted_after_a_truncated_wrapped_response() {
             wrapped_reads += 1;
             match wrapped_reads {
                 1 => json(200, r#"{"request_id":"#),
-                2..50 => errors(500, "internal error"),
+                2..30 => errors(500, "internal error"),
                 _ => json(200, wrap_info("token")),
             }
         }
@@ -143,42 +143,6 @@ fn unconfirmed_404_does_not_overrule_a_wrapping_token() {
     let (world, client) = world.and_client(1);
     let error = world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap_err();
     assert_eq!(error.code(), Code::StaleRead);
-}
-
-/// Here the load balancer chooses a node for each connection.
-#[test]
-fn strong_read_leaves_a_removed_standby_that_rejects_every_unwrap() {
-    let mut has_reconnected = false;
-    let world = World::of_closing_connections(move |seen| match seen.target.as_str() {
-        target if target.starts_with("/v1/sys/health") => {
-            has_reconnected |= target.contains("perfstandbyok");
-            health(true, "primary")
-        }
-        "/v1/sys/wrapping/unwrap" if has_reconnected => secret(2),
-        "/v1/sys/wrapping/unwrap" => errors(400, "wrapping token is not valid or does not exist"),
-        _ => json(200, wrap_info("token")),
-    });
-    let (world, client) = world.with_health().and_client(1);
-    assert_eq!(world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap().version(), 2);
-    assert_eq!(world.seen().iter().filter(|seen| seen.is_wrapped()).count(), 4);
-}
-
-/// Each wrapped read writes to the leader's storage, and each new connection costs a handshake.
-#[test]
-fn strong_read_backs_off_if_every_unwrap_fails() {
-    for (status, message) in [(400, "wrapping token is not valid or does not exist"), (500, "internal error")] {
-        let world = World::of_closing_connections(move |seen| match seen.target.as_str() {
-            target if target.starts_with("/v1/sys/health") => health(true, "primary"),
-            "/v1/sys/wrapping/unwrap" => errors(status, message),
-            _ => json(200, wrap_info("token")),
-        });
-        let (world, client) = world.with_health().and_client(1);
-        let error = world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap_err();
-        assert_eq!(error.code(), Code::StaleRead);
-        let wrapped_reads = world.seen().iter().filter(|seen| seen.is_wrapped()).count();
-        assert!(wrapped_reads <= 30, "{wrapped_reads} wrapped reads, if unwraps fail with {status}");
-        assert!(world.elapsed() >= 29 * SECOND, "it gave up after {:?}", world.elapsed());
-    }
 }
 
 #[test]

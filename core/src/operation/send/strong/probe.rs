@@ -63,7 +63,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
                     }
                     Err(error) if wrapped.is_some() && may_reach_other_node && is_node_failure(&error) => {
                         *last_error = into_stale_read_error(spec, error);
-                        let may_retry = operation.wait_to_retry().await;
+                        let may_retry = self.restarts.wait(operation).await;
                         return if may_retry { Ok(SearchOutcome::Diverted) } else { Err(last_error.clone()) };
                     }
                     Err(error) => {

@@ -1,14 +1,11 @@
 //! The second request of a strong read, which exchanges the wrapping token for the response.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use super::{AttemptState, CallResponse, StrongRead, into_stale_read_error, leader_read_error, stale_read_error};
 use crate::call::{RequestSpec, ServerResponse, approval, wrapping};
 use crate::error::{Code, Reason, Result};
 use crate::host::Host;
-use crate::operation::RETRY_DELAY;
-use crate::request_loop::Backoff;
 use crate::route::Routing;
 use crate::secret::SecretValue;
 use crate::timeouts::next_attempt_limit;
@@ -17,8 +14,8 @@ use crate::timeouts::next_attempt_limit;
 /// copy of the secret on the server.
 const MAX_DAMAGED_RESPONSES: u32 = 3;
 
-/// After this many rejected unwraps, the next one has the wrapping token in its body.
-const REJECTIONS_BEFORE_BODY: u32 = 2;
+/// How many unwraps may be rejected on one connection. They try both locations of the wrapping token.
+const UNWRAPS_PER_CONNECTION: u32 = 3;
 
 impl<H: Host> StrongRead<'_, H> {
     /// Unwraps `token`. Returns `None` if the read must start again: a failed unwrap may have consumed the token, so
@@ -31,12 +28,12 @@ impl<H: Host> StrongRead<'_, H> {
         let operation = self.operation;
         let spec = self.spec;
         // The wrapping token normally goes in the token header. Some proxies overwrite that header with their own
-        // token, and then it must go in the body. Start with the location that worked last time. After a rejection use
-        // the header, except for the third attempt, which tries the body.
-        let in_body = match state.rejected_unwraps {
+        // token, and then it must go in the body. Start with the location that worked last time. After a rejection try
+        // the header, and then the body.
+        let in_body = match state.rejected_unwraps % UNWRAPS_PER_CONNECTION {
             0 => operation.with_session(|session| session.leader.unwraps_in_body()),
-            REJECTIONS_BEFORE_BODY => true,
-            _ => false,
+            1 => false,
+            _ => true,
         };
         let unwrap = if in_body { wrapping::unwrap_with_client_token(token) } else { wrapping::unwrap(token) };
         let sent_at = operation.now();
@@ -60,22 +57,15 @@ impl<H: Host> StrongRead<'_, H> {
                 state.last_error = operation.annotate_error(&run, leader_read_error(spec));
                 // Both locations have failed, so try another node. A standby that was removed from the cluster still
                 // forwards a wrapped read, but never learns of its token.
-                if state.rejected_unwraps > REJECTIONS_BEFORE_BODY && self.may_be_load_balancer {
+                if state.rejected_unwraps.is_multiple_of(UNWRAPS_PER_CONNECTION) && self.may_be_load_balancer {
                     self.reconnect(sent_at).await;
                 }
             }
             Err(error) if error.code() == Code::ClientClosed => return Err(error),
             Err(error) => state.last_error = into_stale_read_error(spec, error),
         }
-        let may_retry = operation.wait_to_retry_after(self.pause_after_failed_unwrap()).await;
+        let may_retry = self.restarts.wait(operation).await;
         if may_retry { Ok(None) } else { Err(state.last_error.clone()) }
-    }
-
-    /// Returns a pause that grows with each failure. Starting again costs the leader a write, and may cost a handshake.
-    fn pause_after_failed_unwrap(&mut self) -> Duration {
-        let client = self.operation.client;
-        let backoff = self.unwrap_backoff.get_or_insert_with(|| Backoff::new(client.shared.next_seed(&client.host)));
-        backoff.delay_after_failure(RETRY_DELAY, self.operation.deadline.saturating_sub(self.operation.now()))
     }
 
     /// Sends the unwrap request. Raises its time limit after a failure, because a large secret can be slow to download.
