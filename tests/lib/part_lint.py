@@ -28,7 +28,7 @@ def new_files(*endings: str) -> list[str]:
 
 
 def python(part: Part) -> None:
-    """Runs ruff on all non-exempt Python, and mypy on all of it except tests."""
+    """ruff on all Python, and mypy on all but its tests"""
     files = new_files(".py", ".pyi")
     folder = tools.python_tools()
     part.check("ruff", [folder / "bin" / "ruff", "check", "--no-cache", "--config", LINT / "ruff.toml", *files])

@@ -7,7 +7,6 @@ import time
 import built
 import downloads
 import pages
-import part_lint
 import repository
 import servers
 import tools
@@ -35,9 +34,8 @@ def format_(part: Part) -> None:
 
 
 def lint(part: Part) -> None:
-    """clippy, ruff and mypy"""
+    """compiles and lints the clients for Rust and Python, and the command"""
     built.lint(part, built.CLIENT_SCOPE)
-    part_lint.python(part)
 
 
 def build(part: Part) -> None:

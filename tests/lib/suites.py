@@ -89,7 +89,8 @@ REGISTRIES = "Linux x86-64 Maven Node curl gh gpg"
 # Suites that run one after the other run in this order.
 USUAL = {
     "format": Suite(part_rust.format_, "rust", "", WORKSPACE, FIRST),
-    "lint": Suite(part_rust.lint, "rust", "", WORKSPACE + "*.py *.pyi tests/lint", FIRST),
+    "lint": Suite(part_rust.lint, "rust", "", WORKSPACE, FIRST),
+    "lint-python": Suite(part_lint.python, "rust", "", "*.py *.pyi tests/lint", IDLE),
     "core": Suite(part_rust.core, "rust", "", EVERY_LANGUAGE + "docs", BUSY),
     "rust": Suite(part_rust.rust, "rust", "", EVERY_LANGUAGE + "docs tests/docs tests/telemetry examples/quickstart", LIGHT),
     "quickstart": Suite(part_rust.quickstart, "rust", "OpenBao", RUST + "examples/quickstart", IDLE),
@@ -234,7 +235,7 @@ RELEASE = {
 }
 SUITES = USUAL | MORE | NIGHTLY | RELEASE
 GROUPS = {
-    "quick": {name: SUITES[name] for name in ("format", "lint", "core", "rust", "docs")},
+    "quick": {name: SUITES[name] for name in ("format", "lint", "lint-python", "core", "rust", "docs")},
     "usual": USUAL,
     "more": MORE,
     "nightly": NIGHTLY,

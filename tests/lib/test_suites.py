@@ -27,7 +27,7 @@ class Table(unittest.TestCase):
 
     def test_change_selects_only_its_suites(self) -> None:
         self.assertEqual(affected([]), [])
-        self.assertEqual(affected(["tests/frameworks/django/test_guide.py"]), ["lint", "docs", "django", "django-pool"])
+        self.assertEqual(affected(["tests/frameworks/django/test_guide.py"]), ["lint-python", "docs", "django", "django-pool"])
         self.assertLessEqual({"rust", "python", "wasm", "uniffi", "swift", "vectors"}, set(affected(["core/src/lib.rs"])))
 
     def test_shared_or_unknown_file_selects_all(self) -> None:
