@@ -87,6 +87,8 @@ impl<H: Host> Client<H> {
 
     /// Revokes the client's token, if it has one, and closes the client like [`Client::close`].
     ///
+    /// Behind an Agent or proxy that replaces the token with its own, this revokes that token instead.
+    ///
     /// Endpoint: `POST auth/token/revoke-self`.
     ///
     /// ```

@@ -259,9 +259,9 @@ fn into_stale_read_error(spec: &RequestSpec, error: Error) -> Error {
     match error.code() {
         code if code.is_retryable() || code == Code::Indeterminate => {
             let reason = error.as_cause_of(&format!("the read from the leader failed ({code})"));
-            let mut stale = stale_read_error(spec.path(), reason);
-            if error.is_outage() && code != Code::Indeterminate {
-                // Keep the original advice. The cause is an outage, but the advice of `StaleRead` blames outdated data.
+            let mut stale = stale_read_error(spec.path(), reason).with_retry_after(error.retry_after());
+            if code == Code::RateLimited || (error.is_outage() && code != Code::Indeterminate) {
+                // Keep the original advice, because that of `StaleRead` blames outdated data.
                 stale = stale.with_advice(error.advice());
             }
             match error.node() {

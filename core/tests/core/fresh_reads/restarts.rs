@@ -3,7 +3,7 @@
 use baokit_core::{Code, ReadOptions};
 
 use super::URI;
-use crate::scenario::{Reply, SECOND, Seen, World, errors, health, json, nothing, secret, wrap_info};
+use crate::scenario::{Reply, SECOND, Seen, World, errors, health, json, nothing, retry_after, secret, wrap_info};
 
 const UNWRAP: &str = "/v1/sys/wrapping/unwrap";
 
@@ -44,6 +44,45 @@ fn strong_read_leaves_a_removed_standby_behind_a_proxy_that_replaces_the_token()
     let unwrap = |seen: &Seen| if seen.body.contains("wrapping-token") { secret(2) } else { invalid_token() };
     let (world, client) = with_removed_standby(1, unwrap).and_client(1);
     assert_eq!(world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap().version(), 2);
+}
+
+#[test]
+fn strong_read_leaves_a_node_that_fails_to_unwrap() {
+    let mut has_reconnected = false;
+    let world = World::of_closing_connections(move |seen| {
+        has_reconnected |= seen.target.contains("perfstandbyok");
+        match seen.target.as_str() {
+            target if target.starts_with("/v1/sys/health") => health(true, "primary"),
+            UNWRAP if has_reconnected => secret(2),
+            UNWRAP => errors(500, "internal error"),
+            _ => json(200, wrap_info("wrapping-token")),
+        }
+    });
+    let (world, client) = world.with_health().and_client(1);
+    assert_eq!(world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap().version(), 2);
+    assert_eq!(wrapped_requests(&world), 2);
+}
+
+#[test]
+fn strong_read_fails_immediately_if_unwraps_are_throttled_beyond_its_deadline() {
+    let (world, client) = with_removed_standby(0, |_| retry_after(errors(429, "rate limit"), "119")).and_client(1);
+    let error = world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap_err();
+    assert_eq!((error.code(), error.retry_after()), (Code::StaleRead, Some(120 * SECOND)));
+    assert_eq!(error.advice(), Code::RateLimited.advice());
+    assert_eq!(wrapped_requests(&world), 1);
+    assert!(world.elapsed() < SECOND);
+}
+
+#[test]
+fn error_names_the_unwrap_and_its_status() {
+    let reason = |unwrap| {
+        let (world, client) = with_removed_standby(0, unwrap).and_client(1);
+        let error = world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap_err();
+        assert!(error.advice().contains("proxies"), "{error}");
+        error.reason().unwrap().to_owned()
+    };
+    assert_eq!(reason(|_| invalid_token()), "sys/wrapping/unwrap was rejected with status 400");
+    assert_eq!(reason(|_| errors(500, "internal error")), "sys/wrapping/unwrap failed with status 500");
 }
 
 /// Runs a strong read that fails at its deadline, and returns the number of its requests to `target`.

@@ -63,8 +63,8 @@ impl<'a, H: Host> StrongRead<'a, H> {
                     }
                     Err(error) if wrapped.is_some() && may_reach_other_node && is_node_failure(&error) => {
                         *last_error = into_stale_read_error(spec, error);
-                        let may_retry = self.restarts.wait(operation).await;
-                        return if may_retry { Ok(SearchOutcome::Diverted) } else { Err(last_error.clone()) };
+                        self.restarts.wait(operation, last_error).await?;
+                        return Ok(SearchOutcome::Diverted);
                     }
                     Err(error) => {
                         self.probes.record_failure(&error);

@@ -2,6 +2,7 @@
 //!
 //! Each of these restarts has cost the leader a write, so a lasting failure must not repeat them at a fixed pace.
 
+use crate::error::{Error, Result};
 use crate::host::Host;
 use crate::operation::{Operation, RETRY_DELAY};
 use crate::request_loop::Backoff;
@@ -17,8 +18,8 @@ pub(super) struct Restarts {
 }
 
 impl Restarts {
-    /// Sleeps before the next restart. Returns `false` if no time is left for it.
-    pub async fn wait<H: Host>(&mut self, operation: &Operation<'_, H>) -> bool {
+    /// Sleeps before the restart that `error` has caused. Returns that error if no time is left.
+    pub async fn wait<H: Host>(&mut self, operation: &Operation<'_, H>, error: &Error) -> Result<()> {
         let client = operation.client;
         let left = operation.deadline.saturating_sub(operation.now());
         let pace = operation.with_session(|session| session.pace);
@@ -28,6 +29,7 @@ impl Restarts {
             let backoff = self.backoff.get_or_insert_with(|| Backoff::new(client.shared.next_seed(&client.host)));
             pause = backoff.delay_after_failure(pause, left);
         }
-        operation.wait_to_retry_after(pause).await
+        let may_retry = operation.wait_to_retry_after(pause.max(error.retry_after().unwrap_or_default())).await;
+        if may_retry { Ok(()) } else { Err(error.clone()) }
     }
 }

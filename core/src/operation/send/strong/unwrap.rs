@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{AttemptState, CallResponse, StrongRead, into_stale_read_error, leader_read_error, stale_read_error};
 use crate::call::{RequestSpec, ServerResponse, approval, wrapping};
-use crate::error::{Code, Reason, Result};
+use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
 use crate::route::Routing;
 use crate::secret::SecretValue;
@@ -16,6 +16,9 @@ const MAX_DAMAGED_RESPONSES: u32 = 3;
 
 /// How many unwraps may be rejected on one connection. They try both locations of the wrapping token.
 const UNWRAPS_PER_CONNECTION: u32 = 3;
+
+const UNWRAP_ADVICE: &str = "check the cluster's health, that no removed node still runs, and that proxies pass this \
+                             request with its token";
 
 impl<H: Host> StrongRead<'_, H> {
     /// Unwraps `token`. Returns `None` if the read must start again: a failed unwrap may have consumed the token, so
@@ -37,7 +40,7 @@ impl<H: Host> StrongRead<'_, H> {
         };
         let unwrap = if in_body { wrapping::unwrap_with_client_token(token) } else { wrapping::unwrap(token) };
         let sent_at = operation.now();
-        match self.send_unwrap(unwrap?.spec).await {
+        let needs_other_node = match self.send_unwrap(unwrap?.spec).await {
             // The path has a control group: unwrapping only repeats the request, and returns another wrapping token.
             // Stop wrapping, and find the leader with a probe instead.
             Ok((response, _)) if approval::is_wrapped(&response.response) => {
@@ -52,20 +55,27 @@ impl<H: Host> StrongRead<'_, H> {
             Ok((response, run)) if response.is_blocked() && state.rejected_unwraps > 0 && !in_body => {
                 return Err(operation.annotate_error(&run, leader_read_error(spec).with_reason(Reason::UnwrapBlocked)));
             }
-            Ok((_, run)) => {
+            Ok((response, run)) => {
                 state.rejected_unwraps += 1;
-                state.last_error = operation.annotate_error(&run, leader_read_error(spec));
-                // Both locations have failed, so try another node. A standby that was removed from the cluster still
-                // forwards a wrapped read, but never learns of its token.
-                if state.rejected_unwraps.is_multiple_of(UNWRAPS_PER_CONNECTION) && self.may_be_load_balancer {
-                    self.reconnect(sent_at).await;
-                }
+                let reason = format!("sys/wrapping/unwrap was rejected with status {}", response.response.status());
+                let error = stale_read_error(spec.path(), reason).with_advice(UNWRAP_ADVICE);
+                state.last_error = operation.annotate_error(&run, error);
+                // A standby that was removed from the cluster still forwards a wrapped read, but never learns of its
+                // token. So leave the node once both locations have failed.
+                state.rejected_unwraps.is_multiple_of(UNWRAPS_PER_CONNECTION)
             }
             Err(error) if error.code() == Code::ClientClosed => return Err(error),
-            Err(error) => state.last_error = into_stale_read_error(spec, error),
+            Err(error) => {
+                let is_server_error = error.status() == Some(500);
+                state.last_error = into_unwrap_error(spec, error);
+                is_server_error
+            }
+        };
+        if needs_other_node && self.may_be_load_balancer {
+            self.reconnect(sent_at).await;
         }
-        let may_retry = self.restarts.wait(operation).await;
-        if may_retry { Ok(None) } else { Err(state.last_error.clone()) }
+        self.restarts.wait(operation, &state.last_error).await?;
+        Ok(None)
     }
 
     /// Sends the unwrap request. Raises its time limit after a failure, because a large secret can be slow to download.
@@ -103,5 +113,19 @@ impl<H: Host> StrongRead<'_, H> {
             ));
         }
         Ok(())
+    }
+}
+
+/// Like [`into_stale_read_error`], but names the unwrap as the cause.
+fn into_unwrap_error(spec: &RequestSpec, cause: Error) -> Error {
+    let reason = match cause.status() {
+        Some(status) => format!("sys/wrapping/unwrap failed with status {status}"),
+        None => cause.as_cause_of("sys/wrapping/unwrap got no response"),
+    };
+    let is_indeterminate = cause.code() == Code::Indeterminate;
+    match into_stale_read_error(spec, cause) {
+        error if error.code() != Code::StaleRead => error,
+        error if is_indeterminate => error.because(reason).with_advice(UNWRAP_ADVICE),
+        error => error.because(reason),
     }
 }
