@@ -37,7 +37,8 @@ async fn revoke(server: &Server, token: &str) -> Result<&'static str> {
             Ok("stays valid: a batch token can only expire")
         }
         Err(Failure::Rejected(_)) => {
-            Ok("wasn't revoked: it has expired, belongs to another server, or may not look up and revoke itself")
+            Ok("wasn't revoked: it has expired, belongs to another server, may not look up and revoke itself, or was \
+                replaced by a proxy")
         }
         Err(Failure::Other(error)) => {
             Err(error.and(Error::usage("the token was kept: --no-revoke erases it without revoking it")))
