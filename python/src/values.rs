@@ -35,11 +35,49 @@ pub fn merge_patch(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResul
     to_json(label, value, code, Null::RemovesKey, 0).map(baokit::SecretValue::from)
 }
 
+/// Uses one small stack frame per level, so that [`MAX_RECURSION`] levels fit in a thread's stack of 128 KiB.
 fn to_json(label: &str, value: &Bound<'_, PyAny>, code: Code, null: Null, depth: usize) -> PyResult<Value> {
-    let py = value.py();
     if depth > MAX_RECURSION {
-        return Err(wrong_value(py, "value", "it is nested too deeply or contains itself", code));
+        return Err(wrong_value(value.py(), "value", "it is nested too deeply or contains itself", code));
     }
+    // Iterate over copies: mutation during a loop would panic. Copying runs no Python code.
+    if let Ok(map) = value.cast::<PyDict>() {
+        let mut object = Map::new();
+        for pair in map.items() {
+            let (key, item) = pair.extract::<(Bound<'_, PyAny>, Bound<'_, PyAny>)>()?;
+            let key = text(&format!("a key of {label}"), &key, code)?;
+            let item = to_json(&format!("{label}[{key:?}]"), &item, code, null, depth + 1)?;
+            object.insert(key, item);
+        }
+        return Ok(Value::Object(object));
+    }
+    if let Some(items) = array_items(value) {
+        let mut array = Vec::with_capacity(items.len());
+        for (index, item) in items.iter().enumerate() {
+            // A patch replaces an array as a whole, so its items remove no keys.
+            array.push(to_json(&format!("{label}[{index}]"), &item, code, Null::IsStored, depth + 1)?);
+        }
+        return Ok(Value::Array(array));
+    }
+    match leaf_to_json(label, value, code)? {
+        Some(json) => Ok(json),
+        None => to_json(label, &to_plain(label, value, code, null)?, code, null, depth + 1),
+    }
+}
+
+/// Returns the items of a list or a tuple.
+fn array_items<'py>(value: &Bound<'py, PyAny>) -> Option<Bound<'py, PyTuple>> {
+    match value.cast::<PyList>() {
+        Ok(list) => Some(list.to_tuple()),
+        Err(_) => value.cast::<PyTuple>().ok().cloned(),
+    }
+}
+
+/// Converts a scalar or a secret. Returns `None` for other types.
+// Inlining would add its variables to each frame of the recursion.
+#[inline(never)]
+fn leaf_to_json(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Option<Value>> {
+    let py = value.py();
     let json = if value.is_none() {
         Value::Null
     } else if value.is_instance_of::<PyString>() {
@@ -55,36 +93,23 @@ fn to_json(label: &str, value: &Bound<'_, PyAny>, code: Code, null: Null, depth:
     } else if let Ok(number) = value.cast::<PyFloat>() {
         let number = Number::from_f64(number.value());
         Value::Number(number.ok_or_else(|| wrong_value(py, label, "JSON can't hold NaN or infinity", code))?)
-    } else if let Ok(map) = value.cast::<PyDict>() {
-        // Iterate over a copy, here and for lists: mutation during the loop would panic. Copying runs no Python code.
-        let mut object = Map::new();
-        for pair in map.items() {
-            let (key, item) = pair.extract::<(Bound<'_, PyAny>, Bound<'_, PyAny>)>()?;
-            let key = text(&format!("a key of {label}"), &key, code)?;
-            let item = to_json(&format!("{label}[{key:?}]"), &item, code, null, depth + 1)?;
-            object.insert(key, item);
-        }
-        Value::Object(object)
-    } else if let Ok(list) = value.cast::<PyList>() {
-        return to_json(label, list.to_tuple().as_any(), code, null, depth);
-    } else if let Ok(items) = value.cast::<PyTuple>() {
-        // A patch replaces an array as a whole, so its items remove no keys.
-        let items = items.iter().enumerate();
-        let items =
-            items.map(|(index, item)| to_json(&format!("{label}[{index}]"), &item, code, Null::IsStored, depth + 1));
-        Value::Array(items.collect::<PyResult<_>>()?)
     } else if let Ok(secret) = value.cast::<SecretValue>() {
         // Lets callers copy a secret without exposing it.
         secret.get().0.expose().clone()
     } else {
-        static PLAIN: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
-        let plain = PLAIN.import(py, "baokit._values", "plain")?.call1((value, null == Null::RemovesKey))?;
-        if plain.is_none() {
-            return Err(wrong_type(label, "str, int, float, bool, None, dict or list", value, code));
-        }
-        return to_json(label, &plain, code, null, depth + 1);
+        return Ok(None);
     };
-    Ok(json)
+    Ok(Some(json))
+}
+
+/// Converts the top level of another type, such as a pydantic model, to a built-in one.
+fn to_plain<'py>(label: &str, value: &Bound<'py, PyAny>, code: Code, null: Null) -> PyResult<Bound<'py, PyAny>> {
+    static PLAIN: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
+    let plain = PLAIN.import(value.py(), "baokit._values", "plain")?.call1((value, null == Null::RemovesKey))?;
+    if plain.is_none() {
+        return Err(wrong_type(label, "str, int, float, bool, None, dict or list", value, code));
+    }
+    Ok(plain)
 }
 
 /// Converts JSON to plain Python values.

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import gc
+import subprocess
+import sys
 from collections import UserDict
 from dataclasses import dataclass
 from types import MappingProxyType
@@ -66,3 +68,29 @@ def test_never_awaited_warning_names_method() -> None:
         with pytest.warns(RuntimeWarning, match=f"coroutine '{name}' was never awaited"):
             call()
             gc.collect()
+
+
+WRITE_CYCLES = """
+import threading
+from baokit import Client
+
+def write():
+    items, mapping = [], {}
+    items.append(items)
+    mapping["key"] = mapping
+    client = Client.from_env({"OPENBAO_URL": "http://127.0.0.1:1", "OPENBAO_TOKEN": "unused"}, allowed_mounts=["secret"])
+    for value in (items, mapping):
+        try:
+            client.write("openbao+kv2://secret/app#key", value)
+        except ValueError as error:
+            print(error.code)
+
+# The tests' unoptimised build has much larger frames than the wheel, which needs 128 KiB.
+threading.stack_size(1024 * 1024)
+threading.Thread(target=write).start()
+"""
+
+
+def test_value_that_contains_itself_does_not_overflow_a_small_stack():
+    result = subprocess.run([sys.executable, "-c", WRITE_CYCLES], capture_output=True, text=True, timeout=60, check=False)
+    assert (result.returncode, result.stdout.split()) == (0, ["INVALID_VALUE"] * 2), result.stderr
