@@ -91,6 +91,6 @@ threading.Thread(target=write).start()
 """
 
 
-def test_value_that_contains_itself_does_not_overflow_a_small_stack():
+def test_value_that_contains_itself_does_not_overflow_a_small_stack() -> None:
     result = subprocess.run([sys.executable, "-c", WRITE_CYCLES], capture_output=True, text=True, timeout=60, check=False)
     assert (result.returncode, result.stdout.split()) == (0, ["INVALID_VALUE"] * 2), result.stderr
