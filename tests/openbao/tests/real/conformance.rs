@@ -107,7 +107,9 @@ fn conformance(version: Version) {
     for (name, reason) in known {
         println!("  known difference {name}: {reason}");
     }
-    assert!(failures.is_empty(), "{} exchanges differ:\n\n{}", failures.len(), failures.join("\n"));
+    // The summary of `tests/run` shows only the message's first line, so that line names the requests.
+    let requests: Vec<_> = failures.iter().filter_map(|failure| failure.lines().next()).collect();
+    assert!(failures.is_empty(), "exchanges differ: {}\n\n{}", requests.join("; "), failures.join("\n"));
     assert!(agreed > 400, "the scripts were not all run: {agreed}");
 }
 

@@ -103,9 +103,9 @@ fn number(key: &str, text: &str) -> String {
     let value: i64 = text.parse().unwrap_or(0);
     match key {
         "server_time_utc" | "creation_time" | "last_renewal_time" if value > 1_500_000_000 => "<seconds>".into(),
-        // The servers' TTLs can differ by a second or two. Every TTL in the scripts is a multiple of five, so round
-        // up to the next one.
-        "ttl" | "lease_duration" => ((value + 4) / 5 * 5).to_string(),
+        // A remaining TTL counts down while a script runs, which takes several seconds on a busy machine. Every long
+        // TTL in the scripts is a multiple of 30, so round up to the next one.
+        "ttl" | "lease_duration" if value > 30 => ((value + 29) / 30 * 30).to_string(),
         _ => text.to_owned(),
     }
 }

@@ -96,7 +96,7 @@ impl Runner {
         for _ in 0..100 {
             let response = exchange(self.address, &step.method, &target, &headers, body.as_bytes())
                 .unwrap_or_else(|e| panic!("line {}: {} {}: {e}", step.line, step.method, step.target));
-            let is_match = step.until.is_none_or(|status| status == response.status);
+            let is_match = !is_upgrading(&response) && step.until.is_none_or(|status| status == response.status);
             reply = Some(response);
             // OpenBao words the error differently at the instant a token expires, so `@until` waits for a second match.
             if is_match && (step.until.is_none() || std::mem::replace(&mut has_matched, true)) {
@@ -140,6 +140,11 @@ impl Runner {
         out.push_str(rest);
         out
     }
+}
+
+/// Returns `true` if a new KVv2 mount has rejected the request, because OpenBao is still preparing it in the background.
+fn is_upgrading(reply: &Reply) -> bool {
+    reply.status == 400 && String::from_utf8_lossy(&reply.body).contains("Upgrading from non-versioned")
 }
 
 fn find(body: &str, path: &str) -> Option<String> {
