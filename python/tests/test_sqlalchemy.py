@@ -12,8 +12,9 @@ from unittest import mock
 import pytest
 from sqlalchemy import Engine, QueuePool, create_engine, text
 from sqlalchemy.exc import DatabaseError, OperationalError
+from sqlalchemy.ext.asyncio import AsyncEngine
 
-from baokit import AsyncKept, BaokitError, Client, Kept
+from baokit import AsyncClient, AsyncKept, BaokitError, Client, Kept
 from baokit.sqlalchemy import use_credential
 from baokit.testing import DevServer
 
@@ -253,3 +254,38 @@ def test_revocation_fails_one_query_instead_of_one_per_connection(fake: Fake) ->
     with mock.patch.object(fake.engine.dialect, "do_execute", deny), pytest.raises(DatabaseError):
         fake.user()
     assert fake.user() == 2
+
+
+@pytest.mark.parametrize(("first", "second"), [("acme", "globex"), ("engine", "globex"), ("acme", "engine"), ("engine", "twin")])
+def test_engines_with_one_pool_reject_two_credentials(fake: Fake, client: Client, first: str, second: str) -> None:
+    fake.engine = engine = create_engine("sqlite://", poolclass=QueuePool)
+    engine.dialect.connect = fake.log_in
+    engines = {name: engine.execution_options(logging_token=name) for name in ("acme", "globex")}
+    engines |= {"engine": engine, "twin": create_engine("sqlite://", pool=engine.pool)}
+    use_credential(engines[first], fake.client, URI)
+    for other in ((client, URI), (fake.client, f"{URI}2")):
+        with pytest.raises(ValueError, match="shares its pool"):
+            use_credential(engines[second], *other)
+    assert fake.user() == 1
+
+
+def test_async_views_reject_two_credentials(fake: Fake) -> None:
+    sync_engine = create_engine("sqlite://")
+    sync_engine.dialect.is_async = True
+    engine = AsyncEngine(sync_engine)
+    acme, globex = (engine.execution_options(logging_token=name) for name in ("acme", "globex"))
+    first, second = (AsyncClient.from_env(fake.server.env) for _ in range(2))
+    use_credential(acme, first, URI)
+    with pytest.raises(ValueError, match="shares its pool"):
+        use_credential(globex, second, URI)
+    use_credential(acme, second, URI)
+
+
+def test_views_may_repeat_a_credential_that_only_their_engine_replaces(fake: Fake) -> None:
+    view = fake.engine.execution_options(isolation_level="AUTOCOMMIT")
+    use_credential(view, fake.kept)
+    with pytest.raises(ValueError, match="shares its pool"):
+        use_credential(view, fake.client, URI)
+    for engine in (fake.engine, view):
+        use_credential(engine, fake.client, URI)
+    assert fake.user() == 1

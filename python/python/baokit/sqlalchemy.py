@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, overload
 
 from sqlalchemy import event
 from sqlalchemy.engine import Dialect, Engine, ExceptionContext
+from sqlalchemy.engine.base import OptionEngine
 from sqlalchemy.exc import DisconnectionError, MissingGreenlet
 from sqlalchemy.pool import ConnectionPoolEntry, Pool, PoolProxiedConnection, QueuePool
 
@@ -49,7 +50,8 @@ def use_credential(engine: Engine | AsyncEngine, kept: Kept | AsyncKept | Client
 
     Pass a handle, or a client and a URI. With a client, each process obtains its own credential at its first connection,
     so the engine survives a fork, and `engine.dispose()` revokes it. An `AsyncEngine` needs an `AsyncKept` or an
-    `AsyncClient`. Calling it again replaces the credential and empties the pool.
+    `AsyncClient`. Calling it again replaces the credential and empties the pool. Engines that share a pool, as those from
+    `execution_options` do, can't have different credentials.
 
     A replaced user serves until the new one can log in. If the database rejects a login, the credential is refreshed. If
     there is no usable one within `pool_timeout`, connecting raises `OperationalError`.
@@ -67,10 +69,15 @@ def use_credential(engine: Engine | AsyncEngine, kept: Kept | AsyncKept | Client
     url = sync_engine.url
     if url.username or url.password or _LOGIN_KEYS & url.query.keys():
         raise ValueError("the engine's URL has a user or password, which the credential would replace: remove them")
+    if any(it.conflicts_with(sync_engine, source) for it in list(_bindings)):
+        raise ValueError(
+            "the engine shares its pool with one that has another credential, as engines from execution_options do: create "
+            "an engine and pool for each credential, or call use_credential only on the original engine"
+        )
     # Engines from `execution_options` share their dialect and its listeners.
     binding = next((it for it in list(_bindings) if it.engine.dialect is sync_engine.dialect), None)
     if binding:
-        binding.rebind(source)
+        binding.rebind(sync_engine, source)
     else:
         _bindings.add(_Binding(sync_engine, source))
 
@@ -80,6 +87,8 @@ class _Binding:
 
     def __init__(self, engine: Engine, source: _Source) -> None:
         self.engine = engine
+        # The engine and the views of it that were passed to `use_credential`.
+        self._given = weakref.WeakSet([engine])
         self._process = os.getpid()
         self._lock = threading.Lock()
         self._connector: EngineConnector | None = None
@@ -90,7 +99,17 @@ class _Binding:
         event.listen(engine, "handle_error", self._handle_error)
         event.listen(engine, "engine_disposed", self._disposed)
 
-    def rebind(self, source: _Source) -> None:
+    def conflicts_with(self, engine: Engine, source: _Source) -> bool:
+        """Returns `True` if `engine` can't use `source`, because another engine has set the login of its pool."""
+        if engine.pool is not self.engine.pool or source == self._source:
+            return False
+        if engine not in self._given:
+            return True
+        # Views follow their engine, but not each other.
+        return isinstance(engine, OptionEngine) and len(self._given) > 1
+
+    def rebind(self, engine: Engine, source: _Source) -> None:
+        self._given.add(engine)
         self.follow_fork()
         # Closing an asyncio connection needs its event loop, which may have ended.
         self.engine.dispose(close=not self.engine.dialect.is_async)
