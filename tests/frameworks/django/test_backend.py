@@ -9,6 +9,7 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from functools import partial
 from unittest import mock
 
 import django
@@ -25,7 +26,7 @@ from postgres_server import Postgres, find_program
 from psycopg.sql import SQL, Identifier
 
 import baokit.django
-from baokit import AsyncClient, Client
+from baokit import AsyncClient, BaokitError, Client
 from baokit.django.base import DatabaseWrapper
 
 Connect = Callable[..., DatabaseWrapper]
@@ -217,6 +218,68 @@ def test_client_function_is_retried_after_an_exception(connect: Connect) -> None
     with pytest.raises(OSError, match="not yet"):
         request(wrapper)
     assert request(wrapper).startswith("v-")
+
+
+@every_mode
+def test_replaced_client_is_an_error_until_close(connect: Connect, mode: dict[str, object]) -> None:
+    wrapper = connect(**mode)
+    user = request(wrapper)
+    with pytest.raises(ImproperlyConfigured, match="has a new CLIENT"):
+        request(connect(CLIENT=Client.from_env, **mode))
+    assert request(wrapper) == user
+    wrapper.settings_dict["CLIENT"] = Client.from_env
+    with pytest.raises(ImproperlyConfigured, match="has a new CLIENT"):
+        request(wrapper)
+    wrapper.close()
+    baokit.django.close()
+    assert request(wrapper) != user
+
+
+@pytest.mark.parametrize("mode", ["persistent", "pooled"])
+def test_replaced_credential_never_uses_the_previous_login(connect: Connect, openbao: OpenBao, mode: str) -> None:
+    env = create_role(openbao, "globex", 3600, 3600, 3600)
+    globex = {"CREDENTIAL": env["POOL_URI"], "CLIENT": partial(Client.from_env, env)}
+    wrapper = connect(**MODES[mode])
+    request(wrapper)
+    if wrapper.pool:
+        wrapper = connect(**MODES[mode])
+    wrapper.settings_dict.update(globex)
+    with pytest.raises(ImproperlyConfigured, match="has a new CREDENTIAL"):
+        request(wrapper)
+    wrapper.close()
+    wrapper.close_pool()
+    assert "-globex-" in request(wrapper)
+
+
+@every_mode
+def test_new_functions_may_return_the_same_client(connect: Connect, mode: dict[str, object]) -> None:
+    client = Client.from_env()
+    assert len({request(connect(CLIENT=lambda: client, **mode)) for _ in range(3)}) == 1
+
+
+def test_copied_connection_keeps_the_client(connect: Connect) -> None:
+    wrapper = connect(CLIENT=partial(Client.from_env))
+    assert request(wrapper) == request(wrapper.copy())
+
+
+def test_test_databases_are_created_with_their_own_client(connect: Connect) -> None:
+    users = set()
+    for _ in range(2):
+        with connect(CLIENT=partial(Client.from_env))._nodb_cursor() as cursor:
+            cursor.execute("SELECT current_user")
+            users.add(cursor.fetchone())
+    assert len(users) == 2
+
+
+def test_pending_approval_pauses_only_its_client(connect: Connect) -> None:
+    deferred = BaokitError("APPROVAL_REQUIRED")
+    deferred.code = "APPROVAL_REQUIRED"
+    client = mock.Mock(spec=Client, **{"keep.side_effect": deferred})
+    for _ in range(2):
+        with pytest.raises(OperationalError, match="APPROVAL_REQUIRED"):
+            request(connect(CLIENT=lambda: client))
+    client.keep.assert_called_once()
+    assert request(connect()).startswith("v-")
 
 
 def test_connection_after_close_gets_a_new_user(connect: Connect) -> None:

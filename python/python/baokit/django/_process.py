@@ -5,6 +5,7 @@ from __future__ import annotations
 import atexit
 import os
 import threading
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from .. import Client, Kept
@@ -20,12 +21,24 @@ _processes: dict[int, Process] = {}
 inherited: list[object] = []
 
 
+@dataclass
+class Source:
+    """Where a connector's credential came from."""
+
+    uri: str
+    client: Client
+    # The `CLIENT` function that first returned the client, and the latest one that did.
+    first_function: object
+    latest_function: object = None
+
+
 class AliasConnector(Connector):
     """The connector of one entry of `DATABASES`. It drains that entry's pool when a user is retired."""
 
     kept: Kept
 
-    def __init__(self, kept: Kept, error: type[Exception], pool: Callable[[], ConnectionPool | None]) -> None:
+    def __init__(self, kept: Kept, source: Source, error: type[Exception], pool: Callable[[], ConnectionPool | None]) -> None:
+        self.source = source
         self._pool = pool
         # Logs in outside the pool. The backend sets it before its first connection.
         self.log_in: LogIn
@@ -58,7 +71,8 @@ class Process:
         self._clients: dict[int, tuple[object, Client]] = {}
         # Reentrant, because a `CLIENT` function may query another database.
         self._clients_lock = threading.RLock()
-        self._requesters: dict[str, Requester] = {}
+        # By URI and the ID of a client or its function, so that one tenant's pending approval doesn't pause another.
+        self._requesters: dict[tuple[str, int], Requester] = {}
         self._connectors: dict[tuple[str, str], AliasConnector] = {}
 
     def connector(self, alias: str, settings: dict[str, Any], error: type[Exception], timeout: float) -> AliasConnector:
@@ -66,13 +80,34 @@ class Process:
         uri = settings["CREDENTIAL"]
         if (alias, uri) not in self._connectors:
             create = settings.get("CLIENT") or _default_client
-            requester = self._requesters.setdefault(uri, Requester(error))
-            kept = requester.request(lambda: self._client(create).keep(uri, timeout=timeout))
+            client = self._requester(uri, create, error).request(lambda: self._client(create))
+            kept = self._requester(uri, client, error).request(lambda: client.keep(uri, timeout=timeout))
             # Concurrent callers get handles of one credential, so the surplus ones can be dropped.
-            created = AliasConnector(kept, error, lambda: self.pools.get(alias))
+            created = AliasConnector(kept, Source(uri, client, create), error, lambda: self.pools.get(alias))
             if self._connectors.setdefault((alias, uri), created) is created:
                 created.start()
-        return self._connectors[alias, uri]
+        connector = self._connectors[alias, uri]
+        self.check_source(alias, settings, connector.source)
+        return connector
+
+    def check_source(self, alias: str, settings: dict[str, Any], source: Source) -> None:
+        """Fails if `settings` now select another login than `source`."""
+        if settings["CREDENTIAL"] != source.uri:
+            raise _replaced(alias, "CREDENTIAL")
+        create = settings.get("CLIENT") or _default_client
+        if create in (source.first_function, source.latest_function):
+            return
+        with self._clients_lock:
+            is_known = id(create) in self._clients
+            if self._client(create) is not source.client:
+                raise _replaced(alias, "CLIENT")
+            source.latest_function = create
+            # An application may wrap its client in a new function for each request. Don't keep them all.
+            if not is_known:
+                del self._clients[id(create)]
+
+    def _requester(self, uri: str, owner: object, error: type[Exception]) -> Requester:
+        return self._requesters.setdefault((uri, id(owner)), Requester(error))
 
     def _client(self, create: Callable[[], object]) -> Client:
         """Returns the first result of `create`. Only calls on one client share a login, its failure and a credential."""
@@ -95,6 +130,17 @@ class Process:
         # The application may still use the other clients.
         if default := self._clients.get(id(_default_client)):
             default[1].close()
+
+
+def _replaced(alias: str, key: str) -> Exception:
+    # The package can be imported without Django.
+    from django.core.exceptions import ImproperlyConfigured
+
+    error: Exception = ImproperlyConfigured(
+        f"DATABASES[{alias!r}] has a new {key}, but would still use the previous login: give each login its own alias, or "
+        "first close the connections and call baokit.django.close()"
+    )
+    return error
 
 
 def _default_client() -> Client:

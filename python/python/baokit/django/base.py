@@ -6,7 +6,7 @@ import logging
 import os
 import time
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from django.core.exceptions import ImproperlyConfigured
 from django.db import connections
@@ -105,7 +105,27 @@ class DatabaseWrapper(base.DatabaseWrapper):
 
     def connector(self, process: _process.Process | None = None) -> _process.AliasConnector:
         process = process or _process.current()
-        return process.connector(self.alias, self.settings_dict, self.Database.OperationalError, self._timeout)
+        alias = self.alias
+        if alias == NO_DB_ALIAS:
+            # All entries of `DATABASES` share this alias, and each may have its own client.
+            alias += str(id(self.settings_dict.get("CLIENT")))
+        return process.connector(alias, self.settings_dict, self.Database.OperationalError, self._timeout)
+
+    def copy(self, alias: str | None = None) -> DatabaseWrapper:
+        copied: DatabaseWrapper = super().copy(alias)
+        # Django's deep copy of a `partial` or a method would count as a new `CLIENT`.
+        copied.settings_dict["CLIENT"] = self.settings_dict.get("CLIENT")
+        return copied
+
+    def create_cursor(self, name: str | None = None) -> object:
+        self._check_source()
+        return super().create_cursor(name)
+
+    def _check_source(self) -> None:
+        """Fails if the connection was opened for another `CREDENTIAL` or `CLIENT`, as a persistent or pooled one may be."""
+        if self.state:
+            connector = cast("_process.AliasConnector", self.state.connector)
+            _process.current().check_source(self.alias, self.settings_dict, connector.source)
 
     @async_unsafe
     def get_new_connection(self, conn_params: dict[str, Any]) -> Connection:
@@ -127,6 +147,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
             connection = take()
             self.state, is_usable = connection.baokit_state, False
             try:
+                self._check_source()
                 is_usable = self._has_valid_user(connection)
             finally:
                 if not is_usable:
