@@ -8,7 +8,7 @@ import { DpopKey } from "./dpop.js";
 import { BaokitError } from "./error.js";
 import { warn } from "./host.js";
 import { Kept, keep } from "./kept.js";
-import { fromAwsVariables, fromFunction } from "./login.js";
+import { followAwsVariables, fromAwsVariables, fromFunction } from "./login.js";
 import { checkOptions } from "./options.js";
 import { resolve } from "./references.js";
 import { checked, texts } from "./settings.js";
@@ -55,7 +55,7 @@ export class Client {
     const token = typeof settings.token === "function" ? settings.token : undefined;
     const { provider, urls, allowedMounts, ...others } = checked(token ? { ...settings, token: undefined } : settings);
     const key = dpopKey && new DpopKey(dpopKey);
-    const supplier = fromFunction({ token, login, jwt, awsCredentials }) ?? fromAwsVariables(lookup(env ?? globalThis.process?.env ?? {}));
+    const supplier = fromFunction({ token, login, jwt, awsCredentials }) ?? fromAwsVariables(followAwsVariables(env));
     const create = (sender, supplier) => new RawClient(provider, texts(others), urls, allowedMounts, env && lookup(env), sender, supplier, key);
     this.#owner = call(() => new ClientOwner(sender, supplier, create));
   }

@@ -2,9 +2,12 @@
 
 import { SETTING, mistake, optional, string } from "./shapes.js";
 
+/** Returns `process.env`, if the platform has it. */
+export const processEnvironment = () => /** @type {any} */ (globalThis).process?.env;
+
 /** Returns `process.env`. Throws if the platform doesn't have it. */
 export function ownEnvironment() {
-  const env = /** @type {any} */ (globalThis).process?.env;
+  const env = processEnvironment();
   if (!env) throw mistake("this platform has no process.env: pass an environment as the first argument", SETTING);
   return env;
 }
@@ -14,11 +17,15 @@ export function ownEnvironment() {
  * @param {any} env
  */
 export function lookup(env) {
+  const isRestricted = "Deno" in globalThis && env === processEnvironment();
+  /** @type {(key: string) => unknown} */
+  const read = (key) => (isRestricted && isDeniedVariant(key) ? undefined : env[key]);
   return {
+    /** Returns a variable without checking its type. */
+    value: read,
     /** @param {string} key */
     text(key) {
-      if (isDeniedVariant(env, key)) return undefined;
-      const value = env[key];
+      const value = read(key);
       if (typeof value === "number" || typeof value === "boolean") return String(value);
       return optional(string)(value, key, SETTING);
     },
@@ -26,11 +33,24 @@ export function lookup(env) {
 }
 
 /**
- * Returns `true` if `key` has the byte-order mark that core also tries, and Deno doesn't permit it. Reading it would throw or prompt.
- * @param {unknown} env @param {string} key
+ * Returns the names of an environment's variables.
+ * @param {object} env @returns {string[]}
  */
-function isDeniedVariant(env, key) {
-  const { Deno, process } = /** @type {any} */ (globalThis);
-  if (!Deno?.permissions?.querySync || !key.startsWith("\uFEFF") || env !== process?.env) return false;
+export function variableNames(env) {
+  try {
+    return Object.keys(env);
+  } catch {
+    // Deno may be permitted to read individual variables, but not to list them.
+    return [];
+  }
+}
+
+/**
+ * Returns `true` if `key` has the byte-order mark that core also tries, and Deno doesn't permit it. Reading it would throw or prompt.
+ * @param {string} key
+ */
+function isDeniedVariant(key) {
+  const { Deno } = /** @type {any} */ (globalThis);
+  if (!Deno?.permissions?.querySync || !key.startsWith("\uFEFF")) return false;
   return Deno.permissions.querySync({ name: "env", variable: key }).state !== "granted";
 }

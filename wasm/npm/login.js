@@ -1,5 +1,6 @@
 // Wraps the function that supplies a client's credential: a token, a login, a JWT or AWS keys.
 
+import { lookup, processEnvironment, variableNames } from "./environment.js";
 import { SETTING, json, mistake, object, optional, string, wrong } from "./shapes.js";
 
 /** @typedef {{ text(name: string): string | undefined }} Lookup */
@@ -38,6 +39,32 @@ export function fromFunction(options) {
   const convert = CONVERSIONS[option];
   // Always a new function: exceptions are recorded by function, and clients may share one.
   return { option, supply: convert ? async () => convert(await own()) : () => own() };
+}
+
+export const AWS_VARIABLES = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"];
+/** The variables that say where a client logs in, and as whom. */
+const LOGIN_TARGET = /^(TENANT_(ID|ALLOWED_MOUNTS)|(OPENBAO|BAO|VAULT|HASHICORP)_(URL|ADDR|NAMESPACE|AUTH_\w+))$/;
+
+/** @param {Record<string, unknown>} env */
+export const copyAwsVariables = (env) => Object.fromEntries(AWS_VARIABLES.map((name) => [name, env[name]]));
+
+/**
+ * Returns a client's lookup for the AWS variables. It follows `env`, where the application may refresh them. If that
+ * object was reused for another tenant, it returns the original keys.
+ * @param {Record<string, unknown> | undefined} env @returns {Lookup}
+ */
+export function followAwsVariables(env) {
+  if (!env || env === processEnvironment()) return lookup(processEnvironment() ?? {});
+  const target = () => variableNames(env).filter((name) => LOGIN_TARGET.test(name)).sort().flatMap((name) => [name, env[name]]);
+  const originalTarget = target();
+  const originalKeys = copyAwsVariables(env);
+  return {
+    text(name) {
+      const current = target();
+      const isSameTenant = current.length === originalTarget.length && current.every((part, at) => part === originalTarget[at]);
+      return lookup(isSameTenant ? env : originalKeys).text(name);
+    },
+  };
 }
 
 /**

@@ -1,30 +1,24 @@
 // The Secrets API as a fetch handler. Its endpoints and checks are in the wasm module.
 
 import { call, operate } from "./boundary.js";
-import { lookup, ownEnvironment } from "./environment.js";
 import { BaokitError } from "./error.js";
 import { warn } from "./host.js";
-import { fromAwsVariables, fromFunction } from "./login.js";
+import { fromFunction } from "./login.js";
 import { SETTING, SecretValue, address, object, wrong } from "./shapes.js";
+import { Tenants } from "./tenants.js";
 import { selectTransport } from "./transport.js";
 import { Upload } from "./upload.js";
-import { Service, bodyLimits } from "./wasm/service.js";
+import { bodyLimits } from "./wasm/service.js";
 
 export { BaokitError, SecretValue };
 
-/** @import { Environment, SecretUri, SecretValue as Value } from "./index.js" */
+/** @import { SecretUri, SecretValue as Value } from "./index.js" */
 /** @import { AuditEvent, ServiceOptions } from "./service.js" */
-/** @typedef {{ address?: string, hostname?: string, remoteAddress?: string }} Connection */
+/** @import { Service } from "./wasm/service.js" */
 
 /** The Secrets API, configured from the environment that it is served in. */
 export class SecretsApi {
-  #options;
-  /** The service for each environment object. @type {WeakMap<Environment, Service>} */
-  #services = new WeakMap();
-  /** The most recently created service. @type {Service | undefined} */
-  #newest;
-  /** The variables that the newest service read. @type {Map<string, string | undefined>} */
-  #settings = new Map();
+  #tenants;
 
   /** @param {ServiceOptions} options */
   constructor(options = {}) {
@@ -39,7 +33,11 @@ export class SecretsApi {
       if (!audit) return console.log(event);
       Promise.resolve(audit(JSON.parse(event))).catch((error) => warn(`an audit event was lost: ${error}`));
     };
-    this.#options = { sender: selectTransport(fetch, transport), supplier: fromFunction({ token, login, jwt, awsCredentials }), record };
+    this.#tenants = new Tenants({
+      sender: selectTransport(fetch, transport),
+      supplier: fromFunction({ token, login, jwt, awsCredentials }),
+      platform: { record, respond: toResponse, stream, verifier },
+    });
   }
 
   /**
@@ -47,8 +45,9 @@ export class SecretsApi {
    * @param {Request} request @param {any} [given] @param {{ waitUntil?(work: Promise<unknown>): void }} [context]
    */
   fetch = async (request, given, context) => {
-    const target = call(() => this.#resolve(request, given));
-    const response = operate(() => this.#handle(request, ...target));
+    /** @type {(service: Service, peer?: string) => Promise<Response>} */
+    const handle = (service, peer) => operate(() => this.#handle(request, service, peer));
+    const response = call(() => this.#tenants.use(request, given, handle));
     // Keep the request alive: Workers cancel it when the client disconnects, which could leave a write half done.
     context?.waitUntil?.(response);
     return response;
@@ -59,40 +58,9 @@ export class SecretsApi {
    * @param {string | SecretUri} uri @param {Request} request @param {any} [given] @returns {Promise<Value>}
    */
   read(uri, request, given) {
-    return operate(() => {
-      const [service, peer] = this.#resolve(request, given);
-      return service.read(address(uri), request.method, new URL(request.url).pathname, [...request.headers], peer);
-    });
-  }
-
-  /**
-   * Returns the service for this environment, and the peer's address if it is known.
-   * @param {Request} request @param {any} given @returns {[Service, string | undefined]}
-   */
-  #resolve(request, given) {
-    const connection = connectionOf(request, given);
-    const service = this.#service(connection || !given ? ownEnvironment() : given);
-    return [service, connection?.remoteAddress ?? connection?.hostname ?? connection?.address];
-  }
-
-  /** @param {Environment} env */
-  #service(env) {
-    const known = this.#services.get(object(env, "env", SETTING));
-    if (known) return known;
-    const { text } = lookup(env);
-    // Reuse the service for a copy of the environment, so that it still detects replayed DPoP proofs.
-    if (!this.#newest || [...this.#settings].some(([key, value]) => text(key) !== value)) {
-      const { sender, supplier, record } = this.#options;
-      const settings = new Map();
-      /** @param {string} key */
-      const track = (key) => settings.set(key, text(key)).get(key);
-      const tracked = { text: track };
-      const platform = { record, respond: toResponse, stream, verifier };
-      this.#newest = new Service(tracked, variableNames(env), sender, supplier ?? fromAwsVariables(tracked), platform);
-      this.#settings = settings;
-    }
-    this.#services.set(env, this.#newest);
-    return this.#newest;
+    /** @type {(service: Service, peer?: string) => Promise<Value>} */
+    const read = (service, peer) => service.read(address(uri), request.method, new URL(request.url).pathname, [...request.headers], peer);
+    return operate(() => this.#tenants.use(request, given, read));
   }
 
   /** @param {Request} request @param {Service} service @param {string} [peer] */
@@ -110,29 +78,6 @@ export class SecretsApi {
       upload.release();
     }
   }
-}
-
-/**
- * Returns the names of an environment's variables.
- * @param {Environment} env @returns {string[]}
- */
-function variableNames(env) {
-  try {
-    return Object.keys(env);
-  } catch {
-    // Deno may be permitted to read individual variables, but not to list them.
-    return [];
-  }
-}
-
-/**
- * Returns the connection info if `given` is what a Bun, Deno or Node server passes in place of an environment.
- * @param {Request} request @param {any} given @returns {Connection | undefined}
- */
-function connectionOf(request, given) {
-  if (typeof given?.requestIP === "function") return given.requestIP(request) ?? {};
-  const connection = given?.remoteAddr ?? given?.incoming?.socket;
-  return typeof connection === "object" ? connection : undefined;
 }
 
 /** @type {Record<string, any>} */

@@ -197,6 +197,8 @@ async function awsServer(t) {
   return { env, logins: () => sent().map((it) => JSON.parse(atob(JSON.parse(it.body).iam_request_headers))) };
 }
 
+const accessKeyOf = (headers) => /Credential=(\w+)/.exec(headers.Authorization[0])[1];
+
 test("AWS credentials are read from the given environment at login", async (t) => {
   const { env, logins } = await awsServer(t);
   const variables = { ...env, OPENBAO_AWS_REGION: "eu-west-1", OPENBAO_AWS_SERVER_ID: "bao.example" };
@@ -211,6 +213,24 @@ test("AWS credentials are read from the given environment at login", async (t) =
   assert(!JSON.stringify([headers, client.settings]).includes(MARKER));
   assert.equal(await readThrough(new SecretsApi({ audit() {} }), variables), "value");
   assert.equal(logins().length, 2);
+});
+
+test("an environment that is reused for another tenant doesn't change a client's AWS credentials", async (t) => {
+  const { env, logins } = await awsServer(t);
+  const clients = ["ACME", "GLOBEX"].map((name) =>
+    Client.fromEnv(Object.assign(env, { OPENBAO_AUTH_ROLE: name, AWS_ACCESS_KEY_ID: name, AWS_SECRET_ACCESS_KEY: MARKER })),
+  );
+  for (const client of clients) await read(client);
+  assert.deepEqual(logins().map(accessKeyOf), ["ACME", "GLOBEX"]);
+});
+
+test("the Secrets API keeps tenants apart that differ only in their AWS credentials", async (t) => {
+  const { env, logins } = await awsServer(t);
+  const api = new SecretsApi({ audit() {} });
+  Object.assign(env, { ENVIRONMENT: "dev", AWS_SECRET_ACCESS_KEY: MARKER });
+  const readAs = (name) => api.read(URI, new Request("http://localhost/"), Object.assign(env, { AWS_ACCESS_KEY_ID: name }));
+  await Promise.all(["ACME", "GLOBEX", "ACME"].map(readAs));
+  assert.deepEqual(logins().map(accessKeyOf).sort(), ["ACME", "GLOBEX"]);
 });
 
 test("without an environment, AWS credentials come from the process's", async (t) => {

@@ -58,6 +58,10 @@ impl State {
         if left.is_zero() {
             return None;
         }
+        if self.host.is_disconnected() {
+            // The service was closed. End after its remaining events, so that the subscriber reconnects to its successor.
+            return self.subscription.try_next().map(|event| event.to_server_sent_event());
+        }
         let event = within(&self.host, left.min(KEEP_ALIVE), event(&self.host, &mut self.subscription)).await;
         // On timeout, send an SSE comment, which clients ignore.
         Some(event.map_or_else(|| ":\n\n".to_owned(), |event| event.to_server_sent_event()))

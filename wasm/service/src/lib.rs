@@ -5,6 +5,7 @@
 mod events;
 mod settings;
 mod signatures;
+mod tenants;
 
 use std::sync::Arc;
 
@@ -23,6 +24,7 @@ use zeroize::Zeroizing;
 
 use crate::events::Events;
 use crate::signatures::WebCrypto;
+use crate::tenants::ReplayRecords;
 
 #[wasm_bindgen]
 extern "C" {
@@ -48,6 +50,7 @@ extern "C" {
 #[wasm_bindgen]
 pub struct Service {
     api: SecretsApi<FetchHost, AnyStore<FetchHost>>,
+    client: Arc<Client<FetchHost>>,
     host: FetchHost,
     platform: Platform,
 }
@@ -62,6 +65,7 @@ impl Service {
         transport: JsValue,
         supplier: &Supplier,
         platform: Platform,
+        records: &ReplayRecords,
     ) -> Result<Service, JsValue> {
         misspelled(names, &[]).iter().for_each(|warning| warn(warning));
         let client = baokit_wasm_host::settings(None, &[], None, None, Some(env), Some(supplier))?;
@@ -76,7 +80,10 @@ impl Service {
         let client_host = FetchHost::new(transport, supplier, &client)?.with_connection_settings(&client)?;
         let client = Arc::new(Client::new(client_host, client));
         let shared = env.text("SECRETS_STORE")?;
-        let store = AnyStore::from_lookup(&client, |_| shared.clone()).map_err(js_error)?;
+        let store = match AnyStore::from_lookup(&client, |_| shared.clone()).map_err(js_error)? {
+            AnyStore::Memory(_) => AnyStore::Memory(records.store()),
+            store => store,
+        };
         let is_open = !enforced.require_auth;
         let rules = settings::rules(&enforced).map_err(js_error)?;
         let mut enforcer = Enforcer::try_with_store(client.clone(), host.clone(), enforced, store).map_err(js_error)?;
@@ -87,9 +94,33 @@ impl Service {
         let enforcer = enforcer.sink(Log(platform.clone())).signatures(WebCrypto(platform.clone()));
         let api = SecretsApi::new(Arc::new(enforcer));
         if client.settings().keeps_token_alive() || (serves_leases(client.settings()) && host.wakes_across_tasks()) {
-            baokit_wasm_host::keep_token_alive(client)?;
+            baokit_wasm_host::keep_token_alive(client.clone())?;
         }
-        Ok(Self { api: if is_open { api.only_local() } else { api }, host, platform })
+        Ok(Self { api: if is_open { api.only_local() } else { api }, client, host, platform })
+    }
+
+    /// Identifies whose secrets the service serves. Credentials and checks are not part of it.
+    #[must_use]
+    pub fn tenant(&self) -> String {
+        let client = self.client.settings();
+        let nodes: Vec<_> = client.nodes().iter().map(|node| node.as_str()).collect();
+        let mounts: Vec<_> = client.tenant().mounts().iter().map(|mount| mount.wire()).collect();
+        format!("{:?}", (&self.api.enforcer().settings().tenant_id, nodes, client.namespace(), mounts))
+    }
+
+    /// Returns `true` if logins call the supplier.
+    #[wasm_bindgen(js_name = usesSupplier)]
+    #[must_use]
+    pub fn uses_supplier(&self) -> bool {
+        self.host.token_function().is_function()
+    }
+
+    /// Wipes the token and stops renewing it, closes the connections, and ends event streams at their next keep-alive.
+    /// The token isn't revoked, since that would revoke the callers' leases.
+    pub fn close(&self) {
+        self.client.close();
+        self.client.host().disconnect();
+        self.host.disconnect();
     }
 
     /// Handles a request. `path` and `query` are percent-encoded. `peer` is the remote address, if it is known.

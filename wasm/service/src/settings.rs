@@ -11,21 +11,25 @@ use wasm_bindgen::JsValue;
 
 /// Reads the settings. Exceptions from `env` propagate to the caller.
 pub fn read(env: &Lookup) -> Result<Settings, JsValue> {
+    let settings = with_lookup(env, |lookup| {
+        let settings = Settings::from_lookup(lookup)?;
+        let is_open_on_purpose =
+            lookup("ENVIRONMENT").is_some_and(|text| parse::plain(&text).is_ok_and(|text| !text.is_empty()));
+        check(&settings, is_open_on_purpose).map(|()| settings)
+    })?;
+    settings.map_err(js_error)
+}
+
+/// Passes `read` a lookup that can't fail. If `env` throws, that exception replaces the result.
+pub fn with_lookup<T>(env: &Lookup, read: impl FnOnce(&dyn Fn(&str) -> Option<String>) -> T) -> Result<T, JsValue> {
     let failure = Cell::new(None);
-    let lookup = |key: &str| {
+    let result = read(&|key| {
         env.text(key).unwrap_or_else(|error| {
             failure.set(Some(error));
             None
         })
-    };
-    let settings = Settings::from_lookup(lookup);
-    let is_open_on_purpose =
-        lookup("ENVIRONMENT").is_some_and(|text| parse::plain(&text).is_ok_and(|text| !text.is_empty()));
-    if let Some(error) = failure.take() {
-        return Err(error);
-    }
-    let settings = settings.and_then(|settings| check(&settings, is_open_on_purpose).map(|()| settings));
-    settings.map_err(js_error)
+    });
+    failure.take().map_or(Ok(result), Err)
 }
 
 /// Parses the rules in `SECRETS_POLICY`.
