@@ -4,6 +4,7 @@
 //! An empty string is treated as unset, but an empty boolean or number is an error. Errors name the key and never
 //! include its value.
 
+mod checks;
 mod endpoint;
 mod lookup;
 mod misspelled;
@@ -14,8 +15,9 @@ use std::time::Duration;
 
 use secrecy::SecretString;
 
+pub use self::checks::Checks;
 pub use self::endpoint::Endpoint;
-pub use self::misspelled::misspelled;
+pub use self::misspelled::{misspelled, names};
 pub use self::network::Network;
 use baokit_core::Result;
 use baokit_core::config::{Origin, Scheme};

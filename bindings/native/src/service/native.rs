@@ -90,6 +90,7 @@ impl Enforcer {
             store: AnyStore::Memory(MemoryStore::new()),
             strategies: Vec::new(),
             sinks: Vec::new(),
+            logs_warnings: true,
         }
     }
 
@@ -148,6 +149,7 @@ pub struct EnforcerBuilder {
     store: AnyStore<NativeHost>,
     strategies: Vec<(String, Arc<dyn Strategy>)>,
     sinks: Vec<Box<dyn Sink>>,
+    logs_warnings: bool,
 }
 
 impl EnforcerBuilder {
@@ -190,6 +192,25 @@ impl EnforcerBuilder {
         self
     }
 
+    /// Records single-use tokens in `store`, so that they are also used up for its other enforcers. Permits are never
+    /// shared. `SECRETS_STORE` takes precedence.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn share_used_tokens(self, store: &MemoryStore) -> Self {
+        if self.settings.anti_replay_ttl.is_zero() || !matches!(self.store, AnyStore::Memory(_)) {
+            return self;
+        }
+        self.memory_store(store.sharing_replay_records())
+    }
+
+    /// Omits the warnings of [`build`](Self::build), for settings whose warnings are already in the log.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_warnings(mut self) -> Self {
+        self.logs_warnings = false;
+        self
+    }
+
     /// Keeps grants and used DPoP proofs in OpenBao, so that processes can share them. See
     /// [`OpenBaoStore`](crate::service::policy::OpenBaoStore).
     ///
@@ -226,7 +247,10 @@ impl EnforcerBuilder {
     /// provider, a provider name that isn't valid in a URI, or `SECRETS_POLICY` rules that are invalid or refer to a
     /// mount outside the tenant's; [`Code::LocalIo`](crate::Code::LocalIo) if the system's random source fails.
     pub fn build(mut self) -> crate::Result<Enforcer> {
-        log(self.settings.warnings());
+        let logs_warnings = self.logs_warnings;
+        if logs_warnings {
+            log(self.settings.warnings());
+        }
         let mounts = self.client.settings().tenant().mounts();
         let serves_leases = mounts.iter().any(|mount| mount.wire().starts_with(Engine::Database.scheme()));
         for client in self.other_clients.iter_mut().chain([&mut self.client]) {
@@ -235,7 +259,11 @@ impl EnforcerBuilder {
                 *client = Client::from_parts(client.core().clone(), upkeep);
             }
         }
-        self.assemble().inspect(|enforcer| log(enforcer.rule_warnings()))
+        let enforcer = self.assemble()?;
+        if logs_warnings {
+            log(enforcer.rule_warnings());
+        }
+        Ok(enforcer)
     }
 
     /// Builds the enforcer without logging warnings.

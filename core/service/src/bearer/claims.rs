@@ -11,6 +11,7 @@ use super::jws::Jws;
 use super::{LEEWAY, check_end, invalid, json};
 use crate::Result;
 use crate::caller::Caller;
+use crate::settings::Settings;
 
 /// The maximum length of a string claim, in bytes.
 const MAX_TEXT: usize = 2048;
@@ -60,11 +61,7 @@ impl Claims {
         let (jkt, certificate) = confirmation(&claims)?;
         let subject = text(&claims, "sub")?;
         caller.subject = Some(subject.ok_or_else(|| invalid("the token has no sub"))?);
-        for name in scope_claims {
-            caller.scopes.extend(scopes(&claims, name)?);
-        }
-        let kept = subject_claims.iter().filter_map(|name| Some((name.clone(), find(&claims, name)?.clone())));
-        caller.claims = kept.collect();
+        read_configured(&mut caller, &claims, scope_claims, subject_claims)?;
         caller.token_jti = text(&claims, "jti")?;
         // Exclude the signature, because ECDSA signatures are malleable.
         caller.token_hash = Some(Sha256::digest(jws.signed()).into());
@@ -80,6 +77,32 @@ impl Claims {
         }
         Ok(())
     }
+}
+
+impl Caller {
+    /// Takes the scopes and the PDP's subject claims from a token that the application has validated, exactly as the
+    /// Secrets API does. `SECRETS_SCOPE_CLAIMS` and `PDP_SUBJECT_CLAIMS` name the claims.
+    ///
+    /// # Errors
+    /// [`Code::TokenInvalid`](crate::Code::TokenInvalid) if a scope claim has the wrong type.
+    pub fn read_claims(&mut self, settings: &Settings, claims: &Map<String, Value>) -> Result<()> {
+        let subject_claims = settings.pdp.as_ref().map(|pdp| pdp.subject_claims.as_slice());
+        read_configured(self, claims, &settings.scope_claims, subject_claims.unwrap_or_default())
+    }
+}
+
+fn read_configured(
+    caller: &mut Caller,
+    claims: &Map<String, Value>,
+    scope_claims: &[String],
+    subject_claims: &[String],
+) -> Result<()> {
+    for name in scope_claims {
+        caller.scopes.extend(scopes(claims, name)?);
+    }
+    let kept = subject_claims.iter().filter_map(|name| Some((name.clone(), find(claims, name)?.clone())));
+    caller.claims = kept.collect();
+    Ok(())
 }
 
 /// Checks that a token whose type isn't `at+jwt` is still an access token. Keycloak, Auth0 and Entra ID use `JWT` or no

@@ -25,7 +25,7 @@ const SHORT_WORD: usize = 3;
 /// assert_eq!(warnings, ["SECRET_POLICY is not a setting and is ignored: did you mean SECRETS_POLICY?"]);
 /// ```
 pub fn misspelled(variables: impl IntoIterator<Item = impl AsRef<str>>, host_settings: &[&str]) -> Vec<String> {
-    let mut settings = setting_names();
+    let mut settings = names();
     settings.extend(host_settings.iter().map(|name| (*name).to_owned()));
     let warning = |variable: &str| {
         // The settings lookup also accepts a leading byte order mark.
@@ -54,8 +54,10 @@ fn typo_distance(variable: &str, setting: &str) -> Option<usize> {
     Some(strsim::osa_distance(variable, setting)).filter(|edits| *edits <= max_edits)
 }
 
-/// Returns all setting names. They are collected by recording lookups, so that there is no second list to maintain.
-fn setting_names() -> BTreeSet<String> {
+/// Returns the variables of the client and the service. They are collected by recording lookups, so that there is no
+/// second list to maintain.
+#[must_use]
+pub fn names() -> BTreeSet<String> {
     // Added explicitly, because looking it up needs a client.
     let names = RefCell::new(BTreeSet::from(["SECRETS_STORE".to_owned()]));
     let lookup = |name: &str| {

@@ -1,8 +1,8 @@
-//! The in-process store: three bounded tables behind a lock.
+//! The in-process store: three bounded tables.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use baokit_core::Now;
@@ -50,21 +50,21 @@ const TOLERATED_CLOCK_LAG: Duration = Duration::from_secs(10);
 /// # assert!(matches!(work.as_mut().poll(&mut context), std::task::Poll::Ready(Ok(()))));
 /// ```
 pub struct MemoryStore {
-    tables: Mutex<Tables>,
+    used: Arc<Mutex<ReplayRecords>>,
+    decisions: Mutex<Table<Remembered>>,
     capacity: usize,
 }
 
 #[derive(Default)]
-struct Tables {
+struct ReplayRecords {
     proofs: Uses,
     /// Whether any caller has sent a valid proof. A service without DPoP works whatever the clock did.
     has_seen_proof: bool,
     /// Separate from the proofs, since tokens are kept longer.
     tokens: Uses,
-    decisions: Table<Remembered>,
 }
 
-impl Tables {
+impl ReplayRecords {
     /// Returns how long it takes until a new proof expires later than all that the store may have forgotten. This is
     /// zero unless the wall clock was set back.
     fn clock_lag(&self, now: Now) -> Duration {
@@ -189,13 +189,29 @@ impl MemoryStore {
     /// Single-use tokens with a one-hour lifetime need `3600 × n`.
     #[must_use]
     pub fn with_capacity(entries: usize) -> Self {
-        Self { tables: Mutex::default(), capacity: entries.max(1) }
+        Self { used: Arc::default(), decisions: Mutex::default(), capacity: entries.max(1) }
     }
 
-    fn tables(&self) -> MutexGuard<'_, Tables> {
-        // Nothing can panic while the lock is held, so poisoning can be ignored.
-        self.tables.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Creates a store that shares this one's used proofs and tokens, but none of its decisions. Both must be called
+    /// with the same monotonic clock.
+    #[must_use]
+    pub fn sharing_replay_records(&self) -> Self {
+        Self { used: self.used.clone(), decisions: Mutex::default(), capacity: self.capacity }
     }
+
+    /// Returns `true` if dropping the store would allow a used proof or token to be replayed.
+    #[must_use]
+    pub fn has_replay_records(&self, now: Now) -> bool {
+        let mut used = lock(&self.used);
+        used.proofs.sweep(now);
+        used.tokens.sweep(now);
+        !(used.proofs.table.entries.is_empty() && used.tokens.table.entries.is_empty())
+    }
+}
+
+fn lock<T>(table: &Mutex<T>) -> MutexGuard<'_, T> {
+    // Nothing can panic while the lock is held, so poisoning can be ignored.
+    table.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Converts a wall-clock time to a monotonic time.
@@ -211,7 +227,7 @@ impl Default for MemoryStore {
 
 impl Store for MemoryStore {
     fn begin(&self, now: Now) -> bool {
-        let forgotten = &mut self.tables().proofs.forgotten;
+        let forgotten = &mut lock(&self.used).proofs.forgotten;
         // Set the cutoff only once: a store that is already in use has recorded every proof since the first call.
         if forgotten.is_zero() {
             // The cutoff is an expiry time, `iat + LEEWAY`. `iat` is in whole seconds, so subtract 1 ns to accept proofs
@@ -223,32 +239,32 @@ impl Store for MemoryStore {
     }
 
     fn check_readiness(&self, now: Now) -> Result<()> {
-        let tables = self.tables();
-        let lag = tables.clock_lag(now);
-        if tables.has_seen_proof && lag > TOLERATED_CLOCK_LAG {
+        let used = lock(&self.used);
+        let lag = used.clock_lag(now);
+        if used.has_seen_proof && lag > TOLERATED_CLOCK_LAG {
             return Err(clock_set_back(lag));
         }
         Ok(())
     }
 
     async fn insert_if_absent(&self, key: &Key, by: &Key, until: Duration, now: Now) -> Result<bool> {
-        let mut tables = self.tables();
-        tables.has_seen_proof = true;
-        if tables.proofs.insert(key, by, until, now, self.capacity)? {
+        let mut used = lock(&self.used);
+        used.has_seen_proof = true;
+        if used.proofs.insert(key, by, until, now, self.capacity)? {
             return Ok(true);
         }
         // The cutoff can't follow the clock back: an earlier process may have accepted proofs up to it.
-        let lag = tables.clock_lag(now);
-        let is_known_replay = tables.proofs.table.get(key).is_some();
+        let lag = used.clock_lag(now);
+        let is_known_replay = used.proofs.table.get(key).is_some();
         if lag.is_zero() || is_known_replay { Ok(false) } else { Err(clock_set_back(lag)) }
     }
 
     async fn insert_for(&self, key: &Key, by: &Key, time: Duration, now: Now) -> Result<bool> {
-        self.tables().tokens.insert(key, by, now.wall.saturating_add(time), now, self.capacity)
+        lock(&self.used).tokens.insert(key, by, now.wall.saturating_add(time), now, self.capacity)
     }
 
     async fn put(&self, key: &Key, new: Remembered, now: Now) -> Result<bool> {
-        let decisions = &mut self.tables().decisions;
+        let mut decisions = lock(&self.decisions);
         decisions.sweep(now.monotonic);
         if !decision::may_replace(decisions.get(key), &new, now.wall) {
             return Ok(false);
@@ -261,7 +277,7 @@ impl Store for MemoryStore {
     }
 
     async fn take_use(&self, key: &Key, sender: Option<&Key>, now: Now) -> Result<Taken> {
-        let decisions = &mut self.tables().decisions;
+        let mut decisions = lock(&self.decisions);
         decisions.sweep(now.monotonic);
         let (taken, rest) = decision::take(decisions.get(key), sender, now.wall);
         if let Some(rest) = rest
@@ -275,11 +291,11 @@ impl Store for MemoryStore {
 
 impl fmt::Debug for MemoryStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let tables = self.tables();
+        let used = lock(&self.used);
         f.debug_struct("MemoryStore")
-            .field("proofs", &tables.proofs.table.entries.len())
-            .field("tokens", &tables.tokens.table.entries.len())
-            .field("decisions", &tables.decisions.entries.len())
+            .field("proofs", &used.proofs.table.entries.len())
+            .field("tokens", &used.tokens.table.entries.len())
+            .field("decisions", &lock(&self.decisions).entries.len())
             .field("capacity", &self.capacity)
             .finish()
     }

@@ -1,0 +1,191 @@
+//! Compares the access checks of two sets of variables, so that a host with several sources of settings never drops a
+//! check silently.
+
+use std::collections::BTreeMap;
+
+use baokit_core::config::parse;
+
+use crate::policy::Key;
+
+/// An access check, and the variables that change its decisions. Credentials don't.
+struct Check {
+    /// The variable that enables it.
+    switch: &'static str,
+    /// Returns `true` for a value that disables it. A malformed value doesn't.
+    is_off: fn(&str) -> bool,
+    /// Each variable with its default. One without a default is compared only if the first set has it.
+    options: &'static [(&'static str, Option<&'static str>)],
+}
+
+const SCOPE_CLAIMS: (&str, Option<&str>) = ("SECRETS_SCOPE_CLAIMS", Some("scope,scp"));
+const STORE: (&str, Option<&str>) = ("SECRETS_STORE", None);
+
+const CHECKS: [Check; 7] = [
+    Check {
+        switch: "SECRETS_API_REQUIRE_AUTH",
+        is_off: is_false,
+        options: &[("OIDC_ISSUER", None), ("AUTH_JWKS_URL", None), ("SECRETS_AUDIENCE", Some("crud.secrets"))],
+    },
+    Check {
+        switch: "INBOUND_AUTH_MODE",
+        is_off: |mode| mode.eq_ignore_ascii_case("bearer"),
+        options: &[("INBOUND_AUTH_MODE", None), STORE],
+    },
+    Check {
+        switch: "SECRETS_ENFORCE_SCOPES",
+        is_off: is_false,
+        options: &[SCOPE_CLAIMS, ("SECRETS_SCOPE_MAP", Some(""))],
+    },
+    Check {
+        switch: "ANTI_REPLAY_TTL_S",
+        is_off: |ttl| parse::seconds(ttl).is_ok_and(|ttl| ttl.is_zero()),
+        options: &[("ANTI_REPLAY_TTL_S", None), STORE],
+    },
+    Check { switch: "SECRETS_POLICY", is_off: str::is_empty, options: &[("SECRETS_POLICY", None), SCOPE_CLAIMS] },
+    Check {
+        switch: "ENABLE_AUTHORIZATION",
+        is_off: is_false,
+        options: &[
+            ("PDP_URL", None),
+            ("PDP_SUBJECT_CLAIMS", Some("")),
+            ("PDP_RESOURCE_ID", Some("uri")),
+            ("GRANT_TTL_DEFAULT", Some("300")),
+            ("GRANT_MAX_USES_DEFAULT", Some("1")),
+            STORE,
+        ],
+    },
+    Check { switch: "AUDIT_REQUIRED", is_off: is_false, options: &[] },
+];
+
+/// The settings that select a tenant, each with its variables in order of precedence.
+const TENANT_VARIABLES: [&[&str]; 2] = [&["TENANT_ID"], &["OPENBAO_NAMESPACE", "BAO_NAMESPACE", "VAULT_NAMESPACE"]];
+
+fn is_false(text: &str) -> bool {
+    parse::boolean(text) == Ok(false)
+}
+
+/// The access checks that a set of variables enables, and the tenant that it names. Values are kept only as hashes.
+///
+/// ```
+/// # mod baokit { pub use baokit_service as service; }
+/// use baokit::service::settings::Checks;
+///
+/// let strict = Checks::from_lookup(|name| (name == "SECRETS_ENFORCE_SCOPES").then(|| "true".to_owned()));
+/// let open = Checks::from_lookup(|_| None);
+/// assert_eq!(strict.missing_in(&open), Some("SECRETS_ENFORCE_SCOPES"));
+/// assert_eq!(open.missing_in(&strict), None);
+/// ```
+#[derive(Clone, Debug, Default)]
+pub struct Checks {
+    enabled: Vec<&'static str>,
+    options: BTreeMap<&'static str, Key>,
+    /// The variable that sets each of [`TENANT_VARIABLES`], and its value.
+    tenant: [Option<(&'static str, Key)>; 2],
+}
+
+impl Checks {
+    /// Reads the variables through `lookup`. Unlike [`Settings`](super::Settings), they may be incomplete or malformed.
+    pub fn from_lookup(lookup: impl Fn(&str) -> Option<String>) -> Self {
+        let text = |name: &str| {
+            let plain = parse::with_plain_values(&lookup, |plain| Ok(plain(name)));
+            plain.unwrap_or_else(|_| lookup(name)).filter(|text| !text.is_empty())
+        };
+        let tenant = TENANT_VARIABLES.map(|names| names.iter().find_map(|name| Some((*name, hash(&text(name)?)))));
+        let mut checks = Self { tenant, ..Self::default() };
+        for check in CHECKS.iter().filter(|check| text(check.switch).is_some_and(|text| !(check.is_off)(&text))) {
+            checks.enabled.push(check.switch);
+            for (name, default) in check.options {
+                if let Some(value) = text(name).as_deref().or(*default) {
+                    checks.options.insert(name, hash(value));
+                }
+            }
+        }
+        checks
+    }
+
+    /// Returns the variable of a check that is enabled here, but not in `other`.
+    #[must_use]
+    pub fn missing_in(&self, other: &Self) -> Option<&'static str> {
+        self.enabled.iter().copied().find(|switch| !other.enabled.contains(switch))
+    }
+
+    /// Returns a variable by which `other` disables a check that is enabled here, or configures it differently.
+    #[must_use]
+    pub fn changed_in(&self, other: &Self) -> Option<&'static str> {
+        let changed = self.options.iter().find(|(name, value)| other.options.get(*name) != Some(value));
+        self.missing_in(other).or(changed.map(|(name, _)| *name))
+    }
+
+    /// Returns the variable that sets the tenant or the namespace here, if `other` has a different one or none.
+    #[must_use]
+    pub fn tenant_changed_in(&self, other: &Self) -> Option<&'static str> {
+        self.tenant.iter().zip(other.tenant).find_map(|(own, other)| {
+            let (name, value) = (*own)?;
+            other.is_none_or(|(_, other)| other != value).then_some(name)
+        })
+    }
+}
+
+/// Hashes a value, ignoring the whitespace and quotes around the entries of a list.
+fn hash(value: &str) -> Key {
+    let entries = parse::list(value).unwrap_or_else(|_| vec![value]);
+    Key::of("setting", &[Some(&entries.join(","))])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Settings;
+
+    const PDP: &str = "ENABLE_AUTHORIZATION=true;PDP_URL=https://pdp.example";
+
+    fn lookup(variables: &str) -> impl Fn(&str) -> Option<String> {
+        move |name| variables.split(';').find_map(|it| it.strip_prefix(name)?.strip_prefix('=')).map(str::to_owned)
+    }
+
+    fn checks(variables: &str) -> Checks {
+        Checks::from_lookup(lookup(variables))
+    }
+
+    #[test]
+    fn defaults_are_those_of_the_settings() {
+        let settings = |variables: &str| format!("{:?}", Settings::from_lookup(lookup(variables)).unwrap());
+        for (name, default) in CHECKS.iter().flat_map(|check| check.options) {
+            assert!(crate::settings::names().contains(*name), "{name}");
+            if let Some(default) = default {
+                assert_eq!(settings(&format!("{PDP};{name}={default}")), settings(PDP), "{name}");
+            }
+        }
+    }
+
+    #[test]
+    fn only_a_dropped_or_reconfigured_check_is_a_change() {
+        for (own, other, changed) in [
+            ("", PDP, None),
+            ("SECRETS_API_REQUIRE_AUTH=off;ANTI_REPLAY_TTL_S=0;INBOUND_AUTH_MODE=Bearer;SECRETS_POLICY=", "", None),
+            ("PDP_URL=https://unused.example", PDP, None),
+            ("ENABLE_AUTHORIZATION=1;PDP_TOKEN=old", PDP, None),
+            ("SECRETS_ENFORCE_SCOPES='yes'\r;SECRETS_SCOPE_CLAIMS=scope, scp", "SECRETS_ENFORCE_SCOPES=true", None),
+            ("\u{feff}SECRETS_ENFORCE_SCOPES=true", "", Some("SECRETS_ENFORCE_SCOPES")),
+            ("SECRETS_ENFORCE_SCOPES=\"true", "", Some("SECRETS_ENFORCE_SCOPES")),
+            ("INBOUND_AUTH_MODE=dpop", "INBOUND_AUTH_MODE=bound", Some("INBOUND_AUTH_MODE")),
+            ("SECRETS_POLICY=a.yaml", "SECRETS_POLICY=b.yaml", Some("SECRETS_POLICY")),
+            ("SECRETS_POLICY=a.yaml", "SECRETS_POLICY=a.yaml;SECRETS_SCOPE_CLAIMS=x", Some("SECRETS_SCOPE_CLAIMS")),
+            (PDP, "ENABLE_AUTHORIZATION=true;PDP_URL=https://other.example", Some("PDP_URL")),
+        ] {
+            assert_eq!(checks(own).changed_in(&checks(other)), changed, "{own} and {other}");
+        }
+    }
+
+    #[test]
+    fn only_an_explicit_tenant_can_change() {
+        for (own, other, changed) in [
+            ("", "TENANT_ID=acme;BAO_NAMESPACE=acme", None),
+            ("VAULT_NAMESPACE=acme", "OPENBAO_NAMESPACE=acme", None),
+            ("VAULT_NAMESPACE=acme", "VAULT_NAMESPACE=acme;BAO_NAMESPACE=globex", Some("VAULT_NAMESPACE")),
+            ("TENANT_ID=acme", "", Some("TENANT_ID")),
+        ] {
+            assert_eq!(checks(own).tenant_changed_in(&checks(other)), changed, "{own} and {other}");
+        }
+    }
+}
