@@ -19,6 +19,7 @@ use crate::arguments::{
     Strong, Text, Timeout, ToUri, Token, Ttl, Uri, UriSans, Uris, Versions,
 };
 use crate::certificate::CertificateOptions;
+use crate::checks::Checks;
 use crate::closing;
 use crate::errors::{Causes, raise};
 use crate::keep::{AsyncKept, Kept, ProcessKept};
@@ -87,7 +88,8 @@ macro_rules! client {
             #[pyo3(signature = (env: "Mapping[str, str] | None" = None, **settings: "Unpack[Settings]"))]
             fn from_env(py: Python<'_>, env: Option<Mapping<'_>>, settings: Option<Keywords<'_>>) -> PyResult<Self> {
                 let env = settings::environment(py, env)?;
-                ProcessClient::new(py, settings::from_keywords(py, Some(&env), settings)?).map(Self)
+                let client = ProcessClient::new(py, settings::from_keywords(py, Some(&env), settings)?)?;
+                Ok(Self(client.with_checks(Checks::new(&env)?)))
             }
 
             /// Creates a client that calls a Secrets API instead of OpenBao, for applications without an OpenBao token.

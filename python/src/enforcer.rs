@@ -3,7 +3,6 @@
 use std::cell::Cell;
 
 use baokit::service::audit::{Effect, Event, Kind, Sink, SinkFailed};
-use baokit::service::caller::SenderKey;
 use baokit::service::policy::Decision;
 use baokit::service::providers::{BoxFuture, Found, Strategy};
 use baokit::service::purpose::Purpose;
@@ -12,11 +11,13 @@ use baokit_core::uri::Engine;
 use pyo3::exceptions::PyBaseException;
 use pyo3::inspect::PyStaticExpr;
 use pyo3::prelude::*;
-use pyo3::types::{PyDict, PyString};
+use pyo3::types::PyDict;
 use serde_json::json;
 use tokio::runtime::Handle;
 
-use crate::arguments::{Data, Uri, strings, text};
+use crate::arguments::{Data, Uri};
+use crate::caller;
+use crate::checks::UsedTokens;
 use crate::client::AsyncClient;
 use crate::errors;
 use crate::results::{Coroutine, IntoPython, JsonObject};
@@ -49,6 +50,8 @@ impl Enforcer {
         client: &AsyncClient,
         env: Option<Bound<'_, PyAny>>,
         providers: Vec<String>,
+        used_tokens: &UsedTokens,
+        logs_warnings: bool,
     ) -> PyResult<Self> {
         let (env, failure) = (settings::environment(py, env)?, Cell::new(None));
         let lookup = |key: &str| {
@@ -66,8 +69,10 @@ impl Enforcer {
         if let Some(error) = failure.take() {
             return Err(error);
         }
-        let builder = builder.map_err(|error| errors::raise(py, error))?.sink(AuditLog);
-        let builder = builder.check_spelling(variable_names(&env)?, &[]);
+        let builder =
+            builder.map_err(|error| errors::raise(py, error))?.sink(AuditLog).share_used_tokens(&used_tokens.0);
+        let builder =
+            if logs_warnings { builder.check_spelling(variable_names(&env)?, &[]) } else { builder.without_warnings() };
         let enforcer =
             providers.into_iter().fold(builder, |builder, name| builder.provider(name, ExternalProvider)).build();
         let enforcer = errors::logged(py, enforcer)?;
@@ -84,10 +89,11 @@ impl Enforcer {
         &self,
         py: Python<'_>,
         uri: Uri,
-        caller: CallerState,
+        state: &Bound<'_, PyAny>,
     ) -> PyResult<Coroutine<ServiceResult<baokit::SecretValue>>> {
+        let caller = caller::read(state, self.enforcer.settings())?;
         Coroutine::run(py, self.enforcer.clone(), |enforcer| async move {
-            Ok(ServiceResult(enforcer.get_credentials(uri.0, &caller.0).await))
+            Ok(ServiceResult(enforcer.get_credentials(uri.0, &caller).await))
         })
     }
 
@@ -97,10 +103,11 @@ impl Enforcer {
         py: Python<'_>,
         uri: Uri,
         value: Data,
-        caller: CallerState,
+        state: &Bound<'_, PyAny>,
     ) -> PyResult<Coroutine<ServiceResult<JsonObject>>> {
+        let caller = caller::read(state, self.enforcer.settings())?;
         Coroutine::run(py, self.enforcer.clone(), |enforcer| async move {
-            Ok(ServiceResult(rotate(&enforcer, &uri.0, value.0, caller.0).await))
+            Ok(ServiceResult(rotate(&enforcer, &uri.0, value.0, caller).await))
         })
     }
 
@@ -110,16 +117,17 @@ impl Enforcer {
         py: Python<'_>,
         uris: Vec<Uri>,
         purpose: &str,
-        caller: CallerState,
+        state: &Bound<'_, PyAny>,
     ) -> PyResult<Coroutine<ServiceResult<Vec<JsonObject>>>> {
         let Some(purpose) = Purpose::ALL.into_iter().find(|known| known.as_str() == purpose) else {
             let known = Purpose::ALL.map(Purpose::as_str).join(", ");
             let code = baokit::Code::InvalidValue;
             return Err(errors::wrong_value(py, "purpose", &format!("it must be one of {known}"), code));
         };
+        let caller = caller::read(state, self.enforcer.settings())?;
         Coroutine::run(py, self.enforcer.clone(), |enforcer| async move {
             let uris: Vec<_> = uris.into_iter().map(|uri| uri.0).collect();
-            let decisions = enforcer.authorize(&mut Who::known(caller.0), purpose, &uris).await;
+            let decisions = enforcer.authorize(&mut Who::known(caller), purpose, &uris).await;
             Ok(ServiceResult(decisions.map(|decisions| decisions.iter().map(decision).collect())))
         })
     }
@@ -181,7 +189,7 @@ impl<T: IntoPython> IntoPython for ServiceResult<T> {
 
 /// Converts a service error to an exception. The service's own codes aren't in the table that `errors::raise` uses, so
 /// their attributes are set here.
-fn raise(py: Python<'_>, error: &Error) -> PyErr {
+pub fn raise(py: Python<'_>, error: &Error) -> PyErr {
     if let Some(error) = error.core() {
         return errors::raise(py, error.clone());
     }
@@ -218,41 +226,5 @@ struct ExternalProvider;
 impl Strategy for ExternalProvider {
     fn read<'a>(&'a self, _: &'a str, _: Option<&'a str>) -> BoxFuture<'a, Result<Found>> {
         Box::pin(async { Err(Error::new(Code::OperationNotSupported)) })
-    }
-}
-
-/// The caller that the application authenticated, read from a request's `state`. Missing attributes stay unset.
-struct CallerState(Caller);
-
-impl FromPyObject<'_, '_> for CallerState {
-    type Error = PyErr;
-
-    fn extract(state: Borrowed<'_, '_, PyAny>) -> PyResult<Self> {
-        const CODE: baokit::Code = baokit::Code::InvalidValue;
-        let attribute = |name| Ok::<_, PyErr>(state.getattr_opt(name)?.filter(|value| !value.is_none()));
-        let one = |name| attribute(name)?.map(|value| text(name, &value, CODE)).transpose();
-        // Convert IDs with `str()`, since they may be of another type, such as UUID.
-        let id = |name| attribute(name)?.map(|value| text(name, value.str()?.as_any(), CODE)).transpose();
-        let several = |name| match attribute(name)? {
-            Some(value) if value.is_instance_of::<PyString>() => Ok(Some(vec![text(name, &value, CODE)?])),
-            Some(value) => strings(name, &value, CODE).map(Some),
-            None => Ok::<_, PyErr>(None),
-        };
-        let mut caller = Caller::anonymous();
-        caller.subject = one("subject")?;
-        caller.issuer = one("issuer")?;
-        caller.client_id = one("client_id")?.map_or_else(|| one("azp"), |client| Ok(Some(client)))?;
-        caller.audience = several("aud")?.unwrap_or_default();
-        let scopes = several("scope")?.map_or_else(|| several("scp"), |scopes| Ok(Some(scopes)))?;
-        caller.scopes =
-            scopes.iter().flatten().flat_map(|scopes| scopes.split_whitespace()).map(str::to_owned).collect();
-        caller.token_jti = id("token_jti")?;
-        let (jkt, certificate) = (one("cnf_jkt")?, one("mtls_thumbprint")?);
-        caller.sender_key = jkt.map(SenderKey::Jkt).or(certificate.map(SenderKey::CertificateThumbprint));
-        caller.context.correlation_id = id("correlation_id")?;
-        caller.context.workflow_run_id = id("workflow_run_id")?;
-        caller.context.node_id = id("node_id")?;
-        caller.context.system_id = id("system_id")?;
-        Ok(Self(caller))
     }
 }

@@ -8,12 +8,15 @@
 //!   `errors`.
 //! - Runtime: `run`, `blocked` (threads), `inbox` (event loops), `process` (forks), `token` and `login` (the callbacks),
 //!   `steps` (a rotation's steps), `observe` (the observer) and `closing` (an awaitable `close`).
-//! - Tools: `enforcer` (policy enforcement), `asgi` (the Secrets API) and `command` (the `baokit` command).
+//! - Tools: `enforcer`, `checks` and `caller` (policy enforcement), `asgi` (the Secrets API) and `command` (the `baokit`
+//!   command).
 
 mod arguments;
 mod asgi;
 mod blocked;
+mod caller;
 mod certificate;
+mod checks;
 mod client;
 mod closing;
 mod command;
@@ -49,6 +52,8 @@ mod _baokit {
 
     #[pymodule_export]
     use crate::asgi::{Exchange, SecretsApi};
+    #[pymodule_export]
+    use crate::checks::{_setting_names, Checks, UsedTokens};
     #[pymodule_export]
     use crate::client::{AsyncClient, Client};
     #[pymodule_export]

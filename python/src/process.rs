@@ -8,6 +8,7 @@ use pyo3::{PyTraverseError, PyVisit};
 use tokio::runtime::Handle;
 
 use crate::arguments::Timeout;
+use crate::checks::Checks;
 use crate::errors::{Causes, logged, raise};
 use crate::observe::PythonObserver;
 use crate::run::{attached, runtime};
@@ -22,6 +23,8 @@ pub struct ProcessClient {
     /// Whether closing revokes a token obtained by logging in.
     revokes: bool,
     pub causes: Causes,
+    /// The access checks in the variables that the client was created from.
+    pub checks: Checks,
     callbacks: Arc<Callbacks>,
     observer: Arc<OnceLock<PythonObserver>>,
     /// Always set. Python 3.11 may collect garbage while it allocates a client's `__dict__`, and pyo3 0.30 then
@@ -55,6 +58,7 @@ impl ProcessClient {
             state: Arc::new(Mutex::new(state)),
             revokes,
             causes: Causes::default(),
+            checks: Checks::default(),
             callbacks: Arc::new(callbacks),
             observer: Arc::default(),
             is_initialized: true,
@@ -63,6 +67,10 @@ impl ProcessClient {
 
     pub fn with_causes(self, causes: Causes) -> Self {
         Self { causes, ..self }
+    }
+
+    pub fn with_checks(self, checks: Checks) -> Self {
+        Self { checks, ..self }
     }
 
     fn lock(&self) -> MutexGuard<'_, ProcessState> {

@@ -6,13 +6,16 @@ import asyncio
 import http.client
 import json
 import os
+import re
 import sys
 from collections.abc import AsyncIterator, Iterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
+from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
-from conftest import free_port, serving
+from conftest import ROOT, free_port, serving
 
 import baokit
 from baokit.asgi import SecretsApi
@@ -190,3 +193,57 @@ def test_misspelled_variable_and_ineffective_rule_are_logged(caplog: pytest.LogC
         SecretsApi.from_env({**server.env, "ENVIRONMENT": "dev", "SECRET_AUDIENCE": "api", "SECRETS_POLICY": json.dumps(rules)})
     assert "SECRET_AUDIENCE is not a setting and is ignored: did you mean SECRETS_AUDIENCE?" in caplog.text
     assert "SECRETS_POLICY: rule 1: client contains *" in caplog.text
+
+
+def test_add_to_works_with_rate_limiting_middleware(api: SecretsApi) -> None:
+    from fastapi.testclient import TestClient
+    from slowapi import Limiter
+    from slowapi.middleware import SlowAPIMiddleware
+
+    app = fastapi.FastAPI()
+    app.state.limiter = Limiter(key_func=lambda: "everyone", default_limits=["1/hour"])
+    app.add_middleware(SlowAPIMiddleware)
+    api.add_to(app)
+    app.add_route("/healthz", api)
+    with TestClient(app) as client:
+        assert [client.post("/api/secrets", json={"uri": URI, "value": "one"}).status_code for _ in range(2)] == [200, 429]
+        assert client.get("/healthz").status_code == 200
+
+
+@pytest.mark.parametrize(("outer", "inner"), [("", ""), ("/v1", "/acme")])
+def test_add_to_accepts_a_router(api: SecretsApi, outer: str, inner: str) -> None:
+    from fastapi.testclient import TestClient
+
+    app, router = fastapi.FastAPI(), fastapi.APIRouter(prefix=inner)
+    api.add_to(router)
+    app.include_router(router, prefix=outer)
+    with mock.patch.object(api, "finished") as finished, TestClient(app) as client:
+        assert client.post(f"{outer}{inner}/api/secrets", json={"uri": URI, "value": "one"}).status_code == 200
+        assert client.get(f"{outer}{inner}/api/secrets/value", params={"uri": URI}).json()["value"] == "one"
+    finished.assert_awaited_once()
+
+
+def test_add_to_rejects_a_router_whose_dependencies_would_be_skipped(api: SecretsApi) -> None:
+    with pytest.raises(baokit.BaokitError, match="dependencies"):
+        api.add_to(fastapi.APIRouter(dependencies=[fastapi.Depends(lambda: None)]))
+
+
+@pytest.mark.parametrize("has_handler", [True, False])
+def test_guides_application_audits_and_stops_under_uvicorn(
+    baokit_server: DevServer, tmp_path: Path, capfd: pytest.CaptureFixture[str], *, has_handler: bool
+) -> None:
+    guide = (ROOT / "docs" / "guide" / "crudservice.md").read_text()
+    (source,) = [block for block in re.findall(r"```python\n(.*?)```", guide, re.DOTALL) if ".add_to(app)" in block]
+    (tmp_path / "app.py").write_text(source if has_handler else re.sub(r".*addHandler.*", "", source))
+    port = free_port()
+    command = [sys.executable, "-m", "uvicorn", "app:app", f"--app-dir={tmp_path}", f"--port={port}"]
+    events, other = (http.client.HTTPConnection("127.0.0.1", port, timeout=20) for _ in range(2))
+    # The stream stays open while `serving` waits for the exit.
+    with closing(events), closing(other), serving(port, [*command, "--timeout-graceful-shutdown=1"], **baokit_server.env):
+        events.request("GET", "/api/secrets/events")
+        stream = events.getresponse()
+        other.request("POST", "/api/secrets", json.dumps({"uri": URI, "value": "one"}), {"Content-Type": "application/json"})
+        assert (stream.status, other.getresponse().status) == (200, 200)
+    log = capfd.readouterr().err
+    assert (log.count("SECRET_WRITTEN"), log.count("no handler receives")) == ((1, 0) if has_handler else (0, 1))
+    assert "Application shutdown complete" in log

@@ -43,6 +43,7 @@ import part_sizes
 import part_slow
 import part_spring
 import part_swift
+import part_tenants
 import part_uniffi
 import part_vault
 import part_vectors
@@ -145,6 +146,7 @@ MORE = {
     # No job of the matrix runs it, because it compares their reports.
     "vectors": Suite(part_vectors.vectors, "", "", CORE + "tests/vectors", LAST),
     "parity": Suite(part_parity.parity, "javascript", "OpenBao Node", PYTHON + JS + "tests/parity", LAST),
+    "tenants": Suite(part_tenants.tenants, "javascript", "OpenBao Node", PYTHON + JS + "tests/tenants", LAST),
     "slow-links": Suite(part_slow.slow_links, "javascript", "OpenBao Node", PYTHON + JS + "tests/parity", LAST),
     "edge": Suite(part_edge.edge, "javascript", "OpenBao Node", EDGE, LAST),
     "arm64": Suite(part_processors.arm64, "jvm", "Linux x86-64 Maven", FFI, LAST),

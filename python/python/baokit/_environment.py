@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import functools
+import hashlib
 import os
 from collections.abc import Mapping
 from contextlib import suppress
@@ -9,16 +11,57 @@ from pathlib import Path
 from typing import cast
 
 from . import AsyncClient, BaokitError
+from ._baokit import _setting_names
 from ._errors import make  # type: ignore[attr-defined]
 
 # Core's limit for a credential, and a line break.
 _MAX_FILE = 8192 + 2
 
 
-class ClientVariables:
-    """The variables of `os.environ` that `from_env` reads. Its `repr` shows none of them."""
+class Snapshot(dict[str, str]):
+    """A copy of a mapping of variables. Its `repr` shows none of them."""
 
-    def __init__(self, provider: str = "openbao+kv2") -> None:
+    def __init__(self, env: Mapping[str, str]) -> None:
+        # A mapping may have more than it lists, for example if it ignores case.
+        names = env if type(env) is dict else {*_names(), *(env.keys() if hasattr(env, "keys") else ())}
+        try:
+            for name in names:
+                with suppress(KeyError, UnicodeEncodeError):
+                    self[name] = env[name]
+        except TypeError:
+            # This raises the client's error for an argument that isn't a mapping.
+            AsyncClient.describe_settings(env)
+            raise
+
+    def __repr__(self) -> str:
+        return "Snapshot([redacted])"
+
+    @functools.cached_property
+    def digest(self) -> bytes:
+        """Identifies the settings of the client and the checks."""
+        return _digest({name: self[name] for name in sorted(_names().intersection(self))})
+
+    @functools.cached_property
+    def client_digest(self) -> bytes:
+        """Identifies the settings of the client."""
+        return ClientVariables(env=self).digest
+
+
+@functools.cache
+def _names() -> frozenset[str]:
+    # Core also accepts a name with the byte-order mark of its file.
+    return frozenset(mark + name for name in _setting_names() for mark in ("", "\ufeff"))
+
+
+def _digest(variables: Mapping[str, object]) -> bytes:
+    return hashlib.sha256(ascii(variables).encode()).digest()
+
+
+class ClientVariables:
+    """The variables of `env` or `os.environ` that `from_env` reads. Its `repr` shows none of them."""
+
+    def __init__(self, provider: str = "openbao+kv2", env: Mapping[str, str] | None = None) -> None:
+        self._env = os.environ if env is None else env
         # In the order of reading, with `None` for those that are unset.
         self.read: dict[str, str | None] = {}
         # Creating the client reports the error.
@@ -27,12 +70,16 @@ class ClientVariables:
 
     def __getitem__(self, name: str) -> str:
         self.read[name] = None
-        value = self.read[name] = os.environ[name]
+        value = self.read[name] = self._env[name]
         return value
 
-    def match(self, env: object) -> bool:
+    @property
+    def digest(self) -> bytes:
+        return _digest(self.read)
+
+    def match(self, env: Mapping[str, str]) -> bool:
         """Returns `True` if `env` configures the same client."""
-        return env is os.environ or (isinstance(env, Mapping) and all(env.get(name) == it for name, it in self.read.items()))
+        return all(env.get(name) == value for name, value in self.read.items())
 
     def find(self, *suffixes: str) -> tuple[str, str] | None:
         """Returns the name and value of the first variable that consists of a prefix and one of `suffixes`, and isn't empty."""
@@ -62,5 +109,15 @@ def _read_credential(variable: str, path: str) -> str:
     except UnicodeError:
         reason = "its file isn't UTF-8"
     # Raised here, because the decoder's exception holds the content.
-    advice = "set it to a readable file that contains only the credential"
-    raise make(f"INVALID_SETTING: {variable}: {reason}; {advice}", "INVALID_SETTING", variable, None, 0, None, advice)
+    raise setting_error(variable, reason, "set it to a readable file that contains only the credential")
+
+
+def setting_error(variable: str, reason: str, advice: str) -> BaokitError:
+    message = f"INVALID_SETTING: {variable}: {reason}; {advice}"
+    return cast(BaokitError, make(message, "INVALID_SETTING", variable, None, 0, None, advice))
+
+
+def changed_error(variable: str) -> BaokitError:
+    reason = "it has changed in os.environ since baokit read it, which would switch the tenant or drop a check"
+    advice = "pass each tenant's variables as env=. If this is intended, call set_shared_client(None) and create new objects"
+    return setting_error(variable, reason, advice)

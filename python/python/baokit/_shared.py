@@ -1,71 +1,112 @@
-"""The client that `baokit.crudservice` and `baokit.asgi` share, so that a process logs in once."""
+"""What `baokit.crudservice` and `baokit.asgi` share: clients, so that a process logs in once, and used tokens."""
 
 from __future__ import annotations
 
-import functools
-import hashlib
+import itertools
+import logging
 import os
 import threading
-from contextlib import suppress
-from typing import TYPE_CHECKING
+from collections.abc import Mapping
+from weakref import WeakSet
 
-from . import AsyncClient, BaokitError
-from ._baokit import _Enforcer
-from ._environment import ClientVariables
+from . import AsyncClient
+from ._baokit import _Checks, _UsedTokens
+from ._environment import ClientVariables, Snapshot, changed_error
 
-if TYPE_CHECKING:
-    from collections.abc import Sequence
+# The most clients and warnings that are remembered. Variables with short-lived tokens would add them without end.
+_CAPACITY = 4096
+_generations = itertools.count()
 
 
 class Sharing:
     """What is shared between two calls of `set_shared_client`."""
 
     def __init__(self, supplied: AsyncClient | None) -> None:
-        self._supplied = supplied
+        self.supplied = supplied
+        self.generation = next(_generations)
+        # Whether objects were created while `os.environ` named different tenants.
+        self.has_several_tenants = False
+        self._newest_tenant = _Checks({})
         # By a digest of their variables. After a fork, each of them opens its own connections and keeps its observer.
-        self._created: dict[bytes, AsyncClient] = {}
+        self._clients: dict[bytes, AsyncClient] = {}
+        self._from_environ: WeakSet[AsyncClient] = WeakSet()
+        self._seen: set[object] = set()
         # These are by process ID: a forked child may have other variables, and must not inherit a held lock.
         self._first: dict[int, AsyncClient] = {}
+        self._checks: dict[int, _Checks] = {}
         self._locks: dict[int, threading.RLock] = {}
-        self._guards: dict[tuple[str, ...], AsyncClient] = {}
-        self._enforcers = functools.lru_cache(maxsize=16)(_create_enforcer)
+        self._used_tokens: dict[int, _UsedTokens] = {}
 
     def client(self) -> AsyncClient:
         """Returns the supplied client, or that of the variables at this process's first call."""
         process = os.getpid()
-        return self._first.get(process) or self._first.setdefault(process, self.client_for_environment())
+        if process not in self._first:
+            for inherited in [] if self.supplied else list(self._first.values()):
+                if name := _Checks.of(inherited).tenant_changed_in(_Checks(os.environ)):
+                    raise changed_error(name)
+            self._first.setdefault(process, self.client_for_environment())
+        return self._first[process]
 
     def client_for_environment(self) -> AsyncClient:
         """Returns the supplied client, or that of the current variables."""
-        if self._supplied:
-            return self._supplied
+        if self.supplied:
+            return self.supplied
+        client = self._find_or_create(ClientVariables().digest, None)
+        self._from_environ.add(client)
+        return client
+
+    def client_for(self, env: Snapshot) -> AsyncClient:
+        """Returns one client for all mappings with the same client settings."""
+        return self._find_or_create(env.client_digest, env)
+
+    def _find_or_create(self, digest: bytes, env: Mapping[str, str] | None) -> AsyncClient:
         # A surplus client can't be discarded instead: with keep_token_alive, it starts logging in immediately.
         with self._locks.setdefault(os.getpid(), threading.RLock()):
-            key = hashlib.sha256(ascii(ClientVariables().read).encode()).digest()
-            if key not in self._created:
-                self._created[key] = AsyncClient.from_env()
-            return self._created[key]
+            # Insert it again, so that the least recently used client comes first.
+            client = self._clients.pop(digest) if digest in self._clients else AsyncClient.from_env(env)
+            self._clients[digest] = client
+            if len(self._clients) > _CAPACITY:
+                del self._clients[next(iter(self._clients))]
+            return client
 
-    def enforcer(self, client: AsyncClient | None = None, providers: Sequence[str] = ()) -> _Enforcer:
-        """Returns the cached enforcer for this process, client and providers, so that permit uses are counted across calls."""
-        return self._enforcers(os.getpid(), client or self.client(), *providers)
+    def has_created(self, client: AsyncClient) -> bool:
+        """Returns `True` if `client` is the default for `os.environ`, now or earlier."""
+        return client in self._from_environ
 
-    def guard(self, client: AsyncClient) -> AsyncClient:
-        """Returns one client for all that allow the same mounts, so that a new client doesn't forget the used tokens."""
-        mounts = client.settings["allowed_mounts"]
-        with suppress(BaokitError):
-            if self.client().settings["allowed_mounts"] == mounts:
-                return self.client()
-        return self._guards.setdefault(tuple(mounts), client)
+    def note_tenant(self, checks: _Checks) -> None:
+        """Records the state of `os.environ` at the creation of an object."""
+        if self._newest_tenant.tenant_changed_in(checks):
+            self.has_several_tenants = True
+        self._newest_tenant = checks
+
+    def require_inherited(self, checks: _Checks) -> None:
+        """Records the checks of `os.environ`. Fails if they lack one that a parent process enforced before it forked."""
+        for process, inherited in list(self._checks.items()):
+            if process != os.getpid() and (name := inherited.missing_in(checks)):
+                raise changed_error(name)
+        self._checks[os.getpid()] = checks
+
+    def used_tokens(self) -> _UsedTokens:
+        """Returns this process's used tokens. They outlive clients, so that a new client accepts none of them again."""
+        return self._used_tokens.setdefault(os.getpid(), _UsedTokens())
+
+    def is_first(self, subject: object) -> bool:
+        """Returns `True` the first time that it is called with `subject`."""
+        if subject in self._seen:
+            return False
+        if len(self._seen) >= _CAPACITY:
+            self._seen.clear()
+        self._seen.add(subject)
+        return True
+
+    def warn_once(self, message: str) -> None:
+        if self.is_first(message):
+            logging.getLogger("baokit").warning(message)
 
     def uses(self, url: str) -> bool:
         """Returns `True` if one of the clients has this node."""
-        clients = [self._supplied] if self._supplied else list(self._created.values())
+        clients = filter(None, [self.supplied, *self._clients.values()])
         return any(url in client.settings["nodes"] for client in clients)
-
-
-def _create_enforcer(_process: int, client: AsyncClient, *providers: str) -> _Enforcer:
-    return _Enforcer(client, None, providers)
 
 
 current = Sharing(None)

@@ -9,7 +9,9 @@
 By default, anyone who can reach it can read and write every secret in the allowed mounts. SECRETS_API_REQUIRE_AUTH,
 SECRETS_ENFORCE_SCOPES and ENABLE_AUTHORIZATION enable access checks.
 
-Audit events go to the logger `baokit.audit`. Set its level to INFO, or it only receives denials and failures.
+Audit events go to the logger `baokit.audit`. Set its level to INFO and give it a handler, or only denials and failures appear.
+
+Start uvicorn with --timeout-graceful-shutdown. Otherwise a subscriber of /api/secrets/events delays shutdown by up to a minute.
 
 With FORWARDED_CLIENT_CERT_HEADER, start uvicorn with --no-proxy-headers. Otherwise a header can spoof the proxy's address.
 """
@@ -24,8 +26,9 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
 from . import AsyncClient, _shared
-from ._baokit import _Enforcer, _Exchange, _SecretsApi
-from ._environment import ClientVariables
+from ._baokit import _Exchange, _SecretsApi
+from ._checks import CheckSource, warn_if_events_are_lost
+from ._environment import ClientVariables, setting_error
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -38,9 +41,14 @@ Message = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[Message]]
 Send = Callable[[Message], Awaitable[None]]
 
+_BASE = "/api/secrets"
+
 
 class SecretsApi:
     """The Secrets API. Create it with from_env."""
+
+    # Middleware such as slowapi's expects a route's endpoint to have a name, as a function does.
+    __name__ = "SecretsApi"
 
     def __init__(self, factory: Callable[[], _SecretsApi], *, is_shared: bool = False) -> None:
         self._factory, self._is_shared = factory, is_shared
@@ -52,30 +60,30 @@ class SecretsApi:
 
         It uses `baokit.crudservice.shared_client()`, unless there are keyword arguments, or the client's variables in `env`
         differ from those in os.environ.
+
+        `env` is copied. Only os.environ is read again in a forked process, where requests fail if it has since lost a check or
+        changed its tenant or namespace.
         """
-
-        def is_shared() -> bool:
-            return not settings and (env is None or ClientVariables().match(env))
-
-        def create() -> _SecretsApi:
-            client = _shared.current.client_for_environment() if is_shared() else AsyncClient.from_env(env, **settings)
-            return _SecretsApi(_Enforcer(client, env, []))
-
         try:
-            return cls(create, is_shared=is_shared())
+            factory = _Factory(env, settings)
+            return cls(factory, is_shared=factory.is_shared())
         except Exception as error:
             # Delete the credentials, because tracebacks can show local variables.
             del env, settings
             raise error.with_traceback(None) from error.__cause__
 
     def add_to(self, app: Any) -> None:  # noqa: ANN401 (Starlette is optional)
-        """Serves `/api/secrets` and the paths below it in a FastAPI or Starlette application. Other paths are unaffected.
+        """Serves `/api/secrets` and the paths below it in a FastAPI or Starlette application or router.
 
         The application's middleware applies to these routes, but FastAPI's `dependencies` don't.
 
         At shutdown, the application waits for `finished()` before its own cleanup.
         """
-        own_lifespan = app.router.lifespan_context
+        router = getattr(app, "router", app)
+        if router is app and getattr(router, "dependencies", None):
+            reason = "FastAPI wouldn't run the router's dependencies for the Secrets API"
+            raise setting_error("app", reason, "use a router without dependencies, and middleware or the API's own checks")
+        own_lifespan = router.lifespan_context
 
         @asynccontextmanager
         async def lifespan(application: object) -> AsyncIterator[object]:
@@ -85,9 +93,10 @@ class SecretsApi:
                 finally:
                     await self.finished()
 
-        app.router.lifespan_context = lifespan
-        for path in ("/api/secrets", "/api/secrets/{path:path}"):
-            app.add_route(path, self, include_in_schema=False)
+        router.lifespan_context = lifespan
+        for path in (_BASE, _BASE + "/{path:path}"):
+            # Unlike FastAPI's decorators, `add_route` ignores the router's prefix.
+            router.add_route(getattr(router, "prefix", "") + path, _Route(self), name=self.__name__, include_in_schema=False)
 
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
         """The ASGI entry point."""
@@ -126,6 +135,7 @@ class SecretsApi:
         path = quote(path.removeprefix(root) if path.startswith(f"{root}/") else path)
         headers = [(name, value) for name, value in scope["headers"]]
         peer = (scope.get("client") or ("", 0))[0]
+        warn_if_events_are_lost()
         exchange = self._api.begin(scope["method"], path, scope["query_string"], headers, peer)
         listening = asyncio.create_task(_listen(receive, exchange))
         try:
@@ -136,6 +146,42 @@ class SecretsApi:
             await send({"type": "http.response.body", "body": body or b""})
         finally:
             listening.cancel()
+
+
+class _Route:
+    """An endpoint of `add_to`. It removes the prefixes of routers, which aren't in `root_path` as those of mounts are."""
+
+    __name__ = SecretsApi.__name__
+
+    def __init__(self, api: SecretsApi) -> None:
+        self._api = api
+
+    async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
+        rest = scope["path_params"].get("path")
+        await self._api({**scope, "root_path": "", "path": _BASE if rest is None else f"{_BASE}/{rest}"}, receive, send)
+
+
+class _Factory:
+    """Creates the API of `from_env`, and does so again in each forked process."""
+
+    def __init__(self, env: Mapping[str, str] | None, settings: Settings) -> None:
+        self._checks = CheckSource(env)
+        # The application may reuse a list, such as that of `allowed_mounts`, for its next tenant.
+        self._settings: dict[str, Any] = {
+            name: value.copy() if isinstance(value, list | set | dict) else value for name, value in settings.items()
+        }
+
+    def is_shared(self) -> bool:
+        env = self._checks.snapshot
+        return not self._settings and (env is None or ClientVariables().match(env))
+
+    def __call__(self) -> _SecretsApi:
+        if self.is_shared():
+            client = _shared.current.client_for_environment()
+        else:
+            client = AsyncClient.from_env(self._checks.snapshot, **self._settings)
+            self._checks.require_tenant(client)
+        return _SecretsApi(self._checks.new_enforcer(client))
 
 
 async def _listen(receive: Receive, exchange: _Exchange) -> None:

@@ -10,28 +10,31 @@ without a client of their own use `shared_client()`, and so does `baokit.asgi.Se
 
 VaultService, RotationController and SecretPolicyService check the caller according to SECRETS_API_REQUIRE_AUTH,
 SECRETS_ENFORCE_SCOPES and ENABLE_AUTHORIZATION, and write audit events to the logger `baokit.audit`. OpenBaoVaultStrategy only
-checks the mount.
+checks the mount. With several tenants in one process, pass each tenant's variables as `env`.
 
-At level INFO, that logger receives an event for each operation. Its handlers block other calls, so put slow ones behind a
-`logging.handlers.QueueHandler`.
+At level INFO, that logger receives an event for each operation. Give it a handler. Handlers block other calls, so put slow ones
+behind a `logging.handlers.QueueHandler`.
 
 `execution_context.request.state` describes the caller that the application authenticated: subject, issuer, client_id (or azp),
-aud, scope (or scp), token_jti, cnf_jkt, mtls_thumbprint, correlation_id, workflow_run_id, node_id, system_id. Without it, the
-caller is anonymous. With ANTI_REPLAY_TTL_S, each call consumes the token_jti, so a request can make only one call.
+aud, scope (or scp), token_jti, cnf_jkt, mtls_thumbprint, correlation_id, workflow_run_id, node_id, system_id, and the claims that
+SECRETS_SCOPE_CLAIMS and PDP_SUBJECT_CLAIMS name. Without it, the caller is anonymous. With ANTI_REPLAY_TTL_S, each call consumes
+the token_jti, so a request can make only one call.
 """
 
 from __future__ import annotations
 
 import functools
+import inspect
 import math
 import re
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from datetime import timedelta
 from typing import Any, ParamSpec, Protocol, TypeVar
 
-from . import AsyncClient, BaokitError, Change, SecretUri, _shared
+from . import AsyncClient, BaokitError, Change, SecretUri
 from ._baokit import _Enforcer
-from ._environment import ClientVariables
+from ._checks import CheckSource
+from ._environment import ClientVariables, setting_error
 from ._shared import set_shared_client, shared_client
 
 __all__ = [
@@ -266,31 +269,100 @@ def _caller(execution_context: object) -> object:
     return getattr(getattr(execution_context, "request", None), "state", None)
 
 
+class _Checked(_OnClient):
+    def __init__(self, client: AsyncClient | None = None, *, env: Mapping[str, str] | None = None) -> None:
+        """`env` has the variables of the checks, and without `client`, those of the client. The default is os.environ."""
+        super().__init__(client)
+        self._checks = CheckSource(env)
+
+    @functools.cached_property
+    def _checks(self) -> CheckSource:
+        """The default for a subclass that doesn't call `__init__`."""
+        return CheckSource()
+
+    @property
+    def _client(self) -> AsyncClient:
+        return self._own_client or self._checks.default_client()
+
+
 class VaultService:
     """Reads credentials from any provider.
 
     `strategies` maps provider names (the start of a URI) to strategies; the default is `openbao` only. `ttl` has no effect:
     each call queries the server, so a rotated value is visible immediately.
 
-    A URI's mount must be allowed by its strategy's own client. For a strategy without one, that is the first client among the
-    other strategies that has a mount of the provider, such as `azure:vault`, or else the shared client.
+    `env` has the variables of the checks; the default is os.environ. The checks take the tenant, its mounts and a secret's
+    owner from the strategy's own client, or else from `client`. Pass it if you wrap a strategy, which hides its client. Without
+    either, they use another strategy's client that has a mount of the provider, such as `azure:vault`, or the client of `env`.
     """
 
-    def __init__(self, ttl: float | timedelta = 60, strategies: Mapping[str, Strategy] | None = None) -> None:
+    def __init__(
+        self,
+        ttl: float | timedelta = 60,
+        strategies: Mapping[str, Strategy] | None = None,
+        *,
+        client: AsyncClient | None = None,
+        env: Mapping[str, str] | None = None,
+    ) -> None:
         self._strategies = strategies
+        self._own_client = client
+        self._checks = CheckSource(env)
 
     @_operation
     async def get_credentials(self, uri: str, execution_context: object = None) -> Any:  # noqa: ANN401
         """Returns the plain value of the URI's key, or the whole secret as a dict if the URI has no key."""
+        caller = _caller(execution_context)
         if self._strategies is None:
-            return (await _shared.current.enforcer().read(uri, _caller(execution_context))).expose()
+            enforcer = self._checks.enforcer(self._own_client or self._checks.default_client())
+            return (await enforcer.read(uri, caller)).expose()
         provider = re.split(r"\W", uri.strip(), maxsplit=1)[0].lower()
         if provider not in self._strategies:
             raise VaultOperationError(f"there is no strategy for {provider!r}")
-        policy = SecretPolicyService(self._strategies, _guarding_client(self._strategies, provider))
-        await policy.authorize_use(uri, execution_context=execution_context)
-        found = await self._strategies[provider].get_credentials(uri)
+        strategy = self._strategies[provider]
+        client = self._client_for(self._strategies, provider)
+        enforcer = self._checks.enforcer(client, _other_providers(self._strategies))
+        if _is_unmodified(strategy, client):
+            return (await enforcer.read(uri, caller)).expose()
+        (decision,) = await enforcer.authorize([uri], "execute", caller)
+        if not decision["permit"]:
+            raise _Enforcer.denial()
+        found = await strategy.get_credentials(uri)
         return next(iter(found.values())) if "#" in uri else found
+
+    def _client_for(self, strategies: Mapping[str, Strategy], provider: str) -> AsyncClient:
+        """Returns the client whose checks apply to `provider`. Fails if its strategy would read with another one."""
+        given, strategy = self._own_client, strategies[provider]
+        client = given or _guarding_client(strategies, provider) or self._checks.default_client()
+        if not isinstance(strategy, _OnClient) or _is_unmodified(strategy, client):
+            return client
+        if given is None and not self._checks.is_explicit:
+            return client
+        reader = strategy._client
+        if type(reader) is not AsyncClient or reader is client:
+            return client
+        if reader.settings["provider"] != client.settings["provider"]:
+            return reader
+        reason = f"the strategy for {provider!r} would read with another client than the one that is checked"
+        raise setting_error("client", reason, "pass the same client to the strategy and to VaultService")
+
+
+# What a strategy's read consists of, before any patch.
+_STRATEGY_READ = {name: inspect.getattr_static(OpenBaoVaultStrategy, name) for name in ("get_credentials", "_client", "_parse")}
+_CLIENT_READ = inspect.getattr_static(AsyncClient, "read")
+
+
+def _is_unmodified(strategy: Strategy, client: AsyncClient) -> bool:
+    """Returns `True` if the enforcer of `client` can read in place of `strategy`, without bypassing an override or a mock."""
+    return (
+        isinstance(strategy, OpenBaoVaultStrategy)
+        and all(inspect.getattr_static(strategy, name, None) is original for name, original in _STRATEGY_READ.items())
+        and strategy._own_client in (None, client)
+        and inspect.getattr_static(client, "read") is _CLIENT_READ
+    )
+
+
+def _other_providers(providers: Iterable[str]) -> tuple[str, ...]:
+    return tuple(sorted({*providers} - {"openbao", "hashicorp"}))
 
 
 def _guarding_client(strategies: Mapping[str, Strategy], provider: str) -> AsyncClient | None:
@@ -304,7 +376,7 @@ def _guarding_client(strategies: Mapping[str, Strategy], provider: str) -> Async
     return next((client for client, mount in mounts if mount.startswith(f"{provider}:")), None)
 
 
-class RotationController(_OnClient):
+class RotationController(_Checked):
     """Rotates secrets."""
 
     @_operation
@@ -318,20 +390,22 @@ class RotationController(_OnClient):
 
         Returns old_version (None for a new secret), new_version and resource_ref, which identifies the URI in audit events.
         """
-        return await _shared.current.enforcer(self._own_client).rotate(uri, value, _caller(execution_context))
+        return await self._checks.enforcer(self._client).rotate(uri, value, _caller(execution_context))
 
 
-class SecretPolicyService(_OnClient):
+class SecretPolicyService(_Checked):
     """Authorizes callers for applications that read or write the secrets themselves.
 
     A decision is a dict: permit, obligations, decision_id and policy_version. The application must enforce the obligations,
     ttl_seconds and max_uses. They are absent if no policy decision point is queried.
     """
 
-    def __init__(self, providers: Iterable[str] = (), client: AsyncClient | None = None) -> None:
-        """`providers` names the providers other than OpenBao, such as azure. `client` defaults to `shared_client()`."""
-        super().__init__(client)
-        self._providers = sorted({*providers} - {"openbao", "hashicorp"})
+    def __init__(
+        self, providers: Iterable[str] = (), client: AsyncClient | None = None, *, env: Mapping[str, str] | None = None
+    ) -> None:
+        """`providers` names the providers other than OpenBao, such as azure. `client` and `env` are as in RotationController."""
+        super().__init__(client, env=env)
+        self._providers = _other_providers(providers)
 
     @_operation
     async def authorize_use(self, uri: str, purpose: str = "execute", execution_context: object = None) -> dict[str, Any]:
@@ -350,8 +424,7 @@ class SecretPolicyService(_OnClient):
         return dict(zip(uris, await self._decide(uris, purpose, execution_context), strict=True))
 
     async def _decide(self, uris: list[str], purpose: str, execution_context: object) -> list[dict[str, Any]]:
-        shared = _shared.current
-        enforcer = shared.enforcer(self._own_client and shared.guard(self._own_client), self._providers)
+        enforcer = self._checks.enforcer(self._client, self._providers)
         return await enforcer.authorize(uris, purpose, _caller(execution_context))
 
 

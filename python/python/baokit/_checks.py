@@ -1,0 +1,159 @@
+"""Decides which access checks apply to an object of `baokit.crudservice` or `baokit.asgi`.
+
+Checks follow from a client and from the variables that the application supplied: `env`, or else `os.environ`. A check that
+would be dropped is an error.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+from collections.abc import Mapping
+from typing import NamedTuple
+from weakref import WeakKeyDictionary
+
+from . import AsyncClient, _shared
+from ._baokit import _Checks, _Enforcer
+from ._environment import Snapshot, changed_error, setting_error
+
+_AUDIT = logging.getLogger("baokit.audit")
+
+
+class _Held(NamedTuple):
+    """An enforcer that a client holds, and the checks of the variables that it was created from."""
+
+    enforcer: _Enforcer
+    checks: _Checks
+
+
+class _Baseline(NamedTuple):
+    """What `os.environ` held when an object was created."""
+
+    process: int
+    generation: int
+    checks: _Checks
+
+    @classmethod
+    def take(cls) -> _Baseline:
+        return cls(os.getpid(), _shared.current.generation, _Checks(os.environ))
+
+
+class CheckSource:
+    """The variables of one object. Any mapping except `os.environ` is copied, since the application may reuse it."""
+
+    def __init__(self, env: Mapping[str, str] | None = None) -> None:
+        self.snapshot = None if env is None or env is os.environ else Snapshot(env)
+        self.is_explicit = env is not None
+        self._baseline = None
+        if self.snapshot is None:
+            self._baseline = _Baseline.take()
+            _shared.current.note_tenant(self._baseline.checks)
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return CheckSource, (self.snapshot,), {"is_explicit": self.is_explicit}
+
+    def default_client(self) -> AsyncClient:
+        """Returns the client for an object that has none of its own."""
+        return _shared.current.client() if self.snapshot is None else _shared.current.client_for(self.snapshot)
+
+    def enforcer(self, client: AsyncClient, providers: tuple[str, ...] = ()) -> _Enforcer:
+        """Returns the client's enforcer for these variables, so that permits are counted across objects."""
+        sharing = _shared.current
+        enforcers = _enforcers_of(client)
+        key = (os.getpid(), self._digest, providers)
+        held = enforcers.get(key)
+        checks = held.checks if held else self._read()
+        self._verify(client, checks)
+        if held is None:
+            if self.snapshot is None:
+                sharing.require_inherited(checks)
+            # An application may create a client for each request.
+            logs_warnings = sharing.is_first(self._digest)
+            enforcer = _Enforcer(client, self.snapshot, providers, sharing.used_tokens(), logs_warnings)
+            held = enforcers.setdefault(key, _Held(enforcer, checks))
+        warn_if_events_are_lost()
+        return held.enforcer
+
+    def new_enforcer(self, client: AsyncClient) -> _Enforcer:
+        """Creates an enforcer with its own permits, events and metrics."""
+        self._verify(client, self._read())
+        return _Enforcer(client, self.snapshot, [], _shared.current.used_tokens(), logs_warnings=True)
+
+    def require_tenant(self, client: AsyncClient) -> None:
+        """Fails if `client`, which was created from `os.environ`, is another tenant's than when this object was created."""
+        actual = _Checks.of(client)
+        if self._baseline and self._baseline.checks.tenant_changed_in(actual):
+            self._baseline = _updated(self._baseline)
+            if name := self._baseline.checks.tenant_changed_in(actual):
+                raise changed_error(name)
+
+    @property
+    def _digest(self) -> bytes | None:
+        return None if self.snapshot is None else self.snapshot.digest
+
+    def _read(self) -> _Checks:
+        return _Checks(os.environ if self.snapshot is None else self.snapshot)
+
+    def _verify(self, client: AsyncClient, checks: _Checks) -> None:
+        """Fails if enforcing `checks` for `client` would drop a check that the application has configured."""
+        if self._baseline is None:
+            return
+        if _shared.current.has_created(client):
+            self.require_tenant(client)
+        elif not self.is_explicit and (name := _dropped_for(client, checks)):
+            reason = "the client's variables enable a check that os.environ lacks or configures differently"
+            raise setting_error(name, reason, "pass the same variables as env=, or env=os.environ for the process's checks")
+        if _dropped(self._baseline.checks, checks):
+            self._baseline = _updated(self._baseline)
+            if name := _dropped(self._baseline.checks, checks):
+                raise changed_error(name)
+
+
+def _enforcers_of(client: AsyncClient) -> dict[object, _Held]:
+    """Returns the enforcers that `client` holds. They are dropped with it, or by `set_shared_client`."""
+    if type(client) is not AsyncClient:
+        raise TypeError(f"client must be a baokit.AsyncClient, not {type(client).__name__}")
+    held: WeakKeyDictionary[_shared.Sharing, dict[object, _Held]]
+    held = vars(client).get("_enforcers") or vars(client).setdefault("_enforcers", WeakKeyDictionary())
+    return held.setdefault(_shared.current, {})
+
+
+def _updated(baseline: _Baseline) -> _Baseline:
+    """Returns a new baseline if the application may still change `os.environ`, as a `.env` file or a test does.
+
+    It may not in a forked worker, or if it has used `os.environ` to create objects for several tenants.
+    """
+    sharing = _shared.current
+    is_reset = baseline.generation != sharing.generation
+    if baseline.process == os.getpid() and (is_reset or not sharing.has_several_tenants):
+        return _Baseline.take()
+    return baseline
+
+
+def _dropped(earlier: _Checks, later: _Checks) -> str | None:
+    """Compares two states of `os.environ`. A tenant may reconfigure its checks, but another tenant's don't replace them."""
+    return earlier.changed_in(later) if earlier.tenant_changed_in(later) else earlier.missing_in(later)
+
+
+def _dropped_for(client: AsyncClient, checks: _Checks) -> str | None:
+    """Compares the variables that the application created `client` from with those of `os.environ`."""
+    own = _Checks.of(client)
+    if not own.is_environ:
+        return own.changed_in(checks)
+    # `set_shared_client` is the documented way to have `os.environ` read again.
+    return None if client is _shared.current.supplied else _dropped(own, checks)
+
+
+def warn_if_events_are_lost() -> None:
+    """Warns if successful accesses are logged, but reach no handler. Python then still prints denials, which hides the gap."""
+    if not _AUDIT.isEnabledFor(logging.INFO):
+        return
+    logger: logging.Logger | None = _AUDIT
+    while logger:
+        if any(handler.level <= logging.INFO for handler in logger.handlers):
+            return
+        logger = logger.parent if logger.propagate else None
+    _shared.current.warn_once(
+        "successful accesses aren't audited: the logger baokit.audit is enabled for INFO, but no handler receives that level. "
+        'Add one: logging.getLogger("baokit.audit").addHandler(logging.StreamHandler())'
+    )

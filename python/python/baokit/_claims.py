@@ -1,0 +1,69 @@
+"""Finds a token's claims among the attributes of a request's `state`."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from enum import Enum
+from uuid import UUID
+
+from . import _shared
+
+_MISSING = object()
+# CRUDService's names for the standard claims.
+_ATTRIBUTES = {"sub": "subject", "iss": "issuer", "jti": "token_jti"}
+
+
+def collect(state: object, scope_claims: Sequence[str], subject_claims: Sequence[str]) -> tuple[dict[str, object], object]:
+    """Returns the named claims that `state` has, and the scopes to use if it has none of `scope_claims`."""
+    found = {name: _find(state, name) for name in (*scope_claims, *subject_claims)}
+    claims = {name: _plain(value) for name, value in found.items() if value is not _MISSING}
+    claims.update({name: [] for name in scope_claims if found[name] is None})
+    # `realm_access` without `roles` shows that the application passes the claim, and that this caller has no role.
+    if any(name in claims or hasattr(state, name.partition(".")[0]) for name in scope_claims):
+        return claims, []
+    return claims, _fallback_scopes(state, scope_claims)
+
+
+def _find(holder: object, path: str) -> object:
+    """Looks up a claim by name, or by a dotted path through attributes and mappings, such as `realm_access.roles`."""
+    if (value := _member(holder, path)) is not _MISSING:
+        return value
+    for dot in (index for index, character in enumerate(path) if character == "."):
+        inner = _member(holder, path[:dot])
+        if inner is not _MISSING and (value := _find(inner, path[dot + 1 :])) is not _MISSING:
+            return value
+    return _MISSING
+
+
+def _member(holder: object, name: str) -> object:
+    if isinstance(holder, Mapping):
+        return holder.get(name, _MISSING)
+    return getattr(holder, name if hasattr(holder, name) else _ATTRIBUTES.get(name, name), _MISSING)
+
+
+def _plain(value: object) -> object:
+    """Reverts the conversions that applications commonly apply to a claim."""
+    if isinstance(value, Enum):
+        return value.value
+    if isinstance(value, UUID):
+        return str(value)
+    if isinstance(value, set | frozenset):
+        # A permit is stored under its claims, so their order must be the same in every process.
+        return sorted(map(_plain, value), key=str)
+    if isinstance(value, Collection) and not isinstance(value, str | bytes | Mapping):
+        return [_plain(item) for item in value]
+    return value
+
+
+def _fallback_scopes(state: object, scope_claims: Sequence[str]) -> object:
+    """Returns `scope` or `scp`, where applications copy roles."""
+    scopes = getattr(state, "scope", None)
+    if scopes is None:
+        scopes = getattr(state, "scp", None)
+    if not scopes:
+        return []
+    _shared.current.warn_once(
+        f"request.state has none of the claims in SECRETS_SCOPE_CLAIMS ({', '.join(scope_claims)}), so its scope is used "
+        "instead, which the Secrets API ignores: set these attributes, to None if the token lacks them"
+    )
+    return scopes.split() if isinstance(scopes, str) else scopes

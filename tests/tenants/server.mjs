@@ -1,0 +1,16 @@
+// Serves every tenant with one SecretsApi. Each line of input is a request with its settings, and each line of output is
+// the response with its audit events.
+
+import { createInterface } from "node:readline";
+import { SecretsApi } from "baokit/service";
+
+const events = [];
+const api = new SecretsApi({ audit: (event) => events.push(event) });
+// What Hono's Node adapter passes as `c.env`.
+const connection = { incoming: { socket: { remoteAddress: "127.0.0.1" } } };
+
+for await (const line of createInterface({ input: process.stdin })) {
+  const { env, url, method, headers, content } = JSON.parse(line);
+  const response = await api.fetch(new Request(url, { method, headers, body: content }), { ...connection, ...env });
+  console.log(JSON.stringify({ body: await response.json(), events: events.splice(0) }));
+}
