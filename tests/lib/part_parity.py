@@ -32,7 +32,7 @@ path "secret/+/+/forbidden" { capabilities = ["deny"] }
 """
 
 
-def through_api(step: Json) -> Json:
+def through_api(step: Json, issuer: str) -> Json:
     """Returns a step's expected result through the Secrets API. docs/secrets-api.md lists these differences."""
     want: Json = step["want"]
     if "value" in want:
@@ -42,7 +42,8 @@ def through_api(step: Json) -> Json:
     if want.get("created") and want["old_version"] > 0:
         return want | {"created": None}
     if "custom_metadata" in want:
-        return want | {"custom_metadata": {"created_by": "caller", "created_at": "TIME", **want["custom_metadata"]}}
+        stamp = {"created_by": "caller", "created_at": "TIME", "owner_issuer": issuer}
+        return want | {"custom_metadata": stamp | want["custom_metadata"]}
     return want
 
 
@@ -73,18 +74,18 @@ def _compare(part: Part, runners: dict[str, Command]) -> None:
         file = Path(folder, "steps.json")
         for language, command in runners.items():
             for route in ("direct", "api", "keyless"):
-                steps = _steps(route, f"openbao+kv2://secret/{language}-{route}")
+                steps = _steps(route, f"openbao+kv2://secret/{language}-{route}", env["ISSUER"])
                 file.write_text(json.dumps(steps))
                 status, output = run([*command, route, file], timeout=RUN_LIMIT, env=env, quiet=True)
                 failure = _differences(steps, output) if status == 0 else f"exit status {status}\n{output}"
                 part.verdict(f"{language}, {route}: {len(steps)} steps", failure)
 
 
-def _steps(route: str, base: str) -> list[Json]:
+def _steps(route: str, base: str, issuer: str) -> list[Json]:
     """Returns the steps and expected results of a route, for secrets below `base`."""
     steps: list[Json] = json.loads((FOLDER / "scenario.json").read_text("utf-8").replace("@", base))
     if route == "api":
-        return [step | {"want": through_api(step)} for step in steps]
+        return [step | {"want": through_api(step, issuer)} for step in steps]
     if route == "keyless":
         valid = {step["op"]: step for step in steps if "code" not in step["want"]}
         return [step | {"want": {"code": "AUTHENTICATION_FAILED"}} for step in valid.values()]
@@ -123,4 +124,4 @@ def _servers(folder: Path) -> Iterator[dict[str, str]]:
         running.enter_context(servers.listening([binary], direct | settings))
         # The service rejects proofs from before its start, and their timestamps are rounded down to seconds.
         time.sleep(1)
-        yield direct | key | {"SECRETS_API_URL": f"http://{address}", "ACCESS_TOKEN": token}
+        yield direct | key | {"SECRETS_API_URL": f"http://{address}", "ACCESS_TOKEN": token, "ISSUER": issuer}

@@ -14,6 +14,12 @@ export interface AuditEvent {
   tenant_id: string;
   /** The access token's subject, or `anonymous`. */
   subject: string;
+  /** `true` if the issuer signed the token, but the sender may not be its subject. */
+  subject_unproven?: boolean;
+  /** The issuer of the access token. */
+  issuer?: string;
+  /** The client that the access token was issued to. */
+  client_id?: string;
   /** The purpose of the operation. */
   purpose: string;
   /** The decision, or `error` if there was none. */
@@ -43,7 +49,9 @@ export class SecretsApi {
   constructor(options?: ServiceOptions);
   /**
    * Handles a request. Settings come from `env`, or from `process.env` if `env` is omitted or is the server's
-   * connection info. Rejects with a `BaokitError` if a setting is missing or invalid.
+   * connection info without any of baokit's variables. Equal settings share one login, whichever object has them.
+   * Rejects with a `BaokitError` if a setting is missing or invalid, or if settings that come with connection info
+   * lack a check that `process.env` enables.
    */
   readonly fetch: (request: Request, env?: Environment, context?: { waitUntil(promise: Promise<unknown>): void }) => Promise<Response>;
   /**

@@ -154,6 +154,14 @@ fn succeed_by_owner(pdp: &ExternalPdp) {
     let created = support::send(server.address(), "POST", "/v1/secret/metadata/app/api", &token, &owner);
     assert_eq!(created.status, 204, "{}", code(&created));
     succeed_with_one_token(&environment, &issuer);
+
+    // Once the owner has an issuer, the caller's must match.
+    let service = Service::start(&[environment, vec![("PDP_SUBJECT_CLAIMS", "iss")]].concat());
+    for (owner_issuer, status) in [(issuer_url.as_str(), 200), ("https://other.example", 403)] {
+        let owner = json!({"custom_metadata": {"owner": "team-billing", "owner_issuer": owner_issuer}}).to_string();
+        assert_eq!(support::send(server.address(), "POST", "/v1/secret/metadata/app/api", &token, &owner).status, 204);
+        assert_eq!(service.value(&[("Authorization", &issuer.bearer(json!({})))]).status, status);
+    }
 }
 
 #[test]

@@ -171,7 +171,7 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
         let (sender, caller) = (self.sender(&request), request.take_caller());
         let mut who = caller.map_or_else(|| sender.who(), Who::known);
         sender.validate().map_err(|error| self.enforcer.refuse(&who, operation.purpose(), None, error))?;
-        let resource = self.enforcer.admit(&who, uri, &operation)?;
+        let resource = self.enforcer.admit_with(&who, uri, &operation, None, None).await?;
         self.enforcer.run(&mut who, resource, operation).await
     }
 
@@ -215,7 +215,7 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
         Target { text, mount, version }: &Target,
         operation: Operation,
     ) -> Result<Response> {
-        let resource = self.enforcer.admit_with(who, text, &operation, mount.as_deref(), version.as_deref())?;
+        let resource = self.enforcer.admit_with(who, text, &operation, mount.as_deref(), version.as_deref()).await?;
         // `GET /api/secrets` only serves `yaml://` in development. Other providers are read with `/api/secrets/value`.
         if route.name == "execute" && resource.provider() != "yaml" {
             let reason = "GET /api/secrets reads only yaml://; use GET /api/secrets/value for other secrets";
@@ -228,8 +228,8 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
     }
 
     async fn transfer(&self, who: &mut Who<'_>, body: body::Transfer, moves: bool) -> Result<Response> {
-        let from = self.enforcer.secret(who, Purpose::Read, &body.from)?;
-        let to = self.enforcer.secret(who, Purpose::Write, &body.to)?;
+        let from = self.enforcer.secret(who, Purpose::Read, &body.from).await?;
+        let to = self.enforcer.secret(who, Purpose::Write, &body.to).await?;
         let destination = to.as_str().to_owned();
         let permits = self.enforcer.permit_transfer(who, from, to, moves).await?;
         let outcome = self.enforcer.transfer(permits, body.overwrite).await?;

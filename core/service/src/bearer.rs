@@ -185,6 +185,16 @@ impl Bearer {
         Ok(Authenticated { caller, proof, keys_fetched: Some(fetched) })
     }
 
+    /// Returns the caller that the token names, if its issuer signed it. The token may be expired or stolen.
+    pub(crate) async fn signed_caller<H: Host>(&self, host: &H, presented: &Presented<'_>) -> Option<Caller> {
+        let Ok(Ok((_, token))) = credential(presented.authorization) else { return None };
+        if token.len() > MAX_TOKEN {
+            return None;
+        }
+        let (claims, _) = self.claims(host, token).await.ok()?;
+        Some(claims.caller.clone())
+    }
+
     /// Re-verifies the token's key and validity period during a long request. Skips the proof, which may have expired
     /// by now. Returns the equivalent of [`Authenticated::keys_fetched`].
     pub(crate) async fn verify_again<H: Host>(&self, host: &H, presented: &Presented<'_>) -> Result<Option<Duration>> {

@@ -7,10 +7,12 @@
 //! Only the checks can create a [`Permit`], and no provider is called without one. Each operation records one audit
 //! event, whether it succeeds, is denied, fails or is cancelled.
 
+mod admit;
 mod authorize;
 mod check;
 mod outage;
 mod provider;
+mod query;
 mod readiness;
 mod record;
 mod rules;
@@ -31,12 +33,13 @@ use self::readiness::Readiness;
 use self::record::{Completion, OpenEvent, Progress};
 use self::rules::{Rule, Rules};
 pub use self::who::Who;
-use crate::audit::{Audit, Effect, Kind, Metrics, Sink, Subscription, render_client_metrics};
+use crate::audit::{Audit, Effect, Kind, KvVersion, Metrics, Sink, Subscription, render_client_metrics};
 use crate::bearer::{Bearer, Signatures};
 use crate::caller::{Caller, traced};
 use crate::error::{Code, Error, Result};
 use crate::operation::{Operation, Outcome};
-use crate::policy::{self, Basis, Binding, Grants, MemoryStore, Pdp, Question, Store, Verdict};
+use crate::policy::pdp::Attributes;
+use crate::policy::{self, Basis, Binding, Grants, MemoryStore, Pdp, Store, Verdict};
 use crate::providers::Providers;
 use crate::purpose::Purpose;
 use crate::resource::{Resource, ResourceGuard};
@@ -83,7 +86,18 @@ struct Access {
     resource: Resource,
     /// Whether there is another provider to try if this one is unreachable.
     has_fallbacks: bool,
+    /// Whether a valid write follows, which makes the caller the owner of a new secret.
+    may_create: bool,
 }
+
+impl Access {
+    fn new(purpose: Purpose, resource: Resource) -> Self {
+        Self { purpose, resource, has_fallbacks: false, may_create: false }
+    }
+}
+
+/// The attributes that the PDP was just given, if a change to them invalidates its permit.
+type DecidedOn = Option<Box<Attributes>>;
 
 /// Authorisation for a single operation.
 #[derive(Debug)]
@@ -92,6 +106,7 @@ pub struct Permit {
     access: Access,
     caller: Arc<Caller>,
     basis: Basis,
+    decided_on: DecidedOn,
 }
 
 impl<H: Host> Enforcer<H> {
@@ -253,39 +268,6 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         }
     }
 
-    /// Parses a URI or pointer and checks that the tenant may use it. For a list or search, `text` is a prefix.
-    ///
-    /// # Errors
-    /// A URI parsing error, `TENANT_MOUNT_MISMATCH`, or [`Code::PolicyDenied`] for a file that is not in
-    /// `FILE_ALLOWED_NAMES`.
-    pub fn admit(&self, who: &Who<'_>, text: &str, operation: &Operation) -> Result<Resource> {
-        self.admit_with(who, text, operation, None, None)
-    }
-
-    /// Like [`admit`](Self::admit), with the mount and version as optional separate parameters.
-    pub(crate) fn admit_with(
-        &self,
-        who: &Who<'_>,
-        text: &str,
-        operation: &Operation,
-        mount: Option<&str>,
-        version: Option<&str>,
-    ) -> Result<Resource> {
-        let admitted = if operation.window().is_some() {
-            let provider = self.clients.keys().next().copied().unwrap_or(Provider::OpenBao);
-            self.guard.prefix(provider, text, mount)
-        } else {
-            self.guard.secret(text, mount, version)
-        };
-        let resource = admitted.map_err(|error| self.refuse(who, operation.purpose(), None, error))?;
-        Ok(resource.widened_for(operation).unwrap_or(resource))
-    }
-
-    /// Parses and checks a secret URI or pointer, auditing a failure under `purpose`.
-    pub(crate) fn secret(&self, who: &Who<'_>, purpose: Purpose, text: &str) -> Result<Resource> {
-        self.guard.secret(text, None, None).map_err(|error| self.refuse(who, purpose, None, error))
-    }
-
     /// Returns the tenant resource, for requests that don't target a specific secret.
     pub(crate) fn tenant(&self) -> Resource {
         Resource::Tenant(self.guard.tenant_resource())
@@ -324,7 +306,9 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         operation: Operation,
         has_fallbacks: bool,
     ) -> Result<Outcome> {
-        let permit = self.permit_access(who, Access { purpose: operation.purpose(), resource, has_fallbacks }).await?;
+        let may_create = self.pdp.is_some() && self.may_create(&resource, &operation);
+        let access = Access { purpose: operation.purpose(), resource, has_fallbacks, may_create };
+        let permit = self.permit_access(who, access).await?;
         self.carry_out(permit, operation).await
     }
 
@@ -347,30 +331,37 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     /// [`Code::AudienceMismatch`]; [`Code::ScopeMissing`]; [`Code::ProofReplayed`], [`Code::TokenReplayed`],
     /// [`Code::ReplayStoreFull`]; [`Code::SenderKeyMismatch`], [`Code::PdpUnreachable`], [`Code::PolicyDenied`], and
     /// provider errors from fetching metadata for the PDP. The last two checks may also fail with
-    /// [`Code::StoreUnreachable`].
+    /// [`Code::StoreUnreachable`]. `CAS_CONFLICT` means that the owner kept changing while the PDP decided.
     pub async fn permit(&self, who: &mut Who<'_>, purpose: Purpose, resource: Resource) -> Result<Permit> {
-        self.permit_access(who, Access { purpose, resource, has_fallbacks: false }).await
+        self.permit_access(who, Access::new(purpose, resource)).await
     }
 
     async fn permit_access(&self, who: &mut Who<'_>, access: Access) -> Result<Permit> {
+        if let Err(error) = self.guard.check(&access.resource) {
+            return Err(Box::pin(self.deny_resource(who, access.purpose, Some(access.resource.as_str()), error)).await);
+        }
         let started = self.host.now().monotonic;
         // Record an event even if the caller disconnects. `progress` supplies the caller's identity once it is known.
         let progress = Progress::new(who);
         let event = OpenEvent::new(|completion| self.record_undecided(&completion, &access, &progress));
         let decided = traced(who.caller().context.trace_parent, pin!(self.decide(who, &access, &progress))).await;
         event.end_if_failed(&decided);
-        let (caller, basis) = decided?;
+        let (caller, basis, decided_on) = decided?;
         let spent = self.host.now().monotonic.saturating_sub(started);
         self.audit.metrics().pep_latency(basis.is_remembered, spent);
         self.audit.metrics().decision(Effect::Permit);
-        Ok(Permit { access, caller, basis })
+        Ok(Permit { access, caller, basis, decided_on })
     }
 
-    async fn decide(&self, who: &mut Who<'_>, access: &Access, progress: &Progress) -> Result<(Arc<Caller>, Basis)> {
-        self.guard.check(&access.resource)?;
+    async fn decide(
+        &self,
+        who: &mut Who<'_>,
+        access: &Access,
+        progress: &Progress,
+    ) -> Result<(Arc<Caller>, Basis, DecidedOn)> {
         let caller = self.check_caller(who, access.purpose, progress).await?;
         self.check_rules(&caller, access)?;
-        let Some(pdp) = &self.pdp else { return Ok((caller, Basis::default())) };
+        let Some(pdp) = &self.pdp else { return Ok((caller, Basis::default(), None)) };
         let binding = Binding::new(self.guard.tenant(), &caller, access.purpose, access.resource.as_str());
         let found = self.grants.find(&self.store, &binding, self.host.now()).await?;
         match &found {
@@ -378,13 +369,13 @@ impl<H: Host, S: Store> Enforcer<H, S> {
             Some(Verdict::Denied(_)) => self.audit.metrics().grant_negative_hit(),
             None => self.audit.metrics().grant_miss(),
         }
-        let verdict = match found {
-            Some(found) => found,
+        let (verdict, decided_on) = match found {
+            Some(found) => (found, None),
             // Boxed to keep the future small for requests that have a grant.
             None => Box::pin(self.query_pdp(pdp, &binding, &caller, access, progress)).await?,
         };
         match verdict {
-            Verdict::Granted(basis) => Ok((caller, basis)),
+            Verdict::Granted(basis) => Ok((caller, basis, decided_on)),
             Verdict::Denied(basis) => {
                 progress.denied_by(basis);
                 Err(Error::new(Code::PolicyDenied))
@@ -417,36 +408,6 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         self.rules.read().unwrap_or_else(PoisonError::into_inner).as_ref().map(Rules::to_vec).unwrap_or_default()
     }
 
-    /// Queries the PDP and stores its decision.
-    async fn query_pdp(
-        &self,
-        pdp: &Pdp,
-        binding: &Binding,
-        caller: &Caller,
-        access: &Access,
-        progress: &Progress,
-    ) -> Result<Verdict> {
-        let attributes = self.attributes_to_read_by(access, caller).await;
-        let attributes = attributes.map_err(Error::without_details)?;
-        let (tenant_id, purpose, resource) = (self.guard.tenant(), access.purpose, access.resource.as_str());
-        let question = Question { tenant_id, caller, purpose, resource, attributes };
-        let started = self.host.now().monotonic;
-        let (decision, refusal) =
-            self.record_pdp_metrics(started, pdp.evaluate_with_reason(&self.host, &question).await)?;
-        if let Some(refusal) = refusal {
-            progress.denied_by(Basis::of(&decision));
-            return Err(refusal);
-        }
-        self.grants.keep(&self.store, binding, &decision, self.host.now()).await
-    }
-
-    /// Records the latency of a PDP call, and whether it failed.
-    fn record_pdp_metrics<T>(&self, started: Duration, response: Result<T>) -> Result<T> {
-        let metrics = self.audit.metrics();
-        metrics.pdp_latency(self.host.now().monotonic.saturating_sub(started));
-        response.inspect_err(|_| metrics.pdp_error())
-    }
-
     /// Executes a permitted operation.
     ///
     /// # Errors
@@ -464,8 +425,10 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         let Access { purpose, resource, .. } = &permit.access;
         let covers_it = *purpose == operation.purpose() && resource.widened_for(&operation).is_none();
         let stale_reads = self.stale_reads(&permit.access);
+        let mut deleted = None;
         let result = if covers_it {
-            traced(permit.caller.context.trace_parent, pin!(self.perform(&permit, operation, began.wall))).await
+            let work = pin!(self.perform(&permit, operation, began.wall, &mut deleted));
+            traced(permit.caller.context.trace_parent, work).await
         } else {
             Err(Error::new(Code::PolicyDenied)
                 .because("the permit is for another purpose, or for one key of the secret"))
@@ -476,7 +439,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         {
             self.mark_up(client);
         }
-        event.end(Completion::of(&result, named));
+        event.end(Completion::of(&result, named.or(deleted.map(KvVersion::One))));
         result
     }
 

@@ -1,6 +1,7 @@
 //! Secrets, prefixes and pointers that the tenant guard has admitted. Nothing else can reach a PDP or a provider.
 
 mod foreign;
+mod requested;
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
@@ -12,6 +13,7 @@ use baokit_core::uri::{ParseOptions, PointerTarget, Provider, SecretPointer, Sec
 use baokit_core::{Code as CoreCode, Error as CoreError};
 
 pub use self::foreign::ForeignUri;
+pub(crate) use self::requested::Requested;
 use crate::engines::SCHEMES;
 use crate::error::{Code, Error, Result};
 use crate::operation::Operation;
@@ -124,10 +126,7 @@ impl ResourceGuard {
             Some(mount) if !prefix.contains("://") => {
                 let mount = Mount::parse(mount)?;
                 self.of(provider).check_mount(&mount)?;
-                let path = SecretPath::parse(prefix.strip_suffix('/').unwrap_or(prefix));
-                // If the path doesn't parse, pass it on unchanged: the URI parser accepts more forms, such as the root.
-                let path = path.as_ref().map_or(prefix, SecretPath::wire);
-                spelled = format!("{provider}://{}/{path}", mount.wire());
+                spelled = prefix_uri(provider, &mount, prefix);
                 (spelled.as_str(), None)
             }
             mount => (prefix, mount),
@@ -191,6 +190,14 @@ impl ResourceGuard {
         let foreign = Resource::Foreign(uri);
         self.check(&foreign).map(|()| foreign)
     }
+}
+
+/// Returns the URI of the path `prefix` below `mount`.
+fn prefix_uri(provider: Provider, mount: &Mount, prefix: &str) -> String {
+    let path = SecretPath::parse(prefix.strip_suffix('/').unwrap_or(prefix));
+    // If the path doesn't parse, pass it on unchanged: the URI parser accepts more forms, such as the root.
+    let path = path.as_ref().map_or(prefix, SecretPath::wire);
+    format!("{provider}://{}/{path}", mount.wire())
 }
 
 /// Pins `uri` to the `version` parameter, if given.

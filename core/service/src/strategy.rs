@@ -4,7 +4,7 @@ use baokit_core::{Code as CoreCode, Error as CoreError};
 
 use crate::error::{Code, Error, Result};
 use crate::operation::{Operation, Outcome};
-use crate::policy::pdp::ResourceAttributes;
+use crate::policy::pdp::Attributes;
 use crate::providers::{Listed, Strategy};
 use crate::resource::Resource;
 
@@ -58,11 +58,11 @@ pub(crate) async fn execute(strategy: &dyn Strategy, resource: &Resource, operat
 }
 
 /// Fetches the attributes to send to the PDP. They are empty if the secret doesn't exist.
-pub(crate) async fn attributes(strategy: &dyn Strategy, resource: &Resource) -> Result<ResourceAttributes> {
+pub(crate) async fn attributes(strategy: &dyn Strategy, resource: &Resource) -> Result<Attributes> {
     let (reference, _) = resource.reference();
     match strategy.attributes(reference).await {
-        Ok(attributes) => Ok(ResourceAttributes::of(&attributes.unwrap_or_default())),
-        Err(error) if error.code() == Code::Core(CoreCode::SecretNotFound) => Ok(ResourceAttributes::default()),
+        Ok(attributes) => Ok(Attributes::of(&attributes.unwrap_or_default())),
+        Err(error) if error.code() == Code::Core(CoreCode::SecretNotFound) => Ok(Attributes::missing()),
         Err(error) => Err(error),
     }
 }

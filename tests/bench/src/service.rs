@@ -61,7 +61,10 @@ fn authorization(key: &Key) -> String {
 fn host(key: &Key) -> MockHost {
     let keys = json!({"keys": [key.jwk_with(json!({"kid": "k1", "use": "sig"}))]});
     let context = json!({"ttl_seconds": 3600, "max_uses": 1_000_000, "decision_id": "d-1"});
+    // The secret must exist, or its permit isn't stored.
+    let version = json!({"created_time": "2026-01-01T00:00:00Z", "deletion_time": "", "destroyed": false});
     let always = [
+        ("/v1/secret/metadata/app/api", json!({"data": {"current_version": 1, "versions": {"1": version}}})),
         ("/keys", keys),
         ("/access/v1/evaluation", json!({"decision": true, "context": context})),
         ("/v1/sys/internal/ui/mounts/secret", json!({"data": {"type": "kv", "options": {"version": "2"}}})),

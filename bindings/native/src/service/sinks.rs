@@ -175,7 +175,8 @@ impl<W: Write + Send> Sink for JsonLines<W> {
 /// | attribute | event field |
 /// |---|---|
 /// | `event.name` | `event` |
-/// | `enduser.id` | `subject` |
+/// | `enduser.id`, `enduser.unproven` | `subject`, `subject_unproven` |
+/// | `token.issuer`, `token.client_id` | `issuer`, `client_id` |
 /// | `tenant.id` | `tenant_id` |
 /// | `secret.purpose`, `secret.effect`, `secret.ref`, `secret.salt_id` | `purpose`, `effect`, `resource_ref`, `salt_id` |
 /// | `secret.decision_id`, `secret.policy_version` | `decision_id`, `policy_version` |
@@ -211,6 +212,9 @@ macro_rules! emit {
             event.time = $event.ts.as_str(),
             tenant.id = $event.tenant_id.as_str(),
             enduser.id = $event.subject.as_str(),
+            enduser.unproven = $event.subject_unproven.then_some(true),
+            token.issuer = $event.issuer.as_deref(),
+            token.client_id = $event.client_id.as_deref(),
             secret.purpose = $event.purpose.as_str(),
             secret.effect = $event.effect.as_str(),
             secret.r#ref = $event.resource_ref.as_deref(),

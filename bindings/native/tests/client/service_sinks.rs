@@ -24,6 +24,8 @@ fn audit() -> Audit {
 fn caller() -> Caller {
     let mut caller = Caller::anonymous();
     caller.subject = Some("alice\n{\"event\":\"SECRET_PERMIT\"}".into());
+    caller.issuer = Some("https://issuer.example".into());
+    caller.client_id = Some("cli".into());
     caller.token_jti = Some("jti-1".into());
     caller.sender_key = Some(SenderKey::Jkt("jkt-1".into()));
     caller.context.correlation_id = Some("correlation-1".into());
@@ -200,7 +202,9 @@ fn tracing_sink_uses_documented_field_names() {
         ("secret.sampled", "1"),
         ("secret.version", "3->4"),
         ("tenant.id", "dev"),
+        ("token.client_id", "cli"),
         ("token.cnf.jkt", "jkt-1"),
+        ("token.issuer", "https://issuer.example"),
         ("token.jti", "jti-1"),
         ("trace_id", "4bf92f3577b34da6a3ce929d0e0e4736"),
     ];

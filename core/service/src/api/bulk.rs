@@ -60,7 +60,7 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
     }
 
     async fn run_item(&self, who: &mut Who<'_>, uri: String, operation: Operation) -> (String, Result<Outcome>) {
-        match self.enforcer.admit(who, &uri, &operation) {
+        match self.enforcer.admit_with(who, &uri, &operation, None, None).await {
             Ok(resource) => {
                 let canonical = resource.as_str().to_owned();
                 (canonical, self.enforcer.run(who, resource, operation).await)

@@ -187,12 +187,15 @@ fn event() -> Value {
     let mut properties = json!({
         "sequence": version, "event": {"enum": Kind::ALL}, "ts": {"type": "string", "format": "date-time"},
         "purpose": {"enum": Purpose::ALL}, "effect": {"enum": Effect::ALL}, "sampled": version,
+        "subject_unproven": {"type": "boolean"},
         "kv_version": {"anyOf": [version, {"type": "array", "items": {"type": "integer"}}, replaced]},
     });
     if let Value::Object(map) = &mut properties {
         let names = [
             "tenant_id",
             "subject",
+            "issuer",
+            "client_id",
             "resource_ref",
             "salt_id",
             "decision_id",

@@ -65,7 +65,7 @@ pub(crate) static ROUTES: [Route; 31] = {
             "write",
             "/api/secrets",
             Change("set", Purpose::Write),
-            "Writes a new version; the first one also stores created_by, created_at and owner in custom_metadata",
+            "Writes a new version; the first one also stores created_by, created_at, owner and owner_issuer in custom_metadata",
         ),
         route(
             "DELETE",

@@ -101,6 +101,15 @@ pub struct Event {
     pub tenant_id: String,
     /// The subject of the access token, or `anonymous`.
     pub subject: String,
+    /// `true` if the issuer signed the token, but the sender may not be its subject. Otherwise absent.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub subject_unproven: bool,
+    /// The issuer of the access token.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub issuer: Option<String>,
+    /// The client that the access token was issued to.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client_id: Option<String>,
     /// The purpose of the operation.
     pub purpose: Purpose,
     /// The decision: `permit`, `deny`, or `error` if there was none.
@@ -155,6 +164,8 @@ impl Event {
     pub(super) fn bounded(mut self) -> Self {
         let always = [&mut self.ts, &mut self.tenant_id, &mut self.subject, &mut self.salt_id];
         let known = [
+            &mut self.issuer,
+            &mut self.client_id,
             &mut self.resource_ref,
             &mut self.decision_id,
             &mut self.policy_version,

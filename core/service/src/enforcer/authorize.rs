@@ -10,9 +10,10 @@ use super::{Access, Enforcer, Permit, Who};
 use crate::audit::Effect;
 use crate::caller::{Caller, traced};
 use crate::error::{Code, Error, Result};
+use crate::kv2::Lookup;
 use crate::operation::Operation;
 use crate::policy::pdp::Evaluation;
-use crate::policy::{Basis, Decision, Question, Store};
+use crate::policy::{Basis, Decision, Store};
 use crate::purpose::Purpose;
 
 impl<H: Host, S: Store> Enforcer<H, S> {
@@ -30,15 +31,15 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         purpose: Purpose,
         uris: &[impl AsRef<str>],
     ) -> Result<Vec<Decision>> {
-        let admit = |uri: &_| {
-            let text: &str = AsRef::as_ref(uri);
+        let mut accesses = Vec::with_capacity(uris.len());
+        for uri in uris {
+            let text = uri.as_ref();
             let resource = match purpose {
-                Purpose::ReadMetadata => self.admit(who, text, &Operation::Metadata)?,
-                _ => self.secret(who, purpose, text)?,
+                Purpose::ReadMetadata => self.admit_with(who, text, &Operation::Metadata, None, None).await?,
+                _ => self.secret(who, purpose, text).await?,
             };
-            Ok(Access { purpose, resource, has_fallbacks: false })
-        };
-        let accesses = uris.iter().map(admit).collect::<Result<Vec<_>>>()?;
+            accesses.push(Access::new(purpose, resource));
+        }
         let progress = &Progress::new(who);
         let open = |access| OpenEvent::new(move |completion| self.record_undecided(&completion, access, progress));
         let events: Vec<_> = accesses.iter().map(open).collect();
@@ -50,7 +51,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
             let basis = Basis::of(decision);
             if decision.permit {
                 self.audit.metrics().decision(Effect::Permit);
-                self.record_read(Permit { access, caller: caller.clone(), basis });
+                self.record_read(Permit { access, caller: caller.clone(), basis, decided_on: None });
             } else {
                 let code = refusal.as_ref().map_or(Code::PolicyDenied, Error::code);
                 self.record_refusal(code, purpose, Some(&access.resource), &caller, Some(&basis));
@@ -67,7 +68,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         progress: &Progress,
     ) -> Result<(Arc<Caller>, Vec<Evaluation>)> {
         let caller = self.check_caller(who, purpose, progress).await?;
-        let mut decisions = self.query_pdp_batch(&caller, purpose, accesses).await?;
+        let mut decisions = self.query_pdp_batch(&caller, accesses).await?;
         for (access, decision) in accesses.iter().zip(&mut decisions) {
             if self.check_rules(&caller, access).is_err() {
                 *decision = Evaluation::default();
@@ -77,20 +78,24 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     }
 
     /// Queries the PDP, or permits everything if no PDP is configured.
-    async fn query_pdp_batch(&self, caller: &Caller, purpose: Purpose, accesses: &[Access]) -> Result<Vec<Evaluation>> {
+    async fn query_pdp_batch(&self, caller: &Caller, accesses: &[Access]) -> Result<Vec<Evaluation>> {
         let Some(pdp) = &self.pdp else {
             let permit = || (Decision { permit: true, ..Decision::default() }, None);
             return Ok(accesses.iter().map(|_| permit()).collect());
         };
-        let (tenant_id, mut questions) = (self.guard.tenant(), Vec::with_capacity(accesses.len()));
+        let mut fetched = Vec::with_capacity(accesses.len());
+        let mut questions = Vec::with_capacity(accesses.len());
         for access in accesses {
-            let attributes = self.attributes(access, caller).await.map_err(Error::without_details)?;
-            let resource = access.resource.as_str();
-            questions.push(Question { tenant_id, caller, purpose, resource, attributes });
+            let attributes = self.attributes(access, caller, Lookup::AnyNode).await.map_err(Error::without_details)?;
+            questions.push(self.question(caller, access, &attributes));
+            fetched.push(attributes);
         }
         let started = self.host.now().monotonic;
         let mut decisions =
             self.record_pdp_metrics(started, pdp.evaluate_all_with_reasons(&self.host, &questions).await)?;
+        for ((access, attributes), evaluation) in accesses.iter().zip(&mut fetched).zip(&mut decisions) {
+            Box::pin(self.confirm(pdp, caller, access, attributes, evaluation)).await?;
+        }
         for (decision, _) in decisions.iter_mut().filter(|(decision, _)| decision.permit) {
             decision.ttl.get_or_insert(self.settings.grant_ttl);
             decision.max_uses.get_or_insert(self.settings.grant_max_uses);

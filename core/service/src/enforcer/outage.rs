@@ -11,7 +11,9 @@ use baokit_core::{Client, Host};
 use super::{Access, Enforcer, readiness};
 use crate::caller::Caller;
 use crate::error::Result;
-use crate::policy::{ResourceAttributes, Store};
+use crate::kv2::Lookup;
+use crate::policy::Store;
+use crate::policy::pdp::Attributes;
 use crate::purpose::Purpose;
 
 /// The maximum number of secrets remembered.
@@ -19,22 +21,22 @@ const CAPACITY: usize = 10_000;
 
 /// Maps a secret's URI to its attributes and the time they were requested.
 #[derive(Default)]
-pub(super) struct LastAttributes(Mutex<BTreeMap<String, (Duration, ResourceAttributes)>>);
+pub(super) struct LastAttributes(Mutex<BTreeMap<String, (Duration, Attributes)>>);
 
 impl LastAttributes {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, (Duration, ResourceAttributes)>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, (Duration, Attributes)>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl<H: Host, S: Store> Enforcer<H, S> {
     /// Returns the attributes to send to the PDP, using the last known ones during an outage.
-    pub(super) async fn attributes_to_read_by(&self, access: &Access, caller: &Caller) -> Result<ResourceAttributes> {
+    pub(super) async fn attributes_to_read_by(&self, access: &Access, caller: &Caller) -> Result<Attributes> {
         if let Some(known) = self.attributes_in_outage(access).await {
             return Ok(known);
         }
         let started = self.now();
-        let found = self.attributes(access, caller).await?;
+        let found = self.attributes(access, caller, Lookup::AnyNode).await?;
         self.keep_attributes(access, started, &found);
         Ok(found)
     }
@@ -47,7 +49,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
 
     /// Returns the last known attributes for a read, but only if no node is ready and the client's cache could still
     /// hold the secret.
-    async fn attributes_in_outage(&self, access: &Access) -> Option<ResourceAttributes> {
+    async fn attributes_in_outage(&self, access: &Access) -> Option<Attributes> {
         let longest = self.max_cache_age(access)?;
         let (at, known) = self.last_attributes.lock().get(access.resource.uri().ok()?.uri().whole().as_str())?.clone();
         let is_young = self.now().saturating_sub(at) < longest;
@@ -55,7 +57,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     }
 
     /// Remembers the attributes for a read, if the client has a cache.
-    fn keep_attributes(&self, access: &Access, at: Duration, attributes: &ResourceAttributes) {
+    fn keep_attributes(&self, access: &Access, at: Duration, attributes: &Attributes) {
         let (Some(_), Ok(uri)) = (self.max_cache_age(access), access.resource.uri()) else { return };
         let mut all = self.last_attributes.lock();
         if all.len() >= CAPACITY {

@@ -14,9 +14,10 @@ use super::{Access, Enforcer, Permit, readiness};
 use crate::caller::Caller;
 use crate::engines;
 use crate::error::{Code, Error, Result};
-use crate::kv2::{self, OnBehalfOf};
+use crate::kv2::{self, Lookup, OnBehalfOf};
 use crate::operation::{Operation, Outcome};
-use crate::policy::{ResourceAttributes, Store};
+use crate::policy::Store;
+use crate::policy::pdp::Attributes;
 use crate::providers::Strategy;
 use crate::purpose::Purpose;
 use crate::resource::Resource;
@@ -68,10 +69,18 @@ pub(super) async fn require_engine<H: Host>(client: &Client<H>, mount: &str, eng
 
 impl<H: Host, S: Store> Enforcer<H, S> {
     /// Executes a permitted operation at its provider, and updates the metrics if the provider is unreachable.
-    pub(super) async fn perform(&self, permit: &Permit, operation: Operation, wall: Duration) -> Result<Outcome> {
+    /// See [`kv2::execute`] for `deleted`.
+    pub(super) async fn perform(
+        &self,
+        permit: &Permit,
+        operation: Operation,
+        wall: Duration,
+        deleted: &mut Option<u64>,
+    ) -> Result<Outcome> {
         let behalf = OnBehalfOf { caller: &permit.caller, wall };
         let resource = &permit.access.resource;
-        let done = self.unless_unreachable(&permit.access, pin!(self.perform_at(resource, operation, &behalf))).await;
+        let work = pin!(self.perform_at(resource, operation, &behalf, deleted));
+        let done = self.unless_unreachable(&permit.access, work).await;
         self.count_unreachable(resource, done)
     }
 
@@ -84,7 +93,13 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     }
 
     /// Engines and strategies are boxed to keep the future small for KVv2 reads.
-    async fn perform_at(&self, resource: &Resource, operation: Operation, behalf: &OnBehalfOf<'_>) -> Result<Outcome> {
+    async fn perform_at(
+        &self,
+        resource: &Resource,
+        operation: Operation,
+        behalf: &OnBehalfOf<'_>,
+        deleted: &mut Option<u64>,
+    ) -> Result<Outcome> {
         if let (Resource::Foreign(uri), Operation::Engine(operation, body)) = (resource, &operation)
             && let Some(engine) = uri.scheme().strip_prefix("openbao+")
         {
@@ -94,7 +109,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         }
         if let Some(client) = self.client_of(resource) {
             self.verify_mount(client, resource).await?;
-            return kv2::execute(client, resource, operation, behalf).await;
+            return kv2::execute(client, resource, operation, behalf, deleted).await;
         }
         match self.strategy(resource, behalf.caller) {
             Some(provider) => {
@@ -118,8 +133,8 @@ impl<H: Host, S: Store> Enforcer<H, S> {
 
     /// Fetches the attributes for the PDP. This is the only provider request made before the decision, and the caller
     /// never sees its response.
-    pub(super) async fn attributes(&self, access: &Access, caller: &Caller) -> Result<ResourceAttributes> {
-        let found = self.unless_unreachable(access, pin!(self.attributes_at(&access.resource, caller))).await;
+    pub(super) async fn attributes(&self, access: &Access, caller: &Caller, lookup: Lookup<'_>) -> Result<Attributes> {
+        let found = self.unless_unreachable(access, pin!(self.attributes_at(&access.resource, caller, lookup))).await;
         self.count_unreachable(&access.resource, found)
     }
 
@@ -149,18 +164,18 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         Some(shared.on_behalf_of(self.guard.tenant(), caller).unwrap_or_else(|| shared.clone()))
     }
 
-    async fn attributes_at(&self, resource: &Resource, caller: &Caller) -> Result<ResourceAttributes> {
+    async fn attributes_at(&self, resource: &Resource, caller: &Caller, lookup: Lookup<'_>) -> Result<Attributes> {
         if let Some(client) = self.client_of(resource) {
-            let Resource::Secret(uri) = resource else { return Ok(ResourceAttributes::default()) };
+            let Resource::Secret(uri) = resource else { return Ok(Attributes::default()) };
             // Verify the engine first: on a non-KVv2 mount, the metadata path could refer to something else.
             self.verify_mount(client, resource).await?;
-            return kv2::attributes(client, uri.uri()).await;
+            return kv2::attributes(client, uri.uri(), lookup).await;
         }
         match self.strategy(resource, caller) {
             Some(provider) => {
                 self.with_deadline(CoreCode::DeadlineExceeded, strategy::attributes(&*provider, resource)).await
             }
-            None => Ok(ResourceAttributes::default()),
+            None => Ok(Attributes::default()),
         }
     }
 

@@ -129,6 +129,16 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         caller: &Caller,
         denial: Option<&Basis>,
     ) {
+        let mut event = self.count_refusal(code, purpose, resource.map(Resource::as_str), caller);
+        if let Some(Basis { decision_id, policy_version, .. }) = denial {
+            event.decision_id.clone_from(decision_id);
+            event.policy_version.clone_from(policy_version);
+        }
+        self.audit.record(event);
+    }
+
+    /// Counts a rejection in the metrics, and returns the event to record.
+    pub(super) fn count_refusal(&self, code: Code, purpose: Purpose, resource: Option<&str>, caller: &Caller) -> Event {
         let metrics = self.audit.metrics();
         let (effect, kind) = if code.is_refusal() { (Effect::Deny, Kind::Deny) } else { (Effect::Error, Kind::Error) };
         metrics.decision(effect);
@@ -138,18 +148,14 @@ impl<H: Host, S: Store> Enforcer<H, S> {
             Code::ProofReplayed | Code::TokenReplayed => metrics.anti_replay(),
             _ => {}
         }
-        let mut event = self.event(kind, effect, purpose, resource, caller);
+        let mut event = self.audit.event(kind, effect, purpose, caller, resource, self.host.now().wall);
         event.code = Some(code.as_str());
-        if let Some(Basis { decision_id, policy_version, .. }) = denial {
-            event.decision_id.clone_from(decision_id);
-            event.policy_version.clone_from(policy_version);
-        }
-        self.audit.record(event);
+        event
     }
 
     /// Audits the outcome of a permitted operation.
     pub(super) fn record_completion(&self, permit: &Permit, kind: Kind, completion: Completion) {
-        let Permit { access: Access { purpose, resource, .. }, caller, basis } = permit;
+        let Permit { access: Access { purpose, resource, .. }, caller, basis, .. } = permit;
         // A change that was cancelled may still have been applied.
         let is_in_doubt = completion.is_cancelled && purpose.changes_state();
         let code = if is_in_doubt { Some(Code::Core(CoreCode::Indeterminate)) } else { completion.code };

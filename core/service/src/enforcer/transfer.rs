@@ -48,7 +48,12 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         let event = OpenEvent::new(|completion| self.record_completion(&read, Kind::Permit, completion));
         let others = async {
             let delete = if moves { Some(Box::pin(self.permit(who, Purpose::Delete, from)).await?) } else { None };
-            Ok((delete, Box::pin(self.permit(who, Purpose::Write, to)).await?))
+            let write = Box::pin(self.permit(who, Purpose::Write, to)).await?;
+            // The source may have changed during the later PDP queries.
+            for source in [&read].into_iter().chain(&delete) {
+                traced(read.caller.context.trace_parent, Box::pin(self.require_same_owner(source)).as_mut()).await?;
+            }
+            Ok((delete, write))
         };
         let others = others.await;
         event.end_if_failed(&others);

@@ -8,7 +8,7 @@ use baokit_core::{Host, Now};
 use crate::bearer::{Bearer, Presented, UsedProof, check_end};
 use crate::caller::{Caller, Context};
 use crate::error::{Error, Result};
-use crate::policy::{Store, replay};
+use crate::policy::{Store, check_audience, replay};
 use crate::settings::{KEYS_MAX_AGE, Settings};
 
 /// The caller of a request, and its authentication state.
@@ -30,6 +30,13 @@ enum State<'a> {
     /// Authenticated, and its proof and token are marked as used.
     Admitted(Arc<Caller>),
     Refused(Error),
+}
+
+/// The caller that a signed token names. It is only for the audit, and authorises nothing.
+pub(super) struct Attribution {
+    pub caller: Caller,
+    /// Whether the credentials are valid for this service, and need no replay check.
+    pub is_proven: bool,
 }
 
 impl<'a> Who<'a> {
@@ -122,6 +129,32 @@ impl<'a> Who<'a> {
         self.state = first;
         self.check_not_refused()?;
         Ok(self.shared().clone())
+    }
+
+    /// Identifies the caller without changing its state, and without marking its proof or token as used. Returns `None`
+    /// if there is nothing to add to [`caller`](Self::caller).
+    pub(super) async fn attribute<H: Host>(
+        &self,
+        bearer: &Bearer,
+        settings: &Settings,
+        host: &H,
+    ) -> Option<Attribution> {
+        let (mut caller, is_sender_proven) = match &self.state {
+            State::Presented(presented) => {
+                let named = bearer.signed_caller(host, presented).await?;
+                match bearer.authenticate(host, presented).await {
+                    // A DPoP proof doesn't cover the query or the body, so a captured one is valid for any secret.
+                    Ok(valid) => (valid.caller, valid.proof.is_none()),
+                    Err(_) => (named, false),
+                }
+            }
+            State::Verified(caller, proof) if self.verified.is_some() => (Caller::clone(caller), proof.is_none()),
+            _ => return None,
+        };
+        caller.context.clone_from(&self.anonymous.context);
+        let is_reusable = settings.anti_replay_ttl.is_zero();
+        let is_proven = is_sender_proven && is_reusable && check_audience(settings, &caller).is_ok();
+        Some(Attribution { caller, is_proven })
     }
 
     /// Marks the proof and any single-use token as used. Only the first call has an effect.

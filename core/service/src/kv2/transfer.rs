@@ -1,9 +1,10 @@
 //! Copies and moves secrets. A move preserves the owner.
 
 use baokit_core::uri::SecretUri;
-use baokit_core::{Client, Code as CoreCode, Copied, Host, MetadataChange};
+use baokit_core::{Client, Code as CoreCode, Copied, Host};
 
-use super::{CREATED_AT, CREATED_BY, OWNER, OnBehalfOf, require_whole_secret, stamp_existing};
+use super::owner::{stamp, stamp_change};
+use super::{OnBehalfOf, require_whole_secret};
 use crate::error::{Code, Error, Result};
 use crate::resource::Resource;
 
@@ -26,7 +27,7 @@ pub(crate) async fn copy<H: Host>(
         // Stamp after copying, so that a missing source leaves no metadata behind. A failure here doesn't invalidate
         // the copy.
         if let Ok(metadata) = client.metadata(to.as_str()).await {
-            let _ = stamp_existing(client, to, &metadata, &behalf).await;
+            let _ = stamp(client, to, Some(&metadata), &behalf).await;
         }
     }
     Ok(copied)
@@ -65,12 +66,7 @@ async fn copy_stamp<H: Host>(client: &Client<H>, from: &SecretUri, to: &SecretUr
         source => source?,
     };
     let stored = client.metadata(to.as_str()).await?;
-    let taken = [CREATED_BY, CREATED_AT, OWNER].into_iter().filter(|key| !stored.custom_metadata().contains_key(*key));
-    let taken: Vec<_> = taken.filter_map(|key| Some((key, source.custom_metadata().get(key)?))).collect();
-    if taken.is_empty() {
-        return Ok(());
-    }
-    let change = taken.into_iter().fold(MetadataChange::new(), |change, (key, value)| change.custom(key, value));
+    let Some(change) = stamp_change(source.custom_metadata(), stored.custom_metadata()) else { return Ok(()) };
     // An unguarded write is safe, because no one else knows about the new secret yet.
     let (change, cas) = (change.allow_unguarded(), stored.versions().metadata_version());
     client.kv2_patch_metadata(to.mount_wire(), to.path_wire(), &change, cas).await

@@ -14,15 +14,16 @@ use crate::operation::{Operation, Outcome};
 /// The length of an RFC 3339 timestamp up to whole seconds. Fractions aren't compared, since their format varies.
 const TO_THE_SECOND: usize = "2026-01-01T00:00:00".len();
 
-/// Executes a delete, undelete or destroy, unless it would change nothing.
+/// Executes a delete, undelete or destroy, unless it would change nothing. A deletion sets `deleted` to its version.
 pub(super) async fn change<H: Host>(
     client: &Client<H>,
     uri: &SecretUri,
     operation: &Operation,
     wall: Duration,
+    deleted: &mut Option<u64>,
 ) -> Result<Outcome> {
     match operation {
-        Operation::Delete if uri.fragment().is_none() => {}
+        Operation::Delete if uri.fragment().is_none() => *deleted = uri.version().map(u64::from),
         // Skip the metadata check for an invalid version list, which the client rejects without sending a request.
         Operation::Undelete(versions) | Operation::Destroy(versions)
             if versions.is_empty() || versions.contains(&0) =>
@@ -31,10 +32,18 @@ pub(super) async fn change<H: Host>(
         }
         _ => require_whole_secret(uri)?,
     }
-    if has_effect(client, uri, operation, wall).await? {
-        return send(client, uri, operation).await;
+    let Prediction::Changes { newest } = predict(client, uri, operation, wall).await? else {
+        return Ok(Outcome::Unchanged);
+    };
+    if deletes_newest(uri, operation) {
+        // OpenBao doesn't report the version. Deleting it by number would need another capability in the token's policy.
+        *deleted = newest;
     }
-    Ok(Outcome::Unchanged)
+    send(client, uri, operation).await
+}
+
+fn deletes_newest(uri: &SecretUri, operation: &Operation) -> bool {
+    matches!(operation, Operation::Delete) && uri.version().is_none()
 }
 
 async fn send<H: Host>(client: &Client<H>, uri: &SecretUri, operation: &Operation) -> Result<Outcome> {
@@ -48,28 +57,40 @@ async fn send<H: Host>(client: &Client<H>, uri: &SecretUri, operation: &Operatio
     })
 }
 
-/// Returns `true` if `operation` would change anything. A negative result is confirmed with the leader, since a standby
+/// What an operation would do, according to the metadata.
+enum Prediction {
+    Unchanged,
+    /// `newest` is the secret's newest version, if the metadata is readable.
+    Changes {
+        newest: Option<u64>,
+    },
+}
+
+/// Checks whether `operation` would change anything. A negative result is confirmed with the leader, since a standby
 /// may not have seen another process's write yet.
-async fn has_effect<H: Host>(
+async fn predict<H: Host>(
     client: &Client<H>,
     uri: &SecretUri,
     operation: &Operation,
     wall: Duration,
-) -> Result<bool> {
+) -> Result<Prediction> {
     let (whole, now) = (uri.whole(), rfc3339(wall));
-    for options in [ReadOptions::new(), ReadOptions::new().strong()] {
-        let is_left = match client.metadata_with(whole.as_str(), options).await {
-            Ok(metadata) => would_change(metadata.versions(), uri, operation, &now),
-            Err(error) if error.code() == CoreCode::SecretNotFound => false,
+    // A lagging standby would name the wrong version in the audit event.
+    let first = if deletes_newest(uri, operation) { ReadOptions::new().for_change() } else { ReadOptions::new() };
+    for options in [first, ReadOptions::new().strong()] {
+        match client.metadata_with(whole.as_str(), options).await {
+            Ok(metadata) if would_change(metadata.versions(), uri, operation, &now) => {
+                return Ok(Prediction::Changes { newest: Some(metadata.versions().current_version()) });
+            }
             // Without permission to read the metadata, assume that the operation has an effect.
-            Err(error) if error.code() == CoreCode::PermissionDenied => true,
-            Err(error) => return Err(error.into()),
-        };
-        if is_left {
-            return Ok(true);
+            Err(error) if error.code() == CoreCode::PermissionDenied => {
+                return Ok(Prediction::Changes { newest: None });
+            }
+            Err(error) if error.code() != CoreCode::SecretNotFound => return Err(error.into()),
+            Ok(_) | Err(_) => {}
         }
     }
-    Ok(false)
+    Ok(Prediction::Unchanged)
 }
 
 fn would_change(existing: &Versions, uri: &SecretUri, operation: &Operation, now: &str) -> bool {

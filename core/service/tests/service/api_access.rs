@@ -114,7 +114,7 @@ impl Endpoint {
         self.path.ends_with("/copy") || self.path.ends_with("/move")
     }
 
-    fn is_of_fake_provider(&self) -> bool {
+    pub fn is_of_fake_provider(&self) -> bool {
         (self.method.as_str(), self.path.as_str()) == ("GET", "/api/secrets")
     }
 
@@ -190,14 +190,13 @@ fn invalid_uri_or_disallowed_mount_is_rejected_before_authentication() {
             let sent = |req: TestRequest| fixture.service.send(&token.iter().fold(req, |req, token| req.bearer(token)));
             endpoint.expect(&sent(endpoint.about("secret/../app")), 400, "ILLEGAL_SEGMENT", "caller");
             endpoint.expect(&sent(endpoint.about("secret/%2e%2e/app")), 400, "ILLEGAL_SEGMENT", "caller");
+            // Only a tenant mismatch with a token needs the issuer's keys, for the audit.
+            assert_eq!(fixture.service.requests_to(Upstream::Issuer).len(), 0);
             endpoint.expect(&sent(endpoint.about("other/app")), 400, "TENANT_MOUNT_MISMATCH", "policy");
             endpoint.expect(&sent(endpoint.about("sys/app")), 400, "TENANT_MOUNT_MISMATCH", "policy");
         }
         fixture.assert_untouched(0, endpoint);
-        assert_eq!(
-            fixture.service.requests_to(Upstream::Issuer).len() + fixture.service.requests_to(Upstream::Pdp).len(),
-            0
-        );
+        assert_eq!(fixture.service.requests_to(Upstream::Pdp).len(), 0);
         assert_eq!(fixture.service.metric("tenant_mount_violation_total"), 4.0);
     }
 }

@@ -10,7 +10,7 @@ use baokit_service::Result;
 use baokit_service::providers::{BoxFuture, Found, Strategy};
 use serde_json::{Value, json};
 use support::provider::{FakeProvider, providers};
-use support::{APP, Service, TestRequest, Upstream};
+use support::{APP, ISSUER, Service, TestRequest, Upstream};
 
 const TOKEN: &str = "openbao+kv2://secret/app#token";
 
@@ -266,7 +266,8 @@ fn destroy_requires_its_own_scope() {
 fn creator_is_recorded_only_when_secret_is_created() {
     let service = Service::new(&[]);
     let send = |who: &str, req: TestRequest| service.send(&req.bearer(&service.token(json!({"sub": who})))).ok();
-    let stamp = |who: &str, at: &str| json!({"created_by": who, "created_at": at, "owner": who});
+    let stamp =
+        |who: &str, at: &str| json!({"created_by": who, "created_at": at, "owner": who, "owner_issuer": ISSUER});
     let firsts = [
         ("a", TestRequest::write("openbao+kv2://secret/a", json!({"x": 1}))),
         ("b", rotate("openbao+kv2://secret/b#x", json!(1))),
@@ -289,7 +290,7 @@ fn creator_is_recorded_only_when_secret_is_created() {
         assert_eq!(custom(&service, path), stamp("alice", &at));
         send("bob", TestRequest::post("/api/secrets/metadata/owner", json!({"uri": uri, "owner": "payments"})));
         send("bob", rotate(&uri, json!({"x": 4})));
-        let owned = json!({"created_by": "alice", "created_at": at, "owner": "payments"});
+        let owned = json!({"created_by": "alice", "created_at": at, "owner": "payments", "owner_issuer": ISSUER});
         assert_eq!(custom(&service, path), owned);
         assert_eq!(send("bob", detail(&uri))["custom_metadata"], owned);
     }

@@ -57,6 +57,8 @@ fn event_has_documented_fields() {
         "ts": "2026-01-01T00:00:00.042Z",
         "tenant_id": "acme",
         "subject": "alice",
+        "issuer": "https://issuer.example",
+        "client_id": "cli",
         "purpose": "rotate",
         "effect": "permit",
         "resource_ref": "0Mdte39B7Bra3dUbTpiQYanz1Y6OJ2VkqtVsCAOhLv0",

@@ -248,7 +248,7 @@ fn each_operation_is_audited_once_with_its_versions() {
             of("SECRET_WRITTEN", json!({"old": null, "new": 1})),
             of("SECRET_ROTATED", json!({"old": 1, "new": 2})),
             of("SECRET_PERMIT", json!(2)),
-            of("SECRET_VERSION_DELETED", Value::Null),
+            of("SECRET_VERSION_DELETED", json!(2)),
             of("SECRET_VERSIONS_UNDELETED", json!([1, 2])),
             of("SECRET_UNCHANGED", json!([1, 2])),
             of("SECRET_VERSIONS_DESTROYED", json!([1, 2])),

@@ -7,7 +7,13 @@ is_permitted if {
 	input.subject.id == "svc-billing"
 	input.action.name in ["execute", "rotate", "read_metadata"]
 	input.resource.properties.owner == "team-billing"
+	is_same_issuer
 }
+
+# Two issuers can use the same name. An owner that was stored without an issuer matches any.
+is_same_issuer if input.resource.properties.owner_issuer == input.context.issuer
+
+is_same_issuer if not input.resource.properties.owner_issuer
 
 default is_permitted := false
 

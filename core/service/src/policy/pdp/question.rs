@@ -37,7 +37,8 @@ use crate::purpose::Purpose;
 /// ```
 ///
 /// Missing values are omitted, never null. The secret's attributes appear both in `context` and in the resource's
-/// `properties` (section 5.2.1), since Cerbos does not expose `context` to its conditions.
+/// `properties` (section 5.2.1), since Cerbos does not expose `context` to its conditions. An
+/// [`Enforcer`](crate::Enforcer) also sends the attribute `owner_issuer`.
 ///
 /// `resource.id` identifies the whole secret, so that a denial covers all its keys and versions. With
 /// `PDP_RESOURCE_ID=sha256` it is the hash of that URI, and the URI moves to the `uri` property.
@@ -71,11 +72,39 @@ pub struct ResourceAttributes {
     pub created_at: Option<String>,
 }
 
-impl ResourceAttributes {
+/// Everything that a decision needs to know about a secret.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Attributes {
+    pub basic: ResourceAttributes,
+    pub owner_issuer: Option<String>,
+    /// Whether the secret has neither a version nor an owner, so that its first writer will own it.
+    pub is_new: bool,
+}
+
+impl Attributes {
     /// Extracts the attributes from a secret's `custom_metadata`.
-    pub(crate) fn of(metadata: &BTreeMap<String, String>) -> Self {
+    pub fn of(metadata: &BTreeMap<String, String>) -> Self {
         let of = |key: &str| metadata.get(key).cloned();
-        Self { owner: of("owner"), created_by: of("created_by"), created_at: of("created_at") }
+        let basic =
+            ResourceAttributes { owner: of("owner"), created_by: of("created_by"), created_at: of("created_at") };
+        Self { basic, owner_issuer: of("owner_issuer"), is_new: false }
+    }
+
+    /// Returns the attributes of a secret that doesn't exist.
+    pub fn missing() -> Self {
+        Self { is_new: true, ..Self::default() }
+    }
+}
+
+/// A [`Question`] with the owner's issuer. Applications construct the public structs, so those can't gain a field.
+pub(crate) struct FullQuestion<'a> {
+    pub question: Question<'a>,
+    pub owner_issuer: Option<String>,
+}
+
+impl<'a> From<Question<'a>> for FullQuestion<'a> {
+    fn from(question: Question<'a>) -> Self {
+        Self { question, owner_issuer: None }
     }
 }
 
@@ -86,7 +115,8 @@ pub(crate) fn parts(uri: &str) -> (&str, Option<&str>, Option<&str>) {
 }
 
 /// Encodes an AuthZEN evaluation, omitting missing values. If `has_opaque_id` is set, the resource ID is hashed.
-fn evaluation(question: &Question<'_>, has_opaque_id: bool) -> Value {
+fn evaluation(question: &FullQuestion<'_>, has_opaque_id: bool) -> Value {
+    let FullQuestion { question, owner_issuer } = question;
     let Question { tenant_id, caller, purpose, resource, attributes } = question;
     let ResourceAttributes { owner, created_by, created_at } = attributes;
     // The member names come from RFC 9449 and RFC 8705.
@@ -109,6 +139,7 @@ fn evaluation(question: &Question<'_>, has_opaque_id: bool) -> Value {
             "key": key.map(unescape),
             "version": version,
             "owner": owner,
+            "owner_issuer": owner_issuer,
             "created_by": created_by,
             "created_at": created_at,
         }))})),
@@ -124,27 +155,29 @@ fn evaluation(question: &Question<'_>, has_opaque_id: bool) -> Value {
             "workflow_run_id": caller.context.workflow_run_id,
             "node_id": caller.context.node_id,
             "system_id": caller.context.system_id,
-            "resource_attributes": known(json!(attributes)),
+            "resource_attributes": known(json!({
+                "owner": owner, "owner_issuer": owner_issuer, "created_by": created_by, "created_at": created_at,
+            })),
         })),
     })
 }
 
 /// Encodes the body of a single evaluation request.
-pub(super) fn one(question: &Question<'_>, has_opaque_id: bool) -> Result<Zeroizing<Vec<u8>>> {
+pub(super) fn one(question: &FullQuestion<'_>, has_opaque_id: bool) -> Result<Zeroizing<Vec<u8>>> {
     body(&evaluation(question, has_opaque_id))
 }
 
 /// Returns `true` if two requests give the same secret different properties.
-pub(super) fn is_ambiguous(questions: &[Question<'_>]) -> bool {
+pub(super) fn is_ambiguous(questions: &[FullQuestion<'_>]) -> bool {
     let mut seen = BTreeMap::new();
-    questions.iter().any(|question| {
-        let described = (question.resource, &question.attributes);
+    questions.iter().any(|FullQuestion { question, owner_issuer }| {
+        let described = (question.resource, &question.attributes, owner_issuer);
         *seen.entry(parts(question.resource).0).or_insert(described) != described
     })
 }
 
 /// Encodes the body of a batch request. Each evaluation is self-contained, which keeps the PDP's log readable.
-pub(super) fn many(questions: &[Question<'_>], has_opaque_id: bool) -> Result<Zeroizing<Vec<u8>>> {
+pub(super) fn many(questions: &[FullQuestion<'_>], has_opaque_id: bool) -> Result<Zeroizing<Vec<u8>>> {
     let all: Vec<_> = questions.iter().map(|question| evaluation(question, has_opaque_id)).collect();
     body(&json!({"evaluations": all}))
 }

@@ -64,6 +64,7 @@ impl Upstream {
 }
 
 type Decide = Box<dyn FnMut(&Value) -> Value>;
+type Interfere = Box<dyn FnMut(&mut Model, usize)>;
 
 pub struct State {
     pub bao: Model,
@@ -79,6 +80,8 @@ pub struct State {
     pub keys: Vec<Value>,
     /// Computes the PDP's response to an evaluation.
     pub decide: Decide,
+    /// Changes OpenBao before the PDP responds. Takes the number of the query, counted from 1.
+    pub during_query: Interfere,
     /// The requests that the PDP has received.
     pub questions: Vec<Value>,
 }
@@ -116,6 +119,7 @@ impl State {
                     None => (self.decide)(&body),
                 };
                 self.questions.push(body);
+                (self.during_query)(&mut self.bao, self.questions.len());
                 reply(200, result.to_string())
             }
             _ => reply(404, "{}"),
@@ -221,6 +225,7 @@ impl Service {
             forbidden: Vec::new(),
             keys: vec![issuer_key().jwk_with(json!({"kid": "k1"}))],
             decide: Box::new(|_| json!({"decision": true})),
+            during_query: Box::new(|_, _| {}),
             questions: Vec::new(),
         }));
         let server = state.clone();
@@ -344,8 +349,10 @@ impl Service {
             && req.method != "POST"
             && (req.path == "/api/secrets" || req.path == "/api/secrets/value");
         self.assert_no_secrets(&text, shows_value);
+        // Only the fields `issuer` of an event and `owner_issuer` of a secret may name the issuer.
+        let rest = text.replace(&format!(r#"issuer":"{ISSUER}""#), "");
         for node in ["127.0.0.1", "(node ", "issuer.example", "pdp.example"] {
-            assert!(!text.contains(node) && !format!("{headers:?}").contains(node), "{node} is in {text}");
+            assert!(!rest.contains(node) && !format!("{headers:?}").contains(node), "{node} is in {text}");
         }
         let body = serde_json::from_str(&text).unwrap_or(Value::String(text));
         let reply = TestResponse { status: response.status, headers, body, events };

@@ -1,5 +1,5 @@
 # The access policy for secrets. The Secrets API sends AuthZEN requests, whose fields have these names in a condition:
-# subject.id is P.id, resource.id (the canonical URI) is R.id, resource.properties (owner, created_by, created_at)
+# subject.id is P.id, resource.id (the canonical URI) is R.id, resource.properties (owner, owner_issuer, …)
 # is R.attr. Cerbos 0.55 doesn't expose AuthZEN's `context` to conditions, and returns no obligations.
 apiVersion: api.cerbos.dev/v1
 resourcePolicy:
@@ -16,6 +16,9 @@ resourcePolicy:
             of:
               - expr: P.id == "svc-billing"
               - expr: R.attr.owner == "team-billing"
+              # Two issuers can use the same name. An owner that was stored without an issuer matches any.
+              # P.attr.iss needs PDP_SUBJECT_CLAIMS=iss.
+              - expr: "!has(R.attr.owner_issuer) || (has(P.attr.iss) && P.attr.iss == R.attr.owner_issuer)"
     # Deny destroying anything under prod. This overrides all other rules.
     - actions: ["destroy_versions"]
       effect: EFFECT_DENY

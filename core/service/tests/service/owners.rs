@@ -1,0 +1,228 @@
+//! Owner policies: the owner's issuer, and owners that change while the PDP decides.
+
+use baokit_service::purpose::Purpose;
+use baokit_service::{Caller, Who};
+use serde_json::{Map, Value, json};
+
+use crate::api_access::endpoints;
+use crate::support::scenario::START;
+use crate::support::{self, APP, ISSUER, Service, TestRequest, Upstream, as_root};
+
+const OTHER: &str = "openbao+kv2://secret/other";
+const OTHER_ISSUER: &str = "https://other.example";
+const DENIED: (u16, &str) = (403, "SECRET_AUTHZ_FAILED");
+
+/// Returns a service whose PDP permits a secret's owner, or anyone if it has none. Permits are stored.
+fn with_owner_policy() -> Service {
+    let service = Service::new(&[]);
+    service.decide(|question| {
+        let secret = &question["resource"]["properties"];
+        let accepts = |key: &str, actual: &Value| secret[key].is_null() || secret[key] == *actual;
+        let is_owner =
+            accepts("owner", &question["subject"]["id"]) && accepts("owner_issuer", &question["context"]["issuer"]);
+        json!({"decision": is_owner, "context": {"max_uses": 10}})
+    });
+    service
+}
+
+/// Lets ada write and own `app` while the PDP handles its query number `at`, counted from 1.
+fn ada_takes_over(service: &Service, at: usize) {
+    service.state.borrow_mut().during_query = Box::new(move |bao, number| {
+        if number == at {
+            as_root(bao, START, "POST", "secret/metadata/app", &json!({"custom_metadata": {"owner": "ada"}}));
+            as_root(bao, START, "POST", "secret/data/app", &json!({"data": {"by": "ada"}}));
+        }
+    });
+}
+
+fn custom(service: &Service, path: &str) -> Value {
+    service.bao("GET", &format!("secret/metadata/{path}"), &Value::Null).1["data"]["custom_metadata"].clone()
+}
+
+fn set_custom(service: &Service, path: &str, custom: Value) {
+    assert_eq!(service.bao("POST", &format!("secret/metadata/{path}"), &json!({"custom_metadata": custom})).0, 204);
+}
+
+fn stored(service: &Service) -> Value {
+    service.bao("GET", "secret/data/app", &Value::Null).1["data"]["data"].clone()
+}
+
+fn write() -> TestRequest {
+    TestRequest::write(APP, json!({"by": "alice"}))
+}
+
+fn transfer(name: &str, from: &str, to: &str) -> TestRequest {
+    TestRequest::post(&format!("/api/secrets/{name}"), json!({"fromUri": from, "toUri": to, "overwrite": true}))
+}
+
+fn alice_of(issuer: &str) -> Caller {
+    let mut caller = support::caller();
+    caller.issuer = Some(issuer.to_owned());
+    caller.scopes = support::SCOPES.split(' ').map(str::to_owned).collect();
+    caller
+}
+
+/// Sends `req` as the alice of `issuer`, and returns the status.
+fn send_as(service: &Service, issuer: &str, req: &TestRequest) -> u16 {
+    let mut request = req.request();
+    request.caller = Some(alice_of(issuer));
+    service.world.run(service.api.handle(request)).status
+}
+
+#[test]
+fn secret_created_during_query_is_denied_on_every_endpoint() {
+    for endpoint in endpoints().iter().filter(|it| it.has_secret() && !it.is_of_fake_provider()) {
+        let service = with_owner_policy();
+        ada_takes_over(&service, 1);
+        let req = endpoint.request().bearer(&service.token(json!({})));
+        // The second request would succeed if the outdated permit had been stored.
+        for _ in 0..2 {
+            endpoint.expect(&service.send(&req), 403, "SECRET_AUTHZ_FAILED", "access_denied");
+        }
+        assert_eq!(stored(&service), json!({"by": "ada"}));
+        assert_eq!(custom(&service, "app"), json!({"owner": "ada"}));
+        assert_eq!(service.events().len(), 2);
+    }
+}
+
+#[test]
+fn change_is_denied_if_owner_is_replaced_during_query() {
+    let service = with_owner_policy();
+    service.alice(&write()).ok();
+    ada_takes_over(&service, 2);
+    assert_eq!(service.alice(&write()).error(), DENIED);
+}
+
+#[test]
+fn transfer_fails_if_either_secret_is_created_during_any_query() {
+    for (name, queries) in [("copy", 2), ("move", 3)] {
+        for (from, to) in [(APP, OTHER), (OTHER, APP)] {
+            for at in 1..=queries {
+                let service = with_owner_policy();
+                service.put("other", json!({"by": "alice"}));
+                ada_takes_over(&service, at);
+                // The last query is about the destination, so the source already has its permits.
+                let expected = if from == APP && at == queries { (409, "CAS_CONFLICT") } else { DENIED };
+                assert_eq!(service.alice(&transfer(name, from, to)).error(), expected, "{name} {from}, query {at}");
+                assert_eq!(stored(&service), json!({"by": "ada"}));
+            }
+        }
+    }
+}
+
+#[test]
+fn batch_denies_secret_created_during_query() {
+    let service = with_owner_policy();
+    ada_takes_over(&service, 1);
+    let mut who = Who::known(alice_of(ISSUER));
+    let decisions = service.world.run(service.api.enforcer().authorize(&mut who, Purpose::Write, &[APP, OTHER]));
+    assert_eq!(decisions.unwrap().iter().map(|it| it.permit).collect::<Vec<_>>(), [false, true]);
+    assert_eq!(custom(&service, "other"), Value::Null);
+}
+
+#[test]
+fn only_owner_succeeds_among_concurrent_first_writers() {
+    let service = with_owner_policy();
+    let request = |name| TestRequest::write(APP, json!({"by": name})).bearer(&service.token(json!({"sub": name})));
+    let responses = service.send_all(&["ada", "bob", "eve", "ada", "bob", "eve"].map(request));
+    let mut statuses: Vec<_> = responses.iter().map(|response| response.status).collect();
+    statuses.sort_unstable();
+    assert_eq!(statuses, [200, 200, 403, 403, 403, 403]);
+    assert_eq!(stored(&service)["by"], custom(&service, "app")["owner"]);
+}
+
+#[test]
+fn permit_for_missing_secret_is_not_reused() {
+    for req in [TestRequest::value(APP), TestRequest::write(APP, json!("not an object"))] {
+        let service = with_owner_policy();
+        let req = req.bearer(&service.token(json!({})));
+        assert!(matches!(service.send(&req).status, 400 | 404));
+        service.send(&write().bearer(&service.token(json!({"sub": "ada"})))).ok();
+        assert_eq!(service.send(&req).error(), DENIED);
+    }
+}
+
+#[test]
+fn owner_that_keeps_changing_is_a_conflict() {
+    for (req, every) in [(write(), 1), (transfer("move", APP, OTHER), 3)] {
+        let service = Service::new(&[]);
+        service.put("app", json!({"by": "ada"}));
+        service.state.borrow_mut().during_query = Box::new(move |bao, number| {
+            let body = json!({"custom_metadata": {"owner": format!("user-{number}")}});
+            if number % every == 0 {
+                as_root(bao, START, "POST", "secret/metadata/app", &body);
+            }
+        });
+        assert_eq!(service.alice(&req).error(), (409, "CAS_CONFLICT"));
+        assert_eq!(service.state.borrow().questions.len(), 3);
+        assert_eq!(stored(&service), json!({"by": "ada"}));
+        assert_eq!(service.events().len(), 1);
+    }
+}
+
+#[test]
+fn read_of_existing_secret_fetches_owner_once() {
+    let service = with_owner_policy();
+    service.alice(&write()).ok();
+    service.forget();
+    service.alice(&TestRequest::value(APP)).ok();
+    assert_eq!(service.requests_to(Upstream::Bao).len(), 2);
+}
+
+#[test]
+fn same_subject_of_another_issuer_is_not_the_owner() {
+    let service = with_owner_policy();
+    service.alice(&write()).ok();
+    assert_eq!(send_as(&service, OTHER_ISSUER, &TestRequest::value(APP)), 403);
+    let question = service.state.borrow().questions.last().unwrap().clone();
+    assert_eq!(question["context"]["resource_attributes"]["owner_issuer"], ISSUER);
+    let mut who = Who::known(alice_of(OTHER_ISSUER));
+    let decisions = service.world.run(service.api.enforcer().authorize(&mut who, Purpose::Execute, &[APP, OTHER]));
+    assert!(!decisions.unwrap()[0].permit);
+    service.alice(&TestRequest::value(APP)).ok();
+}
+
+#[test]
+fn owner_without_issuer_holds_and_gets_one_only_when_set() {
+    let service = with_owner_policy();
+    set_custom(&service, "app", json!({"owner": "alice"}));
+    service.alice(&write()).ok();
+    assert_eq!(custom(&service, "app")["owner_issuer"], Value::Null);
+    assert_eq!(service.send(&write().bearer(&service.token(json!({"sub": "bob"})))).error(), DENIED);
+
+    let set_owner = |body| service.alice(&TestRequest::post("/api/secrets/metadata/owner", body));
+    assert_eq!(set_owner(json!({"uri": APP, "owner": "alice", "owner_issuer": OTHER_ISSUER})).status, 400);
+    set_owner(json!({"uri": APP, "owner": "alice"})).ok();
+    assert_eq!(custom(&service, "app")["owner_issuer"], ISSUER);
+}
+
+#[test]
+fn issuer_stays_with_its_owner_in_transfers() {
+    let ada = json!({"owner": "ada", "owner_issuer": OTHER_ISSUER});
+    let cases = [
+        ("copy", &ada, json!({}), json!(["alice", ISSUER])),
+        ("move", &ada, json!({}), json!(["ada", OTHER_ISSUER])),
+        ("move", &ada, json!({"owner": "bob"}), json!(["bob", null])),
+        ("move", &json!({"owner": "ada"}), json!({"owner_issuer": ISSUER}), json!(["ada", null])),
+    ];
+    for (name, source, destination, expected) in cases {
+        let service = Service::new(&[]);
+        service.put("app", json!({"by": "ada"}));
+        set_custom(&service, "app", source.clone());
+        set_custom(&service, "other", destination);
+        service.alice(&transfer(name, APP, OTHER)).ok();
+        let custom = custom(&service, "other");
+        assert_eq!(json!([custom["owner"], custom["owner_issuer"]]), expected);
+    }
+}
+
+#[test]
+fn issuer_fits_metadata_limits() {
+    let service = Service::new(&[]);
+    let keys: Map<_, _> = (0..61).map(|number| (format!("key-{number}"), json!("x"))).collect();
+    set_custom(&service, "app", keys.into());
+    assert_eq!(send_as(&service, &"i".repeat(513), &write()), 200);
+    let custom = custom(&service, "app");
+    assert_eq!(custom.as_object().unwrap().len(), 64);
+    assert!(custom["owner_issuer"].as_str().unwrap().starts_with("sha256:"));
+}
