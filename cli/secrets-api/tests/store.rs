@@ -116,6 +116,51 @@ fn only_one_request_across_processes_gets_last_use_of_grant() {
     assert_eq!(pdp.questions().len(), RACERS, "every request but the winner's reaches the PDP");
 }
 
+/// Sends 200 requests, 40 at a time. Returns the number of responses per status.
+fn read_200_times(services: &[Service]) -> BTreeMap<u16, usize> {
+    let statuses = Mutex::new(BTreeMap::new());
+    let read_five_times = |address| {
+        for _ in 0..5 {
+            let status = status(address, "");
+            *statuses.lock().unwrap().entry(status).or_default() += 1;
+        }
+    };
+    std::thread::scope(|scope| {
+        for address in services.iter().map(|service| service.address).cycle().take(40) {
+            scope.spawn(move || read_five_times(address));
+        }
+    });
+    statuses.into_inner().unwrap()
+}
+
+fn raft_index(server: &Server) -> u64 {
+    let leader = send(server.address(), "GET", "/v1/sys/leader", &[], "");
+    support::json(&leader)["raft_committed_index"].as_u64().unwrap()
+}
+
+/// The PDP issues one grant and denies everything else. The number of Raft entries depends on timing, so it is only
+/// printed: core's tests count the writes on virtual time.
+#[test]
+#[ignore = "needs the real server: tests/run service"]
+fn concurrent_uses_of_grant_succeed_up_to_its_limit() {
+    let _alone = SERIAL.lock().unwrap_or_else(PoisonError::into_inner);
+    let server = server();
+    let mut is_first = true;
+    let pdp = Pdp::start(
+        move |_| json!({"decision": std::mem::take(&mut is_first), "context": {"max_uses": 501, "ttl_seconds": 3600}}),
+    );
+    let url = pdp.url();
+    let services = services(&server, &[("ENABLE_AUTHORIZATION", "true"), ("PDP_URL", &url)]);
+    assert_eq!(services[PROCESSES].value(&[]).status, 200, "the first use creates the grant");
+    for processes in [1, PROCESSES] {
+        let before = raft_index(&server.0);
+        let statuses = read_200_times(&services[..processes]);
+        println!("200 uses in {processes} processes: {} Raft entries", raft_index(&server.0) - before);
+        assert_eq!(statuses, BTreeMap::from([(200, 200)]));
+    }
+    assert_eq!(read_200_times(&services), BTreeMap::from([(200, 100), (403, 100)]));
+}
+
 #[test]
 #[ignore = "needs the real server: tests/run service"]
 fn single_use_token_is_accepted_once_across_processes() {

@@ -14,17 +14,19 @@ use std::fmt;
 use std::time::Duration;
 
 use baokit_core::Now;
+use secrecy::ExposeSecret;
 use serde_json::Value;
 
 use super::{Decision, Key, Remembered, Store, Taken};
 use crate::caller::{Caller, SenderKey};
 use crate::error::{Code, Error, Result};
 use crate::purpose::Purpose;
-use crate::settings::Settings;
+use crate::settings::{PdpCredential, PdpSettings, Settings};
 
 /// The request attributes that a grant is bound to. A request that differs in any of them needs a new decision:
 ///
 /// - tenant, purpose, and the canonical URI with fragment and version;
+/// - the secret's namespace, if [given](Binding::in_namespace);
 /// - issuer, subject, client, audience, and the claims sent to the PDP;
 /// - the token's `jti`, or its hash if it has none;
 /// - the workflow run, node and system IDs;
@@ -45,6 +47,7 @@ use crate::settings::Settings;
 #[derive(Clone, PartialEq, Eq)]
 pub struct Binding {
     key: Key,
+    namespace: Option<String>,
     sender: Option<Key>,
     /// The token's wall-clock expiry time.
     expires: Option<Duration>,
@@ -84,10 +87,16 @@ impl Binding {
         // The audiences go last, since their number varies.
         let audience = caller.audience.iter().map(|audience| Some(audience.as_str()));
         let key = Key::of_all("grant", parts.into_iter().chain(audience));
-        Self { key, sender, expires: caller.end() }
+        Self { key, namespace: None, sender, expires: caller.end() }
     }
 
-    /// Returns the grant's store key.
+    /// Binds the grant to the secret's namespace. In another one, the same URI is another secret with its own owner.
+    #[must_use]
+    pub fn in_namespace(self, namespace: Option<&str>) -> Self {
+        Self { namespace: namespace.map(str::to_owned), ..self }
+    }
+
+    /// Returns the store key of the grant's sender binding. [`Grants`] derives the decision's key from it.
     #[must_use]
     pub fn key(&self) -> &Key {
         &self.key
@@ -129,18 +138,36 @@ impl Basis {
 }
 
 /// Stores and looks up permits and denials, applying default limits if the PDP sets none.
+///
+/// Services with different PDPs can share a store, so a grant has two entries:
+///
+/// | entry | key | shared by |
+/// |---|---|---|
+/// | the remaining uses, or a denial | derived from [`Binding::key`] | services with the same PDP, default limits and namespace |
+/// | the sender binding: a grant with 0 uses | [`Binding::key`] | all services |
+///
+/// Versions up to 0.6 store the whole decision under [`Binding::key`]. So they share sender bindings with later
+/// versions in both directions, but no decisions.
 #[derive(Clone, Copy, Debug)]
 pub struct Grants {
     ttl: Duration,
     max_uses: u32,
     negative_ttl: Duration,
+    /// The hash of the settings that a stored decision depends on.
+    source: Key,
 }
 
 impl Grants {
-    /// Reads the default limits from `GRANT_TTL_DEFAULT`, `GRANT_MAX_USES_DEFAULT` and `NEGATIVE_CACHE_TTL_S`.
+    /// Reads the default limits from `GRANT_TTL_DEFAULT`, `GRANT_MAX_USES_DEFAULT` and `NEGATIVE_CACHE_TTL_S`, and
+    /// binds decisions to them and to the configured PDP.
     #[must_use]
     pub fn new(settings: &Settings) -> Self {
-        Self { ttl: settings.grant_ttl, max_uses: settings.grant_max_uses, negative_ttl: settings.negative_ttl }
+        let ttl = settings.grant_ttl;
+        let max_uses = settings.grant_max_uses;
+        let negative_ttl = settings.negative_ttl;
+        let pdp = settings.pdp.as_ref().map(|pdp| pdp_identity(pdp).to_hex());
+        let limits = format!("{} {max_uses} {}", ttl.as_millis(), negative_ttl.as_millis());
+        Self { ttl, max_uses, negative_ttl, source: Key::of("source", &[pdp.as_deref(), Some(&limits)]) }
     }
 
     /// Consumes one use of a stored grant, or returns a stored denial. `None` means that the PDP must be queried.
@@ -151,8 +178,13 @@ impl Grants {
         if binding.expires.is_some_and(|end| end <= now.wall) {
             return Ok(None);
         }
-        Ok(match store.take_use(&binding.key, binding.sender.as_ref(), now).await? {
-            Taken::Nothing => None,
+        let sender = binding.sender.as_ref();
+        Ok(match store.take_use(&self.decision_key(binding), sender, now).await? {
+            Taken::Nothing => match store.take_use(&binding.key, sender, now).await? {
+                Taken::OtherSender => return Err(mismatch()),
+                // A decision under this key was stored by an earlier version, and may be another PDP's.
+                Taken::Nothing | Taken::Use(_) | Taken::Denied(_) => None,
+            },
             Taken::Use(Remembered { decision_id, policy_version, .. }) => {
                 Some(Verdict::Granted(Basis { decision_id, policy_version, is_remembered: true }))
             }
@@ -182,11 +214,44 @@ impl Grants {
         // A grant without further uses is kept only if it binds a sender key.
         let is_kept = until > now.wall && (uses != Some(0) || sender.is_some());
         let new = Remembered { sender, uses, until, decision_id, policy_version };
-        if is_kept && !store.put(&binding.key, new, now).await? && decision.permit {
+        if is_kept && !self.put(store, binding, new, now).await? && decision.permit {
             return Err(mismatch());
         }
         Ok(if decision.permit { Verdict::Granted(basis) } else { Verdict::Denied(basis) })
     }
+
+    /// Writes the entries of a decision. Returns `false` if a grant is bound to a different sender key.
+    async fn put<S: Store>(&self, store: &S, binding: &Binding, new: Remembered, now: Now) -> Result<bool> {
+        if let Some(uses) = new.uses {
+            // Bind the sender key first, so that the loser of a race between two keys stores no uses.
+            let bound = Remembered { uses: Some(0), decision_id: None, policy_version: None, ..new };
+            let is_bound = store.put(&binding.key, bound, now).await?;
+            if !is_bound || uses == 0 {
+                return Ok(is_bound);
+            }
+        }
+        store.put(&self.decision_key(binding), new, now).await
+    }
+
+    fn decision_key(&self, binding: &Binding) -> Key {
+        Key::of("decision", &[Some(&self.source.to_hex()), Some(&binding.key.to_hex()), binding.namespace.as_deref()])
+    }
+}
+
+/// Hashes the settings that select a policy or change the requests to it. That includes the service's identity, since
+/// a PDP can serve several policies at one URL and choose by credential.
+fn pdp_identity(pdp: &PdpSettings) -> Key {
+    // The selected claims are already part of each binding.
+    let PdpSettings { url, credential, token_scope, token_audience, has_opaque_ids, subject_claims: _ } = pdp;
+    let identity = credential.as_ref().map(|credential| match credential {
+        PdpCredential::Token(token) => Key::of("pdp-token", &[Some(token.expose_secret())]).to_hex(),
+        PdpCredential::Client { id, token_url, .. } => {
+            Key::of("pdp-client", &[Some(id), Some(&token_url.to_string())]).to_hex()
+        }
+    });
+    let url = format!("{}{}", url.origin(), url.join("/"));
+    let id_format = has_opaque_ids.then_some("sha256");
+    Key::of("pdp", &[Some(&url), identity.as_deref(), token_scope.as_deref(), token_audience.as_deref(), id_format])
 }
 
 fn mismatch() -> Error {

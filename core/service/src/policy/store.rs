@@ -13,6 +13,7 @@ mod decision;
 mod locks;
 mod memory;
 mod openbao;
+mod queue;
 mod sweep;
 
 use std::future::Future;

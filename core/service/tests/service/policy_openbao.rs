@@ -1,6 +1,9 @@
 //! The OpenBao-backed store, on virtual time against the server model: races across ten processes, lost responses,
 //! window boundaries at midnight, the required policy, and cleanup.
 
+mod combined;
+mod services;
+
 use crate::support::{as_root, scenario};
 
 use std::cell::RefCell;

@@ -16,18 +16,31 @@ pub(super) struct Locks(Mutex<BTreeMap<String, SharedRequest>>);
 /// A guard that releases the lock when dropped.
 pub(super) struct Lock<'a> {
     locks: &'a Locks,
-    name: &'a str,
+    pub name: &'a str,
     requester: Requester,
     /// Whether the lock was contended, in which case the document may have changed.
     pub has_waited: bool,
+    /// The monotonic time at which the limit passes. Waiting counts towards it, so a long wait leaves one attempt.
+    pub end: Duration,
 }
 
 impl Locks {
     /// Acquires the lock for `name`. Returns `None` if that takes longer than `limit`.
     pub async fn lock<'a, H: Host>(&'a self, host: &H, name: &'a str, limit: Duration) -> Option<Lock<'a>> {
+        self.lock_unless(host, name, limit, || false).await
+    }
+
+    /// Like [`Locks::lock`], but also returns `None` once `is_done` reports that another holder has done the work.
+    pub async fn lock_unless<'a, H: Host>(
+        &'a self,
+        host: &H,
+        name: &'a str,
+        limit: Duration,
+        is_done: impl Fn() -> bool,
+    ) -> Option<Lock<'a>> {
         let end = host.now().monotonic.saturating_add(limit);
         let mut has_waited = false;
-        loop {
+        while !is_done() {
             let now = host.now().monotonic;
             let (waiter, left) = {
                 let mut held = self.held();
@@ -35,7 +48,8 @@ impl Locks {
                 match request.in_flight(now) {
                     Some(request) => request,
                     None => {
-                        return Some(Lock { locks: self, name, requester: request.begin(now, limit), has_waited });
+                        let requester = request.begin(now, limit);
+                        return Some(Lock { locks: self, name, requester, has_waited, end });
                     }
                 }
             };
@@ -45,6 +59,7 @@ impl Locks {
             has_waited = true;
             waiter.wait(host, left.min(end.saturating_sub(now))).await;
         }
+        None
     }
 
     fn held(&self) -> MutexGuard<'_, BTreeMap<String, SharedRequest>> {

@@ -14,7 +14,8 @@
 //! ```
 //!
 //! This is format 1, which every later version must read. `kind` is `used`, `grant` or `denial`, and `sender` is the
-//! hash of the caller's DPoP key or certificate. Hashes are SHA-256.
+//! hash of the caller's DPoP key or certificate. Hashes are SHA-256. [`Grants`](crate::policy::Grants) chooses the
+//! keys in `grants`.
 //!
 //! `writer` is random for each operation. Without it, two processes racing for the last use would write identical
 //! documents, and one that lost its response would mistake the other's write for its own.
@@ -38,7 +39,8 @@ use baokit_core::{Client, Code as CoreCode, Host, Now, ReadOptions, SecretValue}
 use base16ct::lower;
 use serde::{Deserialize, Serialize};
 
-use super::locks::Locks;
+use super::locks::{Lock, Locks};
+use super::queue::{Previous, Queues, Update};
 use super::sweep::Sweeper;
 use super::{Remembered, Store, Taken, decision};
 use crate::error::{Code, Error, Result};
@@ -65,8 +67,9 @@ impl Folder {
     }
 }
 
-/// The limits for retrying after a check-and-set conflict.
-const MAX_ATTEMPTS: u32 = 20;
+/// The limits for retrying after a check-and-set conflict, within the client's deadline. When `n` processes keep
+/// updating one grant, only about one attempt in `n` succeeds.
+const MAX_ATTEMPTS: u32 = 100;
 const MAX_BACKOFF_MS: u64 = 40;
 
 const MALFORMED: &str = "a store entry is malformed or was written by another application";
@@ -83,6 +86,7 @@ const CONTENDED: &str = "too many requests are updating the same store entry";
 /// ```
 ///
 /// A DPoP proof costs one write, a request with a grant one read and one write, and a single-use token two writes.
+/// Concurrent requests in one process share the read and the write of a grant.
 /// Expired entries are deleted during later writes. Grants and denials last at most an hour. A few minutes of clock
 /// skew between processes is tolerated.
 ///
@@ -97,6 +101,7 @@ pub struct OpenBaoStore<H> {
     found: OnceLock<Mount>,
     sweeper: Sweeper,
     locks: Locks,
+    queues: Queues,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -184,6 +189,7 @@ impl<H: Host> OpenBaoStore<H> {
             found: OnceLock::new(),
             sweeper: Sweeper::default(),
             locks: Locks::default(),
+            queues: Queues::default(),
         })
     }
 
@@ -229,26 +235,43 @@ impl<H: Host> OpenBaoStore<H> {
         }
     }
 
-    /// Updates one document atomically. `step` returns the result and the new document, if any, and is called again
-    /// after a conflict. `seen` is the assumed current state, which saves the first read.
+    /// Applies `update` to the decision at `path`, in one write with the other updates that wait for it.
+    async fn update(&self, path: &str, update: Update, now: Now) -> Result<Previous> {
+        let ticket = self.queues.join(path, update, now.wall);
+        let is_done = || ticket.result().is_some();
+        let lock = self.locks.lock_unless(self.client.host(), path, self.client.settings().deadline(), is_done).await;
+        // Another thread may have applied the update just before it released the lock.
+        if let Some(lock) = lock.filter(|_| !is_done()) {
+            let batch = ticket.batch();
+            let results = self
+                .change(&lock, None, |document, is_in_doubt| {
+                    let (results, changed) = batch.apply(decision_of(document)?.as_ref(), is_in_doubt);
+                    Ok((results, changed.map(Document::of)))
+                })
+                .await?;
+            batch.complete(results);
+        }
+        ticket.result().cloned().ok_or_else(|| store_error(CONTENDED))
+    }
+
+    /// Updates the locked document atomically. `seen` is its assumed state, which saves the first read.
+    ///
+    /// `step` returns the result and the new document, if any, and is called again after a conflict. Its second
+    /// argument is `true` if an earlier attempt may have been written.
     async fn change<T>(
         &self,
-        path: &str,
+        lock: &Lock<'_>,
         seen: Option<Snapshot>,
-        step: impl Fn(Option<&Document>) -> Result<(T, Option<Document>)>,
+        step: impl Fn(Option<&Document>, bool) -> Result<(T, Option<Document>)>,
     ) -> Result<T> {
         let host = self.client.host();
-        // Waiting for the lock counts towards the deadline, so a long wait leaves only one attempt.
-        let started = host.now().monotonic;
-        let is_late = || host.now().monotonic.saturating_sub(started) >= self.client.settings().deadline();
-        let Some(lock) = self.locks.lock(host, path, self.client.settings().deadline()).await else {
-            return Err(store_error(CONTENDED));
-        };
+        let path = lock.name;
         let mut bytes = [0; 16];
         // Writer IDs must be unique, or two processes could each mistake the other's write for their own.
         host.try_random(&mut bytes).map_err(|_| store_error("the system has no source of randomness"))?;
         let writer = lower::encode_string(&bytes);
         let (mut before, mut seen) = (None, seen.filter(|_| !lock.has_waited));
+        let mut is_in_doubt = false;
         for attempt in 1..=MAX_ATTEMPTS {
             let Snapshot { document, version } = match seen.take() {
                 Some(seen) => seen,
@@ -260,7 +283,7 @@ impl<H: Host> OpenBaoStore<H> {
                 // An earlier attempt succeeded, but its response was lost.
                 return Ok(response);
             }
-            let (response, next) = step(document.as_ref())?;
+            let (response, next) = step(document.as_ref(), is_in_doubt)?;
             let Some(next) = next else { return Ok(response) };
             let value = serde_json::to_value(Document { writer: writer.clone(), ..next });
             let value = SecretValue::from(value.map_err(|_| store_error("an entry can't be serialised as JSON"))?);
@@ -273,9 +296,10 @@ impl<H: Host> OpenBaoStore<H> {
                 Ok(_) => return Ok(response),
                 // Another writer won, or the outcome is unknown. The next read resolves both cases.
                 Err(error) if matches!(error.code(), CoreCode::CasConflict | CoreCode::Indeterminate) => {
-                    if is_late() {
+                    if host.now().monotonic >= lock.end {
                         return Err(failed(&error));
                     }
+                    is_in_doubt |= error.code() == CoreCode::Indeterminate;
                     before = Some(response);
                     self.back_off(attempt).await;
                 }
@@ -295,8 +319,10 @@ impl<H: Host> OpenBaoStore<H> {
 
     /// Records a use at `path`. Returns `false` if an unexpired use is already recorded.
     async fn use_once(&self, path: &str, until: Duration, now: Now) -> Result<bool> {
+        let lock = self.locks.lock(self.client.host(), path, self.client.settings().deadline()).await;
+        let lock = lock.ok_or_else(|| store_error(CONTENDED))?;
         // Assume that the document doesn't exist, which is almost always true, to save a read.
-        self.change(path, Some(Snapshot::default()), |document| match document {
+        self.change(&lock, Some(Snapshot::default()), |document, _| match document {
             Some(document) if document.kind != Kind::Used => Err(store_error(MALFORMED)),
             Some(document) if now.wall < document.until() => Ok((false, None)),
             _ => Ok((true, Some(Document::used(until)))),
@@ -354,30 +380,19 @@ impl<H: Host> Store for OpenBaoStore<H> {
         // Cap the lifetime at one window, since lookups go back only one window.
         new.until = new.until.min(now.wall.saturating_add(GRANTS.length()));
         let path = self.path(GRANTS, GRANTS.window(now.wall), key);
-        let is_put = self
-            .change(&path, None, |document| {
-                let may = decision::may_replace(decision_of(document)?.as_ref(), &new, now.wall);
-                Ok((may, may.then(|| Document::of(new.clone()))))
-            })
-            .await?;
+        let previous = self.update(&path, Update::Put(new.clone()), now).await?;
         self.sweep(GRANTS, now).await;
-        Ok(is_put)
+        Ok(decision::may_replace(previous.as_ref(), &new, now.wall))
     }
 
     async fn take_use(&self, key: &Key, sender: Option<&Key>, now: Now) -> Result<Taken> {
         let window = GRANTS.window(now.wall);
         for window in [window, window.saturating_sub(1)] {
-            let (exists, taken) = self
-                .change(&self.path(GRANTS, window, key), None, |document| {
-                    let old = decision_of(document)?;
-                    let (taken, rest) = decision::take(old.as_ref(), sender, now.wall);
-                    let exists = decision::unexpired(old.as_ref(), now.wall).is_some();
-                    Ok(((exists, taken), rest.map(Document::of)))
-                })
-                .await?;
+            let update = Update::TakeUse { sender: sender.copied() };
+            let previous = self.update(&self.path(GRANTS, window, key), update, now).await?;
             // The newer grant wins, even if it has no uses left.
-            if exists {
-                return Ok(taken);
+            if decision::unexpired(previous.as_ref(), now.wall).is_some() {
+                return Ok(decision::take(previous.as_ref(), sender, now.wall).0);
             }
         }
         Ok(Taken::Nothing)
