@@ -11,6 +11,7 @@ import org.baokit.BlockingKept;
 import org.baokit.KeptDataSource;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.annotation.Qualifier;
+import org.springframework.beans.factory.config.BeanFactoryPostProcessor;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnBooleanProperty;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
@@ -58,6 +59,13 @@ public final class BaokitDataSourceAutoConfiguration {
   private static final String PREFIX = "spring.datasource.";
 
   BaokitDataSourceAutoConfiguration() {}
+
+  /** Runs before any bean, such as a migration, can use an inherited pool. */
+  @Bean
+  @Conditional(PropertyConditions.Credential.class)
+  static BeanFactoryPostProcessor baokitInheritedPoolCheck() {
+    return ChildContext::checkPool;
+  }
 
   /** Lazy, so that no user is created if the pool doesn't need one. */
   @Bean(CREDENTIAL)

@@ -52,6 +52,11 @@ final class ClientSettings {
   /** Returns the settings that have a property, by their names in the builder. */
   static Map<String, Object> read(ConfigurableEnvironment environment) {
     rejectUnknown(environment);
+    return bind(environment);
+  }
+
+  /** Like {@link #read}, but ignores unknown properties. */
+  static Map<String, Object> bind(ConfigurableEnvironment environment) {
     Binder binder = Binder.get(environment);
     Map<String, Object> settings = new HashMap<>();
     for (String name : settingNames()) {
@@ -74,7 +79,7 @@ final class ClientSettings {
         .toList();
   }
 
-  private static String property(String setting) {
+  static String property(String setting) {
     return "baokit." + setting.replace('_', '-');
   }
 

@@ -23,12 +23,18 @@ final class ImportedSecret extends EnumerablePropertySource<SecretLocation> {
     }
   }
 
-  /** Returns the importer that all of the environment's imports share. */
+  /** Returns the importer that all of the application's own imports share, or else a parent's. */
   static Optional<SecretImporter> importer(ConfigurableEnvironment environment) {
+    return importers(environment).stream().findFirst();
+  }
+
+  /** Returns the importers of the application and of its parents. */
+  static List<SecretImporter> importers(ConfigurableEnvironment environment) {
     return environment.getPropertySources().stream()
         .filter(ImportedSecret.class::isInstance)
         .map(source -> ((ImportedSecret) source).importer)
-        .findFirst();
+        .distinct()
+        .toList();
   }
 
   @Override
