@@ -363,6 +363,8 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         self.check_rules(&caller, access)?;
         let Some(pdp) = &self.pdp else { return Ok((caller, Basis::default(), None)) };
         let binding = Binding::new(self.guard.tenant(), &caller, access.purpose, access.resource.as_str());
+        let namespace = self.client_of(&access.resource).and_then(|client| client.settings().namespace());
+        let binding = binding.in_namespace(namespace);
         let found = self.grants.find(&self.store, &binding, self.host.now()).await?;
         match &found {
             Some(Verdict::Granted(_)) => self.audit.metrics().grant_hit(),

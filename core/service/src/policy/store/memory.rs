@@ -198,15 +198,6 @@ impl MemoryStore {
     pub fn sharing_replay_records(&self) -> Self {
         Self { used: self.used.clone(), decisions: Mutex::default(), capacity: self.capacity }
     }
-
-    /// Returns `true` if dropping the store would allow a used proof or token to be replayed.
-    #[must_use]
-    pub fn has_replay_records(&self, now: Now) -> bool {
-        let mut used = lock(&self.used);
-        used.proofs.sweep(now);
-        used.tokens.sweep(now);
-        !(used.proofs.table.entries.is_empty() && used.tokens.table.entries.is_empty())
-    }
 }
 
 fn lock<T>(table: &Mutex<T>) -> MutexGuard<'_, T> {
