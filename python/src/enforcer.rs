@@ -84,6 +84,12 @@ impl Enforcer {
         Ok(Self { enforcer, process: std::process::id() })
     }
 
+    /// Returns `False` for a client of a Secrets API, whose enforcer can only authorize.
+    #[staticmethod]
+    fn can_read_with(client: &AsyncClient) -> bool {
+        !client.0.any().settings().is_via_secrets_api()
+    }
+
     /// Reads a secret or one key of it.
     fn read(
         &self,

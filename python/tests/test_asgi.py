@@ -220,6 +220,7 @@ def test_add_to_accepts_a_router(api: SecretsApi, outer: str, inner: str) -> Non
     with mock.patch.object(api, "finished") as finished, TestClient(app) as client:
         assert client.post(f"{outer}{inner}/api/secrets", json={"uri": URI, "value": "one"}).status_code == 200
         assert client.get(f"{outer}{inner}/api/secrets/value", params={"uri": URI}).json()["value"] == "one"
+        assert client.get(f"{outer}{inner}/api/secrets/value%0A", params={"uri": URI}).status_code == 404
     finished.assert_awaited_once()
 
 

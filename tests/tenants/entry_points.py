@@ -120,19 +120,24 @@ def in_fork(function: Callable[[], object]) -> object:
 
 
 class EntryPoints(ExitStack):
-    """Each public method takes a tenant's variables, and returns an entry point."""
+    """Each public method except `serve` takes a tenant's variables, and returns an entry point."""
 
     def __init__(self, identity: IdentityServer, folder: Path, caplog: pytest.LogCaptureFixture) -> None:
         super().__init__()
         self._identity, self._folder, self._caplog = identity, folder, caplog
         self._node: subprocess.Popen[str] | None = None
 
-    def binary(self, env: Env) -> EntryPoint:
-        audit, log = (self._folder / str(uuid4()) for _ in range(2))
+    def serve(self, env: Env) -> str:
+        """Starts `secrets-api`, and returns its URL."""
+        log = self._folder / str(uuid4())
         command = [os.environ.get("BAOKIT_SECRETS_API", TARGET / "debug" / "secrets-api")]
         output = self.enter_context(log.open("w"))
-        self._start(command, env=env | {"BIND": "127.0.0.1:0", "AUDIT_FILE": str(audit)}, log=output)
-        base = wait_for(lambda: log.read_text().rpartition("\n")[0].partition("listening on ")[2]).split()[0]
+        self._start(command, env=env | {"BIND": "127.0.0.1:0"}, log=output)
+        return wait_for(lambda: log.read_text().rpartition("\n")[0].partition("listening on ")[2]).split()[0]
+
+    def binary(self, env: Env) -> EntryPoint:
+        audit = self._folder / str(uuid4())
+        base = self.serve(env | {"AUDIT_FILE": str(audit)})
 
         def run(call: Call) -> tuple[object, list[Json]]:
             known = audit.read_text().count("\n")

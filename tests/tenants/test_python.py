@@ -9,11 +9,12 @@ import pickle
 import weakref
 from collections import ChainMap
 from collections.abc import Callable
+from pathlib import Path
 from unittest import mock
 from uuid import UUID
 
 import pytest
-from entry_points import DENIED, SECRET, Call, Env, in_fork, outcome, send
+from entry_points import DENIED, SECRET, Call, EntryPoints, Env, in_fork, outcome, send
 from identity import IdentityServer, Json, SigningKey
 from test_entry_points import ADMINS
 
@@ -150,6 +151,38 @@ def test_one_tenant_may_change_the_environment_before_and_clear_it_after_the_fir
     assert [read(it, claims) for it in (VaultService(), service) for claims in (admin, None)] == ["acme", DENIED] * 2
 
 
+def test_new_client_keeps_the_checks_that_the_shared_client_enforces(clients: dict[str, Env]) -> None:
+    os.environ.update(clients["acme"], SECRETS_POLICY=ADMINS)
+    assert read(VaultService()) == DENIED
+    os.environ.clear()
+    assert read(with_strategy(clients["acme"])) == REFUSED
+    assert read(VaultService(strategies={"openbao": OpenBaoVaultStrategy(), "azure": mock.Mock()})) == REFUSED
+    assert read(VaultService(env=clients["acme"])) == "acme"
+
+
+@pytest.mark.parametrize("name", ["TENANT_ID", "OPENBAO_NAMESPACE"])
+def test_env_of_another_tenant_than_the_client_is_rejected(clients: dict[str, Env], name: str) -> None:
+    acme = AsyncClient.from_env(clients["acme"] | {"SECRETS_POLICY": ADMINS})
+    env = clients["acme"] | {name: "globex"}
+    assert read(VaultService(strategies={"openbao": OpenBaoVaultStrategy(acme)}, env=env)) == REFUSED
+    assert outcome(RotationController(acme, env=env).rotate_kvv2(SECRET, "acme")) == REFUSED
+
+
+def test_env_may_name_the_clients_tenant_in_another_way(clients: dict[str, Env]) -> None:
+    client = AsyncClient.from_env(clients["acme"], tenant_id="globex", namespace="globex")
+    assert [read(VaultService(client=client, env=env)) for env in ({}, *clients.values())] == ["globex"] * 3
+
+
+def test_strategy_may_read_through_a_secrets_api(
+    clients: dict[str, Env], identity: IdentityServer, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    os.environ["SECRETS_POLICY"] = ADMINS
+    with EntryPoints(identity, tmp_path, caplog) as entry_points:
+        client = AsyncClient.via_secrets_api(entry_points.serve(clients["acme"]), lambda: "unused", allowed_mounts=["secret"])
+        service = VaultService(strategies={"openbao": OpenBaoVaultStrategy(client)})
+        assert [read(service, claims) for claims in ({"sub": "ada", "scope": "admin"}, None)] == ["acme", DENIED]
+
+
 def test_check_that_is_enabled_too_late_is_an_error(clients: dict[str, Env]) -> None:
     os.environ.update(clients["acme"])
     assert read(VaultService()) == "acme"
@@ -187,6 +220,9 @@ def test_patched_strategy_or_client_is_still_called(clients: dict[str, Env]) -> 
             assert read(service) == "patched"
     with mock.patch.object(client, "read", return_value=mock.Mock(expose=lambda: "patched")):
         assert read(service) == "patched"
+        os.environ.update(clients["acme"])
+        with mock.patch("baokit.crudservice.shared_client", return_value=client):
+            assert read(VaultService(strategies={"openbao": OpenBaoVaultStrategy()})) == "patched"
 
 
 def test_strategies_bind_the_sender_and_audit_a_failed_read(
@@ -212,6 +248,8 @@ def test_pdp_receives_claims_of_python_types(clients: dict[str, Env], checks: En
     os.environ.update(clients["acme"] | checks, PDP_SUBJECT_CLAIMS="groups,org")
     assert read(VaultService(), identity.claims("ada", groups={"staff", "contractors"}, org=UUID(int=1))) == DENIED
     assert identity.questions[0]["subject"]["properties"] == {"groups": ["contractors", "staff"], "org": str(UUID(int=1))}
+    assert read(VaultService(), identity.claims("ada", scope=iter(["secrets.read"]), org={"units": {"sales"}})) == "acme"
+    assert identity.questions[1]["subject"]["properties"] == {"org": {"units": ["sales"]}}
 
 
 def test_client_is_released_with_its_enforcers(clients: dict[str, Env]) -> None:

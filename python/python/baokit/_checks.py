@@ -66,11 +66,15 @@ class CheckSource:
         self._verify(client, checks)
         if held is None:
             if self.snapshot is None:
-                sharing.require_inherited(checks)
+                sharing.require_enforced(checks)
+            else:
+                _require_same_tenant(client, checks)
             # An application may create a client for each request.
             logs_warnings = sharing.is_first(self._digest)
             enforcer = _Enforcer(client, self.snapshot, providers, sharing.used_tokens(), logs_warnings)
             held = enforcers.setdefault(key, _Held(enforcer, checks))
+            if self.snapshot is None:
+                sharing.note_enforced(client, checks)
         warn_if_events_are_lost()
         return held.enforcer
 
@@ -116,6 +120,14 @@ def _enforcers_of(client: AsyncClient) -> dict[object, _Held]:
     held: WeakKeyDictionary[_shared.Sharing, dict[object, _Held]]
     held = vars(client).get("_enforcers") or vars(client).setdefault("_enforcers", WeakKeyDictionary())
     return held.setdefault(_shared.current, {})
+
+
+def _require_same_tenant(client: AsyncClient, checks: _Checks) -> None:
+    """Fails if the variables of `checks` name a tenant or namespace that neither `client` nor its variables have."""
+    actual = _Checks({"TENANT_ID": client.settings["tenant_id"], "OPENBAO_NAMESPACE": client.settings["namespace"]})
+    if checks.tenant_changed_in(_Checks.of(client)) and (name := checks.tenant_changed_in(actual)):
+        reason = "it differs between env and the client, so one tenant's checks would guard another's secrets"
+        raise setting_error(name, reason, "create the client, and that of each strategy, from the same variables")
 
 
 def _updated(baseline: _Baseline) -> _Baseline:

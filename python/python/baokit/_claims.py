@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from enum import Enum
 from uuid import UUID
 
@@ -50,7 +50,9 @@ def _plain(value: object) -> object:
     if isinstance(value, set | frozenset):
         # A permit is stored under its claims, so their order must be the same in every process.
         return sorted(map(_plain, value), key=str)
-    if isinstance(value, Collection) and not isinstance(value, str | bytes | Mapping):
+    if isinstance(value, Mapping):
+        return {name: _plain(item) for name, item in value.items()}
+    if isinstance(value, Collection | Iterator) and not isinstance(value, str | bytes):
         return [_plain(item) for item in value]
     return value
 

@@ -15,5 +15,5 @@ def baokit_server():
         url = server.url
         yield server
         shared = sys.modules.get("baokit._shared")
-        if shared and shared.current.uses(url):
+        if shared and shared.current.needs_reset_after(url):
             shared.set_shared_client(None)

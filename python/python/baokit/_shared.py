@@ -27,6 +27,7 @@ class Sharing:
         # Whether objects were created while `os.environ` named different tenants.
         self.has_several_tenants = False
         self._newest_tenant = _Checks({})
+        self._shared_checks = _Checks({})
         # By a digest of their variables. After a fork, each of them opens its own connections and keeps its observer.
         self._clients: dict[bytes, AsyncClient] = {}
         self._from_environ: WeakSet[AsyncClient] = WeakSet()
@@ -79,12 +80,18 @@ class Sharing:
             self.has_several_tenants = True
         self._newest_tenant = checks
 
-    def require_inherited(self, checks: _Checks) -> None:
-        """Records the checks of `os.environ`. Fails if they lack one that a parent process enforced before it forked."""
-        for process, inherited in list(self._checks.items()):
-            if process != os.getpid() and (name := inherited.missing_in(checks)):
+    def require_enforced(self, checks: _Checks) -> None:
+        """Fails if the checks of `os.environ` lack one that is enforced for the shared client, or was before a fork."""
+        inherited = [it for process, it in list(self._checks.items()) if process != os.getpid()]
+        for enforced in (self._shared_checks, *inherited):
+            if name := enforced.missing_in(checks):
                 raise changed_error(name)
+
+    def note_enforced(self, client: AsyncClient, checks: _Checks) -> None:
+        """Records that the checks of `os.environ` are enforced for `client`."""
         self._checks[os.getpid()] = checks
+        if client is self.supplied or self.has_created(client):
+            self._shared_checks = checks
 
     def used_tokens(self) -> _UsedTokens:
         """Returns this process's used tokens. They outlive clients, so that a new client accepts none of them again."""
@@ -103,10 +110,10 @@ class Sharing:
         if self.is_first(message):
             logging.getLogger("baokit").warning(message)
 
-    def uses(self, url: str) -> bool:
-        """Returns `True` if one of the clients has this node."""
-        clients = filter(None, [self.supplied, *self._clients.values()])
-        return any(url in client.settings["nodes"] for client in clients)
+    def needs_reset_after(self, url: str) -> bool:
+        """Returns `True` if a client has this test server's node, or if there are no clients, but possibly used tokens."""
+        clients = list(filter(None, [self.supplied, *self._clients.values()]))
+        return not clients or any(url in client.settings["nodes"] for client in clients)
 
 
 current = Sharing(None)

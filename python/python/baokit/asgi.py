@@ -158,7 +158,11 @@ class _Route:
 
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
         rest = scope["path_params"].get("path")
-        await self._api({**scope, "root_path": "", "path": _BASE if rest is None else f"{_BASE}/{rest}"}, receive, send)
+        path = _BASE if rest is None else f"{_BASE}/{rest}"
+        # Starlette's routes ignore a final line break, but a proxy or middleware that guards a path doesn't.
+        if scope["path"].endswith("\n"):
+            path += "\n"
+        await self._api({**scope, "root_path": "", "path": path}, receive, send)
 
 
 class _Factory:

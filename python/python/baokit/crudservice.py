@@ -349,6 +349,7 @@ class VaultService:
 # What a strategy's read consists of, before any patch.
 _STRATEGY_READ = {name: inspect.getattr_static(OpenBaoVaultStrategy, name) for name in ("get_credentials", "_client", "_parse")}
 _CLIENT_READ = inspect.getattr_static(AsyncClient, "read")
+_SHARED_CLIENT = shared_client
 
 
 def _is_unmodified(strategy: Strategy, client: AsyncClient) -> bool:
@@ -358,6 +359,8 @@ def _is_unmodified(strategy: Strategy, client: AsyncClient) -> bool:
         and all(inspect.getattr_static(strategy, name, None) is original for name, original in _STRATEGY_READ.items())
         and strategy._own_client in (None, client)
         and inspect.getattr_static(client, "read") is _CLIENT_READ
+        and (strategy._own_client is not None or shared_client is _SHARED_CLIENT)
+        and _Enforcer.can_read_with(client)
     )
 
 
