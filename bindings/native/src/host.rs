@@ -187,7 +187,7 @@ impl Host for NativeHost {
         }
         let path = path.to_owned();
         // Avoid `tokio::fs`, whose internal buffers aren't zeroized.
-        run_blocking(move || read_credential(&path)).await
+        erased(run_blocking(move || read_credential(&path))).await
     }
 
     async fn send_identity(&self, request: IdentityRequest) -> Result<Response, Failure> {
@@ -208,7 +208,7 @@ impl Host for NativeHost {
 
     async fn sign(&self, text: &str) -> Result<String, Failure> {
         match &self.dpop_key {
-            Some(key) => key.sign(text).await,
+            Some(key) => erased(key.sign(text)).await,
             None => Err(Failure::new(FailureKind::NotSigned, "no DPoP key is configured")),
         }
     }
