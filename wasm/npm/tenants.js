@@ -31,6 +31,8 @@ export class Tenants {
   #replaced = new Map();
   /** The variables that any service has read. Deno may not permit reading the others. @type {Set<string>} */
   #names = new Set();
+  /** The sizes that `#names` had when services were created. There is usually only one. @type {Set<number>} */
+  #nameCounts = new Set();
   /** The service for requests without settings. It is never dropped. @type {{ env: Variables, entry: Entry } | undefined} */
   #default;
 
@@ -74,24 +76,28 @@ export class Tenants {
 
   /** @param {Variables} env */
   #find(env) {
-    return this.#entries.get(this.#keyOf(env)) ?? this.#create(env);
+    for (const count of this.#nameCounts) {
+      const entry = this.#entries.get(this.#keyOf(env, count));
+      if (entry) return entry;
+    }
+    return this.#create(env);
   }
 
   /**
-   * Returns a digest, so that no key contains a credential. Unset variables are left out, so that a key stays valid
-   * when another service adds to the names.
-   * @param {Variables} env
+   * Returns a digest, so that no key contains a credential. It covers the first `count` names, so that it stays valid
+   * when another service adds more.
+   * @param {Variables} env @param {number} count
    */
-  #keyOf(env) {
+  #keyOf(env, count) {
     const { value: read } = lookup(env);
     const settings = [];
-    for (const name of this.#names) {
+    for (const name of [...this.#names].slice(0, count)) {
       const value = read(name);
       if (value === undefined || value === null) continue;
       // A Worker's binding is an error only if this tenant's service reads it.
       settings.push(name, ["string", "number", "boolean"].includes(typeof value) ? String(value) : null);
     }
-    return digest(JSON.stringify(settings));
+    return digest(JSON.stringify([count, settings]));
   }
 
   /** @param {Variables} env */
@@ -113,7 +119,8 @@ export class Tenants {
         aws.text = lookup(copyAwsVariables(env)).text;
         for (const name of AWS_VARIABLES) track(name);
       }
-      return this.#add(new Entry(this.#keyOf(env), service, aws));
+      this.#nameCounts.add(this.#names.size);
+      return this.#add(new Entry(this.#keyOf(env, this.#names.size), service, aws));
     } catch (error) {
       close(service);
       throw error;

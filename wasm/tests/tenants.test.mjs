@@ -117,6 +117,14 @@ test("a new object for each request needs one login per tenant", async (t) => {
   assert.equal(logins(), 2);
 });
 
+test("a tenant keeps its login when another one reads a variable that it overrides", async (t) => {
+  const { logins, read } = await start(t);
+  const globex = { ...COMMON, VAULT_NAMESPACE: "globex" };
+  const acme = { ...globex, ...ACME };
+  assert.deepEqual([await read(acme), await read(globex), await read(acme), logins()], ["acme", "globex", "acme", 2]);
+  assert.deepEqual([await read(COMMON), await read(globex)], ["acme", "globex"]);
+});
+
 test("a used proof stays used when tenants take turns and credentials change", async (t) => {
   const { read } = await start(t);
   const key = makeKey("ES256");
