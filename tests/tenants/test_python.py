@@ -14,7 +14,7 @@ from unittest import mock
 from uuid import UUID
 
 import pytest
-from entry_points import DENIED, SECRET, Call, EntryPoints, Env, in_fork, outcome, send
+from entry_points import DENIED, SECRET, Call, EntryPoints, Env, Wrapped, in_fork, outcome, send
 from identity import IdentityServer, Json, SigningKey
 from test_entry_points import ADMINS
 
@@ -141,7 +141,7 @@ def test_loop_over_the_environment_serves_no_other_tenant(clients: dict[str, Env
 def test_one_tenant_may_change_the_environment_before_and_clear_it_after_the_first_call(
     clients: dict[str, Env], checks: Env
 ) -> None:
-    os.environ.update(clients["globex"] | checks)
+    os.environ.update(clients["acme"] | checks)
     service = VaultService()
     os.environ.clear()
     os.environ.update(clients["acme"], SECRETS_POLICY=ADMINS)
@@ -271,3 +271,29 @@ def test_service_can_be_copied_and_pickled(clients: dict[str, Env]) -> None:
 def test_env_must_be_a_mapping(env: Env) -> None:
     with pytest.raises(TypeError, match="env must be a mapping"):
         VaultService(env=env)
+
+
+def test_wrapped_strategy_reads_no_other_tenants_secret(clients: dict[str, Env]) -> None:
+    os.environ.update(clients["acme"])
+    acme, globex = (AsyncClient.from_env(env) for env in clients.values())
+    assert read(VaultService(strategies={"openbao": Wrapped(None)}, env=clients["globex"])) == REFUSED
+    assert read(VaultService(strategies={"openbao": Wrapped(globex)})) == REFUSED
+    assert read(VaultService(strategies={"openbao": Wrapped(acme)})) == "acme"
+
+
+def test_service_of_a_temporary_environment_serves_no_other_tenant(clients: dict[str, Env]) -> None:
+    os.environ.update(clients["acme"])
+    with mock.patch.dict(os.environ, clients["globex"]):
+        service = VaultService()
+    assert read(service) == REFUSED
+    set_shared_client(None)
+    assert read(service) == "acme"
+
+
+def test_subclass_needs_no_call_of_the_constructor(clients: dict[str, Env]) -> None:
+    class Own(VaultService):
+        def __init__(self) -> None:
+            self._strategies = self._client = None
+
+    os.environ.update(clients["acme"])
+    assert read(Own()) == "acme"

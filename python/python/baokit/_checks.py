@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import logging
 import os
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from contextvars import ContextVar
 from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
@@ -17,6 +19,8 @@ from ._baokit import _Checks, _Enforcer
 from ._environment import Snapshot, changed_error, setting_error
 
 _AUDIT = logging.getLogger("baokit.audit")
+# The URI that a strategy is reading, and the client for which that was authorized.
+_authorized: ContextVar[tuple[str, AsyncClient] | None] = ContextVar("baokit_authorized", default=None)
 
 
 class _Held(NamedTuple):
@@ -44,10 +48,7 @@ class CheckSource:
     def __init__(self, env: Mapping[str, str] | None = None) -> None:
         self.snapshot = None if env is None or env is os.environ else Snapshot(env)
         self.is_explicit = env is not None
-        self._baseline = None
-        if self.snapshot is None:
-            self._baseline = _Baseline.take()
-            _shared.current.note_tenant(self._baseline.checks)
+        self._baseline = _Baseline.take() if self.snapshot is None else None
 
     def __reduce__(self) -> tuple[object, ...]:
         return CheckSource, (self.snapshot,), {"is_explicit": self.is_explicit}
@@ -133,13 +134,11 @@ def _require_same_tenant(client: AsyncClient, checks: _Checks) -> None:
 def _updated(baseline: _Baseline) -> _Baseline:
     """Returns a new baseline if the application may still change `os.environ`, as a `.env` file or a test does.
 
-    It may not in a forked worker, or if it has used `os.environ` to create objects for several tenants.
+    A forked worker may not, and switching to another tenant needs `set_shared_client`.
     """
-    sharing = _shared.current
-    is_reset = baseline.generation != sharing.generation
-    if baseline.process == os.getpid() and (is_reset or not sharing.has_several_tenants):
-        return _Baseline.take()
-    return baseline
+    now = _Baseline.take()
+    may_change = baseline.generation != now.generation or not baseline.checks.tenant_changed_in(now.checks)
+    return now if baseline.process == now.process and may_change else baseline
 
 
 def _dropped(earlier: _Checks, later: _Checks) -> str | None:
@@ -154,6 +153,28 @@ def _dropped_for(client: AsyncClient, checks: _Checks) -> str | None:
         return own.changed_in(checks)
     # `set_shared_client` is the documented way to have `os.environ` read again.
     return None if client is _shared.current.supplied else _dropped(own, checks)
+
+
+@contextmanager
+def authorized(uri: str, client: AsyncClient) -> Iterator[None]:
+    """Surrounds the read of a strategy that may wrap another one, and so hide its client."""
+    token = _authorized.set((uri, client))
+    try:
+        yield
+    finally:
+        _authorized.reset(token)
+
+
+def require_authorized_tenant(uri: str, reader: AsyncClient) -> None:
+    """Fails if `reader` would serve a read that was authorized for another tenant or namespace."""
+    authorized_uri, client = _authorized.get() or (None, reader)
+    if authorized_uri != uri or reader is client or type(reader) is not AsyncClient:
+        return
+    own, checked = reader.settings, client.settings
+    # One tenant may have a second client with the default ID.
+    if own["namespace"] != checked["namespace"] or len({own["tenant_id"], checked["tenant_id"]} - {"dev"}) > 1:
+        reason = "a wrapped strategy would read from another tenant or namespace than the one that was checked"
+        raise setting_error("client", reason, "pass the same client to the strategy and to VaultService")
 
 
 def warn_if_events_are_lost() -> None:

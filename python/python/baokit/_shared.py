@@ -24,9 +24,6 @@ class Sharing:
     def __init__(self, supplied: AsyncClient | None) -> None:
         self.supplied = supplied
         self.generation = next(_generations)
-        # Whether objects were created while `os.environ` named different tenants.
-        self.has_several_tenants = False
-        self._newest_tenant = _Checks({})
         self._shared_checks = _Checks({})
         # By a digest of their variables. After a fork, each of them opens its own connections and keeps its observer.
         self._clients: dict[bytes, AsyncClient] = {}
@@ -73,12 +70,6 @@ class Sharing:
     def has_created(self, client: AsyncClient) -> bool:
         """Returns `True` if `client` is the default for `os.environ`, now or earlier."""
         return client in self._from_environ
-
-    def note_tenant(self, checks: _Checks) -> None:
-        """Records the state of `os.environ` at the creation of an object."""
-        if self._newest_tenant.tenant_changed_in(checks):
-            self.has_several_tenants = True
-        self._newest_tenant = checks
 
     def require_enforced(self, checks: _Checks) -> None:
         """Fails if the checks of `os.environ` lack one that is enforced for the shared client, or was before a fork."""

@@ -33,7 +33,7 @@ from typing import Any, ParamSpec, Protocol, TypeVar
 
 from . import AsyncClient, BaokitError, Change, SecretUri
 from ._baokit import _Enforcer
-from ._checks import CheckSource
+from ._checks import CheckSource, authorized, require_authorized_tenant
 from ._environment import ClientVariables, setting_error
 from ._shared import set_shared_client, shared_client
 
@@ -150,6 +150,7 @@ class OpenBaoVaultStrategy(_OnClient):
     @_operation
     async def get_credentials(self, ref: str) -> dict[str, Any]:
         """Reads a secret. With a key (`secret/app#token`), the dict contains only that key."""
+        require_authorized_tenant(ref, self._client)
         uri = self._parse(ref)
         value = (await self._client.read(uri)).expose()
         return {uri.fragment: value} if uri.fragment else dict(value)
@@ -269,10 +270,12 @@ def _caller(execution_context: object) -> object:
     return getattr(getattr(execution_context, "request", None), "state", None)
 
 
-class _Checked(_OnClient):
+class _Checked:
+    _own_client: AsyncClient | None = None
+
     def __init__(self, client: AsyncClient | None = None, *, env: Mapping[str, str] | None = None) -> None:
         """`env` has the variables of the checks, and without `client`, those of the client. The default is os.environ."""
-        super().__init__(client)
+        self._own_client = client
         self._checks = CheckSource(env)
 
     @functools.cached_property
@@ -280,12 +283,11 @@ class _Checked(_OnClient):
         """The default for a subclass that doesn't call `__init__`."""
         return CheckSource()
 
-    @property
-    def _client(self) -> AsyncClient:
-        return self._own_client or self._checks.default_client()
+    def _checked_enforcer(self, providers: tuple[str, ...] = ()) -> _Enforcer:
+        return self._checks.enforcer(self._own_client or self._checks.default_client(), providers)
 
 
-class VaultService:
+class VaultService(_Checked):
     """Reads credentials from any provider.
 
     `strategies` maps provider names (the start of a URI) to strategies; the default is `openbao` only. `ttl` has no effect:
@@ -304,17 +306,15 @@ class VaultService:
         client: AsyncClient | None = None,
         env: Mapping[str, str] | None = None,
     ) -> None:
+        super().__init__(client, env=env)
         self._strategies = strategies
-        self._own_client = client
-        self._checks = CheckSource(env)
 
     @_operation
     async def get_credentials(self, uri: str, execution_context: object = None) -> Any:  # noqa: ANN401
         """Returns the plain value of the URI's key, or the whole secret as a dict if the URI has no key."""
         caller = _caller(execution_context)
         if self._strategies is None:
-            enforcer = self._checks.enforcer(self._own_client or self._checks.default_client())
-            return (await enforcer.read(uri, caller)).expose()
+            return (await self._checked_enforcer().read(uri, caller)).expose()
         provider = re.split(r"\W", uri.strip(), maxsplit=1)[0].lower()
         if provider not in self._strategies:
             raise VaultOperationError(f"there is no strategy for {provider!r}")
@@ -326,7 +326,8 @@ class VaultService:
         (decision,) = await enforcer.authorize([uri], "execute", caller)
         if not decision["permit"]:
             raise _Enforcer.denial()
-        found = await strategy.get_credentials(uri)
+        with authorized(uri, client):
+            found = await strategy.get_credentials(uri)
         return next(iter(found.values())) if "#" in uri else found
 
     def _client_for(self, strategies: Mapping[str, Strategy], provider: str) -> AsyncClient:
@@ -393,7 +394,7 @@ class RotationController(_Checked):
 
         Returns old_version (None for a new secret), new_version and resource_ref, which identifies the URI in audit events.
         """
-        return await self._checks.enforcer(self._client).rotate(uri, value, _caller(execution_context))
+        return await self._checked_enforcer().rotate(uri, value, _caller(execution_context))
 
 
 class SecretPolicyService(_Checked):
@@ -427,7 +428,7 @@ class SecretPolicyService(_Checked):
         return dict(zip(uris, await self._decide(uris, purpose, execution_context), strict=True))
 
     async def _decide(self, uris: list[str], purpose: str, execution_context: object) -> list[dict[str, Any]]:
-        enforcer = self._checks.enforcer(self._client, self._providers)
+        enforcer = self._checked_enforcer(self._providers)
         return await enforcer.authorize(uris, purpose, _caller(execution_context))
 
 
