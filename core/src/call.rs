@@ -17,7 +17,7 @@ pub(crate) mod response;
 pub(crate) mod secrets_api;
 pub(crate) mod size;
 pub(crate) mod status;
-mod time;
+pub(crate) mod time;
 pub(crate) mod wrapping;
 
 use std::sync::Arc;

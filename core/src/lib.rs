@@ -84,8 +84,8 @@ pub use observe::{OperationStats, Stats};
 pub use operation::sys::{Reply, Sys};
 pub use operation::{
     Apply, ApplyError, Certificate, CertificateRequest, Change, Client, Copied, CopyOptions, Created, DataKey,
-    Generator, Kept, Leased, MAX_BATCH, MAX_READS, Pages, Plaintext, ReadOptions, Rotated, Rotation, Scan, Search,
-    Transit, Watch, Watched,
+    Generator, Kept, Leased, MAX_BATCH, MAX_READS, Pages, Plaintext, ReadOptions, Rotated, Rotation, RotationStatus,
+    Scan, Search, Transit, Watch, Watched,
 };
 #[cfg(feature = "broken-rules")]
 pub use rules::Rule;

@@ -47,7 +47,7 @@ use crate::uri::tenant::TenantGuard;
 pub use engines::{Certificate, CertificateRequest, DataKey, Kept, Leased, MAX_BATCH, Plaintext, Transit};
 pub use kv::{
     Apply, ApplyError, Change, Copied, CopyOptions, Created, Generator, MAX_READS, Pages, ReadOptions, Rotated,
-    Rotation, Scan, Search, Watch, Watched,
+    Rotation, RotationStatus, Scan, Search, Watch, Watched,
 };
 
 /// How long an operation waits before it repeats a request.

@@ -92,7 +92,7 @@ impl<'a> SecretLocation<'a> {
 }
 
 /// The state of a version.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum VersionState {
     /// A readable version, with its data.
     Data(Secret),

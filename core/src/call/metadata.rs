@@ -16,8 +16,8 @@ use crate::http::Method;
 use crate::secret::json_object;
 
 /// OpenBao's limits for `custom_metadata`: the number of keys, and the size of each key and value.
-const MAX_KEYS: usize = 64;
-const MAX_KEY_BYTES: usize = 128;
+pub(crate) const MAX_KEYS: usize = 64;
+pub(crate) const MAX_KEY_BYTES: usize = 128;
 const MAX_VALUE_BYTES: usize = 512;
 
 /// The result of a metadata update.

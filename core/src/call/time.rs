@@ -18,6 +18,11 @@ pub(super) fn deserialize_timestamp<'de, D: Deserializer<'de>>(deserializer: D) 
 ///
 /// Returns `None` for any other format, an invalid date, or a time before the epoch.
 pub(super) fn parse_timestamp(text: &str) -> Option<Duration> {
+    parse_exact_timestamp(text).map(|time| Duration::from_secs(time.as_secs()))
+}
+
+/// Like [`parse_timestamp`], without rounding.
+pub(crate) fn parse_exact_timestamp(text: &str) -> Option<Duration> {
     // Reject an offset, a second `Z` and a dot without a fraction, all of which humantime would accept.
     text.strip_suffix('Z').filter(|time| !time.contains(['+', 'Z']) && !time.ends_with('.'))?;
     let (year, rest) = text.split_at_checked(4)?;
@@ -28,7 +33,7 @@ pub(super) fn parse_timestamp(text: &str) -> Option<Duration> {
     let early_year = if is_leap { 1972 } else { 1970 };
     let early = humantime::parse_rfc3339(&format!("{early_year}{rest}")).ok()?.duration_since(UNIX_EPOCH).ok()?;
     let skipped_days = days_before(year) - days_before(early_year);
-    Some(Duration::from_secs(early.as_secs() + skipped_days * 86_400))
+    Some(early + Duration::from_secs(skipped_days * 86_400))
 }
 
 /// Counts the days from the start of the year 1 to the start of `year`.

@@ -177,6 +177,15 @@ notices! {
         /// The key's URI; see [`Client::hide_names`](crate::Client::hide_names).
         uri: &'a str,
     },
+    /// A rotation published its staged value over a later change, because the target accepts only the staged value.
+    ///
+    /// If the change was more than a rollback of the credential, repeat it from the version that the message names.
+    RotationOverwrote = "ROTATION_OVERWROTE" {
+        /// The rotated URI; see [`Client::hide_names`](crate::Client::hide_names).
+        uri: &'a str,
+        /// The version that was replaced.
+        version: u64,
+    },
 }
 
 impl fmt::Display for Notice<'_> {
@@ -196,6 +205,11 @@ impl fmt::Display for Notice<'_> {
                 f,
                 "{uri}: the rotation created it, as it didn't exist; if the name is misspelt, the old value is still \
                  in use"
+            ),
+            Self::RotationOverwrote { uri, version } => write!(
+                f,
+                "{uri}: the staged value replaced version {version}, which the target rejects; check whether that \
+                 version had changes that you need"
             ),
             Self::KeysDropped { uri, version } => write!(
                 f,

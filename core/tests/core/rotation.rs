@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
 pub mod bao;
+pub mod target;
 use crate::scenario;
 
 use bao::{
@@ -81,6 +82,12 @@ fn next_rotation_finishes_or_abandons_interrupted_one_first() {
             }
             bao.wait(LEASE);
             let rotation = with_value(client.rotation(), next);
+            if bao.has_stage() && bao.version() == 1 {
+                // An applied rotation ends after it has published the staged value.
+                let result = bao.run(rotate(&client, &rotation, applied)).map(|done| done.operation_id);
+                let expected = if next.is_some() { Err(Code::CasConflict) } else { Ok(left.operation_id().to_owned()) };
+                assert_eq!((step, result.map_err(|error| error.code()), bao.version()), (step, expected, 2));
+            }
             let done = bao.run(rotate(&client, &rotation, applied)).unwrap();
             assert_eq!((step, done.operation_id.as_str()), (step, rotation.operation_id()));
             assert_eq!((step, bao.version(), bao.phase().as_deref()), (step, done.new_version, Some("finished")));

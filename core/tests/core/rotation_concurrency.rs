@@ -12,7 +12,7 @@ use scenario::SECOND;
 use serde_json::json;
 
 #[test]
-fn concurrent_write_causes_conflict_and_abandons_rotation() {
+fn concurrent_edit_abandons_rotation_unless_it_was_applied() {
     for is_applied in [false, true] {
         let (bao, database, client) = Bao::with_database();
         let applied = is_applied.then_some(&database);
@@ -25,7 +25,13 @@ fn concurrent_write_causes_conflict_and_abandons_rotation() {
             Action::Respond
         });
         let rotation = client.rotation();
-        assert_eq!(code(bao.run(rotate(&client, &rotation, applied))), Code::CasConflict);
+        let result = bao.run(rotate(&client, &rotation, applied));
+        if is_applied {
+            assert_eq!((result.unwrap().new_version, bao.has_stage()), (3, false));
+            assert_eq!(bao.data(), json!({"user": "ada", "password": database.password(), "more": 1}));
+            continue;
+        }
+        assert_eq!(code(result), Code::CasConflict);
         assert_eq!((bao.version(), bao.phase().as_deref(), bao.has_stage()), (2, Some("abandoned"), false));
         assert_eq!(database.password(), "old");
         let resumed = client.resume_rotation(rotation.operation_id());
@@ -46,9 +52,14 @@ fn other_writers_version_is_not_attributed_to_interrupted_rotation() {
                 return true;
             }
             let has_started = bao.phase().is_some();
+            let is_staged = bao.has_stage();
             bao.write(&json!({"user": "ada", "password": "old", "more": 1}));
             let client = bao.client();
             let result = bao.run(rotate(&client, &client.resume_rotation(rotation.operation_id()), applied));
+            if is_staged {
+                assert_eq!((step, result.unwrap().new_version, database.password()), (step, 3, bao.password()));
+                return false;
+            }
             let expected = if has_started { Code::CasConflict } else { Code::RotationUnknown };
             assert_eq!((step, code(result), bao.version()), (step, expected, 2));
             assert_eq!((step, database.password(), bao.has_stage()), (step, "old".to_owned(), false));

@@ -19,7 +19,7 @@ fn failed_apply_or_test_is_undone_and_secret_is_unchanged() {
         let error = bao.run(client.rotate_applied(PASSWORD, &client.rotation(), &database)).unwrap_err();
         assert_eq!(error.code(), Code::RotationFailed);
         assert!(error.to_string().contains(&format!("{step} failed: the database refuses")), "{error}");
-        assert_eq!((bao.version(), bao.has_stage(), bao.phase().as_deref()), (1, false, Some("abandoned")));
+        assert_eq!((bao.version(), bao.has_stage(), bao.phase().as_deref()), (1, true, Some("abandoned")));
         assert_eq!((database.password().as_str(), bao.password().as_str()), ("old", "old"));
         database.fails(&[]);
         let done = bao.run(client.rotate_applied(PASSWORD, &client.rotation(), &database)).unwrap();
@@ -48,7 +48,7 @@ fn failed_resume_does_not_rule_out_the_write_of_the_interrupted_call() {
     let (bao, database, client) = Bao::with_database();
     let rotation = client.rotation();
     let resumed = client.resume_rotation(rotation.operation_id());
-    for (call, failures) in [(&rotation, &["test", "undo"][..]), (&resumed, &["apply"])] {
+    for (call, failures) in [(&rotation, &["apply", "undo"][..]), (&resumed, &["apply"])] {
         database.fails(failures);
         assert_eq!(code(bao.run(client.rotate_applied(PASSWORD, call, &database))), Code::RotationFailed);
     }
@@ -59,7 +59,7 @@ fn failed_resume_does_not_rule_out_the_write_of_the_interrupted_call() {
 fn resume_that_runs_out_of_time_keeps_the_external_change() {
     let (bao, database, client) = Bao::with_database();
     let rotation = client.rotation();
-    database.fails(&["test", "undo"]);
+    database.fails(&["apply", "undo"]);
     bao.run(client.rotate_applied(PASSWORD, &rotation, &database)).unwrap_err();
     database.fails(&[]);
     database.takes(31 * SECOND);
@@ -115,7 +115,7 @@ fn denied_write_undoes_external_change_and_abandons_rotation() {
     let error = bao.run(client.rotate_applied(PASSWORD, &client.rotation(), &database)).unwrap_err();
     assert_eq!((error.code(), database.log()), (Code::PermissionDenied, vec!["apply", "test", "undo"]));
     assert_eq!(code(bao.run(client.rotate_with(PASSWORD, &client.rotation()))), Code::PermissionDenied);
-    assert_eq!((database.password().as_str(), bao.version(), bao.has_stage()), ("old", 1, false));
+    assert_eq!((database.password().as_str(), bao.version(), bao.has_stage()), ("old", 1, true));
     assert_eq!(bao.phase().as_deref(), Some("abandoned"), "no lease is left to wait for");
 }
 
@@ -172,9 +172,9 @@ fn rotation_overtaken_during_apply_makes_no_further_changes() {
         }
     }));
     assert_eq!(results[0].as_ref().unwrap_err().code(), Code::RotationInProgress);
-    // The second process finishes the expired rotation, then runs its own.
-    assert_eq!(results[1].as_ref().unwrap().new_version, 3);
-    assert_eq!((bao.version(), database.password()), (3, bao.password()));
+    // The second process finishes the expired rotation.
+    assert_eq!(results[1].as_ref().unwrap().new_version, 2);
+    assert_eq!((bao.version(), database.password()), (2, bao.password()));
     assert!(!database.log().contains(&"undo"));
 }
 
@@ -220,13 +220,15 @@ fn applied_rotation_is_not_discarded_by_rotation_without_apply() {
     assert_eq!((error.code(), bao.version()), (Code::RotationInProgress, 1));
     assert!(error.to_string().contains(left.operation_id()), "{error}");
     // Even with an explicit value, the interrupted rotation is finished first.
+    let result = bao.run(client.rotate_applied(PASSWORD, &client.rotation().value("given"), &database));
+    assert_eq!((code(result), bao.password()), (Code::CasConflict, database.password()));
     let done = bao.run(client.rotate_applied(PASSWORD, &client.rotation().value("given"), &database)).unwrap();
     assert_eq!((done.old_version, done.new_version, bao.password().as_str()), (2, 3, "given"));
     assert_eq!((database.password().as_str(), bao.has_stage()), ("given", false));
 }
 
 #[test]
-fn apply_is_undone_if_conflicting_version_was_pruned() {
+fn applied_value_is_published_if_conflicting_version_was_pruned() {
     let (bao, database, client) = Bao::with_database();
     bao.request("POST", "secret/metadata/app", r#"{"max_versions":1}"#);
     database.takes(2 * SECOND);
@@ -243,8 +245,8 @@ fn apply_is_undone_if_conflicting_version_was_pruned() {
             Ok(())
         }
     }));
-    assert!(results[0].is_err());
-    assert_eq!((database.password(), bao.has_stage()), ("old".to_owned(), false));
+    assert!(results[0].is_ok());
+    assert_eq!((database.password(), bao.has_stage()), (bao.password(), false));
 }
 
 #[test]
@@ -321,29 +323,30 @@ fn outage_during_resume_never_undoes_a_written_rotation() {
 }
 
 #[test]
-fn outage_during_resume_only_postpones_the_undo_after_a_conflict() {
+fn outage_during_resume_only_postpones_the_write_after_an_edit() {
     after_each_step(|step| {
         let (bao, database, _) = Bao::with_database();
         let (client, resumed) = killed_at_write(&bao, &database);
         bao.write(&json!({"user": "ada", "password": "old", "more": 1}));
         let (result, had_outage) = bao.run_with_outage(step, client.rotate_applied(PASSWORD, &resumed, &database));
-        assert!(result.is_err() && (database.password() == "old" || bao.has_stage()), "{step}");
+        assert!(database.password() == bao.password() || (result.is_err() && bao.has_stage()), "{step}");
 
         let result = bao.run(client.rotate_applied(PASSWORD, &resumed, &database));
-        assert_eq!((step, code(result), bao.version()), (step, Code::CasConflict, 2));
-        assert_eq!((step, database.password().as_str(), bao.has_stage()), (step, "old", false));
+        assert_eq!((step, result.unwrap().new_version, bao.version()), (step, 3, 3));
+        assert_eq!((step, database.password(), bao.has_stage()), (step, bao.password(), false));
         !had_outage
     });
 }
 
 #[test]
-fn first_rotation_is_undone_if_another_writer_creates_the_secret() {
+fn staged_value_replaces_a_written_one_that_the_database_rejects_with_a_warning() {
     let bao = Bao::empty();
     let database = Database::new(&bao);
     let (client, resumed) = killed_at_write(&bao, &database);
     bao.write(&json!({"password": "theirs"}));
-    assert_eq!(code(bao.run(client.rotate_applied(PASSWORD, &resumed, &database))), Code::CasConflict);
-    assert_eq!((database.password().as_str(), bao.password().as_str(), bao.has_stage()), ("", "theirs", false));
+    bao.run(client.rotate_applied(PASSWORD, &resumed, &database)).unwrap();
+    assert_eq!((database.password(), bao.version(), bao.has_stage()), (bao.password(), 2, false));
+    assert!(bao.world.notices()[0].starts_with("ROTATION_OVERWROTE"), "{:?}", bao.world.notices());
 }
 
 #[test]
@@ -378,7 +381,7 @@ fn rotation_whose_lease_expires_before_apply_leaves_the_database_to_its_successo
     bao.run(quick.rotate_applied(PASSWORD, &quick.rotation(), &database)).unwrap();
 
     assert_eq!(code(bao.run(suspended)), Code::RotationInProgress);
-    assert_eq!((bao.version(), database.password()), (3, bao.password()));
+    assert_eq!((bao.version(), database.password()), (2, bao.password()));
 }
 
 #[test]
@@ -436,7 +439,7 @@ fn processes_that_stage_concurrently_apply_the_same_value() {
     bao.kill_at(is_write, quick.rotate_applied(PASSWORD, &quick.resume_rotation(rotation.operation_id()), &database));
     let applied = database.password();
 
-    bao.run(suspended).unwrap();
+    assert_eq!(code(bao.run(suspended)), Code::RotationInProgress);
     bao.execute_hung();
     assert_eq!((bao.version(), bao.password(), database.password()), (2, applied.clone(), applied));
 }

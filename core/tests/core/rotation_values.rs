@@ -139,3 +139,20 @@ fn make_callback_builds_secret_from_old_and_generated_values() {
     assert_eq!(code(bao.run(client.rotate_with(PASSWORD, &rotation(&client, None)))), Code::InvalidValue);
     assert!(!format!("{:?}", client.rotation().value("canary")).contains("canary"));
 }
+
+#[test]
+fn generated_value_has_every_class_of_its_alphabet() {
+    let classes = ["abcdefghijklmnopqrstuvwxyz", "ABCDEFGHIJKLMNOPQRSTUVWXYZ", "7", "!#%+"];
+    let rare: String = ('\u{4e00}'..'\u{5e00}').chain("aZ7!".chars()).collect();
+    let bao = Bao::new();
+    let client = bao.client();
+    for (alphabet, length) in [(classes.concat(), 16), (rare, 7)] {
+        let generator = Generator::new().length(length).alphabet(&alphabet).unwrap();
+        for _ in 0..50 {
+            bao.run(client.rotate_with(PASSWORD, &client.rotation().generate(generator.clone()))).unwrap();
+            let password = bao.password();
+            assert!(classes.iter().all(|class| password.contains(|it| class.contains(it))), "{password}");
+            assert_eq!(password.chars().filter(|it| alphabet.contains(*it)).count(), length);
+        }
+    }
+}

@@ -1,7 +1,7 @@
 //! Copies and moves secrets. A move preserves the owner.
 
 use baokit_core::uri::SecretUri;
-use baokit_core::{Client, Code as CoreCode, Copied, Host};
+use baokit_core::{Client, Code as CoreCode, Copied, CopyOptions, Host};
 
 use super::owner::{stamp, stamp_change};
 use super::{OnBehalfOf, require_whole_secret};
@@ -19,10 +19,12 @@ pub(crate) async fn copy<H: Host>(
     behalf: OnBehalfOf<'_>,
 ) -> Result<Copied> {
     let (from, to) = (from.uri()?.uri(), to.uri()?.uri());
+    let mut options = CopyOptions::new().overwrite(overwrite);
     if moves {
         require_whole_secret(from)?;
+        options = options.for_move();
     }
-    let copied = client.copy(from.as_str(), to.as_str(), overwrite).await?;
+    let copied = client.copy_with(from.as_str(), to.as_str(), options).await?;
     if copied.old_version == 0 && !moves {
         // Stamp after copying, so that a missing source leaves no metadata behind. A failure here doesn't invalidate
         // the copy.

@@ -386,6 +386,18 @@ fn version_and_metadata_responses_omit_secret_values() {
 }
 
 #[test]
+fn move_is_refused_before_the_copy_during_an_applied_rotation() {
+    let service = Service::new(&[]);
+    let to = "openbao+kv2://secret/spare";
+    service.put("app", json!({"token": "canary-value"}));
+    service.put("app.baokit-stage", json!({"operation_id": "a", "value": "canary-value"}));
+    let record = r#"{"op":"a","base":1,"phase":"begun","until":0,"by":"b","of":0,"applied":true,"marks":[]}"#;
+    service.bao("POST", "secret/metadata/app", &json!({"custom_metadata": {"baokit_rotation": record}}));
+    assert_eq!(service.alice(&transfer("/api/secrets/move", APP, to, false)).error(), (409, "ROTATION_IN_PROGRESS"));
+    assert_eq!(service.alice(&transfer("/api/secrets/copy", APP, to, false)).ok()["new_version"], 1);
+}
+
+#[test]
 fn copy_and_move_write_latest_version_and_overwrite_only_on_request() {
     let service = Service::new(&[]);
     let (from, to) = (APP, "openbao+kv2://secret/spare");

@@ -14,7 +14,7 @@ use crate::host::Host;
 use crate::uri::{Provider, SecretPrefix, SecretUri};
 
 /// The maximum number of secrets whose metadata a search reads one by one, if it can't list the metadata in bulk.
-const MAX_METADATA_READS: usize = 1000;
+pub(super) const MAX_METADATA_READS: usize = 1000;
 
 /// How many folders a search lists before it may decide that a single scan would be cheaper.
 const SAMPLE_FOLDERS: usize = 20;
@@ -96,7 +96,7 @@ impl<H: Host> Operation<'_, H> {
     /// Returns all secrets below `folder` with their metadata, or `None` if they can't be fetched in bulk.
     ///
     /// Tries paged lists first: OpenBao can't page a scan, and a detailed scan of a large folder takes minutes.
-    async fn secrets_with_metadata(&self, folder: &Folder) -> Result<Items> {
+    pub(super) async fn secrets_with_metadata(&self, folder: &Folder) -> Result<Items> {
         match none_if_unavailable(self.walk(folder, ListDetail::Detailed, has_many_small_folders).await)? {
             // Don't trust an empty result: a server without detailed lists also returns nothing.
             Some(walk) if walk.is_complete && !walk.secrets.is_empty() => Ok(Some(walk.secrets)),

@@ -71,13 +71,14 @@ pub struct Copied {
 pub struct CopyOptions {
     pub(super) overwrite: bool,
     pub(super) all_versions: bool,
+    is_for_move: bool,
 }
 
 impl CopyOptions {
     /// Returns the default options.
     #[must_use]
     pub const fn new() -> Self {
-        Self { overwrite: false, all_versions: false }
+        Self { overwrite: false, all_versions: false, is_for_move: false }
     }
 
     /// Allows a destination that already has versions; the copy is added after them. The default is `false`.
@@ -92,6 +93,14 @@ impl CopyOptions {
     #[must_use]
     pub const fn all_versions(mut self, all_versions: bool) -> Self {
         self.all_versions = all_versions;
+        self
+    }
+
+    /// Makes a copy refuse the sources that a move refuses. The Secrets API moves with [`Client::delete_copied`].
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn for_move(mut self) -> Self {
+        self.is_for_move = true;
         self
     }
 }
@@ -188,7 +197,8 @@ impl<H: Host> Client<H> {
     /// ```
     ///
     /// # Errors
-    /// Those of [`Client::delete`]; [`Code::CasConflict`] if the source was recreated; [`Code::VersionNotAllowed`].
+    /// Those of [`Client::delete`]; [`Code::CasConflict`] if the source was recreated; [`Code::VersionNotAllowed`];
+    /// [`Code::RotationInProgress`], as for a move.
     pub async fn delete_copied(&self, from: impl AsRef<str>, copied: &Copied) -> Result<()> {
         let from = from.as_ref();
         let work = async {
@@ -224,7 +234,9 @@ impl<H: Host> Client<H> {
     ///
     /// # Errors
     /// Those of [`Client::copy`] and [`Client::delete`]; also [`CasConflict`](crate::Code::CasConflict) if the source
-    /// was recreated; [`VersionNotAllowed`](crate::Code::VersionNotAllowed).
+    /// was recreated; [`VersionNotAllowed`](crate::Code::VersionNotAllowed);
+    /// [`RotationInProgress`](crate::Code::RotationInProgress) if the source has an unfinished
+    /// [`rotate_applied`](Client::rotate_applied), or is the stage of one.
     pub async fn move_to(&self, from: impl AsRef<str>, to: impl AsRef<str>, overwrite: bool) -> Result<Copied> {
         self.move_with(from, to, CopyOptions::new().overwrite(overwrite)).await
     }
@@ -268,7 +280,7 @@ fn check_distinct(from: &SecretUri, to: &SecretUri) -> Result<()> {
 
 impl<H: Host> Operation<'_, H> {
     pub(super) async fn move_secret(&self, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<Copied> {
-        let copied = self.copy(from, to, options).await?;
+        let copied = self.copy(from, to, options.for_move()).await?;
         let deleted = self.delete_copied(from, &copied).await;
         let Err(error) = deleted else { return Ok(copied) };
         let Copied { source_version, new_version, older, .. } = copied;
@@ -287,6 +299,10 @@ impl<H: Host> Operation<'_, H> {
         let version = copied.source_version;
         let created = copied.created;
         let (held, run) = self.read_version(at, Some(version), Guarantee::Strong).await?;
+        // A rotation may have begun since the copy.
+        if let VersionState::Data(source) = &held {
+            self.require_movable(at, source).await?;
+        }
         match &held {
             // Another client has already deleted the only copied version.
             VersionState::Deleted { .. } | VersionState::Destroyed { .. } if copied.older.is_empty() => Ok(()),
@@ -313,6 +329,9 @@ impl<H: Host> Operation<'_, H> {
         let (held, run) = self.read_version(at, pin, Guarantee::Strong).await?;
         let created = held.observation().created;
         let source = require_data(held, at, from, pin).map_err(|error| self.annotate_error(&run, error))?;
+        if options.is_for_move {
+            self.require_movable(at, &source).await?;
+        }
         let mut sources = vec![source];
         let mut progress = Progress::new(self);
         if options.all_versions {

@@ -270,6 +270,11 @@ impl Bao {
         Some(record["phase"].as_str()?.to_owned())
     }
 
+    /// Replaces the custom metadata, as `bao kv metadata put` does.
+    pub fn erase_record(&self) {
+        self.request("POST", "secret/metadata/app", r#"{"custom_metadata":{"team":"payments"}}"#);
+    }
+
     pub fn has_stage(&self) -> bool {
         !self.request("GET", "secret/metadata/app.baokit-stage", "")["data"].is_null()
     }

@@ -87,11 +87,18 @@ pub(super) fn check(case: &Case<'_>) {
     finished(case, &written);
     for it in case.operations() {
         let Kind::Recorded(recorded) = &it.op.kind else { continue };
+        let is_by_this_call = |pos: &&usize| writer_of(case, **pos).is_some_and(|(by, _)| by == it.id);
+        if recorded.applied
+            && written.ids.keys().filter(is_by_this_call).filter(|pos| !is_late(case, **pos)).count() > 1
+        {
+            it.violate(Invariant::RotatedTwice, "one call published several versions");
+        }
         match &it.op.outcome {
             Outcome::Rotated { id, old, new, .. } => {
                 let is_it = |pos| written.is_for(pos, id) && case.is_version(pos, &it.op.key, *new);
-                // A call that first finishes another rotation must still create its own version afterwards.
-                if *new != old + 1 || id != recorded.id() || !(0..it.op.end_length).any(is_it) {
+                // Only an applied rotation ends after it has finished another. Others must create their own version.
+                let is_expected = id == recorded.id() || recorded.applied;
+                if *new != old + 1 || !is_expected || !(0..it.op.end_length).any(is_it) {
                     it.violate(Invariant::RotationLost, "no such version was written for this rotation");
                 }
             }

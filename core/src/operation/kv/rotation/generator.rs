@@ -1,4 +1,4 @@
-//! Generates new values from characters drawn uniformly from an alphabet.
+//! Generates new values from characters drawn at random from an alphabet.
 
 use zeroize::Zeroizing;
 
@@ -17,7 +17,12 @@ const MAX_LENGTH: usize = 4096;
 /// reveals a 16-bit hash of the value, so the value needs 80 bits of entropy to stay unguessable.
 const MIN_POSSIBLE_VALUES: f64 = (1_u128 << 80) as f64;
 
-/// Generates random strings for rotations.
+/// The classes that password rules require.
+const CLASSES: [fn(&char) -> bool; 4] =
+    [char::is_ascii_lowercase, char::is_ascii_uppercase, char::is_ascii_digit, char::is_ascii_punctuation];
+
+/// Generates random strings for rotations. Each contains every ASCII class that its alphabet has: lower case, upper
+/// case, digit and symbol.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -89,23 +94,46 @@ impl Generator {
 
     pub(super) fn generate<H: Host>(&self, host: &H) -> Result<SecretValue> {
         self.check()?;
-        let size =
-            u32::try_from(self.alphabet.len()).map_err(|_| Self::invalid_value_error("its alphabet is too large"))?;
-        // Rejection sampling avoids modulo bias.
-        let unbiased_limit = u32::MAX - u32::MAX % size;
-        // Allocate the maximum size up front: a reallocation would leave an unwiped copy behind.
-        let mut text = Zeroizing::new(String::with_capacity(self.length * 4));
-        let mut random = Zeroizing::new([0; 4]);
-        let mut remaining = self.length;
-        while remaining > 0 {
-            fill_random(host, random.as_mut_slice())?;
-            let number = u32::from_ne_bytes(*random);
-            let position = usize::try_from(number % size).unwrap_or_default();
-            if let Some(character) = self.alphabet.get(position).filter(|_| number < unbiased_limit) {
-                text.push(*character);
-                remaining -= 1;
+        // Allocate the full sizes up front: a reallocation would leave an unwiped copy behind.
+        let mut characters = Zeroizing::new(Vec::with_capacity(self.length));
+        for _ in 0..self.length {
+            characters.push(choose(host, &self.alphabet)?);
+        }
+        self.add_missing_classes(host, &mut characters)?;
+        let mut text = String::with_capacity(self.length * 4);
+        text.extend(characters.iter());
+        Ok(SecretValue::from(text))
+    }
+
+    /// Replaces one character for each missing class. Drawing again instead could take too long with a large alphabet.
+    fn add_missing_classes<H: Host>(&self, host: &H, characters: &mut [char]) -> Result<()> {
+        for is_member in CLASSES {
+            let members: Vec<_> = self.alphabet.iter().copied().filter(is_member).collect();
+            if members.is_empty() || characters.iter().any(is_member) {
+                continue;
+            }
+            let needed = CLASSES.map(|is_member| characters.iter().position(is_member));
+            let spare: Vec<_> = (0..characters.len()).filter(|position| !needed.contains(&Some(*position))).collect();
+            if let Some(character) = characters.get_mut(choose(host, &spare)?) {
+                *character = choose(host, &members)?;
             }
         }
-        Ok(SecretValue::from(std::mem::take(&mut *text)))
+        Ok(())
+    }
+}
+
+/// Returns one of `items`, each with the same probability.
+fn choose<H: Host, T: Copy>(host: &H, items: &[T]) -> Result<T> {
+    let size = u32::try_from(items.len()).ok().filter(|size| *size > 0).ok_or_else(|| Error::new(Code::Internal))?;
+    // Rejection sampling avoids modulo bias.
+    let unbiased_limit = u32::MAX - u32::MAX % size;
+    let mut random = Zeroizing::new([0; 4]);
+    loop {
+        fill_random(host, random.as_mut_slice())?;
+        let number = u32::from_ne_bytes(*random);
+        let position = usize::try_from(number % size).unwrap_or_default();
+        if let Some(item) = items.get(position).filter(|_| number < unbiased_limit) {
+            return Ok(*item);
+        }
     }
 }

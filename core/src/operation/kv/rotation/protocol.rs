@@ -1,4 +1,5 @@
-//! Records the intent and the outcome of a rotation. The steps in between are in [`super::steps`].
+//! Records the intent and the outcome of a rotation. The steps in between are in [`super::steps`], or with an external
+//! system in [`super::applied`].
 //!
 //! ```text
 //! strong read of the metadata ─► read of the data ─► intent (metadata_cas)
@@ -13,12 +14,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::apply::{Apply, StagingPath};
+use super::applied::AppliedRun;
+use super::apply::Apply;
 use super::record::{NextStep, Phase, RECORD_KEY, Record, Rotator, hash_fragment, next_step};
 use super::request::{Rotated, Rotation, random_id};
+use super::schedule::Schedule;
+use super::stage::StagingPath;
 use super::steps::{RotationOutcome, secret_data};
 use crate::call::kv2::{SecretLocation, VersionState};
-use crate::call::metadata::{MetadataChange, UpdateMode};
+use crate::call::metadata::{Metadata, MetadataChange, UpdateMode};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::operation::Operation;
@@ -31,7 +35,7 @@ use crate::secret::SecretValue;
 use crate::uri::SecretUri;
 
 /// The maximum number of attempts when other processes keep changing the metadata.
-const MAX_ROUNDS: usize = 8;
+pub(super) const MAX_ROUNDS: usize = 8;
 
 /// How long a call's lease on a rotation outlasts the operation's deadline. The lease keeps other processes from taking
 /// the rotation over.
@@ -45,6 +49,7 @@ pub(super) struct RotationRun<'a, H, A> {
     pub rotation: &'a Rotation,
     /// If the rotation also changes an external system: where the new value is staged, and the caller's [`Apply`].
     pub external: Option<(StagingPath, &'a A)>,
+    pub schedule: Schedule,
     /// A random ID for this call. The rotation record stores it to show who holds the lease.
     holder_id: String,
 }
@@ -60,6 +65,18 @@ pub(super) struct MetadataSnapshot {
 }
 
 impl MetadataSnapshot {
+    fn of(metadata: Option<Box<Metadata>>) -> Self {
+        match metadata.map(|metadata| metadata.into_versions()) {
+            Some(versions) => Self {
+                version: versions.metadata_version().unwrap_or_default(),
+                custom: versions.custom_metadata().clone(),
+                current: versions.current_version(),
+                supports_cas: Some(versions.metadata_version().is_some()),
+            },
+            None => Self { version: 0, custom: BTreeMap::new(), current: 0, supports_cas: None },
+        }
+    }
+
     /// Returns `true` if a rotation record may have been written and then overwritten between this snapshot and the
     /// later snapshot `now`.
     fn may_have_missed_record(&self, now: &Self) -> bool {
@@ -71,11 +88,14 @@ impl MetadataSnapshot {
 /// record may not have been written yet.
 pub(super) struct Intent {
     pub record: Record,
+    /// The record that the metadata held before.
+    pub replaced: Option<Record>,
     /// Whether this call starts the rotation, as opposed to resuming it.
     pub is_new: bool,
     /// The state of the secret's newest version, as it was read when this intent was prepared.
     pub held: VersionState,
     /// The new value, or `None` if the version that the rotation replaces (`record.base`) is no longer the newest.
+    /// With an external system, it is also `None` if the stage or the step `create` may supply the value.
     pub value: Option<SecretValue>,
 }
 
@@ -89,10 +109,54 @@ impl<'a, H: Host, A: Apply> RotationRun<'a, H, A> {
         let at = SecretLocation::from_uri(uri);
         let external = apply.map(|apply| Ok((StagingPath::for_secret(at)?, apply))).transpose()?;
         let holder_id = random_id(&operation.client.host)?;
-        Ok(Self { operation, uri, at, rotation, external, holder_id })
+        let schedule = Schedule::new(uri.fragment().as_deref(), rotation.period);
+        Ok(Self { operation, uri, at, rotation, external, schedule, holder_id })
     }
 
     pub async fn run(&self) -> Result<Rotated> {
+        if !self.is_scheduled() {
+            return self.acquire_and_run().await;
+        }
+        // Most scheduled calls aren't due. A plain read shows that without a strong read's Raft writes.
+        let found = MetadataSnapshot::of(self.operation.read_metadata(self.at, Guarantee::Configured).await?.0);
+        if found.supports_cas == Some(false) {
+            return Err(self.cas_unsupported_error());
+        }
+        let record = self.parse_record(&found)?;
+        if !self.is_due(&found, record.as_ref()) {
+            return Ok(self.not_due(&found));
+        }
+        // A timer may pass the same `Rotation` in each period. Its ID would return the last period's result forever.
+        let mut rotation = self.rotation.clone();
+        if record.is_some_and(|record| record.op == rotation.op) {
+            rotation.op = random_id(&self.operation.client.host)?;
+        }
+        let apply = self.external.as_ref().map(|(_, apply)| *apply);
+        RotationRun::new(self.operation, self.uri, &rotation, apply)?.acquire_and_run().await
+    }
+
+    /// Returns `true` if the call rotates only when that is due. A resume always completes its rotation.
+    fn is_scheduled(&self) -> bool {
+        self.schedule.period.is_some() && !self.rotation.resumes
+    }
+
+    fn is_due(&self, found: &MetadataSnapshot, record: Option<&Record>) -> bool {
+        let now = self.operation.client.host.now().wall;
+        !self.is_scheduled() || self.schedule.is_due(&found.custom, record, &self.holder_id, now)
+    }
+
+    fn not_due(&self, found: &MetadataSnapshot) -> Rotated {
+        let operation_id = self.rotation.op.clone();
+        Rotated {
+            operation_id,
+            old_version: found.current,
+            new_version: found.current,
+            is_recorded: true,
+            created: None,
+        }
+    }
+
+    async fn acquire_and_run(&self) -> Result<Rotated> {
         // Set if the last write of the record failed, but may have been applied: the intent that was sent, the metadata
         // version that it was based on, and the error.
         let mut last_attempt: Option<(Intent, u64, Error)> = None;
@@ -128,7 +192,9 @@ impl<'a, H: Host, A: Apply> RotationRun<'a, H, A> {
                 Some((_, version, error)) if version == found.version && error.code() == Code::Indeterminate => {
                     return Err(error);
                 }
-                _ => match self.next_step(record, is_first)? {
+                // Decide this in the snapshot whose version takes the lease, so that only one call per period passes.
+                _ if !self.is_due(&found, record.as_ref()) => return Ok(self.not_due(&found)),
+                _ => match self.next_step(record, is_first).await? {
                     NextStep::Finished(record) => return Ok(to_rotated(&record)),
                     // This rotation's record may have been written, finished by another process, and then overwritten
                     // by a later rotation. Starting again could write a second version.
@@ -143,7 +209,7 @@ impl<'a, H: Host, A: Apply> RotationRun<'a, H, A> {
             let was_first = std::mem::take(&mut is_first);
             let is_recorded =
                 self.operation.with_session(|session| session.rules.is_active(Rule::IntentIsRecordedFirst));
-            let written = if is_recorded { self.write_record(&found, &intent.record).await } else { Ok(()) };
+            let written = if is_recorded { self.write_record(&found, &intent.record, None).await } else { Ok(()) };
             match written {
                 Ok(()) => {
                     let version = found.version.saturating_add(u64::from(is_recorded));
@@ -151,7 +217,7 @@ impl<'a, H: Host, A: Apply> RotationRun<'a, H, A> {
                     let is_cas_support_unknown = found.supports_cas.is_none();
                     if is_cas_support_unknown && self.metadata().await.is_ok_and(|now| now.supports_cas == Some(false))
                     {
-                        self.record_outcome(found, Record { phase: Phase::Abandoned, ..intent.record }).await;
+                        self.record_outcome(found, Record { phase: Phase::Abandoned, ..intent.record }, None).await;
                         return self.rotate_without_record(self.cas_unsupported_error()).await;
                     }
                     if let Some(rotated) = self.run_to_completion(found, intent).await? {
@@ -175,7 +241,7 @@ impl<'a, H: Host, A: Apply> RotationRun<'a, H, A> {
         Err(self.error(Code::RotationInProgress, "other processes kept changing the metadata"))
     }
 
-    fn next_step(&self, record: Option<Record>, is_first: bool) -> Result<NextStep> {
+    async fn next_step(&self, record: Option<Record>, is_first: bool) -> Result<NextStep> {
         let rotator = Rotator {
             op: &self.rotation.op,
             resumes: self.rotation.resumes,
@@ -185,8 +251,39 @@ impl<'a, H: Host, A: Apply> RotationRun<'a, H, A> {
             applies: self.external.is_some(),
             has_value: self.rotation.given.is_some(),
         };
-        let next = next_step(record, rotator, self.operation.client.host.now().wall);
-        next.map_err(|error| error.about(self.at.key()))
+        match next_step(record.clone(), rotator, self.operation.client.host.now().wall) {
+            Ok(next) => Ok(next),
+            Err(error) => self.reopen(record).await?.map(NextStep::TakeOver).ok_or_else(|| error.about(self.at.key())),
+        }
+    }
+
+    /// Returns the record with which to resume a rotation that has failed or lost its record, if its value is still
+    /// staged. The target may have that value nevertheless.
+    async fn reopen(&self, stored: Option<Record>) -> Result<Option<Record>> {
+        let is_free = stored.as_ref().is_none_or(|record| record.phase != Phase::Begun);
+        let Some((staging, _)) = self.external.as_ref().filter(|_| is_free) else { return Ok(None) };
+        let own = self.new_record(0);
+        let stage = staging.read(self.operation, own.of, stored.as_ref()).await?;
+        let Some(staged) = stage.own.iter().find(|staged| staged.belongs_to(&own)) else { return Ok(None) };
+        let lost = Record { phase: Phase::Abandoned, base: staged.base.unwrap_or_default(), ..own };
+        let ended = stored.filter(|record| staged.belongs_to(record)).unwrap_or(lost);
+        Ok(Some(Record { phase: Phase::Begun, reopened: Some(ended.phase), ..ended }))
+    }
+
+    fn new_record(&self, base: u64) -> Record {
+        Record {
+            op: self.rotation.op.clone(),
+            base,
+            phase: Phase::Begun,
+            until: 0,
+            by: String::new(),
+            of: hash_fragment(self.uri.fragment().as_deref()),
+            applied: false,
+            marks: Vec::new(),
+            created: None,
+            undone: false,
+            reopened: None,
+        }
     }
 
     pub fn error(&self, code: Code, reason: impl Into<std::borrow::Cow<'static, str>>) -> Error {
@@ -205,15 +302,7 @@ impl<'a, H: Host, A: Apply> RotationRun<'a, H, A> {
             }
             result => result?.0,
         };
-        Ok(match metadata.map(|metadata| metadata.into_versions()) {
-            Some(versions) => MetadataSnapshot {
-                version: versions.metadata_version().unwrap_or_default(),
-                custom: versions.custom_metadata().clone(),
-                current: versions.current_version(),
-                supports_cas: Some(versions.metadata_version().is_some()),
-            },
-            None => MetadataSnapshot { version: 0, custom: BTreeMap::new(), current: 0, supports_cas: None },
-        })
+        Ok(MetadataSnapshot::of(metadata))
     }
 
     fn cas_unsupported_error(&self) -> Error {
@@ -229,6 +318,12 @@ impl<'a, H: Host, A: Apply> RotationRun<'a, H, A> {
     /// take over. For a generated value, a short hash (its mark) is added to the record, so that a later call can
     /// recognise the value. A caller-supplied value gets no mark, because the hash could help to guess it.
     async fn prepare_intent(&self, found: &MetadataSnapshot, unfinished: Option<Record>) -> Result<Intent> {
+        if self.is_scheduled() && !self.schedule.has_room(&found.custom) {
+            let reason = "its custom_metadata has no room for the record and the time of the rotation";
+            return Err(self
+                .error(Code::RequestRejected, reason)
+                .with_advice("remove keys that you don't need: the limit is 64"));
+        }
         let client = self.operation.client;
         let key = self.uri.fragment();
         let read = Read::for_base(self.at, key.as_deref(), WriteKind::Rotate.guarantee(key.is_some()));
@@ -240,102 +335,81 @@ impl<'a, H: Host, A: Apply> RotationRun<'a, H, A> {
             (held, run) = self.operation.read_version(self.at, None, Guarantee::Strong).await?;
         }
         let is_new = unfinished.is_none();
-        let mut record = unfinished.unwrap_or_else(|| Record {
-            op: self.rotation.op.clone(),
-            base: held.version(),
-            phase: Phase::Begun,
-            until: 0,
-            by: String::new(),
-            of: hash_fragment(self.uri.fragment().as_deref()),
-            applied: false,
-            marks: Vec::new(),
-            created: None,
-        });
+        let mut record = unfinished.unwrap_or_else(|| self.new_record(held.version()));
         let lease = client.timeout.saturating_add(LEASE_MARGIN);
         record.until = client.host.now().wall.saturating_add(lease).as_secs();
         record.by.clone_from(&self.holder_id);
         record.applied |= self.external.is_some();
         let mut value = None;
-        if held.version() == record.base {
+        if held.version() == record.base && (is_new || self.external.is_none()) {
             if is_new && self.rotation.must_exist {
                 held = require_existing(self.uri, held).map_err(|error| self.operation.annotate_error(&run, error))?;
             }
             record.created = Created::for_write(self.uri, &held);
-            let new = self.rotation.new_value(&client.host, self.uri, secret_data(&held))?;
-            if self.rotation.given.is_none() && !self.needs_staged_value(&record) {
-                record.add_mark(new.expose());
+            if !self.rotation.needs_create(self.uri) {
+                value = Some(self.rotation.new_value(&client.host, self.uri, secret_data(&held))?);
             }
-            value = Some(new);
         }
-        Ok(Intent { record, is_new, held, value })
+        if let Some(generated) = value.as_ref().filter(|_| self.rotation.given.is_none()) {
+            record.add_mark(generated.expose());
+        }
+        Ok(Intent { record, replaced: self.parse_record(found)?, is_new, held, value })
     }
 
-    /// Writes the record, if the metadata hasn't changed since `found` was read.
-    async fn write_record(&self, found: &MetadataSnapshot, record: &Record) -> Result<()> {
+    /// Writes the record, if the metadata hasn't changed since `found` was read. `stamp` is the `created_time` of the
+    /// version that the rotation has published.
+    pub async fn write_record(&self, found: &MetadataSnapshot, record: &Record, stamp: Option<&str>) -> Result<()> {
         self.operation.check_mount(self.at).await?;
-        let change = MetadataChange::new().custom(RECORD_KEY, record.to_json_string()?).merge_with(&found.custom);
+        let mut change = MetadataChange::new().custom(RECORD_KEY, record.to_json_string()?);
+        if let Some(stamp) = stamp.filter(|stamp| !stamp.is_empty() && self.schedule.has_room(&found.custom)) {
+            change = change.custom(&self.schedule.stamp_key, stamp);
+        }
+        let change = change.merge_with(&found.custom);
         self.operation.change_metadata_with_cas(self.at, &change, UpdateMode::Replace, Some(found.version)).await
     }
 
     /// Runs the rotation whose lease this call holds. Returns `None` if that was another process's rotation, which has
     /// now ended, so that this call can start its own.
     async fn run_to_completion(&self, found: MetadataSnapshot, intent: Intent) -> Result<Option<Rotated>> {
+        if let Some(external) = &self.external {
+            // Boxed so that it doesn't enlarge the future of every rotation.
+            return Box::pin(AppliedRun::new(self, external, found, intent).complete()).await;
+        }
         let record = intent.record.clone();
         let is_inherited = record.op != self.rotation.op;
-        // If this call resumes a rotation, the interrupted call may have sent a write that is yet to be applied.
-        let may_be_written = !intent.is_new && intent.value.is_some();
+        let fulfils_schedule = self.is_scheduled() && intent.value.is_some();
         let (phase, result) = match self.run_steps(intent).await {
-            RotationOutcome::Written => (Phase::Finished, Ok(())),
+            RotationOutcome::Written(time) => (Phase::Finished, Ok(time)),
             RotationOutcome::Abandoned(error) if error.code() == Code::Indeterminate => (Phase::Unclear, Err(error)),
-            RotationOutcome::Abandoned(error) if may_be_written && error.code() == Code::RotationFailed => {
-                (Phase::Unclear, Err(error))
-            }
             RotationOutcome::Abandoned(error) => (Phase::Abandoned, Err(error)),
             RotationOutcome::Unfinished(error) => return Err(error),
         };
-        if let Some((stage, _)) = &self.external
-            && !self.is_lease_expired(&record)
-        {
-            stage.remove(self.operation).await;
-        }
-        self.record_outcome(found, Record { phase, ..record.clone() }).await;
+        let stamp = result.as_ref().ok().and_then(Option::as_deref);
+        self.record_outcome(found, Record { phase, ..record.clone() }, stamp).await;
         match result {
+            Ok(_) if !is_inherited || fulfils_schedule => Ok(Some(to_rotated(&record))),
+            Err(error) if !is_inherited => Err(error),
             // This was another process's rotation. Its value may have leaked, so the caller still needs a new one.
-            Ok(()) if is_inherited => Ok(None),
-            Ok(()) => Ok(Some(to_rotated(&record))),
-            Err(error) if is_inherited && error.code() != Code::RotationFailed => Ok(None),
-            Err(error) => Err(error),
+            _ => Ok(None),
         }
     }
 
-    /// Returns `true` if `record` belongs to another process's rotation that can only be finished with the value that
-    /// it staged. That is the case if either rotation has a caller-supplied value, since only generated values are
-    /// interchangeable.
-    pub fn needs_staged_value(&self, record: &Record) -> bool {
-        record.op != self.rotation.op && (record.marks.is_empty() || self.rotation.given.is_some())
-    }
-
-    /// Returns `true` if the lease has expired, so another process may have taken over.
     pub fn is_lease_expired(&self, record: &Record) -> bool {
-        self.operation.client.host.now().wall.as_secs() >= record.until
-    }
-
-    /// Returns `true` if another process has taken over the rotation or recorded its outcome. `record` is this call's
-    /// record, and `theirs` is the record now in the metadata.
-    pub fn is_taken_over(&self, record: &Record, theirs: &Record) -> bool {
-        theirs.op != record.op || theirs.by != record.by || theirs.phase != Phase::Begun
+        record.is_expired(self.operation.client.host.now().wall)
     }
 
     /// Records the outcome. This is best effort, because the written version is the source of truth.
-    async fn record_outcome(&self, mut found: MetadataSnapshot, record: Record) {
+    pub async fn record_outcome(&self, mut found: MetadataSnapshot, record: Record, stamp: Option<&str>) {
         for _ in 0..MAX_ROUNDS {
-            match self.write_record(&found, &record).await {
+            match self.write_record(&found, &record, stamp).await {
                 Err(error) if matches!(error.code(), Code::CasConflict | Code::Indeterminate) => {}
                 _ => return,
             }
             let Ok(newer) = self.metadata().await else { return };
             match self.parse_record(&newer) {
-                Ok(Some(theirs)) if !self.is_taken_over(&record, &theirs) => found = newer,
+                Ok(Some(stored)) if !record.is_taken_over(&stored) => found = newer,
+                // The metadata was replaced meanwhile. Without the stamp, the next call would rotate again immediately.
+                Ok(None) if self.is_scheduled() && stamp.is_some() && newer.current > record.base => found = newer,
                 // The outcome is already recorded, or another rotation has started.
                 _ => return,
             }
@@ -343,10 +417,10 @@ impl<'a, H: Host, A: Apply> RotationRun<'a, H, A> {
     }
 
     /// Rotates without a record, because the token may not write one or the server doesn't version metadata. Fails with
-    /// `denied` if the rotation needs a record, because it is being resumed or changes an external system.
+    /// `denied` if the rotation needs a record, because it is resumed or scheduled, or changes an external system.
     async fn rotate_without_record(&self, denied: Error) -> Result<Rotated> {
         let Self { operation, uri, rotation, .. } = self;
-        if self.external.is_some() || rotation.resumes {
+        if self.external.is_some() || rotation.resumes || self.is_scheduled() {
             return Err(denied);
         }
         let purpose = if rotation.must_exist { WriteKind::RotateExisting } else { WriteKind::Rotate };
@@ -360,7 +434,7 @@ impl<'a, H: Host, A: Apply> RotationRun<'a, H, A> {
     }
 }
 
-fn to_rotated(record: &Record) -> Rotated {
+pub(super) fn to_rotated(record: &Record) -> Rotated {
     Rotated {
         operation_id: record.op.clone(),
         old_version: record.base,

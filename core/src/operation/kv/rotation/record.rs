@@ -32,12 +32,24 @@ pub(super) enum Phase {
     Unclear,
 }
 
+impl Phase {
+    /// Returns the error for resuming a rotation that was given up in this phase.
+    pub fn to_error(self) -> Error {
+        if self == Self::Unclear {
+            return Error::new(Code::Indeterminate)
+                .because("the rotation was abandoned, and may have written a version");
+        }
+        let reason = "the rotation was abandoned: it conflicted with another write, or couldn't be applied";
+        Error::new(Code::CasConflict).because(reason)
+    }
+}
+
 /// The stored state of one rotation. It fits well within OpenBao's limit of 512 bytes per value.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Record {
     /// The operation ID.
     pub op: String,
-    /// The newest version when the rotation started.
+    /// The version that the rotation replaces.
     pub base: u64,
     pub phase: Phase,
     /// The lease's expiry, in seconds since the Unix epoch. No other process takes over before then.
@@ -54,6 +66,12 @@ pub(super) struct Record {
     /// What the rotation creates if there is nothing to replace.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub created: Option<Created>,
+    /// Whether the step `undo` has succeeded.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub undone: bool,
+    /// How the rotation had ended, if a resume has taken the lease again to examine its staged value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reopened: Option<Phase>,
 }
 
 /// The next step, given the stored record.
@@ -114,14 +132,7 @@ pub(super) fn next_step(record: Option<Record>, rotator: Rotator<'_>, now: Durat
         }
         return match record.phase {
             Phase::Finished => Ok(NextStep::Finished(record)),
-            Phase::Unclear => {
-                let reason = "the rotation was abandoned, and may have written a version";
-                refused(Code::Indeterminate, reason.to_owned())
-            }
-            Phase::Abandoned => {
-                let reason = "the rotation was abandoned: it conflicted with another write, or couldn't be applied";
-                refused(Code::CasConflict, reason.to_owned())
-            }
+            Phase::Unclear | Phase::Abandoned => Err(record.phase.to_error()),
             Phase::Begun if rotator.resumes || rotator.is_first => Ok(NextStep::TakeOver(record)),
             // Another process has resumed this rotation in the meantime.
             Phase::Begun => busy(&record),
@@ -137,8 +148,8 @@ pub(super) fn next_step(record: Option<Record>, rotator: Rotator<'_>, now: Durat
         // at the staging path. Only a `rotate_applied` of the same key can finish that rotation.
         record if record.applied && !(is_same_key && rotator.applies) => {
             let reason = format!(
-                "rotation {} stopped midway, and may have changed something outside OpenBao; resume it the way it was \
-                 started",
+                "rotation {} stopped midway, and may have changed something outside OpenBao; finish it with \
+                 rotate_applied and the URI that it was started with",
                 record.op
             );
             refused(Code::RotationInProgress, reason)
@@ -166,6 +177,16 @@ impl Record {
                 format!("{RECORD_KEY} in its custom_metadata isn't a rotation record; remove it if it is unused");
             Error::new(Code::RotationInProgress).about(secret.to_owned()).because(reason)
         })
+    }
+
+    /// Returns `true` if the lease has expired, so another process may have taken over.
+    pub fn is_expired(&self, now: Duration) -> bool {
+        now.as_secs() >= self.until
+    }
+
+    /// Returns `true` if the `stored` record shows that this one's holder no longer has the lease.
+    pub fn is_taken_over(&self, stored: &Self) -> bool {
+        stored.by != self.by || stored.phase != Phase::Begun
     }
 
     pub fn to_json_string(&self) -> Result<String> {
@@ -217,7 +238,7 @@ fn hash_value(value: &Value, hash: u64) -> u64 {
 }
 
 /// Returns `true` if `text` is a valid operation ID. The format is strict because IDs appear in error messages.
-fn is_valid_id(text: &str) -> bool {
+pub(super) fn is_valid_id(text: &str) -> bool {
     (1..=64).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
 }
 
@@ -237,6 +258,8 @@ mod tests {
             applied: false,
             marks: vec![1],
             created: None,
+            undone: false,
+            reopened: None,
         }
     }
 
@@ -304,6 +327,8 @@ mod tests {
             applied: false,
             marks: vec![u16::MAX; MAX_MARKS],
             created: Some(Created::Secret),
+            undone: true,
+            reopened: Some(Phase::Abandoned),
         };
         let text = record.to_json_string().unwrap();
         assert!(text.len() < 400, "{text}");

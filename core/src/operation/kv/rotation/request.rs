@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::Serialize;
 
@@ -39,6 +40,7 @@ pub struct Rotation {
     pub(super) op: String,
     pub(super) resumes: bool,
     pub(super) must_exist: bool,
+    pub(super) period: Option<Duration>,
     /// The caller-supplied value. If `None`, a value is generated.
     pub(super) given: Option<SecretValue>,
     generator: Generator,
@@ -60,7 +62,7 @@ impl fmt::Debug for Make {
 
 impl Rotation {
     fn new(op: String, resumes: bool) -> Self {
-        Self { op, resumes, must_exist: false, given: None, generator: Generator::new(), make: None }
+        Self { op, resumes, must_exist: false, period: None, given: None, generator: Generator::new(), make: None }
     }
 
     /// Recreates a rotation from [`Client::rotation`] by its ID, for bindings that store rotations as plain data.
@@ -131,6 +133,35 @@ impl Rotation {
         self
     }
 
+    /// Rotates only if the last recorded rotation of this key or secret is at least `period` old, failed, or doesn't
+    /// exist. Any number of processes may call it from a timer. If it isn't due, the call takes one read, and its result
+    /// has `old_version == new_version`.
+    ///
+    /// Choose a period slightly below the timer's, such as 23 hours for a daily job. A rotation that can't be recorded
+    /// fails, and a resumed one is always due.
+    ///
+    /// ```
+    /// # use baokit_core_testing::{run, server};
+    /// # run(async {
+    /// # let client = server();
+    /// let uri = "openbao+kv2://secret/app#token";
+    /// let monthly = client.rotation().if_older_than(std::time::Duration::from_secs(30 * 86_400));
+    /// client.rotate_with(uri, &monthly).await?;
+    /// let again = client.rotate_with(uri, &monthly).await?;
+    /// assert_eq!(again.old_version, again.new_version);
+    /// # Ok(())
+    /// # });
+    /// ```
+    pub fn if_older_than(mut self, period: Duration) -> Self {
+        self.period = Some(period);
+        self
+    }
+
+    /// Returns `true` if only [`Apply::create`] can build the new secret.
+    pub(super) fn needs_create(&self, uri: &SecretUri) -> bool {
+        self.given.is_none() && self.make.is_none() && uri.fragment().is_none()
+    }
+
     /// Returns the new value of the key, or of the whole secret.
     pub(super) fn new_value<H: Host>(&self, host: &H, uri: &SecretUri, old: Option<&Secret>) -> Result<SecretValue> {
         if let Some(value) = &self.given {
@@ -144,7 +175,7 @@ impl Rotation {
     }
 
     /// Validates the rotation before anything is changed.
-    fn check<H: Host>(&self, client: &Client<H>, uri: &SecretUri) -> Result<()> {
+    fn check<H: Host>(&self, client: &Client<H>, uri: &SecretUri, can_create: bool) -> Result<()> {
         if self.op.is_empty() && !self.resumes {
             fill_random(&client.host, &mut [0; 16])?;
             let reason = "it was created while the system had no randomness; create another";
@@ -153,9 +184,9 @@ impl Rotation {
         let invalid = |reason: &'static str| Err(Error::new(Code::InvalidValue).about(uri.to_string()).because(reason));
         match (&self.given, &self.make, uri.fragment()) {
             (Some(value), ..) => client.check_value(uri, value),
-            (None, None, None) => {
-                invalid("a generated value needs a key: add #key to the URI, or build the whole secret with make")
-            }
+            (None, None, None) if !can_create => invalid(
+                "a generated value needs a key: add #key to the URI, or build the whole secret with make or the step create",
+            ),
             (None, Some(_), Some(_)) => invalid("make builds a whole secret, but the URI names one key"),
             _ => self.generator.check(),
         }
@@ -178,11 +209,11 @@ impl Rotation {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Rotated {
-    /// The operation ID of the requested rotation.
+    /// The rotation's operation ID. It differs from the requested one if the call only finished an earlier rotation.
     pub operation_id: String,
     /// The newest version before the rotation, or 0 if there was none.
     pub old_version: u64,
-    /// The new version.
+    /// The new version. It equals `old_version` if the rotation wasn't due.
     pub new_version: u64,
     /// Whether the rotation was recorded, which makes it resumable. It isn't recorded if the token may not change the
     /// metadata, or if the server doesn't version metadata (Vault, and OpenBao before 2.4).
@@ -270,6 +301,9 @@ impl<H: Host> Client<H> {
     /// Rotates a secret together with something outside OpenBao, such as a database's password; see [`Apply`]. All
     /// steps share the client's deadline. If applying and testing take longer, they are undone.
     ///
+    /// A call publishes at most one version. If that finishes an earlier rotation, the result has that rotation's
+    /// [`operation_id`](Rotated::operation_id), and a call with a value of its own fails with `CAS_CONFLICT`.
+    ///
     /// Endpoints: those of [`Client::rotate_with`]; `GET` and `POST mount/data/path.baokit-stage` and
     /// `DELETE mount/metadata/path.baokit-stage`, where the new value is staged.
     ///
@@ -324,11 +358,12 @@ impl<H: Host> Client<H> {
         let work = async {
             let admitted = self.parse_unversioned_uri(uri)?;
             let uri = admitted.uri();
-            rotation.check(self, uri)?;
+            rotation.check(self, uri, apply.is_some_and(Apply::can_create))?;
             let operation = self.begin();
             let rotated = RotationRun::new(&operation, uri, rotation, apply)?.run().await?;
             self.warn_if_created(uri, rotated.created, rotated.old_version);
-            if rotation.given.as_ref().is_some_and(|value| value.expose().is_null()) {
+            let was_due = rotated.old_version != rotated.new_version;
+            if was_due && rotation.given.as_ref().is_some_and(|value| value.expose().is_null()) {
                 self.warn_of_null_rotation(uri);
             }
             Ok(rotated)

@@ -1,0 +1,348 @@
+//! Runs a rotation that also changes an external system, its target, once the call holds the lease.
+//!
+//! ```text
+//! ┌─► read the stage ─► decide ─► create ─► stage ─► apply ─► test ─► write ─► purge ─► finished
+//! │                       └─── a recovery joins here ──┴────────────────┴────────┘
+//! └── whenever the secret has changed
+//! ```
+//!
+//! [`assess`] collects the facts for [`recovery`](super::recovery), and [`publish`] changes the target and the secret. A
+//! call publishes at most one version, and only a published value purges the stage.
+
+mod assess;
+mod publish;
+
+use self::assess::Assessment;
+use self::publish::Origin;
+use super::apply::Apply;
+use super::protocol::{Intent, MAX_ROUNDS, MetadataSnapshot, RotationRun, to_rotated};
+use super::record::{Phase, Record};
+use super::recovery::Action;
+use super::request::Rotated;
+use super::stage::{Stage, Staged, StagingPath};
+use super::steps::{Writer, is_permanent_failure, secret_data};
+use crate::call::kv2::VersionState;
+use crate::error::{Code, Error, Result};
+use crate::host::{Host, Notice};
+use crate::operation::kv::cas::eq_as_stored;
+use crate::operation::kv::change::{Created, require_existing};
+use crate::operation::kv::secrets::require_object;
+use crate::secret::{Secret, SecretValue};
+
+/// The maximum number of staged values of one key. A recovery may test each, and failed logins can lock an account.
+const MAX_CANDIDATES: usize = 3;
+
+/// How a round of the loop ended. An error instead leaves the rotation `begun`.
+enum Round {
+    /// The secret or the stage has changed, so the decision is outdated.
+    Outdated,
+    /// This call published a version with this `created_time`.
+    Published(String),
+    /// An earlier call had published a version with this `created_time`.
+    Found(String),
+    /// The call fails, and records this phase.
+    Failed(Phase, Error),
+}
+
+pub(super) struct AppliedRun<'r, 'a, H, A> {
+    run: &'r RotationRun<'a, H, A>,
+    staging: &'r StagingPath,
+    target: &'r A,
+    metadata: MetadataSnapshot,
+    /// The record that gives this call the lease.
+    record: Record,
+    /// The record of the rotation that staged last, if it is known.
+    last: Option<Record>,
+    /// The secret's newest version.
+    held: VersionState,
+    /// Whether the call's own rotation has yet to begin. Only then may it supersede a staged value.
+    is_new: bool,
+    /// The value that was prepared with the intent, while `held` is the version that it was built from.
+    value: Option<SecretValue>,
+    /// Whether the value that this call publishes differs from the one that its caller supplied.
+    publishes_other_value: bool,
+}
+
+impl<'r, 'a, H: Host, A: Apply> AppliedRun<'r, 'a, H, A> {
+    pub fn new(
+        run: &'r RotationRun<'a, H, A>,
+        (staging, target): &'r (StagingPath, &'a A),
+        metadata: MetadataSnapshot,
+        intent: Intent,
+    ) -> Self {
+        let Intent { record, replaced, is_new, held, value } = intent;
+        let last = if is_new { replaced } else { Some(record.clone()) };
+        let is_new = is_new || record.op != run.rotation.op;
+        Self { run, staging, target, metadata, record, last, held, is_new, value, publishes_other_value: false }
+    }
+
+    /// Returns `None` if the call has only recorded an earlier rotation's version, and may now start its own.
+    pub async fn complete(mut self) -> Result<Option<Rotated>> {
+        let run = self.run;
+        for _ in 0..MAX_ROUNDS {
+            match self.round().await? {
+                Round::Outdated => {
+                    self.held = run.operation.read_version_strong(run.at, None).await?;
+                    self.value = None;
+                }
+                Round::Published(time) => {
+                    let is_other_value = self.publishes_other_value;
+                    let rotated = self.finish(&time).await;
+                    if !is_other_value {
+                        return Ok(Some(rotated));
+                    }
+                    let reason = format!("it only finished an earlier rotation, as version {}", rotated.new_version);
+                    let advice = "once applications use that version, rotate again to store your value";
+                    return Err(run.error(Code::CasConflict, reason).with_advice(advice));
+                }
+                Round::Found(time) => {
+                    let rotated = self.finish(&time).await;
+                    return Ok((rotated.operation_id == run.rotation.op).then_some(rotated));
+                }
+                Round::Failed(phase, error) => {
+                    let reopened = self.record.reopened.filter(|_| phase == Phase::Begun);
+                    run.record_outcome(self.metadata, Record { phase, reopened, ..self.record }, None).await;
+                    return Err(error);
+                }
+            }
+        }
+        Err(run.error(Code::RotationInProgress, "other processes kept changing the secret"))
+    }
+
+    async fn finish(self, created_time: &str) -> Rotated {
+        self.staging.purge(self.run.operation, &self.record).await;
+        let record = Record { phase: Phase::Finished, reopened: None, undone: false, ..self.record };
+        let rotated = to_rotated(&record);
+        self.run.record_outcome(self.metadata, record, Some(created_time)).await;
+        rotated
+    }
+
+    async fn round(&mut self) -> Result<Round> {
+        let mut stage = match self.staging.read(self.run.operation, self.record.of, self.last.as_ref()).await {
+            Ok(stage) => stage,
+            Err(error) if self.is_new && self.is_own() => return abandon_if_permanent(error),
+            Err(error) => return Err(error),
+        };
+        let Some(assessment) = self.assess(&stage.own).await? else { return self.start_unless_written(stage).await };
+        let Assessment { action, staged, facts, holder } = assessment;
+        let tests = facts.tests.unwrap_or_default();
+        match (action, holder) {
+            (Action::StopMissing, _) => Ok(self.stop_missing()),
+            (Action::Finish, Some(holder)) => {
+                let created = self.last.as_ref().filter(|last| staged.belongs_to(last)).and_then(|last| last.created);
+                let record = Record { base: holder.version.saturating_sub(1), created, ..self.record_for(&staged) };
+                self.confirm_published(stage, record, &holder).await
+            }
+            (Action::Publish, _) => {
+                let round = self.publish(&staged, Origin::InTarget).await?;
+                if matches!(round, Round::Published(_)) && !facts.is_unchanged {
+                    let client = self.run.operation.client;
+                    let uri = client.shared.name(self.run.uri.as_str());
+                    client.host.notice(&Notice::RotationOverwrote { uri, version: self.held.version() });
+                }
+                Ok(round)
+            }
+            (Action::Apply, _) => self.publish(&staged, Origin::Interrupted { has_passed: tests.staged_passes }).await,
+            (Action::Supersede, _) if !self.is_new && staged.belongs_to(&self.record) => Ok(self.give_up()),
+            (Action::Supersede, _) => {
+                // Keep the values unless the target has shown that it rejects one and accepts the published one.
+                if tests.published_passes && !tests.staged_passes {
+                    stage.own.clear();
+                } else if tests.published_passes || facts.is_missing {
+                    stage.own.truncate(MAX_CANDIDATES - 1);
+                } else if stage.own.len() >= MAX_CANDIDATES {
+                    return Ok(self.stop_neither_passes());
+                }
+                self.start(stage).await
+            }
+            _ => Ok(self.stop_neither_passes()),
+        }
+    }
+
+    /// Handles a key without a staged value. An interrupted rotation has then staged nothing yet, or already purged it.
+    async fn start_unless_written(&mut self, stage: Stage) -> Result<Round> {
+        let is_resumed = !self.is_new || !self.is_own();
+        if !is_resumed || self.held.version() == self.record.base {
+            return self.start(stage).await;
+        }
+        match self.run.identify_next_writer(&self.record, None).await {
+            Writer::Finished => Ok(Round::Found(String::new())),
+            Writer::ThisRotation(holder) => self.confirm_published(stage, self.record.clone(), &holder).await,
+            Writer::Undecided(error) => Err(error),
+            Writer::Another(_) | Writer::Unknown(_) if self.is_new => self.start(stage).await,
+            Writer::Another(error) => Ok(Round::Failed(Phase::Abandoned, error)),
+            Writer::Unknown(error) => Ok(Round::Failed(Phase::Unclear, error)),
+        }
+    }
+
+    /// Finishes the rotation `record`, whose value is in the version `holder`.
+    async fn confirm_published(&mut self, mut stage: Stage, record: Record, holder: &Secret) -> Result<Round> {
+        let now = self.run.operation.client.host.now().wall;
+        match self.reapply(holder).await? {
+            // A value that can't be applied must not block the next one.
+            Round::Failed(..) if self.is_new && self.run.schedule.has_elapsed_since(&holder.created_time, now) => {
+                stage.own.retain(|staged| !staged.belongs_to(&record));
+                self.start(stage).await
+            }
+            Round::Outdated => Ok(Round::Outdated),
+            round => {
+                self.record = record;
+                Ok(round)
+            }
+        }
+    }
+
+    /// Stages a new value under the call's own operation ID, and publishes it.
+    async fn start(&mut self, mut stage: Stage) -> Result<Round> {
+        let RotationRun { operation, uri, rotation, .. } = self.run;
+        if self.record.reopened.is_some() && !self.is_new {
+            return Ok(self.give_up());
+        }
+        let marks = if self.is_own() { self.record.marks.clone() } else { Vec::new() };
+        let record = Record { op: rotation.op.clone(), marks, ..self.record_at_newest() };
+        // `create` may revoke every key except that of the newest version, so that must be current.
+        let needs_check = record != self.record || rotation.needs_create(uri);
+        if needs_check && !self.update_record(record).await? {
+            return Ok(Round::Outdated);
+        }
+        let value = match self.new_value(&stage).await {
+            Ok(value) => value,
+            Err(error) => return Ok(Round::Failed(Phase::Abandoned, error)),
+        };
+        let staged = Staged {
+            op: rotation.op.clone(),
+            value,
+            of: Some(self.record.of),
+            base: Some(self.record.base),
+            creates: self.record.created.is_some(),
+            is_generated: rotation.given.is_none(),
+            is_undone: false,
+        };
+        stage.own.insert(0, staged.clone());
+        self.require_lease()?;
+        match self.staging.write(operation, &stage).await {
+            Ok(()) => {}
+            Err(error) if error.code() == Code::CasConflict => return Ok(Round::Outdated),
+            Err(error) => return abandon_if_permanent(error),
+        }
+        self.is_new = false;
+        self.last = Some(self.record.clone());
+        self.publish(&staged, Origin::ThisCall).await
+    }
+
+    async fn new_value(&mut self, stage: &Stage) -> Result<SecretValue> {
+        let RotationRun { operation, uri, rotation, .. } = self.run;
+        self.staging.require_room(stage)?;
+        if self.is_new && rotation.must_exist {
+            require_existing(uri, self.held.clone())?;
+        }
+        let old = secret_data(&self.held);
+        let value = self.value.take().map_or_else(|| rotation.new_value(&operation.client.host, uri, old), Ok)?;
+        if !rotation.needs_create(uri) {
+            return Ok(value);
+        }
+        self.require_time("create")?;
+        let created = self.target.create(old, &value).await.map_err(|error| self.step_error("create", &error))?;
+        require_object(&created, uri)?;
+        operation.client.check_value(uri, &created)?;
+        Ok(created)
+    }
+
+    /// Ends the call's own rotation, whose value was superseded.
+    fn give_up(&self) -> Round {
+        let is_unclear = self.record.reopened == Some(Phase::Unclear);
+        let phase = if is_unclear { Phase::Unclear } else { Phase::Abandoned };
+        Round::Failed(phase, phase.to_error().about(self.run.at.key()))
+    }
+
+    fn stop_missing(&mut self) -> Round {
+        let stage = self.staging.address().key();
+        let reason = format!("its value was deleted or moved, but the target may use a value that is only in {stage}");
+        let advice = "undelete the secret and rotate again, or delete the stage if the target doesn't need it";
+        self.stop(self.run.error(Code::Indeterminate, reason).with_advice(advice))
+    }
+
+    fn stop_neither_passes(&mut self) -> Round {
+        let stage = self.staging.address().key();
+        let reason = format!("test failed for the stored value and for each value in {stage}, so nothing was changed");
+        let advice =
+            "if the target is down, retry later; otherwise store a working value or delete the stage, and rotate again";
+        self.stop(self.run.error(Code::RotationFailed, reason).with_advice(advice))
+    }
+
+    /// Leaves the rotation unfinished, and releases the lease so that an operator needn't wait after a repair.
+    fn stop(&mut self, error: Error) -> Round {
+        self.record.until = self.run.operation.client.host.now().wall.as_secs();
+        Round::Failed(Phase::Begun, error)
+    }
+
+    /// Returns `true` if the record has the call's own operation ID.
+    fn is_own(&self) -> bool {
+        self.record.op == self.run.rotation.op
+    }
+
+    /// Returns `true` if `secret` has `value` in the part that the rotation changes.
+    fn holds(&self, secret: &Secret, value: &serde_json::Value) -> bool {
+        self.run.rotated_value(secret).is_some_and(|stored| eq_as_stored(value, stored))
+    }
+
+    /// Returns the record of a running rotation that replaces the newest version.
+    fn record_at_newest(&self) -> Record {
+        let created = Created::for_write(self.run.uri, &self.held);
+        Record { base: self.held.version(), created, reopened: None, undone: false, ..self.record.clone() }
+    }
+
+    /// Returns the record that announces the publication of `staged`.
+    fn record_for(&self, staged: &Staged) -> Record {
+        let mut record = Record { op: staged.op.clone(), ..self.record_at_newest() };
+        if !staged.is_generated {
+            record.marks.clear();
+        } else if !record.matches_mark(staged.value.expose()) {
+            record.add_mark(staged.value.expose());
+        }
+        record
+    }
+
+    /// Checks that the call still holds the lease, and stores `record` if the metadata has another or none. Returns
+    /// `false` instead if the secret has a new version.
+    async fn update_record(&mut self, record: Record) -> Result<bool> {
+        let run = self.run;
+        for _ in 0..MAX_ROUNDS {
+            let found = run.metadata().await?;
+            let stored = run.parse_record(&found)?;
+            self.require_lease()?;
+            if found.current != self.held.version() {
+                return Ok(false);
+            }
+            if stored.as_ref().is_some_and(|stored| self.record.is_taken_over(stored)) {
+                return Err(run.lease_lost_error());
+            }
+            if stored.as_ref() == Some(&record) {
+                (self.metadata, self.record) = (found, record);
+                return Ok(true);
+            }
+            match run.write_record(&found, &record, None).await {
+                Err(error) if !matches!(error.code(), Code::CasConflict | Code::Indeterminate) => return Err(error),
+                _ => {}
+            }
+        }
+        Err(run.error(Code::RotationInProgress, "other processes kept changing the metadata"))
+    }
+
+    fn require_lease(&self) -> Result<()> {
+        if self.run.is_lease_expired(&self.record) { Err(self.run.lease_lost_error()) } else { Ok(()) }
+    }
+
+    /// Fails after the deadline, since the result of `step` could no longer be stored.
+    fn require_time(&self, step: &str) -> Result<()> {
+        if self.run.operation.now() < self.run.operation.deadline {
+            return Ok(());
+        }
+        Err(self.run.error(Code::DeadlineExceeded, format!("the deadline passed before the step {step}")))
+    }
+}
+
+/// Ends a rotation that has changed nothing yet, unless a retry may help.
+fn abandon_if_permanent(error: Error) -> Result<Round> {
+    if is_permanent_failure(&error) { Ok(Round::Failed(Phase::Abandoned, error)) } else { Err(error) }
+}

@@ -1,0 +1,137 @@
+//! Changes the target and then the secret, and undoes the first change if the second can't follow.
+
+use super::{AppliedRun, Round};
+use crate::error::{Code, Error, Result};
+use crate::host::Host;
+use crate::operation::kv::cas::{CasState, eq_as_stored};
+use crate::operation::kv::change::build_data;
+use crate::operation::kv::rotation::apply::{Apply, ApplyError};
+use crate::operation::kv::rotation::record::Phase;
+use crate::operation::kv::rotation::stage::Staged;
+use crate::operation::kv::rotation::steps::{is_permanent_failure, secret_data};
+use crate::secret::{Secret, SecretValue};
+
+/// Where a staged value comes from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Origin {
+    ThisCall,
+    /// An interrupted call, whose write may still arrive. `has_passed` is the result of testing it beforehand.
+    Interrupted {
+        has_passed: bool,
+    },
+    /// An earlier call, and the target accepts it instead of the published value.
+    InTarget,
+}
+
+impl<H: Host, A: Apply> AppliedRun<'_, '_, H, A> {
+    /// Applies and tests `staged`, unless the target already has it, and writes it as the next version.
+    pub(super) async fn publish(&mut self, staged: &Staged, origin: Origin) -> Result<Round> {
+        let run = self.run;
+        let data = match build_data(run.uri, self.held.clone(), &staged.value) {
+            Ok(data) => data,
+            Err(error) => return Ok(Round::Failed(Phase::Abandoned, error)),
+        };
+        // Move the record's base first. After a crash, version 0.6 would otherwise undo the published value.
+        if !self.update_record(self.record_for(staged)).await? {
+            return Ok(Round::Outdated);
+        }
+        let is_other = |given: &SecretValue| !eq_as_stored(given.expose(), staged.value.expose());
+        self.publishes_other_value = !self.is_own() && run.rotation.given.as_ref().is_some_and(is_other);
+        if origin != Origin::InTarget
+            && let Err(error) = self.apply_and_test(secret_data(&self.held), &data).await
+        {
+            return self.undo(&data, origin, error).await;
+        }
+        match run.operation.write(run.at, &data, Some(CasState::new(self.held.observation()))).await {
+            Ok(written) => {
+                run.operation.client.warn_if_keys_dropped(run.uri, self.held.deleted_version());
+                Ok(Round::Published(written.created_time().to_owned()))
+            }
+            Err(error) if error.code() == Code::CasConflict => Ok(Round::Outdated),
+            Err(error) => self.undo(&data, origin, error).await,
+        }
+    }
+
+    /// Checks that the target has the value that was published in `holder`, and applies it again if not. The two differ
+    /// if the write was delayed until after an undo.
+    pub(super) async fn reapply(&mut self, holder: &Secret) -> Result<Round> {
+        let found = Round::Found(holder.created_time.clone());
+        // Another writer may have replaced the value since, and changed the target too.
+        let is_current = |newest: &&Secret| self.run.rotated_value(newest) == self.run.rotated_value(holder);
+        let Some(newest) = secret_data(&self.held).filter(is_current).cloned() else { return Ok(found) };
+        if self.passes(&newest.value).await? {
+            return Ok(found);
+        }
+        let old = self.read_version(holder.version.saturating_sub(1)).await?;
+        if !self.update_record(self.record.clone()).await? {
+            return Ok(Round::Outdated);
+        }
+        match self.apply_and_test(old.as_ref(), &newest.value).await {
+            Err(error) if error.code() == Code::RotationFailed => {
+                let reason =
+                    format!("version {} is written, but {}", holder.version, error.reason().unwrap_or_default());
+                let error = self.run.error(Code::Indeterminate, reason).with_advice("fix the cause, and rotate again");
+                Ok(Round::Failed(Phase::Unclear, error))
+            }
+            result => result.map(|()| found),
+        }
+    }
+
+    async fn apply_and_test(&self, old: Option<&Secret>, data: &SecretValue) -> Result<()> {
+        let applied = self.target.apply(old, data).await;
+        if self.run.is_lease_expired(&self.record) {
+            let reason =
+                "its lease expired during the step apply, which may have overwritten the password of a later rotation";
+            let error = self.run.error(Code::RotationInProgress, reason);
+            return Err(error.with_advice("rotate again, with a new operation ID"));
+        }
+        applied.map_err(|error| self.step_error("apply", &error))?;
+        self.require_time("test")?;
+        self.target.test(data).await.map_err(|error| self.step_error("test", &error))?;
+        self.require_lease()
+    }
+
+    /// Restores the published value in the target after `error`, if that is safe. The new value stays staged either way,
+    /// because the target may still apply it.
+    async fn undo(&mut self, data: &SecretValue, origin: Origin, error: Error) -> Result<Round> {
+        // The value may be published after all, by this call or by one that has taken over.
+        if matches!(error.code(), Code::Indeterminate | Code::RotationInProgress) {
+            return Err(error);
+        }
+        let is_outage = !is_permanent_failure(&error) || error.code() == Code::DeadlineExceeded;
+        let phase = match origin {
+            Origin::ThisCall => Phase::Abandoned,
+            Origin::InTarget => return Err(error),
+            // The undo might not be recorded before the interrupted call's write arrives.
+            Origin::Interrupted { .. } if is_outage => return Err(error),
+            Origin::Interrupted { has_passed: true } => return Ok(Round::Failed(Phase::Unclear, error)),
+            Origin::Interrupted { has_passed: false } => Phase::Unclear,
+        };
+        match self.update_record(self.record.clone()).await {
+            // An operator may have repaired the target.
+            Ok(false) => return Ok(Round::Outdated),
+            Err(error) if error.code() == Code::RotationInProgress => return Err(error),
+            // If the record can't be read, rely on the lease's expiry.
+            Ok(true) | Err(_) => self.require_lease()?,
+        }
+        if let Err(undo) = self.target.undo(secret_data(&self.held), data).await {
+            let cause = error.reason().unwrap_or(error.code().as_str());
+            let reason = format!("{cause}, and restoring the old value failed: {undo}");
+            return Err(self.run.error(Code::RotationFailed, reason).with_advice(
+                "fix the cause, then resume or rotate again, which applies the same value; if the target will never \
+                 accept that value, delete PATH.baokit-stage first",
+            ));
+        }
+        self.record.undone = true;
+        if !self.run.is_lease_expired(&self.record) {
+            return Ok(Round::Failed(phase, error));
+        }
+        let advice = "the lease expired during the step undo, which may have overwritten the password of a later \
+                      rotation: rotate again, with a new operation ID";
+        Ok(Round::Failed(phase, error.with_advice(advice)))
+    }
+
+    pub(super) fn step_error(&self, step: &str, error: &ApplyError) -> Error {
+        self.run.error(Code::RotationFailed, format!("{step} failed: {error}"))
+    }
+}

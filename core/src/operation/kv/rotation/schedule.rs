@@ -1,0 +1,66 @@
+//! When a rotation is due.
+//!
+//! A finished rotation leaves a stamp in `custom_metadata`: the `created_time` of the version that it published. Each key
+//! has its own, so editing or rotating one key doesn't reset another's period.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::record::{Phase, RECORD_KEY, Record, hash_fragment};
+use crate::call::metadata::{MAX_KEY_BYTES, MAX_KEYS};
+use crate::call::time::parse_exact_timestamp;
+
+/// The stamp of a whole secret. That of a key continues with `#NAME`, or with `:HASH` if the name isn't short ASCII.
+pub(super) const STAMP_KEY: &str = "baokit_rotated";
+
+/// The most stamps that rotations without a period add, so that they leave room for the application's own metadata.
+const MAX_OPTIONAL_STAMPS: usize = 16;
+
+type Custom = BTreeMap<String, String>;
+
+/// The period and the stamp of one key, or of a whole secret.
+pub(super) struct Schedule {
+    pub period: Option<Duration>,
+    pub stamp_key: String,
+    of: u64,
+}
+
+impl Schedule {
+    pub fn new(key: Option<&str>, period: Option<Duration>) -> Self {
+        let of = hash_fragment(key);
+        let fits =
+            |key: &str| STAMP_KEY.len() + key.len() < MAX_KEY_BYTES && key.bytes().all(|it| it.is_ascii_graphic());
+        let stamp_key = match key {
+            None => STAMP_KEY.to_owned(),
+            Some(key) if fits(key) => format!("{STAMP_KEY}#{key}"),
+            Some(_) => format!("{STAMP_KEY}:{of}"),
+        };
+        Self { period, stamp_key, of }
+    }
+
+    /// Returns `true` if the call `holder` should take the lease. `record` is the one in `custom`.
+    pub fn is_due(&self, custom: &Custom, record: Option<&Record>, holder: &str, now: Duration) -> bool {
+        match record.filter(|record| record.of == self.of) {
+            Some(record) if record.phase == Phase::Begun => record.is_expired(now) || record.by == holder,
+            // The target may have applied the failed rotation's value late.
+            Some(record) if record.phase != Phase::Finished => true,
+            _ => custom.get(&self.stamp_key).is_none_or(|stamp| self.has_elapsed_since(stamp, now)),
+        }
+    }
+
+    /// Returns `true` if the period has passed since `timestamp`, or if there is no period or valid timestamp.
+    pub fn has_elapsed_since(&self, timestamp: &str, now: Duration) -> bool {
+        self.period
+            .zip(parse_exact_timestamp(timestamp))
+            .is_none_or(|(period, time)| now.saturating_sub(time) >= period)
+    }
+
+    /// Returns `true` if `custom` can hold the record and the stamp.
+    pub fn has_room(&self, custom: &Custom) -> bool {
+        let others = || custom.keys().filter(|key| *key != RECORD_KEY && **key != self.stamp_key);
+        let is_wanted = self.period.is_some()
+            || custom.contains_key(&self.stamp_key)
+            || others().filter(|key| key.starts_with(STAMP_KEY)).count() < MAX_OPTIONAL_STAMPS;
+        is_wanted && others().count() + 2 <= MAX_KEYS
+    }
+}

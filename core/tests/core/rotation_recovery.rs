@@ -1,0 +1,90 @@
+//! Recoveries that `rotation_histories` doesn't reach: earlier formats, repeated failures, and the ways out of a stop.
+
+#![allow(clippy::unwrap_used, clippy::indexing_slicing)]
+
+use baokit_core::{Apply, Code};
+use serde_json::{Value, json};
+
+use crate::rotation::bao::{Bao, Database, LEASE, PASSWORD, SECRET, code, is_write};
+
+const STAGE: &str = "secret/data/app.baokit-stage";
+
+fn stage(bao: &Bao) -> Value {
+    bao.request("GET", STAGE, "")["data"]["data"].clone()
+}
+
+fn set_password(bao: &Bao, database: &Database, password: &Value) {
+    bao.run(database.apply(None, &json!({"password": password}).into())).unwrap();
+}
+
+#[test]
+fn stage_in_the_first_format_resumes_with_or_without_its_record() {
+    for (has_record, is_applied) in [(true, false), (true, true), (false, true)] {
+        let (bao, database, client) = Bao::with_database();
+        let data = json!({"operation_id": "first", "value": {"password": "staged"}});
+        bao.request("POST", STAGE, &json!({"data": data}).to_string());
+        if has_record {
+            let record =
+                r#"{"op":"first","base":1,"phase":"begun","until":0,"by":"b","of":0,"applied":true,"marks":[]}"#;
+            let metadata = json!({"custom_metadata": {"baokit_rotation": record}});
+            bao.request("POST", "secret/metadata/app", &metadata.to_string());
+        }
+        if is_applied {
+            set_password(&bao, &database, &json!("staged"));
+        }
+        let resumed = client.resume_rotation("first").value(json!({"password": "unused"}));
+        assert_eq!(bao.run(client.rotate_applied(SECRET, &resumed, &database)).unwrap().new_version, 2);
+        assert_eq!(
+            (bao.password().as_str(), database.password().as_str(), bao.has_stage()),
+            ("staged", "staged", false)
+        );
+    }
+}
+
+#[test]
+fn any_undone_value_survives_repeated_failures() {
+    for late in 0..3 {
+        let (bao, database, client) = Bao::with_database();
+        database.fails(&["apply", "test"]);
+        let staged = [(); 6].map(|()| {
+            assert_eq!(
+                code(bao.run(client.rotate_applied(PASSWORD, &client.rotation(), &database))),
+                Code::RotationFailed
+            );
+            stage(&bao)["value"].clone()
+        });
+        assert_eq!(stage(&bao)["carried"].as_array().unwrap().len(), 2);
+        database.fails(&[]);
+        set_password(&bao, &database, &staged[late]);
+        bao.run(client.rotate_applied(PASSWORD, &client.rotation(), &database)).unwrap();
+        assert_eq!((bao.version(), &bao.data()["password"], bao.has_stage()), (2, &staged[late], false));
+    }
+}
+
+#[test]
+fn stop_changes_nothing_and_each_way_out_works_immediately() {
+    let dead = r#"{"data":{"password":"dead"}}"#;
+    let undelete = ("POST", "secret/undelete/app", r#"{"versions":[1]}"#);
+    let repair = ("POST", "secret/data/app", r#"{"data":{"password":"third"}}"#);
+    for (method, body, expected, advice, way_out) in [
+        ("DELETE", "", Code::Indeterminate, "undelete", undelete),
+        ("DELETE", "", Code::Indeterminate, "delete the stage", ("DELETE", STAGE, "")),
+        ("POST", dead, Code::RotationFailed, "store a working value", repair),
+        ("POST", dead, Code::RotationFailed, "delete the stage", ("DELETE", STAGE, "")),
+    ] {
+        let (bao, database, client) = Bao::with_database();
+        bao.kill_at(is_write, client.rotate_applied(PASSWORD, &client.rotation(), &database));
+        bao.wait(LEASE);
+        bao.request(method, "secret/data/app", body);
+        set_password(&bao, &database, &json!("third"));
+        let state = || (bao.version(), stage(&bao), database.password());
+        let before = state();
+        let error = bao.run(client.rotate_applied(PASSWORD, &client.rotation(), &database)).unwrap_err();
+        assert_eq!((error.code(), state()), (expected, before));
+        assert!(error.advice().contains(advice) && error.to_string().contains("secret/app.baokit-stage"), "{error}");
+
+        bao.request(way_out.0, way_out.1, way_out.2);
+        bao.run(client.rotate_applied(PASSWORD, &client.rotation(), &database)).unwrap();
+        assert_eq!((database.password(), bao.has_stage()), (bao.password(), false));
+    }
+}
