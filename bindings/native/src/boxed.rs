@@ -8,7 +8,8 @@ use std::pin::Pin;
 
 use baokit_core::{
     Certificate, CertificateRequest, Change, Copied, DataKey, Entry, Kv2Config, Leased, Metadata, Pages, Plaintext,
-    ReadOptions, Result, Rotated, Rotation, Scan, Search, Secret, SecretValue, Version, Versions, Watch, Watched,
+    ReadOptions, Result, Rotated, Rotation, RotationStatus, Scan, Search, Secret, SecretValue, Version, Versions,
+    Watch, Watched,
 };
 
 use crate::client::Transit;
@@ -38,6 +39,7 @@ boxed!(Core {
     fn rotate(uri: &'a str, value: SecretValue) -> Result<Change>;
     fn rotate_existing(uri: &'a str, value: SecretValue) -> Result<Change>;
     fn rotate_with(uri: &'a str, rotation: &'a Rotation) -> Result<Rotated>;
+    fn rotation_status(prefix: &'a str) -> Result<Vec<RotationStatus>>;
     fn delete(uri: &'a str) -> Result<()>;
     fn undelete(uri: &'a str, versions: &'a [u64]) -> Result<()>;
     fn destroy(uri: &'a str, versions: &'a [u64]) -> Result<()>;

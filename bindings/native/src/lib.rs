@@ -232,7 +232,8 @@ pub use baokit_core::{
     Apply, ApplyError, CacheMetrics, Certificate, CertificateRequest, Change, ChangeReason, Copied, CopyOptions,
     Created, DataKey, Entry, Generator, HIT_AGE_BOUNDS, KeptValue, Kv2Config, Leased, MAX_BATCH, MAX_DEPTH, MAX_READS,
     Metadata, MetadataChange, OperationStats, Partition, Plaintext, ReadOptions, Redacted, Renewal, Reply, Rotated,
-    Rotation, Scan, Search, Secret, SecretValue, Stats, TokenInfo, Version, Versions, Watched, Written, to_json,
+    Rotation, RotationStatus, Scan, Search, Secret, SecretValue, Stats, TokenInfo, Version, Versions, Watched, Written,
+    to_json,
 };
 pub use baokit_core::{config, http, identity, pool, reference, sys, uri};
 pub use client::{Builder, Client, Request, Sys, Transit};

@@ -2,8 +2,8 @@
 //! search doesn't find them.
 
 use baokit_core::{
-    Certificate, CertificateRequest, Change, Copied, Leased, Metadata, ReadOptions, Result, Rotated, Rotation, Search,
-    Secret, SecretValue, Versions,
+    Certificate, CertificateRequest, Change, Copied, Leased, Metadata, ReadOptions, Result, Rotated, Rotation,
+    RotationStatus, Search, Secret, SecretValue, Versions,
 };
 
 use super::{Client, Sys};
@@ -244,6 +244,13 @@ impl Client {
     /// See [`baokit_core::Client::search`] for the endpoints and errors.
     pub async fn search(&self, prefix: impl AsRef<str>, text: &str) -> Result<Search> {
         boxed::search(self.core(), prefix.as_ref(), text).await
+    }
+
+    /// Lists the rotated secrets and keys below a prefix, with their age and state.
+    ///
+    /// See [`baokit_core::Client::rotation_status`] for the endpoints and errors.
+    pub async fn rotation_status(&self, prefix: impl AsRef<str>) -> Result<Vec<RotationStatus>> {
+        boxed::rotation_status(self.core(), prefix.as_ref()).await
     }
 
     /// Creates a database user (`openbao+database://database/app`). [`Client::keep`] also renews and replaces it.
