@@ -16,6 +16,8 @@ pub const UNAVAILABLE: u8 = 5;
 const INDETERMINATE: u8 = 6;
 /// The result of `diff --exit-code`. The usual 1 would be mistaken for a failure.
 pub const DIFFERENT: u8 = 7;
+/// The result of `rotations` if one has failed, or is stuck or overdue.
+pub const NEEDS_ATTENTION: u8 = 7;
 pub const INTERRUPTED: u8 = 130;
 /// The status that shells report for SIGQUIT.
 pub const QUIT: u8 = 131;
@@ -127,6 +129,7 @@ impl From<baokit::Error> for Error {
 pub fn reword(message: &str) -> String {
     message
         .replace(" allowed_mounts", " TENANT_ALLOWED_MOUNTS")
+        .replace("with rotate_applied", "with `rotate --apply`")
         .replace("the function that returns the token", "the token of `bao login`")
 }
 

@@ -192,7 +192,7 @@ fn expiry(ttl: u64) -> String {
 }
 
 /// Formats seconds without humantime's months, which have 30.44 days.
-fn span(seconds: u64) -> String {
+pub fn span(seconds: u64) -> String {
     const DAY: u64 = 24 * 60 * 60;
     match seconds / DAY {
         days @ 2.. => format!("{days} days"),

@@ -8,6 +8,8 @@ mod list;
 pub mod prompt;
 mod read;
 mod rollback;
+mod rotate;
+mod rotations;
 mod tree;
 mod write;
 
@@ -41,9 +43,12 @@ pub enum Command {
     /// Merges JSON into an existing secret; null removes a key
     #[command(after_help = r#"Example: echo '{"port": 5433, "old": null}' | baokit patch secret/db"#)]
     Patch(write::Arguments),
-    /// Replaces an existing value, and fails on a concurrent write
-    #[command(after_help = "Example: baokit rotate secret/db#password --generate")]
-    Rotate(write::Rotate),
+    /// Replaces an existing value, optionally when it is due and in a database too
+    #[command(after_help = rotate::AFTER_HELP)]
+    Rotate(Box<rotate::Rotate>),
+    /// Shows the age and state of the rotated secrets below a folder
+    #[command(after_help = rotations::AFTER_HELP)]
+    Rotations(rotations::Arguments),
     /// Deletes a secret's newest version, which `undelete` can restore
     Delete {
         /// A secret; ?version=N selects another version
@@ -137,7 +142,8 @@ pub async fn execute(mut command: Command, options: &Options, environment: &Envi
         Command::Diff(arguments) => diff::execute(client, arguments).await,
         Command::Rollback(arguments) => rollback::execute(client, arguments).await,
         Command::Patch(arguments) => write::patch(client, arguments).await,
-        Command::Rotate(arguments) => write::rotate(client, arguments).await,
+        Command::Rotate(arguments) => rotate::execute(client, arguments, environment).await,
+        Command::Rotations(arguments) => rotations::execute(client, arguments).await,
         Command::Copy(arguments) => write::copy(client, arguments).await,
         Command::Move(arguments) => write::move_to(client, arguments).await,
         Command::Delete { uri } => delete::delete(client, uri).await,
@@ -183,7 +189,6 @@ impl Command {
             Self::Read(read::Arguments { uri, .. })
             | Self::Write(write::Arguments { uri, .. })
             | Self::Patch(write::Arguments { uri, .. })
-            | Self::Rotate(write::Rotate { target: write::Arguments { uri, .. }, .. })
             | Self::Edit { uri }
             | Self::Rollback(rollback::Arguments { uri, .. })
             | Self::Delete { uri }
@@ -193,7 +198,8 @@ impl Command {
             | Self::Watch { uri, .. } => vec![uri],
             Self::List { folder, .. } => folder.iter().collect(),
             Self::Diff(diff::Arguments { old, new, .. }) => std::iter::once(old).chain(new).collect(),
-            Self::Search { folder, .. } => vec![folder],
+            Self::Rotate(rotate) => vec![&rotate.target.uri],
+            Self::Search { folder, .. } | Self::Rotations(rotations::Arguments { folder, .. }) => vec![folder],
             Self::Copy(transfer) | Self::Move(transfer) => vec![&transfer.from, &transfer.to],
         }
     }

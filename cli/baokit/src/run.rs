@@ -2,7 +2,7 @@
 //!
 //! baokit replaces itself with the command, unless there is work left for a [`Supervisor`].
 
-mod credentials;
+pub mod credentials;
 mod current;
 mod delivery;
 mod early_exit;
@@ -231,7 +231,7 @@ fn parse_duration(text: &str) -> Option<Duration> {
     text.parse().map(Duration::from_secs).or_else(|_| humantime::parse_duration(text)).ok()
 }
 
-fn duration(text: &str) -> Result<Duration, &'static str> {
+pub fn duration(text: &str) -> Result<Duration, &'static str> {
     let is_valid = |duration: &Duration| (Duration::from_secs(1)..=MAX_DURATION).contains(duration);
     parse_duration(text).filter(is_valid).ok_or("use a duration from 1s to 24h, such as 30s or 5m")
 }

@@ -19,7 +19,7 @@ pub use self::decode::parse_json;
 pub use self::destination::{Replacement, require_folder};
 pub use self::encode::{inline as inline_json, json_map, members, qualified, text};
 pub use self::import::seed;
-pub use self::location::{Entry, Location};
+pub use self::location::{Entry, Location, Stages};
 pub use self::misread::{is_own_envelope, require_exact_integers, without_envelope, without_own_envelope};
 use crate::connection;
 use crate::environment::Environment;

@@ -32,6 +32,11 @@ pub struct Input {
 }
 
 impl Input {
+    /// Returns `true` if an argument says that the user supplies the value.
+    pub fn is_given(&self) -> bool {
+        self.file.is_some() || self.trim || self.parse_json || !self.misplaced.is_empty()
+    }
+
     /// Like [`Self::value`], but JSON may be the output of `read --json`, and a whole secret that of
     /// `bao kv get -format=json`.
     pub fn replacement(&self, uri: &str) -> Result<SecretValue> {
@@ -87,7 +92,7 @@ impl Input {
 }
 
 /// Reads to the end, or just beyond the limit. The buffer is grown manually, so that old copies are wiped.
-fn read(mut source: impl Read) -> io::Result<Zeroizing<Vec<u8>>> {
+pub fn read(mut source: impl Read) -> io::Result<Zeroizing<Vec<u8>>> {
     let (mut bytes, mut size) = (Zeroizing::new(Vec::new()), 64 * 1024);
     loop {
         let mut larger = Zeroizing::new(Vec::with_capacity(size + 1));
@@ -101,7 +106,7 @@ fn read(mut source: impl Read) -> io::Result<Zeroizing<Vec<u8>>> {
     }
 }
 
-fn decode(bytes: &[u8]) -> Result<&str> {
+pub fn decode(bytes: &[u8]) -> Result<&str> {
     if bytes.len() > MAX_ANSWER_BYTES {
         return Err(Error::usage(format!("the input is longer than {} MiB", MAX_ANSWER_BYTES >> 20)));
     }
@@ -111,7 +116,7 @@ fn decode(bytes: &[u8]) -> Result<&str> {
     })
 }
 
-fn trim(text: &str) -> &str {
+pub fn trim(text: &str) -> &str {
     let text = text.strip_prefix(BOM).unwrap_or(text);
     text.strip_suffix("\r\n").or_else(|| text.strip_suffix('\n')).unwrap_or(text)
 }

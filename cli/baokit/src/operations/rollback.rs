@@ -2,9 +2,10 @@
 
 use std::num::NonZeroU64;
 
-use baokit::{Client, Code, ReadOptions, Secret, SecretUri};
+use baokit::{Client, Code, ReadOptions, Rotation, Secret, SecretUri};
 use serde_json::json;
 
+use super::rotate::warn_of_target;
 use super::write::wrote;
 use super::{Format, parse_whole};
 use crate::base::{Base, FOR_CHANGE, Outcome};
@@ -42,10 +43,17 @@ pub async fn execute(client: &Client, arguments: &Arguments) -> Result<()> {
     if keys.is_empty() && base.secret.is_some() {
         return print(base.version, &format!("Version {} already has these values.", base.version));
     }
+    let changes_target = base
+        .secret
+        .as_ref()
+        .is_some_and(|newest| keys.iter().any(|(_, key)| Rotation::has_target(newest.custom_metadata(), Some(key))));
     let message = match Base::replace(client, &uri, base.version, restored.into_value()).await? {
         Outcome::Written { version: new_version } => {
             print(new_version, &wrote(new_version))?;
             output::note(format_args!("restored version {version} ({})", difference::summary(keys.iter())));
+            if changes_target {
+                warn_of_target(base.version);
+            }
             return Ok(());
         }
         Outcome::Conflict => {

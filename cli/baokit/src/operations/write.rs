@@ -1,20 +1,20 @@
-//! `write`, `patch`, `rotate`, `copy` and `move`: the commands that create a version.
+//! `write`, `patch`, `copy` and `move`: the commands that create a version.
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU64;
 use std::time::Duration;
 
-use baokit::{Change, Client, CopyOptions, Generator, ReadOptions, SecretUri};
+use baokit::{Change, Client, CopyOptions, ReadOptions, SecretUri};
 use serde_json::json;
 
 use super::input::Input;
 use super::{Format, parse};
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::transfer::{members, without_own_envelope};
 use crate::{difference, output, shell};
 
-/// The limit for reading the replaced version, which only serves a note.
-const NOTE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The limit for a read that only serves a note.
+pub const NOTE_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
@@ -22,27 +22,9 @@ pub struct Arguments {
     #[arg(value_parser = crate::uri::argument)]
     pub uri: String,
     #[command(flatten)]
-    input: Input,
+    pub input: Input,
     #[command(flatten)]
-    format: Format,
-}
-
-#[derive(Debug, clap::Args)]
-pub struct Rotate {
-    #[command(flatten)]
-    pub target: Arguments,
-    /// Creates a missing key or secret instead of failing. A Secrets API requires it
-    #[arg(long)]
-    create: bool,
-    /// Generates a random value for the key, and doesn't print it
-    #[arg(long, conflicts_with = "Input")]
-    generate: bool,
-    /// The generated value's length [default: 32]
-    #[arg(long, requires = "generate", conflicts_with = "Input")]
-    length: Option<usize>,
-    /// The generated value's characters [default: letters and digits]
-    #[arg(long, requires = "generate", conflicts_with = "Input", value_name = "CHARACTERS")]
-    alphabet: Option<String>,
+    pub format: Format,
 }
 
 #[derive(Debug, clap::Args)]
@@ -69,7 +51,7 @@ pub async fn write(client: &Client, Arguments { uri, input, format }: &Arguments
 }
 
 /// Prints the new version, and a note if it lacks keys of the old one.
-async fn report_replacement(
+pub async fn report_replacement(
     client: &Client,
     uri: &str,
     format: Format,
@@ -115,35 +97,6 @@ pub async fn patch(client: &Client, Arguments { uri, input, format }: &Arguments
     // A response of OpenBao isn't unwrapped here, so that there is a way to store data of that shape.
     let change = client.patch(uri, without_own_envelope(input.value(uri)?)).await?;
     format.print(&json!(change), &wrote(change.new_version))
-}
-
-pub async fn rotate(client: &Client, arguments: &Rotate) -> Result<()> {
-    let Arguments { uri, input, format } = &arguments.target;
-    if client.settings().is_via_secrets_api() && (arguments.generate || !arguments.create) {
-        return Err(Error::usage(
-            "a Secrets API can't generate a value or check that one exists: supply the value, and add --create",
-        ));
-    }
-    if !arguments.generate {
-        let value = input.replacement(uri)?;
-        let keys = members(value.expose()).map(|(key, _)| key.clone()).collect();
-        let change = if arguments.create {
-            client.rotate(uri, value).await?
-        } else {
-            client.rotate_existing(uri, value).await?
-        };
-        return report_replacement(client, uri, *format, &change, &keys).await;
-    }
-    let mut generator = Generator::new();
-    if let Some(length) = arguments.length {
-        generator = generator.length(length);
-    }
-    if let Some(alphabet) = &arguments.alphabet {
-        generator = generator.alphabet(alphabet)?;
-    }
-    let rotation = client.rotation().generate(generator);
-    let rotated = client.rotate_with(uri, &if arguments.create { rotation } else { rotation.must_exist() }).await?;
-    format.print(&json!(rotated), &wrote(rotated.new_version))
 }
 
 pub async fn copy(client: &Client, arguments: &Transfer) -> Result<()> {

@@ -11,7 +11,7 @@ use serde_json::{Map, Number, Value};
 use super::decode::{Input, Variables};
 use super::encode::{members, qualified, text};
 use super::format::Options;
-use super::location::{Entry, Location};
+use super::location::{Entry, Location, Stages};
 use crate::error::{Error, Result};
 use crate::output::printable;
 use crate::variables::name_of;
@@ -102,7 +102,7 @@ async fn from_variables(
 
     let mut candidates = BTreeMap::<String, Vec<Candidate>>::new();
     let bar = if location.is_folder() { super::progress_bar("Reading", 0) } else { ProgressBar::hidden() };
-    let mut entries = pin!(location.entries(client, &bar));
+    let mut entries = pin!(location.entries(client, Stages::Skip, &bar));
     while let Some(Entry { path, secret, .. }) = entries.try_next().await? {
         for (key, value) in secret.iter().flat_map(|secret| members(secret.expose())) {
             let is_named_exactly = !location.is_folder() && variables.contains_key(key.as_str());

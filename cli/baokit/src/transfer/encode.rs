@@ -18,7 +18,7 @@ const MAX_IMPLICIT_KEY: usize = 1022 / 6;
 const MAX_DOCKER_LINE: usize = 64 * 1024 - 1;
 
 pub struct Encoder<'a> {
-    format: Format,
+    pub format: Format,
     is_folder: bool,
     prefix: &'a str,
     allowed: &'a [String],

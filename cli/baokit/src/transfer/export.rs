@@ -11,7 +11,7 @@ use indicatif::ProgressBar;
 use super::destination::{Destination, Replacement};
 use super::encode::Encoder;
 use super::format::{self, Format};
-use super::location::{Entry, Location};
+use super::location::{Entry, Location, Stages};
 use super::{github, interruption, progress_bar};
 use crate::connection;
 use crate::environment::Environment;
@@ -123,7 +123,8 @@ async fn write_secrets(
     bar: &ProgressBar,
 ) -> Result<usize, Failure> {
     let (mut is_empty, mut skipped) = (true, 0);
-    let mut entries = pin!(location.entries(client, bar));
+    let stages = if encoder.format.has_variables() { Stages::Skip } else { Stages::Keep };
+    let mut entries = pin!(location.entries(client, stages, bar));
     while let Some(Entry { path, uri, secret }) = entries.try_next().await.map_err(Failure::Source)? {
         match secret {
             Ok(secret) => {

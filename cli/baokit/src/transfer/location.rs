@@ -4,7 +4,7 @@ use std::time::Duration;
 use std::vec;
 
 use baokit::uri::path::SecretPath;
-use baokit::{Client, Pages, ParseOptions, ReadOptions, Secret, SecretPrefix, SecretUri};
+use baokit::{Client, Pages, ParseOptions, ReadOptions, Rotation, Secret, SecretPrefix, SecretUri};
 use futures_util::stream::{self, LocalBoxStream};
 use futures_util::{Stream, StreamExt, TryStreamExt};
 use indicatif::ProgressBar;
@@ -18,6 +18,13 @@ pub enum Location {
     Folder(SecretPrefix),
     /// The URI of a secret or a folder in KVv1, which can only be read.
     Kv1(String),
+}
+
+/// Whether reading a folder includes the stages of rotations. A backup needs them, but they aren't configuration.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Stages {
+    Keep,
+    Skip,
 }
 
 /// A secret that was read.
@@ -71,11 +78,16 @@ impl Location {
     }
 
     /// Reads every secret, depth first. Holds one page of names for each level, and [`CONCURRENCY`] secrets.
-    pub fn entries<'a>(&'a self, client: &'a Client, bar: &'a ProgressBar) -> impl Stream<Item = Result<Entry>> + 'a {
+    pub fn entries<'a>(
+        &'a self,
+        client: &'a Client,
+        stages: Stages,
+        bar: &'a ProgressBar,
+    ) -> impl Stream<Item = Result<Entry>> + 'a {
         let paths: LocalBoxStream<'a, Result<String>> = match self.folder() {
             None => stream::iter([Ok(String::new())]).boxed_local(),
             Some(folder) => {
-                let walk = Walk { client, folder, bar, levels: vec![Level::default()] };
+                let walk = Walk { client, folder, stages, bar, levels: vec![Level::default()] };
                 let next = |mut walk: Walk<'a>| async { Ok(walk.next().await?.map(|path| (path, walk))) };
                 stream::try_unfold(walk, next).boxed_local()
             }
@@ -118,6 +130,7 @@ fn below(folder: &str, path: &str) -> Result<String> {
 struct Walk<'a> {
     client: &'a Client,
     folder: String,
+    stages: Stages,
     bar: &'a ProgressBar,
     levels: Vec<Level>,
 }
@@ -151,7 +164,8 @@ impl Walk<'_> {
                 none => none.insert(self.client.list(&uri)?),
             };
             match pages.next().await? {
-                Some(names) => {
+                Some(mut names) => {
+                    names.retain(|name| self.stages == Stages::Keep || !Rotation::is_stage(name));
                     self.bar.inc_length(names.iter().filter(|name| !name.ends_with('/')).count() as u64);
                     level.names = names.into_iter();
                 }

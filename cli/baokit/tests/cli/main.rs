@@ -29,6 +29,7 @@ mod placeholders;
 mod recovery;
 mod references;
 mod rollback;
+mod rotate;
 mod run;
 mod signals;
 mod streams;

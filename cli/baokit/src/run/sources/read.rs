@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 use super::{References, Values};
 use crate::error::{Error, Result};
 use crate::run::reference::Reference;
-use crate::transfer::{Entry, Location};
+use crate::transfer::{Entry, Location, Stages};
 use crate::{kv1, warnings};
 
 const MAX_ERRORS: usize = 20;
@@ -117,7 +117,7 @@ async fn folder(client: &Client, reference: &Reference) -> Result<Option<SecretV
     let uri = kv1::resolve(client, reference.as_given());
     let (location, bar) = (Location::parse(client, &uri)?, ProgressBar::hidden());
     let (mut secrets, mut entries) =
-        (SecretValue::from(Value::Object(Map::new())), pin!(location.entries(client, &bar)));
+        (SecretValue::from(Value::Object(Map::new())), pin!(location.entries(client, Stages::Skip, &bar)));
     while let Some(Entry { path, uri, secret }) = entries.try_next().await? {
         if let (Ok(secret), Some(secrets)) = (secret, secrets.expose_mut().as_object_mut()) {
             secrets.insert(path, secret.into_value().expose_mut().take());

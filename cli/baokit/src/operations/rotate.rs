@@ -1,0 +1,167 @@
+//! `rotate`: replaces a value, and with `--apply` also changes the system that checks it.
+
+mod group;
+mod steps;
+
+use std::time::Duration;
+
+use baokit::{Client, Generator, Rotated, Rotation};
+use serde_json::json;
+
+use self::steps::{Commands, Steps};
+use super::parse;
+use super::write::{self, NOTE_TIMEOUT, report_replacement, wrote};
+use crate::environment::Environment;
+use crate::error::{Error, Result};
+use crate::output;
+use crate::transfer::{interruption, members};
+
+pub const AFTER_HELP: &str = r#"Examples:
+  baokit rotate secret/app#token --generate
+  baokit rotate secret/db#password --if-older-than 30d --apply ./set-password --test ./log-in
+
+Each step runs in the shell, and gets whole secrets as JSON on standard input:
+  --apply, --undo  {"old": {...} or null, "new": {...}}
+  --test           {"new": {...}}
+  --issue          {"old": {...} or null, "generated": "..."}
+Its output is hidden, because it may contain a secret."#;
+
+#[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("recorded").args(["generate", "apply"]).multiple(true))]
+pub struct Rotate {
+    #[command(flatten)]
+    pub target: write::Arguments,
+    /// Creates a missing key or secret instead of failing. A Secrets API requires it
+    #[arg(long)]
+    create: bool,
+    /// Generates a random value for the key, and doesn't print it. It is the default with --apply
+    #[arg(long, conflicts_with = "Input")]
+    generate: bool,
+    /// The generated value's length [default: 32]
+    #[arg(long, requires = "recorded", conflicts_with = "Input")]
+    length: Option<usize>,
+    /// The generated value's characters [default: letters and digits]
+    #[arg(long, requires = "recorded", conflicts_with = "Input", value_name = "CHARACTERS")]
+    alphabet: Option<String>,
+    /// Rotates only if the last rotation is this old, such as 30d, or has failed
+    #[arg(long, requires = "recorded", conflicts_with = "Input", value_name = "DURATION", value_parser = period)]
+    if_older_than: Option<Duration>,
+    #[command(flatten)]
+    commands: Commands,
+}
+
+/// Parses an age. It needs a unit, because `30` would more likely mean days than seconds.
+pub fn period(text: &str) -> Result<Duration, &'static str> {
+    humantime::parse_duration(text).map_err(|_| "use a duration with a unit, such as 23h or 30d")
+}
+
+pub async fn execute(client: &Client, arguments: &Rotate, environment: &Environment) -> Result<()> {
+    let has_steps = arguments.commands.apply.is_some();
+    if client.settings().is_via_secrets_api() {
+        if has_steps {
+            return Err(Error::usage("a Secrets API can't record a rotation: for --apply, connect to OpenBao"));
+        }
+        if arguments.generate || !arguments.create {
+            return Err(Error::usage(
+                "a Secrets API can't generate a value or check that one exists: supply the value, and add --create",
+            ));
+        }
+    }
+    if !has_steps && !arguments.generate {
+        return replace(client, arguments).await;
+    }
+    let rotation = arguments.rotation(client)?;
+    let rotated = if has_steps {
+        run_steps(client, arguments, &rotation, environment).await?
+    } else {
+        generate(client, arguments, &rotation).await?
+    };
+    let format = arguments.target.format;
+    if rotated.old_version == rotated.new_version {
+        return format.print(&json!(rotated), "Not due: the last rotation is recent, or still holds its lease.");
+    }
+    if rotated.operation_id != rotation.operation_id() {
+        output::note("this finished an earlier rotation; after a leak, rotate again without --if-older-than");
+    }
+    format.print(&json!(rotated), &wrote(rotated.new_version))
+}
+
+impl Rotate {
+    fn rotation(&self, client: &Client) -> Result<Rotation> {
+        let write::Arguments { uri, input, .. } = &self.target;
+        let mut rotation = client.rotation();
+        if !self.create {
+            rotation = rotation.must_exist();
+        }
+        if let Some(period) = self.if_older_than {
+            rotation = rotation.if_older_than(period);
+        }
+        if input.is_given() {
+            return Ok(rotation.value(input.replacement(uri)?));
+        }
+        match (parse(uri)?.fragment(), &self.commands.issue) {
+            (Some(_), Some(_)) => return Err(Error::usage("--issue prints a whole secret: remove the #key")),
+            (None, None) => {
+                return Err(Error::usage("a generated value needs a key: add #key to the URI, or use --issue"));
+            }
+            _ => {}
+        }
+        let mut generator = Generator::new();
+        if let Some(length) = self.length {
+            generator = generator.length(length);
+        }
+        if let Some(alphabet) = &self.alphabet {
+            generator = generator.alphabet(alphabet)?;
+        }
+        Ok(rotation.generate(generator))
+    }
+}
+
+/// Stores the user's value, without a record.
+async fn replace(client: &Client, arguments: &Rotate) -> Result<()> {
+    let write::Arguments { uri, input, format } = &arguments.target;
+    let value = input.replacement(uri)?;
+    let keys = members(value.expose()).map(|(key, _)| key.clone()).collect();
+    let change =
+        if arguments.create { client.rotate(uri, value).await? } else { client.rotate_existing(uri, value).await? };
+    report_replacement(client, uri, *format, &change, &keys).await
+}
+
+async fn generate(client: &Client, arguments: &Rotate, rotation: &Rotation) -> Result<Rotated> {
+    let uri = parse(&arguments.target.uri)?;
+    // The rotation overwrites the record. This read only serves a warning, so it may fail.
+    let before = client.timeout(NOTE_TIMEOUT.min(client.settings().deadline())).metadata(uri.whole().as_str()).await;
+    let has_target = before.is_ok_and(|it| Rotation::has_target(it.custom_metadata(), uri.fragment().as_deref()));
+    let rotated = client.rotate_with(&arguments.target.uri, rotation).await?;
+    if has_target && rotated.old_version != rotated.new_version {
+        warn_of_target(rotated.old_version);
+    }
+    Ok(rotated)
+}
+
+/// Warns that a value of `old_version` was replaced in OpenBao, but not in its target.
+pub fn warn_of_target(old_version: u64) {
+    log::warn!(
+        "the last rotation also changed another system, which this didn't: change the value there too, or roll back to \
+         version {old_version} and use `rotate --apply`"
+    );
+}
+
+async fn run_steps(
+    client: &Client,
+    arguments: &Rotate,
+    rotation: &Rotation,
+    environment: &Environment,
+) -> Result<Rotated> {
+    let timeout = arguments.commands.timeout.unwrap_or_else(|| client.settings().deadline());
+    let client = client.timeout(timeout);
+    let steps = Steps::new(&arguments.commands, environment, timeout);
+    // A signal drops the rotation, as a crash would. Failing the step instead could make a working value look wrong.
+    tokio::select! {
+        biased;
+        code = interruption::wait() => {
+            Err(Error::new(code, "interrupted: to finish the rotation, run this again once its lease has expired"))
+        }
+        rotated = Box::pin(client.rotate_applied(&arguments.target.uri, rotation, &steps)) => Ok(rotated?),
+    }
+}
