@@ -24,6 +24,7 @@ OWN_TESTS = {
     "docs/guide/command.md": "cli/baokit/tests/cli/guide.rs",
     "docs/guide/connect.md": "tests/lib/part_guide.py",
     "docs/guide/django.md": "tests/frameworks/django/test_guide.py",
+    "docs/guide/rotate.md": "tests/rotation/test_guide.py",
     "docs/guide/secrets-api.md": "cli/secrets-api/tests/readme.rs",
     "docs/guide/spring-boot.md": "tests/lib/part_spring.py",
     **{f"docs/install/{name}.md": "tests/lib/part_install.py" for name in ("javascript", "kotlin", "python")},

@@ -28,10 +28,10 @@ CONNECT = GUIDE / "connect.md"
 RUST = ROOT / "examples" / "quickstart" / "examples"
 JAVA = ROOT / "examples" / "java" / "src" / "main" / "java"
 # The quoted Rust examples that run on the dev server, and their Java classes.
-COMPILED = {"rotate": "Rotate", "rotate_with": "RotateWith", "database": "Database"}
+COMPILED = {"database": "Database"}
 TASKS = ROOT / "examples" / "tasks"
 # The examples that the task guides quote in all four languages. The dev server lacks the engines of the second list.
-KV_TASKS = ["read_write", "list_secrets", "roll_back", "delete_secret", "watch_secret"]
+KV_TASKS = ["read_write", "list_secrets", "roll_back", "delete_secret", "watch_secret", "rotate", "rotate_with"]
 ENGINE_TASKS = ["encrypt_field", "issue_certificate"]
 SERVICE_ACCOUNT = "system:serviceaccount:default:my-app"
 

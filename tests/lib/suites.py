@@ -36,6 +36,7 @@ import part_python
 import part_rehearsal
 import part_release
 import part_released
+import part_rotation
 import part_rust
 import part_service
 import part_site
@@ -82,6 +83,7 @@ EVERY_LANGUAGE = PYTHON + JS + FFI
 POOLS = CLUSTER + "bindings/postgres tests/pools "
 SPRING = FFI + "bindings/spring-boot examples/spring-boot tests/frameworks/spring tests/pools docs/guide/spring-boot.md "
 DJANGO = PYTHON + "examples/django tests/frameworks/django tests/pools docs/guide/django.md "
+ROTATION = PYTHON + "examples/rotate-scheduled tests/rotation tests/pools docs/guide/rotate.md "
 EDGE = API + "tests/edge tests/vectors wasm/build examples/edge examples/rust-wasi examples/rust-worker "
 WORKSPACE = "*.rs *.toml "
 PUBLISHING = "bindings/postgres bindings/spring-boot release examples "
@@ -142,6 +144,7 @@ MORE = {
     "generated": Suite(generate.check, "python", "", EVERY_LANGUAGE + "*.md tests/bench tests/docs tests/generate", LAST),
     "pools": Suite(part_pools.pools, "all-languages", "OpenBao HAProxy PostgreSQL Maven Node", POOLS + EVERY_LANGUAGE, LAST),
     "django": Suite(part_django.django, "python", "OpenBao PostgreSQL", DJANGO, LAST),
+    "rotation": Suite(part_rotation.rotation, "python", "Linux OpenBao PostgreSQL jq", ROTATION, LAST),
     "spring": Suite(part_spring.spring, "jvm", "OpenBao PostgreSQL Maven", SPRING, LAST),
     # No job of the matrix runs it, because it compares their reports.
     "vectors": Suite(part_vectors.vectors, "", "", CORE + "tests/vectors", LAST),
@@ -181,6 +184,8 @@ NIGHTLY = {
     ),
     "simulation-long": Suite(part_rust.simulation_long, "simulation", "", CORE + "tests/simulation"),
     "chaos-long": Suite(part_clusters.chaos_long, "chaos", "OpenBao HAProxy Go", CLUSTER),
+    "rotation-long": Suite(part_rotation.rotation_long, "rotation", "OpenBao HAProxy PostgreSQL", ROTATION + CLUSTER),
+    "rotation-histories": Suite(part_rotation.rotation_histories, "rotation", "", CORE),
     "facts": Suite(part_clusters.facts, "chaos", "Linux OpenBao OpenBao-2.6.1 HAProxy", PYTHON + "tests/facts tests/overload"),
     "overload": Suite(part_overload.overload, "overload", part_overload.NEEDS, PYTHON + "tests/overload"),
     "leaks": Suite(part_leaks.leaks, "leaks", "Linux Maven Node", EVERY_LANGUAGE + "tests/leaks"),

@@ -23,8 +23,8 @@ The secret is stored on an in-memory, OpenBao-compatible dev server, or on a rea
   bao server -dev -dev-root-token-id=root
   OPENBAO_URL=http://127.0.0.1:8200 OPENBAO_TOKEN=root cargo run -p rotate-postgres
 
-A real server needs a KVv2 mount called `secret`. The example writes secret/baokit/rotate-postgres and, during a
-rotation, secret/baokit/rotate-postgres.baokit-stage.
+A real server needs a KVv2 mount called `secret`. The example writes secret/baokit/rotate-postgres and, until a
+rotation succeeds, secret/baokit/rotate-postgres.baokit-stage.
 The exit status is 0 if no client was refused.";
 
 const SECRET: &str = "openbao+kv2://secret/baokit/rotate-postgres";

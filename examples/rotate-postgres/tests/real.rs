@@ -7,8 +7,9 @@ use std::future::poll_fn;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::task::Poll;
+use std::time::Duration;
 
-use baokit::{Client, Code, Generator, Rotated, Rotation};
+use baokit::{Client, Code, Generator, MetadataChange, Rotated, Rotation};
 use baokit_devserver::DevServer;
 use rotate_postgres::{Halt, Postgres, Step, TwoRoles, next_secret};
 use tokio::sync::Notify;
@@ -81,6 +82,15 @@ impl Fixture {
             404 => false,
             status => panic!("{status}"),
         }
+    }
+
+    /// Edits the rotation's record, instead of waiting for its lease.
+    async fn expire_lease(&self) {
+        let metadata = self.client.metadata(SECRET).await.unwrap();
+        let mut record: serde_json::Value = metadata.custom_metadata()["baokit_rotation"].parse().unwrap();
+        record["until"] = 1.into();
+        let change = MetadataChange::new().custom("baokit_rotation", record.to_string());
+        self.client.kv2("secret").patch_metadata("app/database", change).await.unwrap();
     }
 
     /// Returns the number of writes to the secret.
@@ -177,7 +187,8 @@ async fn failed_step_is_undone_and_secret_is_unchanged() {
     let error = fixture.rotate().await.unwrap_err();
     assert_eq!(error.code(), Code::RotationFailed);
     assert!(error.to_string().contains("test failed: the new role can't log in"), "{error}");
-    assert_eq!((fixture.version().await, fixture.user().await.as_str(), fixture.has_stage()), (3, "app_a", false));
+    // The stage is kept, because a target may still apply its value.
+    assert_eq!((fixture.version().await, fixture.user().await.as_str(), fixture.has_stage()), (3, "app_a", true));
     assert!(fixture.can_log_in(3).await);
     // The undo step has removed the other role's password.
     fixture.execute("ALTER ROLE app_b LOGIN").await;
@@ -229,6 +240,22 @@ async fn resumed_rotation_writes_one_version_and_removes_staged_secret() {
 }
 
 #[tokio::test]
+async fn new_call_only_finishes_interrupted_rotation_and_starts_period() {
+    let fixture = Fixture::new().await;
+    let op = fixture.cut(Cut::After(Step::Applied)).await;
+    fixture.expire_lease().await;
+    let done = fixture.rotate().await.unwrap();
+    assert_eq!((done.operation_id, fixture.version().await), (op, 2));
+    assert!(fixture.can_log_in(1).await && fixture.can_log_in(2).await);
+
+    let secret = fixture.client.read(SECRET).await.unwrap();
+    assert_eq!(secret.custom_metadata()["baokit_rotated"], secret.created_time());
+    let daily = fixture.rotation().if_older_than(Duration::from_secs(86_400));
+    let not_due = fixture.client.rotate_applied(SECRET, &daily, &fixture.roles).await.unwrap();
+    assert_eq!((not_due.old_version, not_due.new_version), (2, 2));
+}
+
+#[tokio::test]
 async fn secret_with_unknown_role_is_rejected() {
     let fixture = Fixture::new().await;
     let wrong = fixture
@@ -237,6 +264,7 @@ async fn secret_with_unknown_role_is_rejected() {
         .make(|_, password| serde_json::json!({"user": "admin\" SUPERUSER; --", "password": password.expose()}));
     let error = fixture.client.rotate_applied(SECRET, &wrong, &fixture.roles).await.unwrap_err();
     assert_eq!(error.code(), Code::RotationFailed);
-    assert_eq!((fixture.version().await, fixture.has_stage()), (1, false));
+    assert_eq!((fixture.version().await, fixture.has_stage()), (1, true));
     fixture.rotate().await.unwrap();
+    assert_eq!((fixture.version().await, fixture.has_stage()), (2, false));
 }
