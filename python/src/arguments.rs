@@ -408,6 +408,7 @@ arguments! {
     Cas(u64) = unsigned("cas", InvalidVersion);
     Increment(u64) = whole_seconds("increment", InvalidValue);
     MustExist(bool) = flag("must_exist", InvalidValue);
+    IfOlderThan(Duration) = seconds("if_older_than", InvalidValue);
     Length(u64) = unsigned("length", InvalidValue);
     Alphabet(String) = text("alphabet", InvalidValue);
     OperationId(String) = text("operation_id", InvalidValue);

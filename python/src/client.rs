@@ -14,9 +14,9 @@ use pyo3::types::{PyDict, PyTuple};
 
 use crate::arguments::{
     AllVersions, Alphabet, AltNames, AssociatedData, Body, Changes, Checked, CommonName, Context, Data, Every,
-    Extension, FromUri, HashAlgorithm, Headers, Increment, IpSans, LeaseId, Length, Method, MinVersion, Mount,
-    MustExist, Namespace, OperationId, Overwrite, Owner, Path, Query, Recorded, ServiceUrl, SignatureAlgorithm, Steps,
-    Strong, Text, Timeout, ToUri, Token, Ttl, Uri, UriSans, Uris, Versions,
+    Extension, FromUri, HashAlgorithm, Headers, IfOlderThan, Increment, IpSans, LeaseId, Length, Method, MinVersion,
+    Mount, MustExist, Namespace, OperationId, Overwrite, Owner, Path, Query, Recorded, ServiceUrl, SignatureAlgorithm,
+    Steps, Strong, Text, Timeout, ToUri, Token, Ttl, Uri, UriSans, Uris, Versions,
 };
 use crate::certificate::CertificateOptions;
 use crate::checks::Checks;
@@ -203,8 +203,12 @@ macro_rules! client {
 
             /// Prepares a rotation for rotate_with. Any process can resume it by passing its operation_id and the same
             /// arguments as before. If value is omitted, the new value has length random characters (default: 32) from
-            /// alphabet (default: letters and digits).
-            #[pyo3(signature = (value = None, *, length = None, alphabet = None, must_exist = None, operation_id = None))]
+            /// alphabet (default: letters and digits). With if_older_than, it runs only if the last rotation is at least that
+            /// old; otherwise the result has old_version == new_version.
+            #[allow(clippy::too_many_arguments, reason = "they are keyword arguments in Python")]
+            #[pyo3(signature = (
+                value = None, *, length = None, alphabet = None, must_exist = None, operation_id = None, if_older_than = None
+            ))]
             fn rotation(
                 &self,
                 py: Python<'_>,
@@ -213,8 +217,13 @@ macro_rules! client {
                 alphabet: Option<Alphabet>,
                 must_exist: Option<MustExist>,
                 operation_id: Option<OperationId>,
+                if_older_than: Option<IfOlderThan>,
             ) -> PyResult<Rotation> {
-                rotation(py, &self.0.get(py)?, value, length, alphabet, must_exist, operation_id)
+                let rotation = rotation(py, &self.0.get(py)?, value, length, alphabet, must_exist, operation_id)?;
+                Ok(match if_older_than {
+                    Some(IfOlderThan(period)) => Rotation(rotation.0.if_older_than(period)),
+                    None => rotation,
+                })
             }
 
             /// Runs a rotation, by default generating 32 random letters and digits. Progress is recorded in the
@@ -244,7 +253,20 @@ macro_rules! client {
                 steps: Steps,
                 timeout: Option<Timeout>,
             ) -> PyResult<$of<Rotated>> {
-                $of::run_steps(py, RunningRotation::new(self.0.with_timeout(py, timeout)?, uri.0, rotation.0), steps.0)
+                let client = self.0.with_timeout(py, timeout)?;
+                let can_create = steps.0.bind(py).getattr("create").is_ok_and(|step| step.is_callable());
+                $of::run_steps(py, RunningRotation::new(client, uri.0, rotation.0, can_create), steps.0)
+            }
+
+            /// Lists the rotated secrets and keys under prefix, with their age and state. It reads no value.
+            #[pyo3(signature = (prefix, *, timeout = None))]
+            fn rotation_status(
+                &self,
+                py: Python<'_>,
+                prefix: Uri,
+                timeout: Option<Timeout>,
+            ) -> PyResult<$of<Vec<baokit::RotationStatus>>> {
+                self.run(py, timeout, |client| async move { client.rotation_status(prefix.0).await })
             }
 
             /// Merges changes into the latest version (RFC 7396): None removes a key, and nested dicts are merged. With

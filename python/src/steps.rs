@@ -3,15 +3,17 @@
 
 use std::sync::Arc;
 
-use baokit::{Apply, ApplyError, Result, Rotated, Rotation, Secret, SecretValue};
+use baokit::{Apply, ApplyError, Code, Result, Rotated, Rotation, Secret, SecretValue};
 use futures_util::future::{BoxFuture, Either, select};
 use pyo3::inspect::PyStaticExpr;
 use pyo3::prelude::*;
 use pyo3::{IntoPyObjectExt, type_hint_identifier};
 use tokio::sync::{Mutex, mpsc, oneshot};
 
+use crate::arguments::Data;
 use crate::results::{Blocking, Coroutine, IntoPython};
 use crate::run::ObjectResult;
+use crate::values::secret_value;
 
 /// The name of a method of the application's steps, and its arguments.
 struct Step {
@@ -20,33 +22,45 @@ struct Step {
     new: SecretValue,
 }
 
-/// Takes the reason why a step failed, or `None` if it succeeded.
-type Reply = oneshot::Sender<Option<String>>;
+/// The result of a step. Only `create` returns a value.
+type Outcome = Result<Option<SecretValue>, ApplyError>;
+
+type Reply = oneshot::Sender<Outcome>;
 
 /// An [`Apply`] that sends each step to a [`RunningRotation`].
-struct Forward(mpsc::UnboundedSender<(Step, Reply)>);
+struct Forward {
+    sender: mpsc::UnboundedSender<(Step, Reply)>,
+    can_create: bool,
+}
 
 impl Forward {
-    async fn run(&self, name: &'static str, old: Option<&Secret>, new: &SecretValue) -> Result<(), ApplyError> {
-        let (reply, failure) = oneshot::channel();
+    async fn run(&self, name: &'static str, old: Option<&Secret>, new: &SecretValue) -> Outcome {
+        let (reply, outcome) = oneshot::channel();
         // If this fails, `reply` is dropped, which is reported below.
-        let _ = self.0.send((Step { name, old: old.cloned(), new: new.clone() }, reply));
-        let failure = failure.await.unwrap_or_else(|_| Some("it could not be called".to_owned()));
-        failure.map_or(Ok(()), |reason| Err(ApplyError::new(reason)))
+        let _ = self.sender.send((Step { name, old: old.cloned(), new: new.clone() }, reply));
+        outcome.await.unwrap_or_else(|_| Err(ApplyError::new("it could not be called")))
     }
 }
 
 impl Apply for Forward {
     async fn apply(&self, old: Option<&Secret>, new: &SecretValue) -> Result<(), ApplyError> {
-        self.run("apply", old, new).await
+        self.run("apply", old, new).await.map(drop)
     }
 
     async fn test(&self, new: &SecretValue) -> Result<(), ApplyError> {
-        self.run("test", None, new).await
+        self.run("test", None, new).await.map(drop)
     }
 
     async fn undo(&self, old: Option<&Secret>, new: &SecretValue) -> Result<(), ApplyError> {
-        self.run("undo", old, new).await
+        self.run("undo", old, new).await.map(drop)
+    }
+
+    fn can_create(&self) -> bool {
+        self.can_create
+    }
+
+    async fn create(&self, old: Option<&Secret>, generated: &SecretValue) -> Result<SecretValue, ApplyError> {
+        self.run("create", old, generated).await?.ok_or_else(|| ApplyError::new("it returned no value"))
     }
 }
 
@@ -81,19 +95,24 @@ struct State {
 pub struct RunningRotation(Arc<Mutex<Option<State>>>);
 
 impl RunningRotation {
-    pub fn new(client: baokit::Client, uri: String, rotation: Rotation) -> Self {
+    pub fn new(client: baokit::Client, uri: String, rotation: Rotation, can_create: bool) -> Self {
         let (sender, steps) = mpsc::unbounded_channel();
-        let rotation = Box::pin(async move { client.rotate_applied(uri, &rotation, &Forward(sender)).await });
+        let forward = Forward { sender, can_create };
+        let rotation = Box::pin(async move { client.rotate_applied(uri, &rotation, &forward).await });
         Self(Arc::new(Mutex::new(Some(State { rotation, steps, reply: None }))))
     }
 
     /// Reports the outcome of the last step, and runs until the next step or the end.
-    async fn advance(self, failure: Option<String>) -> Result<Progress> {
+    async fn advance(self, failure: Option<String>, created: Option<Data>) -> Result<Progress> {
         let mut slot = self.0.lock().await;
         // Taken, so that cancelling this call drops the rotation and its request.
-        let mut state = slot.take().ok_or_else(|| baokit::Error::new(baokit::Code::Internal))?;
+        let mut state = slot.take().ok_or_else(|| baokit::Error::new(Code::Internal))?;
         if let Some(reply) = state.reply.take() {
-            let _ = reply.send(failure);
+            let outcome = match failure {
+                Some(reason) => Err(ApplyError::new(reason)),
+                None => Ok(created.map(|created| created.0)),
+            };
+            let _ = reply.send(outcome);
         }
         let (step, reply) = match select(&mut state.rotation, Box::pin(state.steps.recv())).await {
             Either::Left((result, _)) => return result.map(Progress::Done),
@@ -108,12 +127,23 @@ impl RunningRotation {
 
 #[pymethods]
 impl RunningRotation {
-    fn resume(&self, py: Python<'_>, failure: Option<String>) -> PyResult<Blocking<Progress>> {
-        Blocking::run(py, self.clone(), |rotation| rotation.advance(failure))
+    fn resume(&self, py: Python<'_>, failure: Option<String>, created: Option<Data>) -> PyResult<Blocking<Progress>> {
+        Blocking::run(py, self.clone(), |rotation| rotation.advance(failure, created))
     }
 
-    fn resume_async(&self, py: Python<'_>, failure: Option<String>) -> PyResult<Coroutine<Progress>> {
-        Coroutine::run(py, self.clone(), |rotation| rotation.advance(failure))
+    fn resume_async(
+        &self,
+        py: Python<'_>,
+        failure: Option<String>,
+        created: Option<Data>,
+    ) -> PyResult<Coroutine<Progress>> {
+        Coroutine::run(py, self.clone(), |rotation| rotation.advance(failure, created))
+    }
+
+    /// Converts the result of `create` before `resume`, so that an invalid one fails the step and releases the lease.
+    #[staticmethod]
+    fn convert(created: &Bound<'_, PyAny>) -> ObjectResult {
+        secret_value("the result of create", created, Code::InvalidValue)?.into_python(created.py())
     }
 
     /// Drops a paused rotation, which a traceback could otherwise keep alive along with its concurrency slot.

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections.abc import Callable
+from datetime import timedelta
 from unittest import mock
 
 import pytest
@@ -14,6 +15,7 @@ from baokit import AsyncClient, BaokitError, Client, Rotated, RotationSteps
 from baokit.testing import DevServer
 
 URI = "openbao+kv2://secret/db#password"
+WHOLE = "openbao+kv2://secret/db"
 Rotate = Callable[[object], Rotated]
 
 
@@ -105,6 +107,49 @@ def test_cancelled_rotation_resumes_with_the_same_value(baokit_server: DevServer
                 await task
             resumed = mock.AsyncMock()
             await client.rotate_applied(URI, client.rotation(operation_id=rotation.operation_id), resumed)
-            assert calls(resumed) == calls(steps)
+            assert calls(resumed) == [("test", "old"), calls(steps)[-1], *calls(steps)]
 
     asyncio.run(main())
+
+
+def test_scheduled_rotation_creates_one_version(client: Client, steps: mock.Mock) -> None:
+    steps.create.side_effect = lambda _, generated: {"password": generated}
+    monthly = client.rotation(length=40, if_older_than=timedelta(days=30))
+    results = [client.rotate_applied(WHOLE, monthly, steps) for _ in range(2)]
+    assert [(it.old_version, it.new_version) for it in results] == [(0, 1), (1, 1)]
+    assert len(client.read(URI).expose()) == 40
+    [status] = client.rotation_status("openbao+kv2://secret/")
+    assert (status.uri, status.state, status.is_whole) == (WHOLE, "ok", True)
+
+
+@pytest.mark.parametrize("period", [-1, float("nan"), True, "30d", timedelta(days=-1)])
+def test_bad_period_is_rejected(client: Client, period: float) -> None:
+    with pytest.raises((TypeError, ValueError), match="if_older_than"):
+        client.rotation(if_older_than=period)
+
+
+@pytest.mark.parametrize(
+    ("created", "code"), [(None, "INVALID_VALUE"), ("canary", "INVALID_VALUE"), ({"a": b"canary"}, "ROTATION_FAILED")]
+)
+def test_bad_result_of_create_is_not_applied_and_releases_the_lease(client: Client, created: object, code: str) -> None:
+    steps = mock.Mock(**{"create.side_effect": [created, {"password": "new"}]})
+    with pytest.raises(BaokitError, match=code) as raised:
+        client.rotate_applied(WHOLE, client.rotation(), steps)
+    assert "canary" not in f"{raised.value} {raised.value.__cause__}" and not steps.apply.called
+    assert client.rotate_applied(WHOLE, client.rotation(), steps).new_version == 1
+
+
+def test_expected_failure_in_recovery_is_not_the_cause_of_a_later_error(rotate: Rotate, client: Client) -> None:
+    with pytest.raises(BaokitError):
+        client.rotate_applied(URI, client.rotation("late"), mock.Mock(**{"test.return_value": False}))
+    # The target has applied the staged value after all, so the call publishes that instead of its own.
+    with pytest.raises(BaokitError, match="CAS_CONFLICT") as raised:
+        rotate(mock.Mock(**{"test.side_effect": [PermissionError(), None]}))
+    assert raised.value.__cause__ is None
+
+
+def test_expected_failure_in_recovery_is_not_the_cause_of_a_failed_step(rotate: Rotate) -> None:
+    for results in ([False], [None, PermissionError(), False]):
+        with pytest.raises(BaokitError, match="returned False") as raised:
+            rotate(mock.Mock(**{"test.side_effect": results}))
+        assert raised.value.__cause__ is None

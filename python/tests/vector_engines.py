@@ -66,8 +66,10 @@ class Engines:
             case "read_many":
                 return client.read_many(step["uris"])
             case "rotate_applied":
-                steps = {name: partial(record, calls, step["failing"], name) for name in ("apply", "test", "undo")}
-                return client.rotate_applied(uri, client.rotation(step["value"]), SimpleNamespace(**steps))
+                names = ["apply", "test", "undo", *(["create"] if step["created"] else [])]
+                steps = {name: partial(record, calls, step, name) for name in names}
+                rotation = client.rotation(step["value"], if_older_than=step["if_older_than"])
+                return client.rotate_applied(uri, rotation, SimpleNamespace(**steps))
             case "lease":
                 return client.lease(uri)
             case "renew_lease":
@@ -113,8 +115,9 @@ def arguments(item: Json) -> tuple[bytes | str, ...]:
     return tuple(bytes(it) if isinstance(it, list) else it for it in (item["bytes"], item["text"]) if it is not None)
 
 
-def record(calls: list[Json], failing: list[str], name: str, *secrets: SecretValue | None) -> None:
+def record(calls: list[Json], step: Json, name: str, *secrets: SecretValue | None) -> object:
     old, new = (None if it is None else it.expose() for it in (None, *secrets)[-2:])
     calls.append({"step": name, "old": old, "new": new})
-    if name in failing:
+    if name in step["failing"]:
         raise RuntimeError(f"{name} rejected {new}")
+    return step["created"] if name == "create" else None

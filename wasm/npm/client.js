@@ -128,6 +128,7 @@ export class Client {
   setOwner(uri, owner, options) { return this.#run("setOwner", uri, owner, options); }
   list(prefix, options) { return iterable(this.#run("list", prefix, options), "names"); }
   search(prefix, text, options) { return iterable(this.#run("search", prefix, text, options), "uris"); }
+  rotationStatus(prefix, options) { return this.#run("rotationStatus", prefix, options); }
   copy(from, to, options) { return this.#run("copy", from, to, options); }
   move(from, to, options) { return this.#run("move", from, to, options); }
   lease(uri, options) { return this.#run("lease", uri, options); }
@@ -142,9 +143,9 @@ export class Client {
 
   rotation(options) {
     checkOptions("client.rotation", options);
-    const { value, length, alphabet, mustExist, operationId } = object(options ?? {}, "options");
+    const { value, length, alphabet, mustExist, operationId, ifOlderThan } = object(options ?? {}, "options");
     if (value !== undefined && (length ?? alphabet) !== undefined) throw mistake("a value that is given has no length and no alphabet");
-    const saved = { value, length, alphabet, mustExist, operationId };
+    const saved = { value, length, alphabet, mustExist, operationId, ifOlderThan };
     const prepare = (client) => borrow(client.rotation(saved), (raw) => raw.operationId);
     const rotation = Object.freeze({ operationId: call(() => this.#owner.use(prepare)) });
     // A copy, since the caller may modify the value. Core has checked its depth.

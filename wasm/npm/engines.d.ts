@@ -110,8 +110,17 @@ export class Plaintext {
 export interface RotationSteps {
   /** Applies the new value, for example with `ALTER ROLE … PASSWORD`. */
   apply(old: Secret | null, next: SecretValue): unknown;
-  /** Checks that the new value works, for example by logging in. Returning `false` also fails. */
+  /** Checks that a value works, for example by logging in. Recovery also tests the stored value. Returning `false` also fails. */
   test(next: SecretValue): unknown;
   /** Restores the old value after a failure. It must succeed if `apply` changed nothing. */
   undo(old: Secret | null, next: SecretValue): unknown;
+}
+
+/** Steps that also build the new secret, for alternating users or for keys that a provider issues. */
+export interface CreatingRotationSteps extends RotationSteps {
+  /**
+   * Returns the whole new secret, usually with `generated.expose()` as its password. It runs under the lease, and only if the
+   * URI has no `#key` and the rotation has no `value`.
+   */
+  create(old: Secret | null, generated: SecretValue): object | PromiseLike<object>;
 }

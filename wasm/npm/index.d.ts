@@ -3,7 +3,7 @@
 
 import type { ReportedOptions, SharedOptions, Variables } from "./client-settings.js";
 import type { Code } from "./codes.js";
-import type { KeepOptions, Kept, RotationSteps, Settled, Transit, TransitOptions } from "./engines.js";
+import type { CreatingRotationSteps, KeepOptions, Kept, RotationSteps, Settled, Transit, TransitOptions } from "./engines.js";
 import type { AbortSignal, CryptoKey, Headers, RequestInit, Response, ResultsFor } from "./helper-types.js";
 import type { Observer } from "./observer-types.js";
 import type { Entry, Rotated, Stats, Versions as VersionsFields, Watched } from "./results.js";
@@ -112,6 +112,8 @@ export interface RotationOptions {
   mustExist?: boolean | null | undefined;
   /** Resumes the rotation that was begun under this id. Say again what it rotates to. */
   operationId?: string | null | undefined;
+  /** Rotates only if the last rotation is at least this many seconds old. Otherwise, the result has `oldVersion === newVersion`. */
+  ifOlderThan?: number | null | undefined;
 }
 
 /** The names in a folder. A folder's name ends in a slash. Each name can be passed back unchanged. */
@@ -306,7 +308,7 @@ export class Client {
    * Like `rotateWith`, but also changes an external system, such as a database's password. If a step throws, it fails with
    * `ROTATION_FAILED`, and the exception is the error's `cause`.
    */
-  rotateApplied(uri: string | SecretUri, rotation: Rotation, steps: RotationSteps, options?: CallOptions): Promise<Rotated>;
+  rotateApplied(uri: string | SecretUri, rotation: Rotation, steps: RotationSteps | CreatingRotationSteps, options?: CallOptions): Promise<Rotated>;
   /**
    * Obtains a database credential, a certificate or a KVv2 secret, and keeps it valid until the handle is closed. All handles
    * for one URI share one credential. Workers have no background tasks, so call it for each request there.

@@ -12,7 +12,7 @@ const COMMON = ["timeout", "signal"];
 const BASIC_CALLS = {
   "client.read": { form: "client.read(uri, ", options: ["minVersion", "strong", ...COMMON] },
   "client.rotate": { form: "client.rotate(uri, value, ", options: ["mustExist", ...COMMON] },
-  "client.rotation": { form: "client.rotation(", options: ["value", "length", "alphabet", "mustExist", "operationId"] },
+  "client.rotation": { form: "client.rotation(", options: ["value", "length", "alphabet", "mustExist", "operationId", "ifOlderThan"] },
   "client.copy": { form: "client.copy(from, to, ", options: ["overwrite", "allVersions", ...COMMON] },
   "client.move": { form: "client.move(from, to, ", options: ["overwrite", "allVersions", ...COMMON] },
   "client.watch": { form: "client.watch(uri, ", options: ["every", "signal"] },

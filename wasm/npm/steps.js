@@ -1,7 +1,7 @@
 // The application's steps of `rotateApplied`.
 
 import { BaokitError } from "./error.js";
-import { object, wrong } from "./shapes.js";
+import { json, object, wrong } from "./shapes.js";
 
 /**
  * Runs `rotate` with the steps in the form that the module calls. Their exceptions become the `cause` of its error.
@@ -13,11 +13,21 @@ export async function withSteps(steps, rotate) {
     if (typeof steps[name] !== "function") wrong(`steps.${name}`, "a function", undefined, steps[name]);
   }
   /** @type {unknown[]} */
-  const exceptions = [];
+  let exceptions = [];
+  let latest = "";
+  // Whether the latest step is a `test` with which recovery looks for the value that works.
+  let isProbing = false;
   /** @param {string} name @param {unknown[]} values */
   const bind = (name, values) => async () => {
+    isProbing = name === "test" && latest !== "apply";
+    latest = name;
+    // The rotation continues, so earlier exceptions didn't end it.
+    if (name === "create" || name === "apply") exceptions = [];
     try {
-      if ((await steps[name](...values)) === false && name === "test") throw new Error("test() returned false");
+      const result = await steps[name](...values);
+      if (result === false && name === "test") throw new Error("test() returned false");
+      // Checked here, so that the reason for rejecting a result becomes the cause.
+      return name === "create" ? JSON.parse(json(result, Infinity)) : undefined;
     } catch (exception) {
       exceptions.push(exception);
       // Report only the class: the rest may quote a password.
@@ -25,9 +35,11 @@ export async function withSteps(steps, rotate) {
     }
   };
   try {
-    return await rotate({ bind });
+    return await rotate({ bind, hasCreate: typeof steps.create === "function" });
   } catch (error) {
     if (!(error instanceof BaokitError) || exceptions.length === 0) throw error;
+    // Recovery expects a value to fail its test. That only explains the error that no value passed.
+    if (isProbing && error.code !== "ROTATION_FAILED") throw error;
     const cause = exceptions.length === 1 ? exceptions[0] : new AggregateError(exceptions, "several steps failed");
     throw Object.defineProperty(error, "cause", { value: cause, configurable: true, writable: true });
   }

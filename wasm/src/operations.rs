@@ -70,6 +70,9 @@ impl Client {
             }
             rotation.generate(generator)
         };
+        if let Some(period) = time(options, "ifOlderThan")? {
+            rotation = rotation.if_older_than(period);
+        }
         Ok(RawRotation(if flag(options, "mustExist")? { rotation.must_exist() } else { rotation }))
     }
 
@@ -85,6 +88,13 @@ impl Client {
                 None => core.rotate_with(uri, &rotation).await,
             })
         })
+    }
+
+    /// Lists the rotated secrets and keys under `prefix`, with their age and state. It reads no value.
+    #[wasm_bindgen(js_name = rotationStatus, unchecked_return_type = "Promise<RotationStatus[]>")]
+    pub fn rotation_status(&self, prefix: &Prefix, options: Option<CallOptions>) -> Promise {
+        let prefix = prefix.text()?;
+        self.run(options, |core| async move { js_result(core.rotation_status(prefix).await) })
     }
 
     /// Merges `changes` into the latest version: `null` removes a key, objects are merged recursively, and other values

@@ -5,6 +5,7 @@ use baokit_wasm_host::call;
 use wasm_bindgen::prelude::*;
 
 use crate::results::ToJs;
+use crate::shapes::JsonArg;
 
 #[wasm_bindgen]
 extern "C" {
@@ -14,26 +15,38 @@ extern "C" {
     /// Returns a function that calls the step `name` with these arguments.
     #[wasm_bindgen(method)]
     fn bind(this: &Steps, name: &str, arguments: Vec<JsValue>) -> JsValue;
+
+    #[wasm_bindgen(method, getter = hasCreate)]
+    fn has_create(this: &Steps) -> bool;
 }
 
 impl Steps {
-    async fn run(&self, name: &str, arguments: Result<Vec<JsValue>, JsValue>) -> Result<(), ApplyError> {
+    async fn run(&self, name: &str, arguments: Result<Vec<JsValue>, JsValue>) -> Result<JsValue, ApplyError> {
         let arguments = arguments.map_err(|_| ApplyError::new("the secret can't be passed to JavaScript"))?;
-        call(&self.bind(name, arguments)).await.map(drop).map_err(ApplyError::new)
+        call(&self.bind(name, arguments)).await.map_err(ApplyError::new)
     }
 }
 
 impl Apply for Steps {
     async fn apply(&self, old: Option<&Secret>, new: &SecretValue) -> Result<(), ApplyError> {
-        self.run("apply", old_and_new(old, new)).await
+        self.run("apply", old_and_new(old, new)).await.map(drop)
     }
 
     async fn test(&self, new: &SecretValue) -> Result<(), ApplyError> {
-        self.run("test", new.to_js().map(|new| vec![new])).await
+        self.run("test", new.to_js().map(|new| vec![new])).await.map(drop)
     }
 
     async fn undo(&self, old: Option<&Secret>, new: &SecretValue) -> Result<(), ApplyError> {
-        self.run("undo", old_and_new(old, new)).await
+        self.run("undo", old_and_new(old, new)).await.map(drop)
+    }
+
+    fn can_create(&self) -> bool {
+        self.has_create()
+    }
+
+    async fn create(&self, old: Option<&Secret>, generated: &SecretValue) -> Result<SecretValue, ApplyError> {
+        let created = self.run("create", old_and_new(old, generated)).await?;
+        JsonArg::from(created).secret().map_err(|_| ApplyError::new("its result can't be stored as JSON"))
     }
 }
 

@@ -51,3 +51,12 @@ export async function rotation(client: Client, uri: string): Promise<number | un
   const [first] = await client.readMany([uri]);
   return first.status === "fulfilled" ? first.value.version : undefined;
 }
+
+export async function scheduled(client: Client, uri: string): Promise<string[]> {
+  const steps = { apply() {}, test() {}, undo() {} };
+  const daily = client.rotation({ ifOlderThan: 86_400 });
+  await client.rotateApplied(uri, daily, { ...steps, create: async (_old, generated) => ({ password: generated.exposeString() }) });
+  const unrelated = { ...steps, create: (table: string) => table.length };
+  await client.rotateApplied(uri, daily, unrelated);
+  return (await client.rotationStatus(uri)).map((status) => status.state);
+}

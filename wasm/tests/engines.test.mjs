@@ -213,3 +213,32 @@ test("a shared options object with ttl or context still only warns in other call
   await inMemory().client.write(SECRET, {}, { ttl: 1, context: {} });
   assert.equal(warned.mock.callCount(), 2);
 });
+
+test("a scheduled rotation creates one version, and rejects bad periods and results", async () => {
+  const { client } = inMemory();
+  for (const ifOlderThan of [-1, NaN, true, "30d"]) assert.throws(() => client.rotation({ ifOlderThan }), { code: "INVALID_VALUE" });
+  const daily = client.rotation({ ifOlderThan: 86_400 });
+  const rotate = (create) => client.rotateApplied(SECRET, daily, { create, apply() {}, test() {}, undo() {} });
+  for (const [created, code] of [[undefined, "ROTATION_FAILED"], [{ key: bytes(MARKER) }, "ROTATION_FAILED"], [MARKER, "INVALID_VALUE"]]) {
+    const error = await rotate(() => created).catch((error) => error);
+    assert.equal(error.code, code);
+    assert.doesNotMatch(inspect(error), /marker/);
+  }
+  assert.equal((await rotate(async (_old, generated) => ({ password: generated.expose() }))).newVersion, 1);
+  assert.equal((await rotate(assert.fail)).newVersion, 1);
+  const [status] = await client.rotationStatus("openbao+kv2://secret/");
+  assert.deepEqual([status.uri, status.state, typeof status.age], [SECRET, "ok", "number"]);
+});
+
+test("a test that recovery expects to fail isn't the cause of a later error", async () => {
+  const { client } = inMemory();
+  await client.write(SECRET, { password: "old" });
+  const rotate = (value, working) => {
+    const steps = { apply() {}, test: (next) => assert.equal(next.expose().password, working), undo() {} };
+    return client.rotateApplied(`${SECRET}#password`, client.rotation({ value }), steps).catch((error) => error);
+  };
+  await rotate("first", "old");
+  assert.equal((await rotate("second", "old")).cause.actual, "second");
+  const error = await rotate("third", "second");
+  assert.deepEqual([error.code, error.cause], ["CAS_CONFLICT", undefined]);
+});

@@ -429,6 +429,7 @@ test("no method sends anything under a signal that is aborted already", async ()
   const words = {
     Client: { read: [URI], write: [URI, {}], rotate: [URI, {}], delete: [URI], versions: [URI], request: ["GET", "sys/health", undefined], lookupSelf: [], renewSelf: [],
       list: ["openbao+kv2://secret/"], send: ["GET", "sys/health"], revokeSelf: [], patch: [URI, {}], undelete: [URI, [1]], destroy: [URI, [1]], metadata: [URI], logOut: [],
+      rotationStatus: ["openbao+kv2://secret/"],
       setOwner: [URI, "a"], rotateWith: [URI, undefined], search: ["openbao+kv2://secret/", "a"], copy: [URI, `${URI}2`], move: [URI, `${URI}2`],
       readMany: [[URI]], keep: [URI], lease: [URI], renewLease: [URI, "a"], revokeLease: [URI, "a"], issue: [URI, "a"],
       rotateApplied: [URI, undefined, { apply() {}, test() {}, undo() {} }] },

@@ -120,15 +120,18 @@ const OPERATIONS = {
     };
     return items(await Promise.allSettled(step.uris.map(first)), (it) => it);
   },
-  async rotate_applied(client, { uri, value, failing }) {
+  async rotate_applied(client, { uri, value, created, if_older_than, failing }) {
     const calls = [];
     const record = (step) => (old, next) => {
       calls.push({ step, old: old?.expose() ?? null, new: next.expose() });
       if (failing.includes(step)) throw new Error(JSON.stringify(next.expose()));
+      return step === "create" ? created : undefined;
     };
     const steps = { apply: record("apply"), test: (next) => record("test")(null, next), undo: record("undo") };
+    if (created) steps.create = record("create");
+    const rotation = client.rotation({ value: value ?? undefined, ifOlderThan: if_older_than });
     const versions = (it) => ({ old_version: it.oldVersion, new_version: it.newVersion });
-    return { ...(await client.rotateApplied(uri, client.rotation({ value }), steps).then(versions, told)), calls };
+    return { ...(await client.rotateApplied(uri, rotation, steps).then(versions, told)), calls };
   },
   async lease(client, step) {
     const leased = await client.lease(step.uri);

@@ -39,7 +39,7 @@ pub const MODULES: [Module; 2] = [
         types: &[
             "Change", "Copied", "Kv2Config", "Renewal", "Rotated", "Search", "TokenInfo", "Watched", "Written",
             "Version", "Versions", "Metadata", "Entry", "Leased", "Certificate", "KeptValue",
-            "OperationStats", "Stats",
+            "OperationStats", "Stats", "RotationStatus",
         ],
     },
     Module {

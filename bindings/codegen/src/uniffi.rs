@@ -20,7 +20,7 @@ const DEFAULTS: [(&str, &str); 6] = [
 ];
 
 /// The types that `BlockingClient` returns. Java can't call the getters of a record's unsigned fields.
-const JAVA_RESULTS: [&str; 12] = [
+const JAVA_RESULTS: [&str; 13] = [
     "Certificate",
     "Change",
     "Copied",
@@ -29,6 +29,7 @@ const JAVA_RESULTS: [&str; 12] = [
     "Leased",
     "Metadata",
     "Rotated",
+    "RotationStatus",
     "Search",
     "Version",
     "Versions",

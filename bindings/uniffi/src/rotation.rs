@@ -6,8 +6,8 @@ use baokit_core::Generator;
 
 use crate::client::Client;
 use crate::error::Result;
-use crate::results::{IntoFfi, Rotated};
-use crate::rotation_steps::{ForeignSteps, RotationSteps};
+use crate::results::{IntoFfi, Rotated, RotationStatus};
+use crate::rotation_steps::{CreateStep, ForeignSteps, RotationSteps};
 use crate::timeout::Seconds;
 use crate::value::Value;
 
@@ -74,6 +74,39 @@ impl Client {
         steps: Arc<dyn RotationSteps>,
         timeout: Option<Seconds>,
     ) -> Result<Rotated> {
-        Ok(self.run(self.core(timeout).rotate_applied(uri, &rotation.0, &ForeignSteps(steps))).await?.into_ffi())
+        rotate_with_steps(self, uri, rotation, steps, None, timeout).await
     }
+}
+
+// These aren't methods, because applications may implement the generated interfaces of `Client` and `Rotation`.
+
+/// Returns a copy of `rotation` that runs only if the last rotation is at least `period` old.
+#[uniffi::export]
+pub fn scheduled_rotation(rotation: &Rotation, period: Seconds) -> Result<Rotation> {
+    // UniFFI can only report an invalid `period` through a `Result`.
+    Ok(Rotation(rotation.0.clone().if_older_than(period.0)))
+}
+
+/// Like `Client::rotate_applied`, with an optional step that builds the whole new secret.
+#[uniffi::export]
+pub async fn rotate_with_steps(
+    client: &Client,
+    uri: String,
+    rotation: &Rotation,
+    steps: Arc<dyn RotationSteps>,
+    create: Option<Arc<dyn CreateStep>>,
+    timeout: Option<Seconds>,
+) -> Result<Rotated> {
+    let steps = ForeignSteps { steps, create };
+    Ok(client.run(client.core(timeout).rotate_applied(uri, &rotation.0, &steps)).await?.into_ffi())
+}
+
+/// Lists the rotated secrets and keys under `prefix`, with their age and state. It reads no value.
+#[uniffi::export]
+pub async fn rotation_status_of(
+    client: &Client,
+    prefix: String,
+    timeout: Option<Seconds>,
+) -> Result<Vec<RotationStatus>> {
+    Ok(client.run(client.core(timeout).rotation_status(prefix)).await?.into_ffi())
 }

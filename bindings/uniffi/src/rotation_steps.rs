@@ -7,6 +7,7 @@ use uniffi::UnexpectedUniFFICallbackError;
 
 use crate::foreign;
 use crate::secret::{Secret, SecretValue};
+use crate::value::Value;
 
 /// A change outside OpenBao that is part of a rotation, such as a new database password. Each step may run more than
 /// once with the same values. `old` is the whole previous secret, if any, and `new` is the whole new secret.
@@ -21,6 +22,14 @@ pub trait RotationSteps: Send + Sync {
 
     /// Restores the old value after a failure. It must also succeed if `apply` changed nothing.
     async fn undo(&self, old: Option<Arc<Secret>>, new: Arc<SecretValue>) -> Result<(), StepError>;
+}
+
+/// The optional step `create`. It is a separate trait, because a foreign trait's methods can't have defaults.
+#[uniffi::export(with_foreign)]
+#[async_trait::async_trait]
+pub trait CreateStep: Send + Sync {
+    /// Returns the whole new secret.
+    async fn create(&self, old: Option<Arc<Secret>>, generated: Arc<SecretValue>) -> Result<Value, StepError>;
 }
 
 /// A failure of a rotation's step.
@@ -42,23 +51,40 @@ impl From<UnexpectedUniFFICallbackError> for StepError {
 }
 
 /// Adapts the application's steps to core's trait.
-pub(crate) struct ForeignSteps(pub Arc<dyn RotationSteps>);
+pub(crate) struct ForeignSteps {
+    pub steps: Arc<dyn RotationSteps>,
+    pub create: Option<Arc<dyn CreateStep>>,
+}
 
 impl Apply for ForeignSteps {
     async fn apply(&self, old: Option<&baokit_core::Secret>, new: &baokit_core::SecretValue) -> Result<(), ApplyError> {
-        run(self.0.apply(old.map(secret), value(new))).await
+        run(self.steps.apply(old.map(secret), value(new))).await
     }
 
     async fn test(&self, new: &baokit_core::SecretValue) -> Result<(), ApplyError> {
-        run(self.0.test(value(new))).await
+        run(self.steps.test(value(new))).await
     }
 
     async fn undo(&self, old: Option<&baokit_core::Secret>, new: &baokit_core::SecretValue) -> Result<(), ApplyError> {
-        run(self.0.undo(old.map(secret), value(new))).await
+        run(self.steps.undo(old.map(secret), value(new))).await
+    }
+
+    fn can_create(&self) -> bool {
+        self.create.is_some()
+    }
+
+    async fn create(
+        &self,
+        old: Option<&baokit_core::Secret>,
+        generated: &baokit_core::SecretValue,
+    ) -> Result<baokit_core::SecretValue, ApplyError> {
+        let step = self.create.as_ref().ok_or_else(|| ApplyError::new("it isn't implemented"))?;
+        let created = run(step.create(old.map(secret), value(generated))).await?;
+        created.into_secret().map_err(|error| ApplyError::new(format!("its result is invalid: {error}")))
     }
 }
 
-async fn run(step: impl Future<Output = Result<(), StepError>> + Unpin) -> Result<(), ApplyError> {
+async fn run<T>(step: impl Future<Output = Result<T, StepError>> + Unpin) -> Result<T, ApplyError> {
     foreign::call(step).await.map_err(|StepError::Failed { reason }| ApplyError::new(reason))
 }
 

@@ -14,6 +14,7 @@ __all__ = [
     "OperationStats",
     "Renewal",
     "Rotated",
+    "RotationStatus",
     "TokenInfo",
     "Version",
     "Versions",
@@ -66,13 +67,13 @@ class Rotated(NamedTuple):
     """The result of a resumable rotation."""
 
     operation_id: str
-    """The operation ID of the requested rotation."""
+    """The rotation's operation ID. It differs from the requested one if the call only finished an earlier rotation."""
 
     old_version: int
     """The newest version before the rotation, or 0 if there was none."""
 
     new_version: int
-    """The new version."""
+    """The new version. It equals old_version if the rotation wasn't due."""
 
     is_recorded: bool
     """Whether the rotation was recorded, which makes it resumable. It isn't recorded if the token may not change the
@@ -260,6 +261,35 @@ class OperationStats(NamedTuple):
     """Their total duration, in microseconds."""
 
 
+class RotationStatus(NamedTuple):
+    """The state of a rotated secret, or of one of its keys."""
+
+    uri: str
+    """The URI of the secret, without a key."""
+
+    key: str | None
+    """The rotated key, if the metadata has its name. A finished rotation stores a name that is short and ASCII."""
+
+    is_whole: bool
+    """Whether the secret is rotated as a whole."""
+
+    state: str
+    """ok, running, failed (the last rotation was given up) or stuck (the stored value may not work, or the
+    next rotation is blocked)."""
+
+    rotated_time: str | None
+    """When a rotation last published a value, if that is known: RFC 3339 in UTC, by the server's clock."""
+
+    age: int | None
+    """The time since a rotation last published a value, if that is known."""
+
+    operation_id: str | None
+    """The operation ID of the last rotation, unless another key of the secret was rotated since."""
+
+    advice: str | None
+    """What happened and what to do, if the state is failed or stuck."""
+
+
 Certificate.__module__ = "baokit"
 Copied.__module__ = "baokit"
 Entry.__module__ = "baokit"
@@ -269,6 +299,7 @@ Metadata.__module__ = "baokit"
 OperationStats.__module__ = "baokit"
 Renewal.__module__ = "baokit"
 Rotated.__module__ = "baokit"
+RotationStatus.__module__ = "baokit"
 TokenInfo.__module__ = "baokit"
 Version.__module__ = "baokit"
 Versions.__module__ = "baokit"

@@ -19,15 +19,18 @@ __all__ = ["RotationSteps"]
 class RotationSteps(Protocol):
     """A change outside OpenBao that is part of a rotation, such as a new database password.
 
-    Each step may be plain or async, and fails by raising an exception. It must be idempotent, because a resumed rotation
-    starts again with `apply`, and needs its own timeout. `old` and `new` are whole secrets, even if the URI has a fragment.
+    Each step may be plain or async, and fails by raising an exception. It must be idempotent, because recovery may
+    repeat it, and needs its own timeout. `old` and `new` are whole secrets, even if the URI has a fragment.
+
+    An optional step `create(old: Secret | None, generated: SecretValue)` returns the whole new secret, for example with the
+    other of two users. It runs under the lease, and only if the URI has no fragment and the rotation has no value.
     """
 
     def apply(self, old: Secret | None, new: SecretValue, /) -> object:
         """Applies the new value to the external system."""
 
     def test(self, new: SecretValue, /) -> object:
-        """Checks that the new value works. Returning False is a failure too."""
+        """Checks that a value works: the new one, or in recovery the stored one. Returning False is a failure too."""
 
     def undo(self, old: Secret | None, new: SecretValue, /) -> object:
         """Restores the old value. It may be called when `apply` changed nothing, and should then succeed."""
@@ -36,13 +39,27 @@ class RotationSteps(Protocol):
 class _Outcomes:
     """Records how the steps ended."""
 
-    def __init__(self) -> None:
+    def __init__(self, convert: Callable[[object], SecretValue]) -> None:
         self.failure: str | None = None
         """Why the latest step failed. It omits the exception's message, which may quote a password."""
+        self.created: SecretValue | None = None
+        """The result of the latest step, if that is `create`."""
+        self._convert = convert
+        self._step: str | None = None
+        self._is_probing = False
+        """Whether the latest step is a `test` with which recovery looks for the value that works."""
         self._cause: Exception | None = None
 
-    def returned(self, name: str, result: object) -> None:
-        self.failure = "it returned False" if name == "test" and result is False else None
+    def started(self, name: str) -> None:
+        self._is_probing = name == "test" and self._step != "apply"
+        self._step = name
+        if name in ("create", "apply"):
+            # The rotation continues, so earlier exceptions didn't end it.
+            self._cause = None
+
+    def returned(self, result: object) -> None:
+        self.failure = "it returned False" if self._step == "test" and result is False else None
+        self.created = self._convert(result) if self._step == "create" else None
 
     def raised(self, error: Exception) -> None:
         self.failure = f"it raised {type(error).__name__}"
@@ -57,18 +74,23 @@ class _Outcomes:
         try:
             yield
         except BaokitError as error:
+            # Recovery expects a value to fail its test. That only explains the error that no value passed.
+            is_unrelated = self._is_probing and error.code != "ROTATION_FAILED"
+            if self._cause is None or is_unrelated:
+                raise
             raise error from self._cause
 
 
 def run(rotation: Any, steps: RotationSteps) -> Rotated:  # noqa: ANN401 (an unexported native class)
     """Runs the steps on the calling thread. Async steps share one event loop, so that they can share a connection."""
-    outcomes = _Outcomes()
+    outcomes = _Outcomes(rotation.convert)
     with closing(rotation), closing(asyncio.new_event_loop()) as loop, outcomes.attached():
-        while not isinstance(progress := rotation.resume(outcomes.failure), Rotated):
+        while not isinstance(progress := rotation.resume(outcomes.failure, outcomes.created), Rotated):
             name, *arguments = progress
+            outcomes.started(name)
             try:
                 result = getattr(steps, name)(*arguments)
-                outcomes.returned(name, loop.run_until_complete(result) if isawaitable(result) else result)
+                outcomes.returned(loop.run_until_complete(result) if isawaitable(result) else result)
             except Exception as error:
                 outcomes.raised(error)
         return progress
@@ -76,14 +98,15 @@ def run(rotation: Any, steps: RotationSteps) -> Rotated:  # noqa: ANN401 (an une
 
 async def run_async(rotation: Any, steps: RotationSteps) -> Rotated:  # noqa: ANN401 (an unexported native class)
     """Runs async steps in the calling task, and plain ones on a worker thread."""
-    outcomes = _Outcomes()
+    outcomes = _Outcomes(rotation.convert)
     with closing(rotation), outcomes.attached():
-        while not isinstance(progress := await rotation.resume_async(outcomes.failure), Rotated):
+        while not isinstance(progress := await rotation.resume_async(outcomes.failure, outcomes.created), Rotated):
             name, *arguments = progress
+            outcomes.started(name)
             step = getattr(steps, name)
             try:
                 result = step(*arguments) if iscoroutinefunction(step) else await _to_thread()(step, *arguments)
-                outcomes.returned(name, await result if isawaitable(result) else result)
+                outcomes.returned(await result if isawaitable(result) else result)
             except Exception as error:
                 outcomes.raised(error)
         return progress

@@ -141,7 +141,9 @@ pub(crate) enum Call {
     },
     RotateApplied {
         uri: String,
-        value: Value,
+        value: Option<Value>,
+        created: Option<Value>,
+        if_older_than: Option<u64>,
         #[serde(default)]
         failing: Vec<String>,
     },

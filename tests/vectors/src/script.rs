@@ -21,6 +21,8 @@ pub(crate) struct Script {
     /// The default token for exchanges that don't specify one.
     token: Option<String>,
     seen: usize,
+    /// The JSON bodies of the matched requests, oldest first.
+    bodies: Vec<Value>,
     problems: Vec<String>,
 }
 
@@ -43,7 +45,7 @@ impl Expected {
 impl Script {
     pub fn new(exchanges: &[Exchange], any_order: bool, token: Option<String>) -> Self {
         let expected = exchanges.iter().map(|exchange| Expected { exchange: exchange.clone(), seen: 0 }).collect();
-        Self { expected, any_order, cursor: 0, token, seen: 0, problems: Vec::new() }
+        Self { expected, any_order, cursor: 0, token, seen: 0, bodies: Vec::new(), problems: Vec::new() }
     }
 
     /// Returns the exchange that matches `request`. Otherwise records a problem and returns `None`.
@@ -72,7 +74,12 @@ impl Script {
                 if !self.any_order {
                     self.cursor = index;
                 }
-                return Some(expected.exchange.clone());
+                let mut exchange = expected.exchange.clone();
+                self.bodies.extend(serde_json::from_slice(&request.body).ok());
+                if let Some(json) = exchange.response.as_mut().and_then(|response| response.json.as_mut()) {
+                    self.insert_sent(json);
+                }
+                return Some(exchange);
             }
             reason = reason.or(difference);
             if !self.any_order && !expected.is_satisfied() {
@@ -82,6 +89,15 @@ impl Script {
         let reason = reason.unwrap_or_else(|| "no more requests expected".to_owned());
         self.problem(format!("request {} to node {node}, {} {}: {reason}", self.seen, request.method, request.target));
         None
+    }
+
+    /// Replaces each `{"$sent": POINTER}` in a response with that part of the latest request body that has it.
+    fn insert_sent(&self, json: &mut Value) {
+        if let Some(pointer) = json.get("$sent").and_then(Value::as_str) {
+            *json = self.bodies.iter().rev().find_map(|body| body.pointer(pointer)).cloned().unwrap_or_default();
+        } else if let Some(fields) = json.as_object_mut() {
+            fields.values_mut().for_each(|field| self.insert_sent(field));
+        }
     }
 
     /// Returns a default exchange that reports the mount as KVv2, if `request` is a mount lookup and the flow doesn't

@@ -1,6 +1,7 @@
 //! The call `rotate_applied`.
 
 use std::sync::Mutex;
+use std::time::Duration;
 
 use baokit::{Apply, ApplyError, Client, Secret, SecretValue};
 use serde_json::{Value, json};
@@ -10,6 +11,7 @@ use super::{result_json, strings, text};
 /// Records each step, and fails those in `failing`.
 struct Steps {
     failing: Vec<String>,
+    created: Value,
     calls: Mutex<Vec<Value>>,
 }
 
@@ -32,11 +34,26 @@ impl Apply for Steps {
     async fn undo(&self, old: Option<&Secret>, new: &SecretValue) -> Result<(), ApplyError> {
         self.record("undo", old, new)
     }
+
+    fn can_create(&self) -> bool {
+        !self.created.is_null()
+    }
+
+    async fn create(&self, old: Option<&Secret>, generated: &SecretValue) -> Result<SecretValue, ApplyError> {
+        self.record("create", old, generated).map(|()| self.created.clone().into())
+    }
 }
 
 pub(crate) async fn rotate_applied(client: &Client, step: &Value) -> Value {
-    let steps = Steps { failing: strings(step, "failing"), calls: Mutex::default() };
-    let rotated = client.rotate_applied(text(step, "uri"), &client.rotation().value(&step["value"]), &steps).await;
+    let steps = Steps { failing: strings(step, "failing"), created: step["created"].clone(), calls: Mutex::default() };
+    let mut rotation = client.rotation();
+    if !step["value"].is_null() {
+        rotation = rotation.value(&step["value"]);
+    }
+    if let Some(seconds) = step["if_older_than"].as_u64() {
+        rotation = rotation.if_older_than(Duration::from_secs(seconds));
+    }
+    let rotated = client.rotate_applied(text(step, "uri"), &rotation, &steps).await;
     let mut result = result_json(rotated.map(|rotated| json!(rotated)));
     result["calls"] = steps.calls.into_inner().unwrap().into();
     result

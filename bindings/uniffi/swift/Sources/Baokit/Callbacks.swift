@@ -84,6 +84,22 @@ final class StepsAdapter: BaokitGenerated.RotationSteps {
     }
 }
 
+final class CreateAdapter: CreateStep {
+    private let steps: any CreatingRotationSteps
+
+    init(_ steps: any CreatingRotationSteps) {
+        self.steps = steps
+    }
+
+    func create(old: Secret?, generated: SecretValue) async throws -> Value {
+        try await callback {
+            try await steps.create(old: old, generated: generated)
+        } unexpected: {
+            StepError.Failed(reason: "it threw \($0)")
+        }
+    }
+}
+
 private func callback<T, Expected: Error>(
     _ body: () async throws -> T, unexpected: (any Error.Type) -> Expected
 ) async throws -> T {

@@ -68,10 +68,27 @@ extension Client {
             value: value, length: length, alphabet: alphabet, mustExist: mustExist, operationId: operationId)
     }
 
+    /// Prepares a rotation that runs only if the last one is at least `ifOlderThan` old, so that any number of
+    /// processes can call it from a timer. Otherwise, its result has `oldVersion == newVersion`.
+    public func rotation(
+        value: Value? = nil, length: UInt32 = 32, alphabet: String? = nil, mustExist: Bool = false,
+        operationId: String? = nil, ifOlderThan: Seconds?
+    ) throws -> Rotation {
+        let prepared = try rotation(
+            value: value, length: length, alphabet: alphabet, mustExist: mustExist, operationId: operationId)
+        guard let ifOlderThan else { return prepared }
+        return try scheduledRotation(rotation: prepared, period: ifOlderThan)
+    }
+
     /// Runs a rotation. It creates exactly one new version, no matter how often it is interrupted and resumed.
     @discardableResult
     public func rotateWith(uri: String, rotation: Rotation, timeout: Seconds? = nil) async throws -> Rotated {
         try await run { try await $0.rotateWith(uri: uri, rotation: rotation, timeout: timeout) }
+    }
+
+    /// Lists the rotated secrets and keys under `prefix`, with their age and state. It reads no value.
+    public func rotationStatus(prefix: String, timeout: Seconds? = nil) async throws -> [RotationStatus] {
+        try await run { try await rotationStatusOf(client: $0, prefix: prefix, timeout: timeout) }
     }
 
     /// Soft-deletes the latest version, or the one selected by `?version=`. `undelete` restores it.

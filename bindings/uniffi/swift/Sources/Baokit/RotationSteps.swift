@@ -12,11 +12,18 @@ public protocol RotationSteps: Sendable {
     /// Applies the new value to the external system, for example with `ALTER ROLE … PASSWORD`.
     func apply(old: Secret?, new: SecretValue) async throws
 
-    /// Checks that the new value works, for example by logging in with it.
+    /// Checks that a value works, for example by logging in with it. Recovery also tests the stored value.
     func test(new: SecretValue) async throws
 
     /// Restores the old value after a failure. It must also succeed if `apply` changed nothing.
     func undo(old: Secret?, new: SecretValue) async throws
+}
+
+/// Steps that also build the new secret, for alternating users or for keys that a provider issues.
+public protocol CreatingRotationSteps: RotationSteps {
+    /// Returns the whole new secret, usually with `generated.exposeValue()` as its password. It runs under the lease,
+    /// and only if the URI has no `#key` and the rotation has no value.
+    func create(old: Secret?, generated: SecretValue) async throws -> Value
 }
 
 extension Client {
@@ -28,8 +35,10 @@ extension Client {
     public func rotateApplied(
         uri: String, rotation: Rotation, steps: any RotationSteps, timeout: Seconds? = nil
     ) async throws -> Rotated {
-        try await run {
-            try await $0.rotateApplied(uri: uri, rotation: rotation, steps: StepsAdapter(steps), timeout: timeout)
+        let create = (steps as? any CreatingRotationSteps).map(CreateAdapter.init)
+        return try await run {
+            try await rotateWithSteps(
+                client: $0, uri: uri, rotation: rotation, steps: StepsAdapter(steps), create: create, timeout: timeout)
         }
     }
 }

@@ -22,6 +22,7 @@ import java.util.Map;
 import java.util.concurrent.TimeUnit;
 import org.baokit.BaokitException;
 import org.baokit.BlockingClient;
+import org.baokit.BlockingCreatingRotationSteps;
 import org.baokit.BlockingKept;
 import org.baokit.BlockingRotationSteps;
 import org.baokit.BlockingTransit;
@@ -89,6 +90,35 @@ class JavaEnginesTest {
         BlockingKept other = client.keep(uri);
         other.close(1, TimeUnit.MINUTES);
         assertEquals("CLIENT_CLOSED", assertThrows(BaokitException.class, other::current).getCode());
+    }
+
+    @Test
+    void scheduledRotationCreatesOneVersion() throws Exception {
+        start("BAOKIT_DEVSERVER");
+        String uri = "openbao+kv2://secret/db";
+        BlockingRotationSteps steps = new BlockingCreatingRotationSteps() {
+            @Override
+            public Map<String, String> create(Secret oldSecret, SecretValue generated) {
+                return Map.of("password", generated.exposeString());
+            }
+
+            @Override
+            public void apply(Secret oldSecret, SecretValue newSecret) {}
+
+            @Override
+            public void test(SecretValue newSecret) {}
+
+            @Override
+            public void undo(Secret oldSecret, SecretValue newSecret) {}
+        };
+        var monthly = client.rotation().ifOlderThan(30, TimeUnit.DAYS);
+        assertEquals(1, client.rotateApplied(uri, monthly, steps).getNewVersion());
+        assertEquals(1, client.rotateApplied(uri, monthly, steps).getOldVersion());
+        assertEquals(1, client.versions(uri).getCurrentVersion());
+        var status = client.rotationStatus("openbao+kv2://secret/").get(0);
+        assertEquals(List.of(uri, "ok"), List.of(status.getUri(), status.getState()));
+        assertTrue(status.getAge() >= 0);
+        assertThrows(BaokitException.class, () -> monthly.ifOlderThan(-1, TimeUnit.DAYS));
     }
 
     @Test

@@ -8,6 +8,7 @@ import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.flow.firstOrNull
 import org.baokit.BaokitException
 import org.baokit.Client
+import org.baokit.CreatingRotationSteps
 import org.baokit.Kept
 import org.baokit.KeptValue
 import org.baokit.Lease
@@ -102,14 +103,17 @@ internal class EngineSteps(private val client: Client) {
     }
 
     private suspend fun rotateApplied(step: JsonNode): Map<String, Any?> {
-        val steps = RecordedSteps(step.strings("failing"))
+        val recorded = RecordedSteps(step.strings("failing"))
+        val created = (plain(step["created"]) as Map<*, *>?)?.mapKeys { "${it.key}" }
+        val steps = if (created == null) recorded else recorded.creating(created)
+        val rotation = client.rotation(plain(step["value"]), ifOlderThan = step.duration("if_older_than"))
         val outcome = try {
-            val rotated = client.rotateApplied(step.text("uri")!!, client.rotation(plain(step["value"])), steps)
+            val rotated = client.rotateApplied(step.text("uri")!!, rotation, steps)
             mapOf("old_version" to rotated.oldVersion.toLong(), "new_version" to rotated.newVersion.toLong())
         } catch (error: BaokitException) {
             described(error)
         }
-        return outcome + ("calls" to steps.calls)
+        return outcome + ("calls" to recorded.calls)
     }
 }
 
@@ -122,6 +126,11 @@ internal class RecordedSteps(private val failing: List<String>) : RotationSteps 
     override suspend fun test(new: SecretValue) = record("test", null, new)
 
     override suspend fun undo(old: Secret?, new: SecretValue) = record("undo", old, new)
+
+    /** Adds a step `create` that returns [created]. */
+    fun creating(created: Map<String, Any?>): RotationSteps = object : CreatingRotationSteps, RotationSteps by this {
+        override suspend fun create(old: Secret?, generated: SecretValue) = created.also { record("create", old, generated) }
+    }
 
     private fun record(step: String, old: Secret?, new: SecretValue) {
         calls += mapOf("step" to step, "old" to forJson(old?.expose()), "new" to forJson(new.expose()))

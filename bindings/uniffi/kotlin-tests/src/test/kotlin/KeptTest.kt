@@ -148,6 +148,18 @@ class KeptTest {
     }
 
     @Test
+    fun `bad period and bad result of create are rejected`() = withClient { client, _ ->
+        assertEquals("INVALID_VALUE", codeOf { client.rotation(ifOlderThan = (-1).seconds) })
+        for (bad in listOf(File("hunter2"), Double.NaN)) {
+            val steps = RecordedSteps(emptyList()).creating(mapOf("password" to "hunter2", "bad" to bad))
+            val failure = runCatching { client.rotateApplied(URI.substringBefore('#'), client.rotation(), steps) }
+            val error = assertInstanceOf(BaokitException::class.java, failure.exceptionOrNull())
+            assertEquals("ROTATION_FAILED", error.code)
+            assertFalse("hunter2" in error.stackTraceToString())
+        }
+    }
+
+    @Test
     fun `cancelled rotation cancels its step and can be resumed`() = withClient { client, _ ->
         val (started, cancelled) = CompletableDeferred<Unit>() to CompletableDeferred<Unit>()
         val hanging = object : RotationSteps by RecordedSteps(emptyList()) {

@@ -87,6 +87,20 @@ final class CredentialTests: XCTestCase {
         }
     }
 
+    func testBadPeriodAndBadResultOfCreateAreRejected() async throws {
+        let client = try Client.fromEnv()
+        for period in [-1, Double.nan] {
+            try await assertFails("INVALID_VALUE") { try client.rotation(ifOlderThan: period) }
+        }
+        let folder = "\(uniqueUri())/"
+        let steps = CreatingSteps(steps: ClosureSteps { _, _, _ in }, created: "\(canary)")
+        try await assertFails("INVALID_VALUE") {
+            try await client.rotateApplied(uri: "\(folder)db", rotation: client.rotation(), steps: steps)
+        }
+        let statuses = try await client.rotationStatus(prefix: folder)
+        XCTAssertEqual(statuses.map(\.state), ["failed"])
+    }
+
     func testNothingPrintsPasswordsPrivateKeysOrPlaintexts() async throws {
         // One response with the fields of every call.
         let plaintext: Value = "\(Data(canary.utf8).base64EncodedString())"

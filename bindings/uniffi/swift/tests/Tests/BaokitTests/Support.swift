@@ -90,6 +90,21 @@ struct ClosureSteps: RotationSteps {
     func undo(old: Secret?, new: SecretValue) throws { try body("undo", old, new) }
 }
 
+/// Adds a step `create` that returns `created`.
+struct CreatingSteps: CreatingRotationSteps {
+    let steps: ClosureSteps
+    let created: Value
+
+    func apply(old: Secret?, new: SecretValue) throws { try steps.apply(old: old, new: new) }
+    func test(new: SecretValue) throws { try steps.test(new: new) }
+    func undo(old: Secret?, new: SecretValue) throws { try steps.undo(old: old, new: new) }
+
+    func create(old: Secret?, generated: SecretValue) throws -> Value {
+        try steps.body("create", old, generated)
+        return created
+    }
+}
+
 /// A list that threads can share.
 final class Log<Item: Sendable>: @unchecked Sendable {
     private let queue = DispatchQueue(label: "log")

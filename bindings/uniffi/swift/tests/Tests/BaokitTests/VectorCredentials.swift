@@ -85,11 +85,15 @@ private func run(_ action: String, on key: Transit, items: [Value]) async throws
 }
 
 private func rotateApplied(_ client: Client, _ step: Value) async throws -> Value {
-    let (calls, rotation) = (Log<Value>(), try client.rotation(value: step["value"]))
-    let steps = ClosureSteps { name, old, new in
+    let calls = Log<Value>()
+    let given: Value? = step["value"] == .null ? .none : .some(step["value"])
+    let rotation = try client.rotation(value: given, ifOlderThan: step["if_older_than"].seconds)
+    let recorded = ClosureSteps { name, old, new in
         calls.append(["step": "\(name)", "old": old?.exposeValue() ?? .null, "new": new.exposeValue()])
         if step["failing"].texts.contains(name) { throw LeakyError() }
     }
+    let created = step["created"]
+    let steps: any RotationSteps = created == .null ? recorded : CreatingSteps(steps: recorded, created: created)
     let result = await caught {
         let rotated = try await client.rotateApplied(uri: step["uri"].text, rotation: rotation, steps: steps)
         return try object(["old_version": rotated.oldVersion, "new_version": rotated.newVersion])

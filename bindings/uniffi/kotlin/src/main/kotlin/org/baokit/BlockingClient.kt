@@ -80,6 +80,11 @@ public class BlockingClient private constructor(@get:JvmSynthetic internal val c
     public fun rotateApplied(uri: String, rotation: Rotation, steps: BlockingRotationSteps): Results.Rotated =
         blocking { Results.Rotated(client.rotateApplied(uri, rotation, suspending(steps), timeout)) }
 
+    /** Lists the rotated secrets and keys under [prefix], with their age and state. It reads no value. */
+    @Throws(BaokitException::class, InterruptedException::class)
+    public fun rotationStatus(prefix: String): List<Results.RotationStatus> =
+        blocking { client.rotationStatus(prefix, timeout).map { Results.RotationStatus(it) } }
+
     /** Soft-deletes the latest version, or the one selected by `?version=`. */
     @Throws(BaokitException::class, InterruptedException::class)
     public fun delete(uri: String): Unit = blocking { client.delete(uri, timeout) }

@@ -9,6 +9,8 @@ import kotlinx.coroutines.runBlocking
 import org.baokit.ffi.CertificateRequest
 import org.baokit.ffi.Client as NativeClient
 import org.baokit.ffi.UriRead
+import org.baokit.ffi.rotateWithSteps
+import org.baokit.ffi.rotationStatusOf
 
 /** An error code, with what it means for the caller. */
 public typealias CodeInfo = org.baokit.ffi.CodeInfo
@@ -347,6 +349,22 @@ public class Client private constructor(private val native: NativeClient, privat
         return Rotation(translated { native.rotation(given, length, characters, mustExist, id) })
     }
 
+    /**
+     * Prepares a rotation that runs only if the last one is at least [ifOlderThan] old, so that any number of processes can call it
+     * from a timer. Otherwise, its result has `oldVersion == newVersion`.
+     */
+    public fun rotation(
+        value: Any? = null,
+        length: UInt = 32U,
+        alphabet: String? = null,
+        mustExist: Boolean = false,
+        operationId: String? = null,
+        ifOlderThan: Duration?,
+    ): Rotation {
+        val rotation = rotation(value, length, alphabet, mustExist, operationId)
+        return if (ifOlderThan == null) rotation else rotation.use { it.scheduled(ifOlderThan) }
+    }
+
     /** Carries a rotation out. It makes exactly one new version, however often it is cut off and resumed. */
     public suspend fun rotateWith(uri: String, rotation: Rotation = rotation(), timeout: Duration? = null): Rotated =
         native.rotateWith(uriText(uri), rotation.native, timeout)
@@ -356,7 +374,11 @@ public class Client private constructor(private val native: NativeClient, privat
      * the new value. If a step throws, the change is undone, and the call fails with `ROTATION_FAILED` and that `cause`.
      */
     public suspend fun rotateApplied(uri: String, rotation: Rotation, steps: RotationSteps, timeout: Duration? = null): Rotated =
-        native.rotateApplied(uriText(uri), rotation.native, nativeSteps(steps), timeout)
+        rotateWithSteps(native, uriText(uri), rotation.native, nativeSteps(steps), nativeCreate(steps), timeout)
+
+    /** Lists the rotated secrets and keys under [prefix], with their age and state. It reads no value. */
+    public suspend fun rotationStatus(prefix: String, timeout: Duration? = null): List<RotationStatus> =
+        rotationStatusOf(native, uriText(prefix), timeout)
 
     /** Merges [changes] into the newest version: null removes a key, and a key that isn't named stays. */
     public suspend fun patch(uri: String, changes: Any?, timeout: Duration? = null): Change =

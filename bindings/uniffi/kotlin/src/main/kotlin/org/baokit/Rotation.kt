@@ -2,12 +2,26 @@
 
 package org.baokit
 
+import org.baokit.ffi.scheduledRotation
+import java.util.concurrent.TimeUnit
+import kotlin.time.Duration
+import kotlin.time.toDuration
+import kotlin.time.toDurationUnit
 import org.baokit.ffi.Rotation as NativeRotation
 
 /** A rotation whose progress is recorded in the secret's `custom_metadata`. Created by [Client.rotation]. */
 public class Rotation internal constructor(internal val native: NativeRotation) : AutoCloseable {
     /** The ID by which any process can resume the rotation. Save it before the rotation starts. */
     public val operationId: String = native.operationId()
+
+    /**
+     * Returns a copy that runs only if the last rotation is at least [period] old. Otherwise, its result has
+     * `oldVersion == newVersion`. In Kotlin, pass `ifOlderThan` to [Client.rotation].
+     */
+    @Throws(BaokitException::class)
+    public fun ifOlderThan(period: Long, unit: TimeUnit): Rotation = scheduled(period.toDuration(unit.toDurationUnit()))
+
+    internal fun scheduled(period: Duration): Rotation = Rotation(translated { scheduledRotation(native, period) })
 
     /** Releases the native copy of the new value. */
     override fun close(): Unit = native.close()

@@ -3,6 +3,7 @@
 package org.baokit
 
 import kotlinx.coroutines.runInterruptible
+import org.baokit.ffi.CreateStep
 import org.baokit.ffi.StepException
 import org.baokit.ffi.RotationSteps as NativeSteps
 import org.baokit.ffi.Secret as NativeSecret
@@ -12,18 +13,27 @@ import org.baokit.ffi.SecretValue as NativeSecretValue
  * A change outside OpenBao that is part of [Client.rotateApplied], such as a new database password. `old` is the whole previous
  * secret, if any, and `new` is the whole new secret.
  *
- * Each step may run more than once with the same values, because a resumed rotation starts again with [apply]. Give each step
- * a timeout: one that hangs blocks the rotation.
+ * Each step may run more than once with the same values, because recovery may repeat it. Give each step a timeout:
+ * one that hangs blocks the rotation.
  */
 public interface RotationSteps {
     /** Applies the new value to the external system, for example with `ALTER ROLE … PASSWORD`. */
     public suspend fun apply(old: Secret?, new: SecretValue)
 
-    /** Checks that the new value works, for example by logging in with it. */
+    /** Checks that a value works, for example by logging in with it. Recovery also tests the stored value. */
     public suspend fun test(new: SecretValue)
 
     /** Restores the old value after a failure. It must also succeed if [apply] changed nothing. */
     public suspend fun undo(old: Secret?, new: SecretValue)
+}
+
+/** [RotationSteps] that also build the new secret, for alternating users or for keys that a provider issues. */
+public interface CreatingRotationSteps : RotationSteps {
+    /**
+     * Returns the whole new secret, usually with `generated.exposeString()` as its password. It runs under the lease, and only if
+     * the URI has no `#key` and the rotation has no value.
+     */
+    public suspend fun create(old: Secret?, generated: SecretValue): Map<String, Any?>
 }
 
 /** [RotationSteps] that may block, for [BlockingClient.rotateApplied]. They don't run on the caller's thread. */
@@ -32,7 +42,7 @@ public interface BlockingRotationSteps {
     @Throws(Exception::class)
     public fun apply(oldSecret: Secret?, newSecret: SecretValue)
 
-    /** Checks that the new value works. */
+    /** Checks that a value works. Recovery also tests the stored value. */
     @Throws(Exception::class)
     public fun test(newSecret: SecretValue)
 
@@ -41,7 +51,21 @@ public interface BlockingRotationSteps {
     public fun undo(oldSecret: Secret?, newSecret: SecretValue)
 }
 
-internal fun suspending(steps: BlockingRotationSteps): RotationSteps = object : RotationSteps {
+/** [CreatingRotationSteps] that may block, for [BlockingClient.rotateApplied]. */
+public interface BlockingCreatingRotationSteps : BlockingRotationSteps {
+    /** Returns the whole new secret. See [CreatingRotationSteps.create]. */
+    @Throws(Exception::class)
+    public fun create(oldSecret: Secret?, generated: SecretValue): Map<String, *>
+}
+
+internal fun suspending(steps: BlockingRotationSteps): RotationSteps {
+    if (steps !is BlockingCreatingRotationSteps) return SuspendingSteps(steps)
+    return object : CreatingRotationSteps, RotationSteps by SuspendingSteps(steps) {
+        override suspend fun create(old: Secret?, generated: SecretValue) = runInterruptible { steps.create(old, generated) }
+    }
+}
+
+private class SuspendingSteps(private val steps: BlockingRotationSteps) : RotationSteps {
     override suspend fun apply(old: Secret?, new: SecretValue) = runInterruptible { steps.apply(old, new) }
 
     override suspend fun test(new: SecretValue) = runInterruptible { steps.test(new) }
@@ -59,5 +83,13 @@ internal fun nativeSteps(steps: RotationSteps): NativeSteps = object : NativeSte
         step { steps.undo(old?.let(::Secret), SecretValue(new)) }
 }
 
-private suspend fun step(code: suspend () -> Unit) =
+internal fun nativeCreate(steps: RotationSteps): CreateStep? {
+    if (steps !is CreatingRotationSteps) return null
+    return object : CreateStep {
+        override suspend fun create(old: NativeSecret?, generated: NativeSecretValue) =
+            step { toValue(steps.create(old?.let(::Secret), SecretValue(generated))) }
+    }
+}
+
+private suspend fun <T> step(code: suspend () -> T): T =
     callback({ StepException.Failed(CallbackFailures.register(it)) }, code = code)
