@@ -109,4 +109,9 @@ impl SecretValue {
             "convert a struct with SecretValue::from_serialize; to store this very text, use Client::allow_redacted_text",
         ))
     }
+
+    /// Returns `true` if a string contains what printing a secret gives. The value must be within the depth limit.
+    pub(crate) fn has_redacted_text(&self) -> bool {
+        find_leaf(self.expose(), |leaf| leaf.as_str().is_some_and(|text| text.contains(PLACEHOLDER))).is_some()
+    }
 }

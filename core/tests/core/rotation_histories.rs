@@ -61,6 +61,8 @@ enum Harm {
     Lost,
     /// A call disabled the published password, or published one that doesn't work.
     Broken,
+    /// The same, by a paused call that continues during its lease, after a resume has taken over.
+    BrokenLate,
     /// A password that an operator had retired works again.
     Revived,
     TwoVersions,
@@ -83,6 +85,7 @@ struct History {
 /// Returns the name of the accepted loss that explains `harm`, if any. docs/rotation.md lists them.
 fn accepted_loss(history: &History, harm: Harm) -> Option<&'static str> {
     let has = |intervention| history.interventions.contains(&intervention);
+    let overlaps = matches!(history.fault, Fault::Pause(_));
     match harm {
         Harm::Revived if history.interventions == [Intervention::Repair, Intervention::Rollback] => {
             Some("a rollback of a repair")
@@ -90,6 +93,10 @@ fn accepted_loss(history: &History, harm: Harm) -> Option<&'static str> {
         Harm::NotRecovered if has(Intervention::Rollback) && was_published(history) => {
             Some("a rollback to a dead value after the write")
         }
+        Harm::Lost if overlaps && has(Intervention::Delete) && was_published(history) => {
+            Some("a deletion just after the write, which an undelete reverts")
+        }
+        Harm::BrokenLate => Some("a step that outlives the start of the recovery"),
         _ => None,
     }
 }
@@ -266,7 +273,12 @@ fn harms_of(history: &History) -> BTreeSet<Harm> {
     harms
         .extend((is_recoverable && history.recovery != Recovery::Resume && !run.works()).then_some(Harm::NotRecovered));
     if let Some(call) = paused {
-        drop(run.check(call, &mut harms));
+        let mut late = BTreeSet::new();
+        drop(run.check(call, &mut late));
+        if history.recovery == Recovery::Resume && late.remove(&Harm::Broken) {
+            late.insert(Harm::BrokenLate);
+        }
+        harms.extend(late);
     }
     harms.extend((!run.target.passwords().is_disjoint(&retired)).then_some(Harm::Revived));
 

@@ -6,6 +6,7 @@ use baokit_core::{Apply, Code};
 use serde_json::{Value, json};
 
 use crate::rotation::bao::{Bao, Database, LEASE, PASSWORD, SECRET, code, is_write};
+use crate::rotation::target::{Failure, Kind, Target};
 
 const STAGE: &str = "secret/data/app.baokit-stage";
 
@@ -87,4 +88,76 @@ fn stop_changes_nothing_and_each_way_out_works_immediately() {
         bao.run(client.rotate_applied(PASSWORD, &client.rotation(), &database)).unwrap();
         assert_eq!((database.password(), bao.has_stage()), (bao.password(), false));
     }
+}
+
+#[test]
+fn late_value_survives_retries_during_its_lease() {
+    let (bao, database, client) = Bao::with_database();
+    database.fails(&["apply"]);
+    let fail = || {
+        bao.run(client.rotate_applied(PASSWORD, &client.rotation(), &database)).unwrap_err();
+        stage(&bao)["value"].clone()
+    };
+    let first = fail();
+    (0..12).for_each(|_| drop(fail()));
+    assert_eq!(stage(&bao)["carried"][11]["value"], first);
+    bao.wait(LEASE);
+    fail();
+    assert_eq!(stage(&bao)["carried"].as_array().unwrap().len(), 2);
+}
+
+#[test]
+fn usual_recoveries_test_no_wrong_password() {
+    for (failing, expected) in
+        [(&["test", "undo"][..], &["apply", "test"][..]), (&["apply"], &["test", "apply", "test"])]
+    {
+        let (bao, database, client) = Bao::with_database();
+        database.fails(failing);
+        bao.run(client.rotate_applied(PASSWORD, &client.rotation(), &database)).unwrap_err();
+        database.fails(&[]);
+        bao.wait(LEASE);
+        let earlier = database.log().len();
+        bao.run(client.rotate_applied(PASSWORD, &client.rotation(), &database)).unwrap();
+        assert_eq!(database.log()[earlier..], *expected);
+    }
+}
+
+#[test]
+fn value_that_cannot_be_applied_twice_is_published() {
+    let (bao, database, client) = Bao::with_database();
+    bao.kill_at(is_write, client.rotate_applied(PASSWORD, &client.rotation(), &database));
+    bao.wait(LEASE);
+    database.fails(&["apply"]);
+    bao.run(client.rotate_applied(PASSWORD, &client.rotation(), &database)).unwrap();
+    assert_eq!((bao.version(), bao.password()), (2, database.password()));
+}
+
+#[test]
+fn repeated_failures_with_a_dead_password_block_neither_key() {
+    let (bao, database, client) = Bao::with_database();
+    bao.write(&json!({"password": "expired"}));
+    database.fails(&["apply", "test"]);
+    for _ in 0..5 {
+        bao.run(client.rotate_applied(PASSWORD, &client.rotation(), &database)).unwrap_err();
+    }
+    bao.run(client.rotate_applied(PASSWORD, &client.rotation().value("own"), &database)).unwrap_err();
+    assert_eq!(bao.phase().as_deref(), Some("abandoned"));
+    database.fails(&[]);
+    set_password(&bao, &database, &json!("unknown"));
+    bao.run(client.rotate_applied(PASSWORD, &client.rotation(), &database)).unwrap();
+    assert_eq!((bao.password(), bao.has_stage()), (database.password(), false));
+}
+
+#[test]
+fn target_that_returns_between_two_tests_keeps_a_repair() {
+    let (bao, _, client) = Bao::with_database();
+    let target = Target::new(&bao, Kind::Previous, "password");
+    let rotation = client.rotation();
+    bao.kill_at(is_write, client.rotate_applied(PASSWORD, &rotation, &target));
+    let repaired = json!({"password": "repaired"});
+    bao.write(&repaired);
+    bao.run(target.apply(None, &repaired.into())).unwrap();
+    target.failure.set(Failure { first: 3, count: 1, has_effect: false });
+    assert_eq!(code(bao.run(client.rotate_applied(PASSWORD, &rotation, &target))), Code::CasConflict);
+    assert_eq!(bao.password(), "repaired");
 }

@@ -9,7 +9,7 @@ use baokit_core::http::Method;
 use baokit_core::{Apply, ApplyError, Code, Host, Result, Secret, SecretValue};
 use serde_json::{Value, json};
 
-use crate::rotation::bao::{Bao, Database, LEASE, PASSWORD, SECRET, after_each_step, code, is_write, rotate};
+use crate::rotation::bao::{Bao, Database, LEASE, PASSWORD, SECRET, after_each_step, code, is_end, is_write, rotate};
 use crate::scenario::SECOND;
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -87,17 +87,48 @@ fn job_that_is_killed_at_any_step_causes_no_second_rotation() {
 
 #[test]
 fn outage_after_the_write_causes_no_second_rotation() {
+    for is_purged in [false, true] {
+        let (bao, database, _) = Bao::with_database();
+        bao.kill_at(if is_purged { is_end } else { is_write }, job(&bao, Some(&database)));
+        if !is_purged {
+            bao.execute_hung();
+        }
+        database.fails(&["apply", "test", "undo"]);
+        for _ in 0..2 {
+            bao.wait(LEASE);
+            assert_eq!(code(bao.run(job(&bao, Some(&database)))), Code::Indeterminate);
+        }
+        database.fails(&[]);
+        assert!(!bao.run(job(&bao, Some(&database))).unwrap());
+        assert_eq!((bao.version(), bao.has_stage(), database.password()), (2, false, bao.password()));
+    }
+}
+
+#[test]
+fn many_jobs_report_a_failing_target_without_calling_it() {
+    for (failing, attempts) in [(&["apply"][..], 3), (&["apply", "undo"], 1)] {
+        let (bao, database, _) = Bao::with_database();
+        database.fails(failing);
+        for _ in 0..100 {
+            assert_eq!(code(bao.run(job(&bao, Some(&database)))), Code::RotationFailed);
+        }
+        assert_eq!(database.log().iter().filter(|step| **step == "apply").count(), attempts);
+        database.fails(&[]);
+        bao.wait(LEASE + 30 * SECOND);
+        assert!(bao.run(job(&bao, Some(&database))).unwrap());
+    }
+}
+
+#[test]
+fn rollback_to_a_dead_value_is_not_stamped() {
     let (bao, database, _) = Bao::with_database();
     bao.kill_at(is_write, job(&bao, Some(&database)));
     bao.execute_hung();
-    database.fails(&["apply", "test", "undo"]);
-    for _ in 0..2 {
-        bao.wait(LEASE);
-        assert_eq!(code(bao.run(job(&bao, Some(&database)))), Code::Indeterminate);
-    }
-    database.fails(&[]);
+    bao.write(&json!({"password": "old"}));
+    bao.wait(LEASE);
+    assert_eq!((code(bao.run(job(&bao, Some(&database)))), bao.has_stage()), (Code::RotationFailed, true));
+    bao.write(&json!({"password": database.password()}));
     assert!(!bao.run(job(&bao, Some(&database))).unwrap());
-    assert_eq!((bao.version(), bao.has_stage(), database.password()), (2, false, bao.password()));
 }
 
 #[test]
@@ -185,9 +216,11 @@ fn create_runs_under_the_lease_and_only_until_its_result_is_staged() {
 
 #[test]
 fn failed_create_changes_nothing_and_is_skipped_for_a_key_or_a_value() {
-    for (result, expected) in
-        [(Err(ApplyError::new("quota")), Code::RotationFailed), (Ok(json!(1)), Code::InvalidValue)]
-    {
+    for (result, expected) in [
+        (Err(ApplyError::new("quota")), Code::RotationFailed),
+        (Ok(json!(1)), Code::InvalidValue),
+        (Ok(json!({"password": format!("{:?}", SecretValue::from("unexposed"))})), Code::InvalidValue),
+    ] {
         let (bao, database, client) = Bao::with_database();
         let issuer = Issuer { database, result: Some(result), issued: Cell::new(0) };
         assert_eq!(code(bao.run(client.rotate_applied(SECRET, &client.rotation(), &issuer))), expected);

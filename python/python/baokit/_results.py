@@ -281,7 +281,7 @@ class RotationStatus(NamedTuple):
     """When a rotation last published a value, if that is known: RFC 3339 in UTC, by the server's clock."""
 
     age: int | None
-    """The time since a rotation last published a value, if that is known."""
+    """The seconds since a rotation last published a value, if that is known."""
 
     operation_id: str | None
     """The operation ID of the last rotation, unless another key of the secret was rotated since."""

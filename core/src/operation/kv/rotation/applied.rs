@@ -17,7 +17,7 @@ use self::publish::Origin;
 use super::apply::Apply;
 use super::protocol::{Intent, MAX_ROUNDS, MetadataSnapshot, RotationRun, to_rotated};
 use super::record::{Phase, Record};
-use super::recovery::Action;
+use super::recovery::{Action, Facts};
 use super::request::Rotated;
 use super::stage::{Stage, Staged, StagingPath};
 use super::steps::{Writer, is_permanent_failure, secret_data};
@@ -26,15 +26,14 @@ use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
 use crate::operation::kv::cas::eq_as_stored;
 use crate::operation::kv::change::{Created, require_existing};
-use crate::operation::kv::secrets::require_object;
 use crate::secret::{Secret, SecretValue};
 
-/// The maximum number of staged values of one key. A recovery may test each, and failed logins can lock an account.
+/// How many values of one key stay staged after their leases. A recovery may test each, and failed logins can lock an account.
 const MAX_CANDIDATES: usize = 3;
 
 /// How a round of the loop ended. An error instead leaves the rotation `begun`.
 enum Round {
-    /// The secret or the stage has changed, so the decision is outdated.
+    /// The secret or the stage has changed, or a step has failed, so the decision is outdated.
     Outdated,
     /// This call published a version with this `created_time`.
     Published(String),
@@ -57,10 +56,12 @@ pub(super) struct AppliedRun<'r, 'a, H, A> {
     held: VersionState,
     /// Whether the call's own rotation has yet to begin. Only then may it supersede a staged value.
     is_new: bool,
-    /// The value that was prepared with the intent, while `held` is the version that it was built from.
+    /// The value to stage, if one was already built from `held`.
     value: Option<SecretValue>,
     /// Whether the value that this call publishes differs from the one that its caller supplied.
     publishes_other_value: bool,
+    /// Why continuing an interrupted rotation has failed.
+    failure: Option<Error>,
 }
 
 impl<'r, 'a, H: Host, A: Apply> AppliedRun<'r, 'a, H, A> {
@@ -73,7 +74,19 @@ impl<'r, 'a, H: Host, A: Apply> AppliedRun<'r, 'a, H, A> {
         let Intent { record, replaced, is_new, held, value } = intent;
         let last = if is_new { replaced } else { Some(record.clone()) };
         let is_new = is_new || record.op != run.rotation.op;
-        Self { run, staging, target, metadata, record, last, held, is_new, value, publishes_other_value: false }
+        Self {
+            run,
+            staging,
+            target,
+            metadata,
+            record,
+            last,
+            held,
+            is_new,
+            value,
+            publishes_other_value: false,
+            failure: None,
+        }
     }
 
     /// Returns `None` if the call has only recorded an earlier rotation's version, and may now start its own.
@@ -100,8 +113,9 @@ impl<'r, 'a, H: Host, A: Apply> AppliedRun<'r, 'a, H, A> {
                     return Ok((rotated.operation_id == run.rotation.op).then_some(rotated));
                 }
                 Round::Failed(phase, error) => {
-                    let reopened = self.record.reopened.filter(|_| phase == Phase::Begun);
-                    run.record_outcome(self.metadata, Record { phase, reopened, ..self.record }, None).await;
+                    let failures = self.record.failures.saturating_add(1);
+                    let record = Record { phase, reopened: None, failures, stopped: true, ..self.record };
+                    run.record_outcome(self.metadata, record, None).await;
                     return Err(error);
                 }
             }
@@ -111,29 +125,28 @@ impl<'r, 'a, H: Host, A: Apply> AppliedRun<'r, 'a, H, A> {
 
     async fn finish(self, created_time: &str) -> Rotated {
         self.staging.purge(self.run.operation, &self.record).await;
-        let record = Record { phase: Phase::Finished, reopened: None, undone: false, ..self.record };
+        let record = Record { phase: Phase::Finished, reopened: None, undone: false, failures: 0, ..self.record };
         let rotated = to_rotated(&record);
         self.run.record_outcome(self.metadata, record, Some(created_time)).await;
         rotated
     }
 
     async fn round(&mut self) -> Result<Round> {
-        let mut stage = match self.staging.read(self.run.operation, self.record.of, self.last.as_ref()).await {
+        let stage = match self.staging.read(self.run.operation, self.record.of, self.last.as_ref()).await {
             Ok(stage) => stage,
             Err(error) if self.is_new && self.is_own() => return abandon_if_permanent(error),
             Err(error) => return Err(error),
         };
         let Some(assessment) = self.assess(&stage.own).await? else { return self.start_unless_written(stage).await };
         let Assessment { action, staged, facts, holder } = assessment;
-        let tests = facts.tests.unwrap_or_default();
-        match (action, holder) {
-            (Action::StopMissing, _) => Ok(self.stop_missing()),
-            (Action::Finish, Some(holder)) => {
+        match (action, holder, self.failure.take()) {
+            (Action::StopMissing, ..) => Ok(self.stop_missing()),
+            (Action::Finish, Some(holder), _) => {
                 let created = self.last.as_ref().filter(|last| staged.belongs_to(last)).and_then(|last| last.created);
                 let record = Record { base: holder.version.saturating_sub(1), created, ..self.record_for(&staged) };
                 self.confirm_published(stage, record, &holder).await
             }
-            (Action::Publish, _) => {
+            (Action::Publish, ..) => {
                 let round = self.publish(&staged, Origin::InTarget).await?;
                 if matches!(round, Round::Published(_)) && !facts.is_unchanged {
                     let client = self.run.operation.client;
@@ -142,21 +155,34 @@ impl<'r, 'a, H: Host, A: Apply> AppliedRun<'r, 'a, H, A> {
                 }
                 Ok(round)
             }
-            (Action::Apply, _) => self.publish(&staged, Origin::Interrupted { has_passed: tests.staged_passes }).await,
-            (Action::Supersede, _) if !self.is_new && staged.belongs_to(&self.record) => Ok(self.give_up()),
-            (Action::Supersede, _) => {
-                // Keep the values unless the target has shown that it rejects one and accepts the published one.
-                if tests.published_passes && !tests.staged_passes {
-                    stage.own.clear();
-                } else if tests.published_passes || facts.is_missing {
-                    stage.own.truncate(MAX_CANDIDATES - 1);
-                } else if stage.own.len() >= MAX_CANDIDATES {
-                    return Ok(self.stop_neither_passes());
-                }
-                self.start(stage).await
-            }
+            (Action::Apply, ..) => self.publish(&staged, Origin::Interrupted).await,
+            (Action::Undo, _, Some(error)) => self.undo(&self.data_with(&staged)?, Origin::Interrupted, error).await,
+            (Action::Fail, _, Some(error)) => Ok(Round::Failed(Phase::Unclear, error)),
+            (Action::Supersede, ..) if !self.is_new && staged.belongs_to(&self.record) => Ok(self.give_up()),
+            (Action::Supersede, ..) => self.supersede(stage, staged, facts).await,
             _ => Ok(self.stop_neither_passes()),
         }
+    }
+
+    /// Starts a new rotation in place of that of `staged`, and keeps every value that the target may have.
+    async fn supersede(&mut self, mut stage: Stage, staged: Staged, facts: Facts) -> Result<Round> {
+        if facts.published_passes != Some(false) {
+            // The target may still apply a value during its lease, however often the rotation is retried meanwhile.
+            let now = self.run.operation.client.host.now().wall.as_secs();
+            while stage.own.len() >= MAX_CANDIDATES && stage.own.pop_if(|oldest| oldest.until <= now).is_some() {}
+        } else if stage.own.len() >= MAX_CANDIDATES {
+            // Any of them may be the only working one. Try the newest again instead of adding another.
+            let is_interchangeable = match &self.run.rotation.given {
+                Some(given) => eq_as_stored(given.expose(), staged.value.expose()),
+                None => staged.is_generated && facts.is_unchanged,
+            };
+            if !is_interchangeable {
+                return Ok(self.stop_neither_passes());
+            }
+            stage.own.retain(|other| other.value.expose() != staged.value.expose());
+            self.value = Some(staged.value);
+        }
+        self.start(stage).await
     }
 
     /// Handles a key without a staged value. An interrupted rotation has then staged nothing yet, or already purged it.
@@ -184,6 +210,8 @@ impl<'r, 'a, H: Host, A: Apply> AppliedRun<'r, 'a, H, A> {
                 stage.own.retain(|staged| !staged.belongs_to(&record));
                 self.start(stage).await
             }
+            // Without a stage, only a `begun` record keeps the next call from rotating twice in this period.
+            Round::Failed(_, error) if self.is_new && stage.own.is_empty() => Ok(self.stop(error)),
             Round::Outdated => Ok(Round::Outdated),
             round => {
                 self.record = record;
@@ -217,6 +245,7 @@ impl<'r, 'a, H: Host, A: Apply> AppliedRun<'r, 'a, H, A> {
             creates: self.record.created.is_some(),
             is_generated: rotation.given.is_none(),
             is_undone: false,
+            until: self.record.until,
         };
         stage.own.insert(0, staged.clone());
         self.require_lease()?;
@@ -237,14 +266,21 @@ impl<'r, 'a, H: Host, A: Apply> AppliedRun<'r, 'a, H, A> {
             require_existing(uri, self.held.clone())?;
         }
         let old = secret_data(&self.held);
-        let value = self.value.take().map_or_else(|| rotation.new_value(&operation.client.host, uri, old), Ok)?;
+        if let Some(value) = self.value.take() {
+            return Ok(value);
+        }
+        let value = rotation.new_value(&operation.client.host, uri, old)?;
         if !rotation.needs_create(uri) {
             return Ok(value);
         }
         self.require_time("create")?;
         let created = self.target.create(old, &value).await.map_err(|error| self.step_error("create", &error))?;
-        require_object(&created, uri)?;
         operation.client.check_value(uri, &created)?;
+        // Formatting the generated value without exposing it would give every such application the same password.
+        if created.has_redacted_text() && !old.is_some_and(|old| old.value.has_redacted_text()) {
+            let error = self.run.error(Code::InvalidValue, "the result of create contains the text [redacted]");
+            return Err(error.with_advice("expose a secret before you put it into a string"));
+        }
         Ok(created)
     }
 
@@ -270,10 +306,14 @@ impl<'r, 'a, H: Host, A: Apply> AppliedRun<'r, 'a, H, A> {
         self.stop(self.run.error(Code::RotationFailed, reason).with_advice(advice))
     }
 
-    /// Leaves the rotation unfinished, and releases the lease so that an operator needn't wait after a repair.
+    /// Leaves the last rotation as it was, and releases the lease so that an operator needn't wait after a repair.
     fn stop(&mut self, error: Error) -> Round {
         self.record.until = self.run.operation.client.host.now().wall.as_secs();
-        Round::Failed(Phase::Begun, error)
+        // A new `begun` record would block the secret's other keys.
+        if let Some(last) = self.last.take().filter(|last| last.of == self.record.of && last.phase != Phase::Finished) {
+            self.record = Record { until: self.record.until, by: self.record.by.clone(), ..last };
+        }
+        Round::Failed(self.record.reopened.unwrap_or(self.record.phase), error)
     }
 
     /// Returns `true` if the record has the call's own operation ID.

@@ -3,7 +3,7 @@
 use crate::secret::{Secret, SecretValue};
 
 /// A change outside OpenBao that is part of a rotation, such as a new database password. Each step may run more than
-/// once with the same values: after a failure, the next call tests the stored and the new value, and may `apply` again.
+/// once with the same values: after a failure, the next call may `apply` again, or test the stored and the new value.
 ///
 /// A step that hangs blocks the operation forever, so give each step a timeout below the client's deadline.
 ///

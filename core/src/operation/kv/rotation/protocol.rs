@@ -123,7 +123,7 @@ impl<'a, H: Host, A: Apply> RotationRun<'a, H, A> {
             return Err(self.cas_unsupported_error());
         }
         let record = self.parse_record(&found)?;
-        if !self.is_due(&found, record.as_ref()) {
+        if !self.is_due(&found, record.as_ref())? {
             return Ok(self.not_due(&found));
         }
         // A timer may pass the same `Rotation` in each period. Its ID would return the last period's result forever.
@@ -136,13 +136,16 @@ impl<'a, H: Host, A: Apply> RotationRun<'a, H, A> {
     }
 
     /// Returns `true` if the call rotates only when that is due. A resume always completes its rotation.
-    fn is_scheduled(&self) -> bool {
+    pub fn is_scheduled(&self) -> bool {
         self.schedule.period.is_some() && !self.rotation.resumes
     }
 
-    fn is_due(&self, found: &MetadataSnapshot, record: Option<&Record>) -> bool {
+    fn is_due(&self, found: &MetadataSnapshot, record: Option<&Record>) -> Result<bool> {
+        if !self.is_scheduled() {
+            return Ok(true);
+        }
         let now = self.operation.client.host.now().wall;
-        !self.is_scheduled() || self.schedule.is_due(&found.custom, record, &self.holder_id, now)
+        self.schedule.is_due(&found.custom, record, &self.holder_id, now).map_err(|error| error.about(self.at.key()))
     }
 
     fn not_due(&self, found: &MetadataSnapshot) -> Rotated {
@@ -193,7 +196,7 @@ impl<'a, H: Host, A: Apply> RotationRun<'a, H, A> {
                     return Err(error);
                 }
                 // Decide this in the snapshot whose version takes the lease, so that only one call per period passes.
-                _ if !self.is_due(&found, record.as_ref()) => return Ok(self.not_due(&found)),
+                _ if !self.is_due(&found, record.as_ref())? => return Ok(self.not_due(&found)),
                 _ => match self.next_step(record, is_first).await? {
                     NextStep::Finished(record) => return Ok(to_rotated(&record)),
                     // This rotation's record may have been written, finished by another process, and then overwritten
@@ -283,6 +286,8 @@ impl<'a, H: Host, A: Apply> RotationRun<'a, H, A> {
             created: None,
             undone: false,
             reopened: None,
+            failures: 0,
+            stopped: false,
         }
     }
 
@@ -339,6 +344,10 @@ impl<'a, H: Host, A: Apply> RotationRun<'a, H, A> {
         let lease = client.timeout.saturating_add(LEASE_MARGIN);
         record.until = client.host.now().wall.saturating_add(lease).as_secs();
         record.by.clone_from(&self.holder_id);
+        let replaced = self.parse_record(found)?;
+        let is_retry = |last: &&Record| last.of == record.of && self.external.is_some();
+        record.failures = replaced.as_ref().filter(is_retry).map_or(0, |last| last.failures);
+        record.stopped = false;
         record.applied |= self.external.is_some();
         let mut value = None;
         if held.version() == record.base && (is_new || self.external.is_none()) {
@@ -353,7 +362,7 @@ impl<'a, H: Host, A: Apply> RotationRun<'a, H, A> {
         if let Some(generated) = value.as_ref().filter(|_| self.rotation.given.is_none()) {
             record.add_mark(generated.expose());
         }
-        Ok(Intent { record, replaced: self.parse_record(found)?, is_new, held, value })
+        Ok(Intent { record, replaced, is_new, held, value })
     }
 
     /// Writes the record, if the metadata hasn't changed since `found` was read. `stamp` is the `created_time` of the

@@ -67,11 +67,21 @@ pub(super) struct Record {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub created: Option<Created>,
     /// Whether the step `undo` has succeeded.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub undone: bool,
     /// How the rotation had ended, if a resume has taken the lease again to examine its staged value.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reopened: Option<Phase>,
+    /// How many calls with an external system have failed in a row for this key.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub failures: u8,
+    /// Whether the lease holder has failed and returned.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub stopped: bool,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 /// The next step, given the stored record.
@@ -260,6 +270,8 @@ mod tests {
             created: None,
             undone: false,
             reopened: None,
+            failures: 0,
+            stopped: false,
         }
     }
 
@@ -329,9 +341,11 @@ mod tests {
             created: Some(Created::Secret),
             undone: true,
             reopened: Some(Phase::Abandoned),
+            failures: u8::MAX,
+            stopped: true,
         };
         let text = record.to_json_string().unwrap();
-        assert!(text.len() < 400, "{text}");
+        assert!(text.len() < 450, "{text}");
         assert_eq!(Record::parse(&text, "secret/app").unwrap(), record);
         for wrong in ["", "{}", "canary"] {
             let error = Record::parse(wrong, "secret/app").unwrap_err();
@@ -358,6 +372,10 @@ mod tests {
                     applied: false,
                     marks,
                     created: None,
+                    undone: false,
+                    reopened: None,
+                    failures: 0,
+                    stopped: false,
                 };
                 assert_eq!(Record::parse(&text, "secret/app").unwrap(), record);
             }

@@ -9,12 +9,18 @@ use std::time::Duration;
 use super::record::{Phase, RECORD_KEY, Record, hash_fragment};
 use crate::call::metadata::{MAX_KEY_BYTES, MAX_KEYS};
 use crate::call::time::parse_exact_timestamp;
+use crate::error::{Code, Error, Result};
 
 /// The stamp of a whole secret. That of a key continues with `#NAME`, or with `:HASH` if the name isn't short ASCII.
 pub(super) const STAMP_KEY: &str = "baokit_rotated";
 
 /// The most stamps that rotations without a period add, so that they leave room for the application's own metadata.
 const MAX_OPTIONAL_STAMPS: usize = 16;
+
+/// After this many failures in a row, scheduled calls pause until [`PAUSE_SECONDS`] after the lease. Otherwise each replica
+/// would run the steps in turn, which loads a failing target and can lock its account.
+const IMMEDIATE_ATTEMPTS: u8 = 3;
+const PAUSE_SECONDS: u64 = 30;
 
 type Custom = BTreeMap<String, String>;
 
@@ -38,14 +44,22 @@ impl Schedule {
         Self { period, stamp_key, of }
     }
 
-    /// Returns `true` if the call `holder` should take the lease. `record` is the one in `custom`.
-    pub fn is_due(&self, custom: &Custom, record: Option<&Record>, holder: &str, now: Duration) -> bool {
-        match record.filter(|record| record.of == self.of) {
+    /// Returns `true` if the call `holder` should take the lease. `record` is the one in `custom`. Fails during the
+    /// pause after a failure, which must not look like a rotation that isn't due.
+    pub fn is_due(&self, custom: &Custom, record: Option<&Record>, holder: &str, now: Duration) -> Result<bool> {
+        let record = record.filter(|record| record.of == self.of);
+        let pause = record.map_or(0, pause_end).saturating_sub(now.as_secs());
+        if pause > 0 {
+            let reason = format!("the last rotation failed, and the next attempt is due in {pause} s");
+            let advice = "fix the cause that the failed call reported, and retry after that time";
+            return Err(Error::new(Code::RotationFailed).because(reason).with_advice(advice));
+        }
+        Ok(match record {
             Some(record) if record.phase == Phase::Begun => record.is_expired(now) || record.by == holder,
             // The target may have applied the failed rotation's value late.
             Some(record) if record.phase != Phase::Finished => true,
             _ => custom.get(&self.stamp_key).is_none_or(|stamp| self.has_elapsed_since(stamp, now)),
-        }
+        })
     }
 
     /// Returns `true` if the period has passed since `timestamp`, or if there is no period or valid timestamp.
@@ -62,5 +76,18 @@ impl Schedule {
             || custom.contains_key(&self.stamp_key)
             || others().filter(|key| key.starts_with(STAMP_KEY)).count() < MAX_OPTIONAL_STAMPS;
         is_wanted && others().count() + 2 <= MAX_KEYS
+    }
+}
+
+/// Returns the Unix time before which scheduled calls run no step, or 0.
+fn pause_end(record: &Record) -> u64 {
+    if !record.stopped {
+        0
+    } else if record.failures >= IMMEDIATE_ATTEMPTS {
+        record.until.saturating_add(PAUSE_SECONDS)
+    } else if record.phase == Phase::Begun {
+        record.until
+    } else {
+        0
     }
 }

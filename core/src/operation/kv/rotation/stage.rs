@@ -36,6 +36,8 @@ pub(super) struct Staged {
     /// Whether the value may be [marked](Record::marks).
     pub is_generated: bool,
     pub is_undone: bool,
+    /// When the lease of the call that staged it expires, as in [`Record::until`].
+    pub until: u64,
 }
 
 impl Staged {
@@ -50,6 +52,7 @@ impl Staged {
             creates: flag("creates"),
             is_generated: flag("generated"),
             is_undone: flag("undone"),
+            until: number("until").unwrap_or_default(),
         })
     }
 
@@ -64,6 +67,7 @@ impl Staged {
             ("creates", self.creates.into()),
             ("generated", self.is_generated.into()),
             ("undone", self.is_undone.into()),
+            ("until", number(Some(self.until))),
         ])
     }
 
@@ -135,8 +139,9 @@ impl StagingPath {
             return Ok(());
         }
         let error = Error::new(Code::RotationFailed).about(self.address().key());
-        let advice = "rotate the keys whose rotations failed, or delete the stage if their stored values work";
-        Err(error.because("it is full of other keys' values").with_advice(advice))
+        let advice =
+            "retry in a few minutes, starting with the keys that failed, or delete the stage if the stored values work";
+        Err(error.because("it is full of the values of failed rotations").with_advice(advice))
     }
 
     /// Stores `stage`, unless it has changed since it was read. Deletes an empty one with all its versions.

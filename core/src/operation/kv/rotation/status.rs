@@ -46,7 +46,7 @@ pub struct RotationStatus {
     pub state: String,
     /// When a rotation last published a value, if that is known: RFC 3339 in UTC, by the server's clock.
     pub rotated_time: Option<String>,
-    /// The time since a rotation last published a value, if that is known.
+    /// The seconds since a rotation last published a value, if that is known.
     pub age: Option<Duration>,
     /// The operation ID of the last rotation, unless another key of the secret was rotated since.
     pub operation_id: Option<String>,
@@ -263,7 +263,7 @@ impl State {
     fn of(record: &Record, now: Duration) -> Self {
         match record.phase {
             Phase::Finished => Self::Ok,
-            Phase::Begun if !record.is_expired(now) => Self::Running,
+            Phase::Begun if !record.is_expired(now) && !record.stopped => Self::Running,
             Phase::Begun | Phase::Unclear if record.applied && (record.phase == Phase::Begun || !record.undone) => {
                 Self::Stuck("a rotation stopped midway, and may have changed its target; rotate again with its steps")
             }

@@ -7,7 +7,7 @@ use crate::host::Host;
 use crate::operation::kv::change::build_data;
 use crate::operation::kv::rotation::apply::Apply;
 use crate::operation::kv::rotation::record::Phase;
-use crate::operation::kv::rotation::recovery::{Action, Facts, Tests, decide};
+use crate::operation::kv::rotation::recovery::{Action, Facts, decide};
 use crate::operation::kv::rotation::stage::Staged;
 use crate::operation::kv::rotation::steps::secret_data;
 use crate::secret::{Secret, SecretValue};
@@ -28,11 +28,10 @@ impl<H: Host, A: Apply> AppliedRun<'_, '_, H, A> {
         let chosen = values.iter().find(|staged| staged.belongs_to(&self.record));
         let Some(first) = chosen.or(values.first()) else { return Ok(None) };
         let assessment = self.assess_one(first, None).await?;
-        let has_no_working_value = assessment.facts.tests.is_some_and(|it| !it.published_passes && !it.staged_passes);
-        if has_no_working_value && !assessment.facts.is_missing {
+        if assessment.facts.published_passes == Some(false) && assessment.facts.staged_passes == Some(false) {
             for staged in values.iter().filter(|staged| !std::ptr::eq(*staged, first)) {
                 // The target may have come back since the first test, so the published value is tested again.
-                if self.passes(&build_data(self.run.uri, self.held.clone(), &staged.value)?).await? {
+                if self.passes(&self.data_with(staged)?).await? {
                     let older = self.assess_one(staged, Some(true)).await?;
                     return Ok(Some(if older.action == Action::Publish { older } else { assessment }));
                 }
@@ -53,18 +52,19 @@ impl<H: Host, A: Apply> AppliedRun<'_, '_, H, A> {
             is_interrupted: record.is_some_and(|record| record.phase == Phase::Begun && record.reopened.is_none()),
             is_unchanged: holder.is_none() && self.is_unchanged(staged).await?,
             is_undone: staged.is_undone,
-            tests: None,
+            has_failed: self.failure.is_some(),
+            published_passes: None,
+            staged_passes,
         };
-        if decide(facts) == Action::Test {
-            let published_passes = match published {
-                Some(secret) => self.passes(&secret.value).await?,
-                None => false,
-            };
-            let staged_passes = match staged_passes {
-                Some(passes) => passes,
-                None => self.passes(&build_data(self.run.uri, self.held.clone(), &staged.value)?).await?,
-            };
-            facts.tests = Some(Tests { published_passes, staged_passes });
+        if let (Action::TestPublished, Some(published)) = (decide(facts), published) {
+            facts.published_passes = Some(self.passes(&published.value).await?);
+        }
+        if decide(facts) == Action::TestStaged {
+            facts.staged_passes = Some(self.passes(&self.data_with(staged)?).await?);
+            // The target may have come back between the two tests. Don't overwrite a repair because of that.
+            if let (Action::Publish, false, Some(published)) = (decide(facts), facts.is_unchanged, published) {
+                facts.published_passes = Some(self.passes(&published.value).await?);
+            }
         }
         Ok(Assessment { action: decide(facts), staged: staged.clone(), facts, holder })
     }
@@ -107,6 +107,11 @@ impl<H: Host, A: Apply> AppliedRun<'_, '_, H, A> {
             VersionState::Data(secret) => Ok(Some(secret)),
             _ => Ok(None),
         }
+    }
+
+    /// Returns the whole secret that publishing `staged` would write.
+    pub(super) fn data_with(&self, staged: &Staged) -> Result<SecretValue> {
+        build_data(self.run.uri, self.held.clone(), &staged.value)
     }
 
     pub(super) async fn passes(&self, data: &SecretValue) -> Result<bool> {

@@ -4,7 +4,6 @@ use super::{AppliedRun, Round};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::operation::kv::cas::{CasState, eq_as_stored};
-use crate::operation::kv::change::build_data;
 use crate::operation::kv::rotation::apply::{Apply, ApplyError};
 use crate::operation::kv::rotation::record::Phase;
 use crate::operation::kv::rotation::stage::Staged;
@@ -15,10 +14,8 @@ use crate::secret::{Secret, SecretValue};
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Origin {
     ThisCall,
-    /// An interrupted call, whose write may still arrive. `has_passed` is the result of testing it beforehand.
-    Interrupted {
-        has_passed: bool,
-    },
+    /// An interrupted call, whose write may still arrive.
+    Interrupted,
     /// An earlier call, and the target accepts it instead of the published value.
     InTarget,
 }
@@ -27,7 +24,7 @@ impl<H: Host, A: Apply> AppliedRun<'_, '_, H, A> {
     /// Applies and tests `staged`, unless the target already has it, and writes it as the next version.
     pub(super) async fn publish(&mut self, staged: &Staged, origin: Origin) -> Result<Round> {
         let run = self.run;
-        let data = match build_data(run.uri, self.held.clone(), &staged.value) {
+        let data = match self.data_with(staged) {
             Ok(data) => data,
             Err(error) => return Ok(Round::Failed(Phase::Abandoned, error)),
         };
@@ -40,6 +37,11 @@ impl<H: Host, A: Apply> AppliedRun<'_, '_, H, A> {
         if origin != Origin::InTarget
             && let Err(error) = self.apply_and_test(secret_data(&self.held), &data).await
         {
+            // An account that changes its own password may fail to apply it twice. Ask the target before any undo.
+            if origin == Origin::Interrupted && error.code() == Code::RotationFailed {
+                self.failure = Some(error);
+                return Ok(Round::Outdated);
+            }
             return self.undo(&data, origin, error).await;
         }
         match run.operation.write(run.at, &data, Some(CasState::new(self.held.observation()))).await {
@@ -56,11 +58,18 @@ impl<H: Host, A: Apply> AppliedRun<'_, '_, H, A> {
     /// if the write was delayed until after an undo.
     pub(super) async fn reapply(&mut self, holder: &Secret) -> Result<Round> {
         let found = Round::Found(holder.created_time.clone());
-        // Another writer may have replaced the value since, and changed the target too.
-        let is_current = |newest: &&Secret| self.run.rotated_value(newest) == self.run.rotated_value(holder);
-        let Some(newest) = secret_data(&self.held).filter(is_current).cloned() else { return Ok(found) };
-        if self.passes(&newest.value).await? {
+        let Some(newest) = secret_data(&self.held).cloned() else { return Ok(found) };
+        // Another writer may have replaced the value since, and changed the target too. Only a scheduled call tests
+        // that, because it would otherwise accept a rollback to a dead value for a whole period.
+        let is_replaced = self.run.rotated_value(&newest) != self.run.rotated_value(holder);
+        if (is_replaced && !self.run.is_scheduled()) || self.passes(&newest.value).await? {
             return Ok(found);
+        }
+        if is_replaced {
+            let reason =
+                format!("test failed for the value that has replaced the rotation's version {}", holder.version);
+            let advice = "if the target is down, retry later; otherwise store a working value, such as that version's";
+            return Ok(Round::Failed(Phase::Unclear, self.run.error(Code::RotationFailed, reason).with_advice(advice)));
         }
         let old = self.read_version(holder.version.saturating_sub(1)).await?;
         if !self.update_record(self.record.clone()).await? {
@@ -93,7 +102,7 @@ impl<H: Host, A: Apply> AppliedRun<'_, '_, H, A> {
 
     /// Restores the published value in the target after `error`, if that is safe. The new value stays staged either way,
     /// because the target may still apply it.
-    async fn undo(&mut self, data: &SecretValue, origin: Origin, error: Error) -> Result<Round> {
+    pub(super) async fn undo(&mut self, data: &SecretValue, origin: Origin, error: Error) -> Result<Round> {
         // The value may be published after all, by this call or by one that has taken over.
         if matches!(error.code(), Code::Indeterminate | Code::RotationInProgress) {
             return Err(error);
@@ -103,9 +112,8 @@ impl<H: Host, A: Apply> AppliedRun<'_, '_, H, A> {
             Origin::ThisCall => Phase::Abandoned,
             Origin::InTarget => return Err(error),
             // The undo might not be recorded before the interrupted call's write arrives.
-            Origin::Interrupted { .. } if is_outage => return Err(error),
-            Origin::Interrupted { has_passed: true } => return Ok(Round::Failed(Phase::Unclear, error)),
-            Origin::Interrupted { has_passed: false } => Phase::Unclear,
+            Origin::Interrupted if is_outage => return Err(error),
+            Origin::Interrupted => Phase::Unclear,
         };
         match self.update_record(self.record.clone()).await {
             // An operator may have repaired the target.
@@ -116,11 +124,11 @@ impl<H: Host, A: Apply> AppliedRun<'_, '_, H, A> {
         }
         if let Err(undo) = self.target.undo(secret_data(&self.held), data).await {
             let cause = error.reason().unwrap_or(error.code().as_str());
-            let reason = format!("{cause}, and restoring the old value failed: {undo}");
-            return Err(self.run.error(Code::RotationFailed, reason).with_advice(
-                "fix the cause, then resume or rotate again, which applies the same value; if the target will never \
-                 accept that value, delete PATH.baokit-stage first",
-            ));
+            let stage = self.staging.address().key();
+            let reason = format!("{cause}, and restoring the old value failed: {undo}; the new value is in {stage}");
+            let advice = "fix the cause, and rotate again once the lease has expired (the timeout plus 30 s); if the \
+                          target will never accept that value, delete the stage first";
+            return Ok(Round::Failed(Phase::Begun, self.run.error(Code::RotationFailed, reason).with_advice(advice)));
         }
         self.record.undone = true;
         if !self.run.is_lease_expired(&self.record) {
