@@ -29,6 +29,7 @@ fn concurrent_edit_abandons_rotation_unless_it_was_applied() {
         if is_applied {
             assert_eq!((result.unwrap().new_version, bao.has_stage()), (3, false));
             assert_eq!(bao.data(), json!({"user": "ada", "password": database.password(), "more": 1}));
+            assert_eq!(database.log(), ["apply", "test", "test"]);
             continue;
         }
         assert_eq!(code(result), Code::CasConflict);

@@ -63,6 +63,8 @@ enum Harm {
     Broken,
     /// The same, by a paused call that continues during its lease, after a resume has taken over.
     BrokenLate,
+    /// Such a call's `undo` restores a password whose version was deleted or pruned meanwhile.
+    LostLate,
     /// A password that an operator had retired works again.
     Revived,
     TwoVersions,
@@ -96,7 +98,7 @@ fn accepted_loss(history: &History, harm: Harm) -> Option<&'static str> {
         Harm::Lost if overlaps && has(Intervention::Delete) && was_published(history) => {
             Some("a deletion just after the write, which an undelete reverts")
         }
-        Harm::BrokenLate => Some("a step that outlives the start of the recovery"),
+        Harm::BrokenLate | Harm::LostLate => Some("a step that outlives the start of the recovery"),
         _ => None,
     }
 }
@@ -278,6 +280,9 @@ fn harms_of(history: &History) -> BTreeSet<Harm> {
         if history.recovery == Recovery::Resume && late.remove(&Harm::Broken) {
             late.insert(Harm::BrokenLate);
         }
+        if history.recovery == Recovery::Resume && run.target.accepts(&original()) && late.remove(&Harm::Lost) {
+            late.insert(Harm::LostLate);
+        }
         harms.extend(late);
     }
     harms.extend((!run.target.passwords().is_disjoint(&retired)).then_some(Harm::Revived));
@@ -332,9 +337,8 @@ fn histories() -> Vec<History> {
     histories
 }
 
-/// Runs every `stride`th history.
-fn search(stride: usize) {
-    let histories: Vec<_> = histories().into_iter().step_by(stride).collect();
+fn search(histories: impl Iterator<Item = History>) {
+    let histories: Vec<_> = histories.collect();
     let mut counts = BTreeMap::<_, usize>::new();
     for history in &histories {
         for harm in harms_of(history) {
@@ -354,11 +358,18 @@ fn search(stride: usize) {
 #[test]
 fn sampled_histories_have_only_accepted_losses() {
     // A prime, so that the sample doesn't follow the period of any dimension.
-    search(23);
+    search(histories().into_iter().step_by(23));
+}
+
+#[test]
+fn resume_beside_a_pending_undo_has_only_accepted_losses() {
+    let is_overlap =
+        |it: &History| matches!((it.kind, it.fault, it.recovery), (Kind::Late, Fault::Pause(_), Recovery::Resume));
+    search(histories().into_iter().filter(is_overlap));
 }
 
 #[test]
 #[ignore = "it takes minutes"]
 fn all_histories_have_only_accepted_losses() {
-    search(1);
+    search(histories().into_iter());
 }

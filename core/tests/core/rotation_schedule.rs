@@ -230,3 +230,11 @@ fn failed_create_changes_nothing_and_is_skipped_for_a_key_or_a_value() {
         assert_eq!(issuer.issued.get(), 1);
     }
 }
+
+#[test]
+fn call_that_has_timed_out_is_not_reported_as_running() {
+    let (bao, database, client) = Bao::with_database();
+    database.takes(31 * SECOND);
+    assert_eq!(code(bao.run(job(&bao, Some(&database)))), Code::DeadlineExceeded);
+    assert_eq!(bao.run(client.rotation_status("openbao+kv2://secret/")).unwrap()[0].state, "stuck");
+}

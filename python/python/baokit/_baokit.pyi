@@ -10,11 +10,11 @@ from typing_extensions import Unpack
 from baokit._keywords import Settings
 from baokit._observer import Observer
 from baokit._settings import DpopSigner, MetadataChange, SecretsApiSettings, TokenFunction
-from _typeshed import Incomplete, SupportsGetItem
+from _typeshed import SupportsGetItem
 from baokit._answers import Change, DataKey, KeptValue, Request, Stats
 from baokit._errors import BaokitError
 from baokit._lists import Entries, Names, Search
-from baokit._results import Certificate, Copied, Kv2Config, Leased, Metadata, Renewal, Rotated, TokenInfo, Versions, Watched, Written
+from baokit._results import Certificate, Copied, Kv2Config, Leased, Metadata, Renewal, Rotated, RotationStatus, TokenInfo, Versions, Watched, Written
 from baokit._settings import Value
 from baokit._steps import RotationSteps
 from baokit.sys import AuditDevice, AutopilotConfiguration, AutopilotState, EncryptionKey, HaNode, Health, Initialization, InstalledVersion, Leader, Lease, LeaseInfo, Mount, RaftConfiguration, Rekey, Role, SealStatus, SecretId, SecretIdInfo, Token, Wrapped, WrappingInfo
@@ -24,7 +24,7 @@ from os import PathLike
 from typing import Any, Final, IO, NoReturn, SupportsFloat, SupportsIndex, final
 from typing_extensions import disjoint_base
 
-__all__ = ["__version__", "ApiResponse", "AppRole", "AsyncAppRole", "AsyncClient", "AsyncKept", "AsyncKeptChanges", "AsyncKv2", "AsyncRaft", "AsyncSys", "AsyncTransit", "AsyncWatch", "Client", "Kept", "KeptChanges", "Kv2", "Plaintext", "Raft", "Rotation", "Secret", "SecretValue", "Sys", "Transit", "Watch", "_Attempts", "_Enforcer", "_Exchange", "_Login", "_PoolCredential", "_SecretsApi", "_classify", "_command", "_error_codes", "_is_client_certificate", "_is_own_setting", "_parse_pointer", "_parse_prefix", "_parse_ref", "_parse_uri", "_read_references", "escape"]
+__all__ = ["__version__", "ApiResponse", "AppRole", "AsyncAppRole", "AsyncClient", "AsyncKept", "AsyncKeptChanges", "AsyncKv2", "AsyncRaft", "AsyncSys", "AsyncTransit", "AsyncWatch", "Client", "Kept", "KeptChanges", "Kv2", "Plaintext", "Raft", "Rotation", "Secret", "SecretValue", "Sys", "Transit", "Watch", "_Attempts", "_Checks", "_Enforcer", "_Exchange", "_Login", "_PoolCredential", "_SecretsApi", "_UsedTokens", "_classify", "_command", "_error_codes", "_is_client_certificate", "_is_own_setting", "_parse_pointer", "_parse_prefix", "_parse_ref", "_parse_uri", "_read_references", "_setting_names", "escape"]
 
 __version__: Final[str]
 
@@ -293,11 +293,16 @@ class AsyncClient:
         Runs a rotation, by default generating 32 random letters and digits. Progress is recorded in the
         secret's custom_metadata, so an interrupted and resumed rotation still creates only one version.
         """
-    def rotation(self, /, value: Value | None = None, *, length: int | None = None, alphabet: str | None = None, must_exist: bool | None = None, operation_id: str | None = None) -> Rotation:
+    def rotation(self, /, value: Value | None = None, *, length: int | None = None, alphabet: str | None = None, must_exist: bool | None = None, operation_id: str | None = None, if_older_than: float | timedelta | None = None) -> Rotation:
         """
         Prepares a rotation for rotate_with. Any process can resume it by passing its operation_id and the same
         arguments as before. If value is omitted, the new value has length random characters (default: 32) from
-        alphabet (default: letters and digits).
+        alphabet (default: letters and digits). With if_older_than, it runs only if the last rotation is at least that
+        old; otherwise the result has old_version == new_version.
+        """
+    async def rotation_status(self, /, prefix: str, *, timeout: float | timedelta | None = None) -> list[RotationStatus]:
+        """
+        Lists the rotated secrets and keys under prefix, with their age and state. It reads no value.
         """
     async def search(self, /, prefix: str, text: str, *, timeout: float | timedelta | None = None) -> Search:
         """
@@ -939,11 +944,16 @@ class Client:
         Runs a rotation, by default generating 32 random letters and digits. Progress is recorded in the
         secret's custom_metadata, so an interrupted and resumed rotation still creates only one version.
         """
-    def rotation(self, /, value: Value | None = None, *, length: int | None = None, alphabet: str | None = None, must_exist: bool | None = None, operation_id: str | None = None) -> Rotation:
+    def rotation(self, /, value: Value | None = None, *, length: int | None = None, alphabet: str | None = None, must_exist: bool | None = None, operation_id: str | None = None, if_older_than: float | timedelta | None = None) -> Rotation:
         """
         Prepares a rotation for rotate_with. Any process can resume it by passing its operation_id and the same
         arguments as before. If value is omitted, the new value has length random characters (default: 32) from
-        alphabet (default: letters and digits).
+        alphabet (default: letters and digits). With if_older_than, it runs only if the last rotation is at least that
+        old; otherwise the result has old_version == new_version.
+        """
+    def rotation_status(self, /, prefix: str, *, timeout: float | timedelta | None = None) -> list[RotationStatus]:
+        """
+        Lists the rotated secrets and keys under prefix, with their age and state. It reads no value.
         """
     def search(self, /, prefix: str, text: str, *, timeout: float | timedelta | None = None) -> Search:
         """
@@ -1556,29 +1566,63 @@ class _Attempts:
     def __new__(cls, /) -> _Attempts: ...
 
 @final
+class _Checks:
+    """
+    The access checks that a mapping of variables enables, and the tenant that it names.
+    """
+    def __new__(cls, /, env: Any) -> _Checks: ...
+    def changed_in(self, /, other: _Checks) -> str | None:
+        """
+        Returns the variable of a check that `other` doesn't enable, or configures differently.
+        """
+    @property
+    def is_environ(self, /) -> bool:
+        """
+        Whether the mapping was `os.environ`.
+        """
+    def missing_in(self, /, other: _Checks) -> str | None:
+        """
+        Returns the variable of a check that `other` doesn't enable.
+        """
+    @staticmethod
+    def of(client: AsyncClient) -> _Checks:
+        """
+        Returns the checks of the variables that `client` was created from.
+        """
+    def tenant_changed_in(self, /, other: _Checks) -> str | None:
+        """
+        Returns the variable of an explicit tenant or namespace that `other` doesn't have.
+        """
+
+@final
 class _Enforcer:
     """
     Authorizes callers as configured by the environment, and runs permitted operations. Writes audit events to the
     logger `baokit.audit`.
     """
-    def __new__(cls, /, client: AsyncClient, env: Any | None, providers: SupportsGetItem[int, str]) -> _Enforcer:
+    def __new__(cls, /, client: AsyncClient, env: Any | None, providers: SupportsGetItem[int, str], used_tokens: _UsedTokens, logs_warnings: bool) -> _Enforcer:
         """
         `providers` names the providers whose secrets are read in Python and only need an authorization decision.
         """
-    def authorize(self, /, uris: SupportsGetItem[int, str], purpose: str, caller: Incomplete) -> Coroutine[Any, Any, list[dict[str, Any]]]:
+    def authorize(self, /, uris: SupportsGetItem[int, str], purpose: str, state: Any) -> Coroutine[Any, Any, list[dict[str, Any]]]:
         """
         Returns an authorization decision for each URI.
+        """
+    @staticmethod
+    def can_read_with(client: AsyncClient) -> bool:
+        """
+        Returns `False` for a client of a Secrets API, whose enforcer can only authorize.
         """
     @staticmethod
     def denial() -> BaseException:
         """
         Returns the exception for a policy denial.
         """
-    def read(self, /, uri: str, caller: Incomplete) -> Coroutine[Any, Any, SecretValue]:
+    def read(self, /, uri: str, state: Any) -> Coroutine[Any, Any, SecretValue]:
         """
         Reads a secret or one key of it.
         """
-    def rotate(self, /, uri: str, value: Value, caller: Incomplete) -> Coroutine[Any, Any, dict[str, Any]]:
+    def rotate(self, /, uri: str, value: Value, state: Any) -> Coroutine[Any, Any, dict[str, Any]]:
         """
         Replaces a secret or one key of it.
         """
@@ -1673,6 +1717,13 @@ class _SecretsApi:
         Waits for all requests to finish, including those whose clients have disconnected.
         """
 
+@final
+class _UsedTokens:
+    """
+    The single-use tokens that the enforcers of a process have accepted.
+    """
+    def __new__(cls, /) -> _UsedTokens: ...
+
 def _classify(text: str) -> tuple[str, str | None]:
     """
     Returns the kind of a string, and the advice for a mistake.
@@ -1721,6 +1772,11 @@ def _parse_uri(text: str, legacy: bool, mount: str | None, mounts: Iterable[str]
 def _read_references(client: Client, references: Iterable[str]) -> builtins.list[Secret | None | BaokitError]:
     """
     Returns one result for each reference. None is a missing optional secret.
+    """
+
+def _setting_names() -> list[str]:
+    """
+    Returns the variables of the client and the service.
     """
 
 def escape(name: str) -> str:

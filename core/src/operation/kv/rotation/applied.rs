@@ -62,6 +62,8 @@ pub(super) struct AppliedRun<'r, 'a, H, A> {
     publishes_other_value: bool,
     /// Why continuing an interrupted rotation has failed.
     failure: Option<Error>,
+    /// The rotation whose value this call has applied and tested.
+    applied: Option<String>,
 }
 
 impl<'r, 'a, H: Host, A: Apply> AppliedRun<'r, 'a, H, A> {
@@ -86,6 +88,7 @@ impl<'r, 'a, H: Host, A: Apply> AppliedRun<'r, 'a, H, A> {
             value,
             publishes_other_value: false,
             failure: None,
+            applied: None,
         }
     }
 
@@ -274,7 +277,11 @@ impl<'r, 'a, H: Host, A: Apply> AppliedRun<'r, 'a, H, A> {
             return Ok(value);
         }
         self.require_time("create")?;
-        let created = self.target.create(old, &value).await.map_err(|error| self.step_error("create", &error))?;
+        let created = self
+            .target
+            .create(old, &value)
+            .await
+            .map_err(|error| self.step_error("create", &error).with_advice("fix the cause, and rotate again"))?;
         operation.client.check_value(uri, &created)?;
         // Formatting the generated value without exposing it would give every such application the same password.
         if created.has_redacted_text() && !old.is_some_and(|old| old.value.has_redacted_text()) {

@@ -39,7 +39,7 @@ pub(super) const MAX_ROUNDS: usize = 8;
 
 /// How long a call's lease on a rotation outlasts the operation's deadline. The lease keeps other processes from taking
 /// the rotation over.
-const LEASE_MARGIN: Duration = Duration::from_secs(30);
+pub(super) const LEASE_MARGIN: Duration = Duration::from_secs(30);
 
 /// The state of one call that runs a rotation.
 pub(super) struct RotationRun<'a, H, A> {

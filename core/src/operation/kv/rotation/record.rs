@@ -119,7 +119,8 @@ pub(super) fn next_step(record: Option<Record>, rotator: Rotator<'_>, now: Durat
     let refused = |code, reason: String| Err(Error::new(code).because(reason));
     let busy = |record: &Record| {
         let left = record.until.saturating_sub(now.as_secs());
-        let reason = format!("rotation {} is running; its lease expires in {left} s", record.op);
+        let state = if record.stopped { "has failed" } else { "is running" };
+        let reason = format!("rotation {} {state}; its lease expires in {left} s", record.op);
         refused(Code::RotationInProgress, reason)
     };
     let Some(record) = record.filter(|record| !rotator.resumes || record.op == rotator.op) else {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use super::protocol::LEASE_MARGIN;
 use super::record::{Phase, RECORD_KEY, Record, hash_fragment};
 use super::request::Rotation;
 use super::schedule::STAMP_KEY;
@@ -263,7 +264,8 @@ impl State {
     fn of(record: &Record, now: Duration) -> Self {
         match record.phase {
             Phase::Finished => Self::Ok,
-            Phase::Begun if !record.is_expired(now) && !record.stopped => Self::Running,
+            // After its deadline, a call can neither publish nor record that it has failed.
+            Phase::Begun if !record.is_expired(now.saturating_add(LEASE_MARGIN)) && !record.stopped => Self::Running,
             Phase::Begun | Phase::Unclear if record.applied && (record.phase == Phase::Begun || !record.undone) => {
                 Self::Stuck("a rotation stopped midway, and may have changed its target; rotate again with its steps")
             }

@@ -34,7 +34,10 @@ impl<H: Host, A: Apply> AppliedRun<'_, '_, H, A> {
         }
         let is_other = |given: &SecretValue| !eq_as_stored(given.expose(), staged.value.expose());
         self.publishes_other_value = !self.is_own() && run.rotation.given.as_ref().is_some_and(is_other);
+        // After a conflict, don't repeat this call's own `apply`: it may be what edits the secret.
+        let is_applied = self.applied.as_ref() == Some(&staged.op) && self.passes(&data).await?;
         if origin != Origin::InTarget
+            && !is_applied
             && let Err(error) = self.apply_and_test(secret_data(&self.held), &data).await
         {
             // An account that changes its own password may fail to apply it twice. Ask the target before any undo.
@@ -44,6 +47,7 @@ impl<H: Host, A: Apply> AppliedRun<'_, '_, H, A> {
             }
             return self.undo(&data, origin, error).await;
         }
+        self.applied = Some(staged.op.clone());
         match run.operation.write(run.at, &data, Some(CasState::new(self.held.observation()))).await {
             Ok(written) => {
                 run.operation.client.warn_if_keys_dropped(run.uri, self.held.deleted_version());
@@ -123,19 +127,24 @@ impl<H: Host, A: Apply> AppliedRun<'_, '_, H, A> {
             Ok(true) | Err(_) => self.require_lease()?,
         }
         if let Err(undo) = self.target.undo(secret_data(&self.held), data).await {
-            let cause = error.reason().unwrap_or(error.code().as_str());
+            // Only the message of a request's error names its path.
+            let is_from_step = error.code() == Code::RotationFailed;
+            let cause = error.reason().filter(|_| is_from_step).map_or_else(|| error.to_string(), str::to_owned);
             let stage = self.staging.address().key();
             let reason = format!("{cause}, and restoring the old value failed: {undo}; the new value is in {stage}");
-            let advice = "fix the cause, and rotate again once the lease has expired (the timeout plus 30 s); if the \
-                          target will never accept that value, delete the stage first";
+            let advice = "fix the cause, and rotate again once the lease has expired (the timeout plus 30 s); that \
+                          applies the same value, so if the value is the cause, delete the stage first";
             return Ok(Round::Failed(Phase::Begun, self.run.error(Code::RotationFailed, reason).with_advice(advice)));
         }
         self.record.undone = true;
-        if !self.run.is_lease_expired(&self.record) {
+        let advice = if self.run.is_lease_expired(&self.record) {
+            "the lease expired during the step undo, which may have overwritten the password of a later \
+                      rotation: rotate again, with a new operation ID"
+        } else if error.code() == Code::RotationFailed {
+            "the old value was restored: fix the cause, and rotate again"
+        } else {
             return Ok(Round::Failed(phase, error));
-        }
-        let advice = "the lease expired during the step undo, which may have overwritten the password of a later \
-                      rotation: rotate again, with a new operation ID";
+        };
         Ok(Round::Failed(phase, error.with_advice(advice)))
     }
 
