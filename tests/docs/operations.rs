@@ -108,6 +108,8 @@ pub fn tables() -> Vec<Table> {
     let calls = rust_text("core/src/call") + &rust_text("core/src/operation/sys");
     let uniffi = rust_text("bindings/uniffi/src").replace("pub async fn", "pub fn");
     let uniffi: String = uniffi.split("\noperations! {\n").enumerate().map(rows_as_methods).collect();
+    // Kotlin's and Swift's `rotationStatus` wrap a free function.
+    let uniffi = uniffi.replace("\npub fn rotation_status_of(", "\nimpl Client {\n    pub fn rotation_status(");
     let python = read("python/python/baokit/_baokit.pyi").replace("async def ", "def ");
     let languages = [
         Language::new("Python", &python, ["class Async", ":\n", "    def "]),
