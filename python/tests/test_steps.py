@@ -107,7 +107,7 @@ def test_cancelled_rotation_resumes_with_the_same_value(baokit_server: DevServer
                 await task
             resumed = mock.AsyncMock()
             await client.rotate_applied(URI, client.rotation(operation_id=rotation.operation_id), resumed)
-            assert calls(resumed) == [("test", "old"), calls(steps)[-1], *calls(steps)]
+            assert calls(resumed) == calls(steps)
 
     asyncio.run(main())
 
@@ -149,7 +149,7 @@ def test_expected_failure_in_recovery_is_not_the_cause_of_a_later_error(rotate: 
 
 
 def test_expected_failure_in_recovery_is_not_the_cause_of_a_failed_step(rotate: Rotate) -> None:
-    for results in ([False], [None, PermissionError(), False]):
+    for results in ([False], [PermissionError(), PermissionError(), False]):
         with pytest.raises(BaokitError, match="returned False") as raised:
             rotate(mock.Mock(**{"test.side_effect": results}))
         assert raised.value.__cause__ is None
