@@ -137,14 +137,15 @@ fn repeated_failures_with_a_dead_password_block_neither_key() {
     let (bao, database, client) = Bao::with_database();
     bao.write(&json!({"password": "expired"}));
     database.fails(&["apply", "test"]);
-    for _ in 0..5 {
-        bao.run(client.rotate_applied(PASSWORD, &client.rotation(), &database)).unwrap_err();
-    }
+    let errors = [(); 5].map(|()| bao.run(client.rotate_applied(PASSWORD, &client.rotation(), &database)).unwrap_err());
+    assert!(errors[4].advice().contains("delete the stage"), "{}", errors[4]);
     bao.run(client.rotate_applied(PASSWORD, &client.rotation().value("own"), &database)).unwrap_err();
     assert_eq!(bao.phase().as_deref(), Some("abandoned"));
     database.fails(&[]);
     set_password(&bao, &database, &json!("unknown"));
-    bao.run(client.rotate_applied(PASSWORD, &client.rotation(), &database)).unwrap();
+    let rotation = client.rotation();
+    let done = bao.run(client.rotate_applied(PASSWORD, &rotation, &database)).unwrap();
+    assert_ne!(done.operation_id, rotation.operation_id(), "the value was staged before this call");
     assert_eq!((bao.password(), bao.has_stage()), (database.password(), false));
 }
 

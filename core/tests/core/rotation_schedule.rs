@@ -10,6 +10,7 @@ use baokit_core::{Apply, ApplyError, Code, Host, Result, Secret, SecretValue};
 use serde_json::{Value, json};
 
 use crate::rotation::bao::{Bao, Database, LEASE, PASSWORD, SECRET, after_each_step, code, is_end, is_write, rotate};
+use crate::rotation::target::{Kind, Target};
 use crate::scenario::SECOND;
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -106,17 +107,42 @@ fn outage_after_the_write_causes_no_second_rotation() {
 
 #[test]
 fn many_jobs_report_a_failing_target_without_calling_it() {
-    for (failing, attempts) in [(&["apply"][..], 3), (&["apply", "undo"], 1)] {
+    for failing in [&["apply"][..], &["apply", "undo"]] {
         let (bao, database, _) = Bao::with_database();
         database.fails(failing);
         for _ in 0..100 {
             assert_eq!(code(bao.run(job(&bao, Some(&database)))), Code::RotationFailed);
         }
-        assert_eq!(database.log().iter().filter(|step| **step == "apply").count(), attempts);
+        assert_eq!(database.log().iter().filter(|step| **step == "apply").count(), 1);
         database.fails(&[]);
         bao.wait(LEASE + 30 * SECOND);
         assert!(bao.run(job(&bao, Some(&database))).unwrap());
     }
+}
+
+#[test]
+fn other_job_does_not_purge_a_value_that_is_applied_late() {
+    let (bao, _, client) = Bao::with_database();
+    let target = Target::new(&bao, Kind::Late, "password");
+    let hourly = || bao.run(client.rotate_applied(PASSWORD, &client.rotation().if_older_than(HOUR), &target));
+    assert_eq!(code(hourly()), Code::RotationFailed);
+    assert!(hourly().unwrap_err().to_string().contains("the next attempt is due"));
+    target.settle();
+    bao.wait(LEASE);
+    hourly().unwrap();
+    assert!(target.accepts(&bao.data()));
+}
+
+#[test]
+fn resume_in_an_outage_causes_no_second_rotation() {
+    let (bao, database, client) = Bao::with_database();
+    let hourly = client.rotation().if_older_than(HOUR);
+    bao.kill_at(is_end, client.rotate_applied(PASSWORD, &hourly, &database));
+    database.fails(&["apply", "test", "undo"]);
+    bao.run(client.rotate_applied(PASSWORD, &client.resume_rotation(hourly.operation_id()), &database)).unwrap_err();
+    database.fails(&[]);
+    bao.wait(LEASE);
+    assert_eq!((bao.run(job(&bao, Some(&database))).unwrap(), bao.version()), (false, 2));
 }
 
 #[test]
@@ -140,6 +166,7 @@ fn timer_may_reuse_its_rotation_also_after_a_failure() {
             database.fails(&["apply"]);
             assert_eq!(code(bao.run(client.rotate_applied(PASSWORD, &hourly, &database))), Code::RotationFailed);
             database.fails(&[]);
+            bao.wait(LEASE);
         }
         assert_eq!(bao.run(client.rotate_applied(PASSWORD, &hourly, &database)).unwrap().new_version, version);
         bao.wait(HOUR);
@@ -212,6 +239,18 @@ fn create_runs_under_the_lease_and_only_until_its_result_is_staged() {
         assert_eq!((step, bao.data()), (step, json!({"replaces": 1, "password": issuer.database.password()})));
         is_over
     });
+}
+
+#[test]
+fn undone_result_of_create_is_never_applied_again() {
+    let (bao, database, client) = Bao::with_database();
+    let issuer = Issuer { database, result: None, issued: Cell::new(0) };
+    let rotate = || bao.run(client.rotate_applied(SECRET, &client.rotation(), &issuer));
+    issuer.database.fails(&["test"]);
+    let errors = [(); 5].map(|()| rotate().unwrap_err());
+    let applied = issuer.database.log().iter().filter(|step| **step == "apply").count();
+    assert_eq!((issuer.issued.get(), applied), (3, 3));
+    assert!(errors[4].advice().contains("delete the stage"), "{}", errors[4]);
 }
 
 #[test]

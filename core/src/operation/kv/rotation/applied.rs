@@ -174,18 +174,31 @@ impl<'r, 'a, H: Host, A: Apply> AppliedRun<'r, 'a, H, A> {
             let now = self.run.operation.client.host.now().wall.as_secs();
             while stage.own.len() >= MAX_CANDIDATES && stage.own.pop_if(|oldest| oldest.until <= now).is_some() {}
         } else if stage.own.len() >= MAX_CANDIDATES {
-            // Any of them may be the only working one. Try the newest again instead of adding another.
-            let is_interchangeable = match &self.run.rotation.given {
-                Some(given) => eq_as_stored(given.expose(), staged.value.expose()),
-                None => staged.is_generated && facts.is_unchanged,
-            };
-            if !is_interchangeable {
-                return Ok(self.stop_neither_passes());
-            }
-            stage.own.retain(|other| other.value.expose() != staged.value.expose());
-            self.value = Some(staged.value);
+            return self.retry_staged(&staged, facts).await;
         }
         self.start(stage).await
+    }
+
+    /// Applies the newest staged value again instead of adding another, since any of them may be the only working one.
+    /// It keeps its operation ID, which tells a caller who rotates after a leak that the value isn't new.
+    async fn retry_staged(&mut self, staged: &Staged, facts: Facts) -> Result<Round> {
+        let RotationRun { uri, rotation, .. } = self.run;
+        let is_interchangeable = match &rotation.given {
+            Some(given) => eq_as_stored(given.expose(), staged.value.expose()),
+            // A provider's key can't be applied again once `undo` has revoked it.
+            None => staged.is_generated && facts.is_unchanged && !rotation.needs_create(uri),
+        };
+        if !is_interchangeable {
+            return Ok(self.stop_neither_passes());
+        }
+        Ok(match self.publish(staged, Origin::ThisCall).await? {
+            Round::Failed(Phase::Abandoned, error) if error.code() == Code::RotationFailed => {
+                let advice = "the stored value fails too, so each call applies the same staged value: fix the cause, \
+                              or delete the stage if that value is the cause";
+                Round::Failed(Phase::Abandoned, error.with_advice(advice))
+            }
+            round => round,
+        })
     }
 
     /// Handles a key without a staged value. An interrupted rotation has then staged nothing yet, or already purged it.
@@ -214,7 +227,7 @@ impl<'r, 'a, H: Host, A: Apply> AppliedRun<'r, 'a, H, A> {
                 self.start(stage).await
             }
             // Without a stage, only a `begun` record keeps the next call from rotating twice in this period.
-            Round::Failed(_, error) if self.is_new && stage.own.is_empty() => Ok(self.stop(error)),
+            Round::Failed(_, error) if stage.own.is_empty() => Ok(self.stop(error)),
             Round::Outdated => Ok(Round::Outdated),
             round => {
                 self.record = record;

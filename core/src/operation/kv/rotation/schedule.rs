@@ -85,7 +85,8 @@ fn pause_end(record: &Record) -> u64 {
         0
     } else if record.failures >= IMMEDIATE_ATTEMPTS {
         record.until.saturating_add(PAUSE_SECONDS)
-    } else if record.phase == Phase::Begun {
+    } else if record.phase == Phase::Begun || record.undone {
+        // The target may still apply the failed value. Publishing another one first would purge it from the stage.
         record.until
     } else {
         0
