@@ -18,7 +18,7 @@ from entry_points import DENIED, SECRET, Call, EntryPoints, Env, Wrapped, in_for
 from identity import IdentityServer, Json, SigningKey
 from test_entry_points import ADMINS
 
-from baokit import AsyncClient
+from baokit import AsyncClient, BaokitError
 from baokit.asgi import SecretsApi
 from baokit.crudservice import OpenBaoVaultStrategy, RotationController, VaultOperationError, VaultService, set_shared_client
 
@@ -279,6 +279,42 @@ def test_wrapped_strategy_reads_no_other_tenants_secret(clients: dict[str, Env])
     assert read(VaultService(strategies={"openbao": Wrapped(None)}, env=clients["globex"])) == REFUSED
     assert read(VaultService(strategies={"openbao": Wrapped(globex)})) == REFUSED
     assert read(VaultService(strategies={"openbao": Wrapped(acme)})) == "acme"
+
+
+def test_wrapper_that_rewrites_the_uri_reads_no_other_tenants_secret(clients: dict[str, Env]) -> None:
+    class ReadsWholeSecret(Wrapped):
+        def __init__(self, client: AsyncClient) -> None:
+            self.get_credentials = lambda ref: OpenBaoVaultStrategy(client).get_credentials(ref.partition("#")[0])
+
+    os.environ.update(clients["acme"])
+    results = [read(VaultService(strategies={"openbao": ReadsWholeSecret(AsyncClient.from_env(it))})) for it in clients.values()]
+    assert results == ["acme", REFUSED]
+
+
+def test_one_tenant_may_name_its_namespace_in_a_wrapped_client(
+    clients: dict[str, Env], checks: Env, identity: IdentityServer
+) -> None:
+    os.environ.update(clients["acme"], OPENBAO_NAMESPACE="")
+    # The PDP would decide without the secret's owner.
+    for more, expected in (({}, "acme"), (checks, REFUSED)):
+        os.environ.update(more)
+        set_shared_client(None)
+        service = VaultService(strategies={"openbao": Wrapped(AsyncClient.from_env(namespace="acme"))})
+        assert read(service, identity.claims("gus")) == expected
+
+
+def test_audience_of_a_clients_mapping_is_not_dropped(clients: dict[str, Env]) -> None:
+    os.environ.update(SECRETS_ENFORCE_SCOPES="true", SECRETS_AUDIENCE="secrets.acme")
+    globex = AsyncClient.from_env(clients["globex"] | {"SECRETS_ENFORCE_SCOPES": "true", "SECRETS_AUDIENCE": "secrets.globex"})
+    caller = Call({"sub": "ada", "aud": "secrets.acme", "scope": "secrets.rotate"})
+    assert outcome(RotationController(globex).rotate_kvv2(SECRET, "globex", caller.context)) == REFUSED
+
+
+def test_api_rejects_a_shared_client_of_another_namespace(clients: dict[str, Env]) -> None:
+    os.environ.update(clients["acme"])
+    set_shared_client(AsyncClient.from_env(clients["globex"]))
+    with pytest.raises(BaokitError, match="differs between env and the client"):
+        SecretsApi.from_env(clients["acme"])
 
 
 def test_service_of_a_temporary_environment_serves_no_other_tenant(clients: dict[str, Env]) -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import logging
 import os
+import re
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -19,8 +20,19 @@ from ._baokit import _Checks, _Enforcer
 from ._environment import Snapshot, changed_error, setting_error
 
 _AUDIT = logging.getLogger("baokit.audit")
-# The URI that a strategy is reading, and the client for which that was authorized.
-_authorized: ContextVar[tuple[str, AsyncClient] | None] = ContextVar("baokit_authorized", default=None)
+_PDP = _Checks({"ENABLE_AUTHORIZATION": "true"})
+
+
+class _Authorized(NamedTuple):
+    """The secret that a strategy is reading, and the client for which that was authorized."""
+
+    secret: str
+    client: AsyncClient
+    # Whether the application passed neither a client nor variables.
+    is_default: bool
+
+
+_authorized: ContextVar[_Authorized | None] = ContextVar("baokit_authorized", default=None)
 
 
 class _Held(NamedTuple):
@@ -81,7 +93,11 @@ class CheckSource:
 
     def new_enforcer(self, client: AsyncClient) -> _Enforcer:
         """Creates an enforcer with its own permits, events and metrics."""
-        self._verify(client, self._read())
+        checks = self._read()
+        self._verify(client, checks)
+        # The application's shared client may be another tenant's than the variables.
+        if self.snapshot is not None and client.settings["namespace"]:
+            _require_same_tenant(client, checks)
         return _Enforcer(client, self.snapshot, [], _shared.current.used_tokens(), logs_warnings=True)
 
     def require_tenant(self, client: AsyncClient) -> None:
@@ -156,9 +172,9 @@ def _dropped_for(client: AsyncClient, checks: _Checks) -> str | None:
 
 
 @contextmanager
-def authorized(uri: str, client: AsyncClient) -> Iterator[None]:
+def authorized(uri: str, client: AsyncClient, *, is_default: bool) -> Iterator[None]:
     """Surrounds the read of a strategy that may wrap another one, and so hide its client."""
-    token = _authorized.set((uri, client))
+    token = _authorized.set(_Authorized(_secret_of(uri), client, is_default))
     try:
         yield
     finally:
@@ -167,14 +183,28 @@ def authorized(uri: str, client: AsyncClient) -> Iterator[None]:
 
 def require_authorized_tenant(uri: str, reader: AsyncClient) -> None:
     """Fails if `reader` would serve a read that was authorized for another tenant or namespace."""
-    authorized_uri, client = _authorized.get() or (None, reader)
-    if authorized_uri != uri or reader is client or type(reader) is not AsyncClient:
+    read = _authorized.get()
+    # A wrapper may read other secrets for its own needs.
+    if read is None or read.secret != _secret_of(uri) or reader is read.client or type(reader) is not AsyncClient:
         return
-    own, checked = reader.settings, client.settings
+    own, checked = reader.settings, read.client.settings
+    is_unscoped = read.is_default and not checked["namespace"] and _decides_without_namespace(reader)
+    has_other_namespace = own["namespace"] != checked["namespace"] and not is_unscoped
     # One tenant may have a second client with the default ID.
-    if own["namespace"] != checked["namespace"] or len({own["tenant_id"], checked["tenant_id"]} - {"dev"}) > 1:
+    if has_other_namespace or len({own["tenant_id"], checked["tenant_id"]} - {"dev"}) > 1:
         reason = "a wrapped strategy would read from another tenant or namespace than the one that was checked"
         raise setting_error("client", reason, "pass the same client to the strategy and to VaultService")
+
+
+def _secret_of(uri: str) -> str:
+    """Returns the mount and path. A wrapper may pass a URI on without its scheme, version or key."""
+    return re.split(r"[?#]", str(uri).strip(), maxsplit=1)[0].rpartition("://")[2]
+
+
+def _decides_without_namespace(reader: AsyncClient) -> bool:
+    """Returns `True` if `reader` has the checks of `os.environ`, and no PDP, which needs a secret's owner from its namespace."""
+    own, current = _Checks.of(reader), _Checks(os.environ)
+    return own.is_environ and not own.changed_in(current) and _PDP.missing_in(current) is not None
 
 
 def warn_if_events_are_lost() -> None:

@@ -326,7 +326,7 @@ class VaultService(_Checked):
         (decision,) = await enforcer.authorize([uri], "execute", caller)
         if not decision["permit"]:
             raise _Enforcer.denial()
-        with authorized(uri, client):
+        with authorized(uri, client, is_default=self._own_client is None and not self._checks.is_explicit):
             found = await strategy.get_credentials(uri)
         return next(iter(found.values())) if "#" in uri else found
 

@@ -18,14 +18,18 @@ struct Check {
 }
 
 const SCOPE_CLAIMS: (&str, Option<&str>) = ("SECRETS_SCOPE_CLAIMS", Some("scope,scp"));
+const DEFAULT_AUDIENCE: &str = "crud.secrets";
+const AUDIENCE: (&str, Option<&str>) = ("SECRETS_AUDIENCE", Some(DEFAULT_AUDIENCE));
 const STORE: (&str, Option<&str>) = ("SECRETS_STORE", None);
 
-const CHECKS: [Check; 7] = [
+const CHECKS: [Check; 8] = [
     Check {
         switch: "SECRETS_API_REQUIRE_AUTH",
         is_off: is_false,
-        options: &[("OIDC_ISSUER", None), ("AUTH_JWKS_URL", None), ("SECRETS_AUDIENCE", Some("crud.secrets"))],
+        options: &[("OIDC_ISSUER", None), ("AUTH_JWKS_URL", None), AUDIENCE],
     },
+    // A caller's audience is checked even without authentication, as when the application validates the token.
+    Check { switch: "SECRETS_AUDIENCE", is_off: |audience| audience == DEFAULT_AUDIENCE, options: &[AUDIENCE] },
     Check {
         switch: "INBOUND_AUTH_MODE",
         is_off: |mode| mode.eq_ignore_ascii_case("bearer"),
@@ -34,7 +38,7 @@ const CHECKS: [Check; 7] = [
     Check {
         switch: "SECRETS_ENFORCE_SCOPES",
         is_off: is_false,
-        options: &[SCOPE_CLAIMS, ("SECRETS_SCOPE_MAP", Some(""))],
+        options: &[SCOPE_CLAIMS, ("SECRETS_SCOPE_MAP", Some("")), AUDIENCE],
     },
     Check {
         switch: "ANTI_REPLAY_TTL_S",
@@ -47,6 +51,11 @@ const CHECKS: [Check; 7] = [
         is_off: is_false,
         options: &[
             ("PDP_URL", None),
+            // A PDP can serve several policies at one URL, and choose by the service's identity.
+            ("PDP_CLIENT_ID", None),
+            ("PDP_TOKEN_URL", None),
+            ("PDP_TOKEN_SCOPE", None),
+            ("PDP_TOKEN_AUDIENCE", None),
             ("PDP_SUBJECT_CLAIMS", Some("")),
             ("PDP_RESOURCE_ID", Some("uri")),
             ("GRANT_TTL_DEFAULT", Some("300")),
@@ -172,6 +181,10 @@ mod tests {
             ("SECRETS_POLICY=a.yaml", "SECRETS_POLICY=b.yaml", Some("SECRETS_POLICY")),
             ("SECRETS_POLICY=a.yaml", "SECRETS_POLICY=a.yaml;SECRETS_SCOPE_CLAIMS=x", Some("SECRETS_SCOPE_CLAIMS")),
             (PDP, "ENABLE_AUTHORIZATION=true;PDP_URL=https://other.example", Some("PDP_URL")),
+            (&format!("{PDP};PDP_CLIENT_ID=acme"), &format!("{PDP};PDP_CLIENT_ID=globex"), Some("PDP_CLIENT_ID")),
+            ("SECRETS_AUDIENCE=crud.secrets", "", None),
+            ("SECRETS_AUDIENCE=acme", "SECRETS_AUDIENCE=globex", Some("SECRETS_AUDIENCE")),
+            ("SECRETS_ENFORCE_SCOPES=1", "SECRETS_ENFORCE_SCOPES=1;SECRETS_AUDIENCE=globex", Some("SECRETS_AUDIENCE")),
         ] {
             assert_eq!(checks(own).changed_in(&checks(other)), changed, "{own} and {other}");
         }
