@@ -174,9 +174,10 @@ impl RequestSpec {
         self.is_node_status && !self.is_leader_probe()
     }
 
-    /// Returns `true` if the request renews a lease or the client's token.
-    pub fn is_renewal(&self) -> bool {
-        ["auth/token/renew-self", "sys/leases/renew"].contains(&self.path())
+    /// Returns `true` if the request can time out on a healthy cluster: it is expensive, or waits for another system,
+    /// such as the database of a lease.
+    pub fn may_hang_alone(&self) -> bool {
+        self.is_expensive || self.target.starts_with("/v1/sys/leases/")
     }
 
     /// Returns `true` if a slow attempt may soon be repeated at another node. Reads are harmless to repeat, and only

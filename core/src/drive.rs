@@ -27,7 +27,7 @@ use crate::shared_request::Waiter;
 use crate::timeouts::silence::QUERY_DELAY;
 use attempt::{ConnectionGuard, KeptAttempt, OpenAttempt, OwnQuery, SendResult, Tracker};
 use dpop::{ClockSkew, Sending};
-use race::race;
+pub(crate) use race::race;
 use turn::QueueGuard;
 
 /// The session, protected by a mutex.
@@ -201,7 +201,8 @@ impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a
         let Self { host, shared, .. } = *self;
         let deadline = self.run.request.deadline;
         // Cloudflare Workers limit the number of requests, and a Secrets API has no status endpoint.
-        let sends_queries = !is_worker(host) && !self.run.is_for_secrets_api();
+        let is_for_secrets_api = self.run.is_for_secrets_api();
+        let sends_queries = !is_worker(host) && !is_for_secrets_api;
         let attempt = if self.turn.must_wait() {
             let Some(flight) = Box::pin(self.turn.wait(host, deadline)).await else { return self.replan() };
             OpenAttempt::Joined(flight)
@@ -220,7 +221,8 @@ impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a
                 }
                 Sending::Unanswered(response) => OpenAttempt::Sent(response, Box::new(tracker)),
             };
-            if !sends_queries {
+            // Without a query, only a Secrets API counts as alive.
+            if !sends_queries && !is_for_secrets_api {
                 return Outcome::TimedOut(attempt, limit);
             }
             attempt
@@ -228,8 +230,7 @@ impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a
         Box::pin(self.wait_for_response(attempt, now, limit)).await
     }
 
-    /// Waits for the response to an attempt that began at `sent`: for `limit`, or longer if liveness queries show that
-    /// the server is only slow.
+    /// Waits for the response to an attempt that began at `sent`: for `limit`, or longer if the server is only slow.
     async fn wait_for_response(
         &mut self,
         mut attempt: OpenAttempt<'a, H, F>,

@@ -14,6 +14,7 @@
 mod attempt;
 mod backoff;
 mod failure;
+mod fallback;
 mod login;
 mod login_attempts;
 mod overdue;

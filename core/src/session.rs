@@ -73,6 +73,8 @@ pub(crate) struct Session {
     pub pace: Pace,
     /// Whether the platform reports a rejected certificate as a lost connection, as browsers and Workers do.
     pub hides_tls_failures: bool,
+    /// Whether the host can close a connection, so that a load balancer routes the next request to another node.
+    pub closes_connections: bool,
     pub warned: Warned,
     pub watches: Watches,
     pub leases: Leases,
@@ -108,6 +110,7 @@ impl Session {
             retry_budget: RETRY_BUDGET,
             pace: Pace::default(),
             hides_tls_failures: false,
+            closes_connections: false,
             warned: Warned::default(),
             watches: Watches::default(),
             leases: Leases::default(),
@@ -125,7 +128,13 @@ impl Session {
     /// Adapts a new session to the restrictions of `host`.
     pub fn for_host(self, host: &impl Host) -> Self {
         let pace = Pace::for_host(host);
-        Self { pace, breaker: CircuitBreaker::new(pace), hides_tls_failures: host.limits_connections(), ..self }
+        Self {
+            pace,
+            breaker: CircuitBreaker::new(pace),
+            hides_tls_failures: host.limits_connections(),
+            closes_connections: host.closes_connections(),
+            ..self
+        }
     }
 
     /// Returns the secret's last seen state and the current [revision](SeenVersions::revision) of `self.seen`. A read

@@ -50,6 +50,10 @@ const SLOW_CONNECT_TIMEOUT: Duration = Duration::from_secs(6);
 /// The initial time limit of optional work: renewing a valid token, or refreshing a cached secret.
 const OPTIONAL_WORK_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The shortest time limit of a background job. No caller waits for it, so a short `timeout` would only make it abandon
+/// requests that a slow server still executes.
+pub(crate) const BACKGROUND_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// If work times out even with an [`Extension`], no other extension is granted for this long.
 const EXTENSION_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -220,6 +224,9 @@ pub(crate) struct Timeouts {
     shared_growth: Growth,
     /// Whether a read has reached its deadline without a response, and no response has arrived since.
     has_unanswered_read: bool,
+    /// Whether the server's queue may be longer than [`silence::COPY_DELAY`]. Every request would then be sent twice,
+    /// and the queue would never drain.
+    is_congested: bool,
     /// When a limit last expired.
     pub last_expiry: Option<Duration>,
     /// Until when attempts wait for a server that is slow but alive.

@@ -58,7 +58,15 @@ pub(crate) enum Role {
     Unknown,
 }
 
-impl Role {
+/// What a node's response to `sys/leader` says about that node.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct NodeReport {
+    pub role: Role,
+    /// The node's position in the Raft log. `None` with any other storage.
+    pub applied_index: Option<u64>,
+}
+
+impl NodeReport {
     /// Returns `None` if the node can't serve requests, or if the response isn't OpenBao's.
     pub fn parse(response: &Response) -> Option<Self> {
         #[derive(Deserialize)]
@@ -66,13 +74,17 @@ impl Role {
             ha_enabled: bool,
             #[serde(default)]
             is_self: bool,
+            raft_applied_index: Option<u64>,
         }
         match response.status() {
             200 => {
-                let Leader { ha_enabled, is_self } = response.deserialize()?;
-                Some(if ha_enabled && !is_self { Self::Standby } else { Self::Active })
+                let Leader { ha_enabled, is_self, raft_applied_index } = response.deserialize()?;
+                let role = if ha_enabled && !is_self { Role::Standby } else { Role::Active };
+                Some(Self { role, applied_index: raft_applied_index.filter(|index| *index > 0) })
             }
-            429 if response.body_contains("rate limit quota exceeded") => Some(Self::Unknown),
+            429 if response.body_contains("rate limit quota exceeded") => {
+                Some(Self { role: Role::Unknown, applied_index: None })
+            }
             _ => None,
         }
     }

@@ -9,7 +9,7 @@ use pin_project_lite::pin_project;
 pin_project! {
     /// The future of [`race`]. Unlike `select` or an `async fn`, it adds only one level of nesting. To prove that an
     /// application's task is `Send`, the compiler descends into every future, and fails at a depth of 128.
-    pub(super) struct Race<L, R> {
+    pub(crate) struct Race<L, R> {
         #[pin]
         left: L,
         #[pin]
@@ -18,7 +18,7 @@ pin_project! {
 }
 
 /// Returns the output of the future that completes first, and drops the other. `left` wins if both are ready.
-pub(super) fn race<L: Future, R: Future>(left: L, right: R) -> Race<L, R> {
+pub(crate) fn race<L: Future, R: Future>(left: L, right: R) -> Race<L, R> {
     Race { left, right }
 }
 

@@ -23,7 +23,7 @@ impl RetryingRequest {
             self.has_expired = true;
             return self.give_up(session);
         };
-        let headers = self.prepare_headers(session);
+        let headers = self.prepare_headers(session, now);
         // A single address may be a load balancer. After a failure, close the connection so that the next attempt can
         // reach another node. Keep the connection if the link seems slow, because reconnecting would take too long.
         let has_failed = self.last_error.is_some() || self.waited_for_outage;
@@ -52,7 +52,7 @@ impl RetryingRequest {
     }
 
     /// Returns the headers of the next attempt, and records the cluster index that they require.
-    fn prepare_headers(&mut self, session: &Session) -> Vec<Header> {
+    fn prepare_headers(&mut self, session: &Session, now: Duration) -> Vec<Header> {
         let mut headers = Vec::with_capacity(6);
         // OpenBao can be configured to require this header, to block requests forged by web pages.
         headers.push(Header::plain("x-vault-request", "true"));
@@ -78,6 +78,8 @@ impl RetryingRequest {
             headers.push(Header::plain("content-type", content_type));
         }
         self.required_index = None;
+        let fallback_index = self.index_for_fallback(session, now);
+        self.routing.avoids_lagging_standby = fallback_index.is_some();
         if self.spec.is_node_local() {
             // A standby must not forward this request: a forwarded `sys/seal` would seal the leader. Send the header
             // even without an index, because a listener can be configured to forward all requests that lack it. Vault
@@ -86,6 +88,11 @@ impl RetryingRequest {
             if let Some(index) = self.index_for_node_local_request(session) {
                 headers.push(Header::shared("x-vault-index", index.text.clone()));
             }
+        } else if let Some(index) = fallback_index {
+            headers.push(Header::shared("x-vault-index", index));
+            // A request that the standby tried to forward would hang there, like the one that was meant for the leader.
+            headers.push(Header::plain("x-vault-inconsistent", "fail"));
+            self.required_index = session.index.min_standby_index();
         } else if let Some((index, text)) = self.routing.begin_attempt(session, &self.spec) {
             headers.push(Header::shared("x-vault-index", text));
             if index.is_openbao() {

@@ -170,7 +170,8 @@ impl RetryingRequest {
     fn record_node_failure(&self, session: &mut Session, now: Duration, scope: FailureScope, code: Code) {
         let Some(node) = self.node.filter(|_| self.affects_node_health()) else { return };
         session.nodes.mark_failed(node);
-        let is_hanging = code == Code::DeadlineExceeded && now.saturating_sub(self.sent) >= MIN_WAIT_TO_OPEN_CIRCUIT;
+        let has_timed_out = code == Code::DeadlineExceeded && now.saturating_sub(self.sent) >= MIN_WAIT_TO_OPEN_CIRCUIT;
+        let is_hanging = has_timed_out && !self.spec.may_hang_alone();
         if scope == FailureScope::Node || is_hanging {
             let reported = self.last_error.clone().map_or_else(|| Error::new(Code::NoLeader), Error::without_response);
             session.breaker.open_after_failure(

@@ -21,6 +21,9 @@ use crate::session::index::{Freshness, IndexRequirement};
 impl RetryingRequest {
     pub(super) fn on_response(&mut self, session: &mut Session, now: Duration, response: Response) -> Progress {
         self.record_any_response(session, now);
+        if self.routing.avoids_lagging_standby && verdict::is_from_lagging_standby(&response) {
+            return self.on_lagging_standby(session, now);
+        }
         match verdict::classify_response(&self.spec, &response) {
             // Treat a rejected inline login like a rejected token.
             Verdict::Refused(error_response)
@@ -73,6 +76,7 @@ impl RetryingRequest {
     ) -> Progress {
         let is_success = error_response.is_none();
         session.timeouts.record_latency(&self.spec, self.attempt_duration(now), now);
+        session.timeouts.record_queue_time(&self.spec, now.saturating_sub(self.sent));
         let freshness = self.record_index(session, &response, is_success);
         self.routing.record_response(session, now, &self.spec, self.node, freshness, is_success);
         self.is_current = freshness == Some(Freshness::Fresh);

@@ -295,7 +295,7 @@ impl RetryingRequest {
         self.sleep(now, wait)
     }
 
-    fn sleep(&mut self, now: Duration, wait: Duration) -> Progress {
+    pub(super) fn sleep(&mut self, now: Duration, wait: Duration) -> Progress {
         // Don't sleep past the deadline. Only an overdue attempt can still succeed, so fail now unless one is open.
         if now.saturating_add(wait) >= self.deadline {
             self.has_expired = true;

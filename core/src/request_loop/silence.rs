@@ -3,6 +3,14 @@
 //! OpenBao executes a request even if its client has abandoned it. So retrying at a slow server multiplies its load,
 //! and with many clients a short stall becomes a lasting outage. An attempt therefore outlasts its time limit for as
 //! long as [liveness queries](crate::session::liveness) show that the server is alive.
+//!
+//! | a request that may be lost is retried | after |
+//! |---|---|
+//! | at another listed node | two thirds of its time |
+//! | at the same address | the same, but at least 20 s |
+//! | at the same address, if the client had to do that before, and no response has been quick since | 90 s |
+//!
+//! A Secrets API has no status endpoint. At a single address, it counts as alive if the call has more than 20 s.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,13 +18,16 @@ use std::time::Duration;
 use super::retry::RetryingRequest;
 use super::{CallState, Phase};
 use crate::call::NodeRequirement;
-use crate::call::status::{self, Role};
+use crate::call::status::{self, NodeReport};
 use crate::http::{Request, Response};
 use crate::route::leader::StandbyMode;
 use crate::session::Session;
 use crate::session::liveness::{Query, Status};
 use crate::session::nodes::NodeId;
-use crate::timeouts::silence::{FIRST_QUERY_WAIT, QUERY_CONNECT_TIMEOUT, latest_retry};
+use crate::timeouts::silence::{COPY_DELAY, FIRST_QUERY_WAIT, QUERY_CONNECT_TIMEOUT, latest_retry};
+
+/// How late a timer may fire in a process that wasn't frozen.
+const TIMER_TOLERANCE: Duration = Duration::from_secs(1);
 
 /// The next step while an attempt is unanswered.
 #[derive(Debug)]
@@ -43,7 +54,7 @@ impl LivenessQuery {
             session.nodes.record_reachable(Some(self.node));
         }
         if let Some(liveness) = session.nodes.liveness(self.node) {
-            liveness.finish_query(&self.query, response.and_then(Role::parse), now);
+            liveness.finish_query(&self.query, response.and_then(NodeReport::parse), now);
         }
     }
 }
@@ -66,37 +77,59 @@ impl CallState {
 }
 
 impl RetryingRequest {
-    /// Returns `true` if liveness queries may extend the last attempt's time limit.
+    /// Returns `true` if the last attempt may outlast its time limit.
     fn waits_for_slow_server(&self, session: &Session) -> bool {
+        let has_long_limit = self.sent.saturating_add(self.limits.attempt) >= self.retry_time(session);
+        if has_long_limit || session.closed || self.spec.reads_node_status() {
+            return false;
+        }
+        if self.spec.is_for_secrets_api() {
+            // No query can expose a dead connection, so a call with a short timeout keeps its retry.
+            let call_time = self.deadline.saturating_sub(self.first_sent.unwrap_or(self.sent));
+            return self.node_count(session) == 1 && call_time > COPY_DELAY;
+        }
         let is_read = self.node_requirement(session) == NodeRequirement::AnyNode || self.routing.may_fall_back();
         // Standbys that forward every request, as Vault's do, would pass a retry to the same slow leader.
         let has_other_nodes = self.node_count(session) > 1 && session.leader.standbys() != StandbyMode::Forward;
         let other_node_can_serve = is_read && has_other_nodes;
-        // Waiting for a renewal that was lost could outlast the lease.
-        let is_urgent = self.spec.is_renewal();
-        let has_long_limit = self.sent.saturating_add(self.limits.attempt) >= self.latest_retry();
-        let can_query = !self.spec.reads_node_status() && !self.spec.is_for_secrets_api() && !session.closed;
-        can_query && !other_node_can_serve && !is_urgent && !has_long_limit
+        !other_node_can_serve
     }
 
     fn latest_retry(&self) -> Duration {
         latest_retry(self.first_sent.unwrap_or(self.sent), self.sent, self.deadline)
     }
 
+    /// Returns when the last attempt times out although its server is alive.
+    fn retry_time(&self, session: &Session) -> Duration {
+        if self.node_count(session) > 1 {
+            return self.latest_retry();
+        }
+        let earliest_copy = self.sent.saturating_add(session.timeouts.copy_delay());
+        self.latest_retry().max(earliest_copy).min(self.deadline)
+    }
+
     fn on_silence(&self, session: &mut Session, now: Duration, limit_end: Duration) -> SilenceStep {
         let Some(node) = self.node else { return wait_until(limit_end, now) };
         let first_query = self.sent.saturating_add(session.timeouts.query_delay(&self.spec, self.limits.attempt));
         let fallback = self.routing.fallback_time(session, now);
-        let status = session.nodes.liveness(node).map_or(Status::Failed, |liveness| liveness.status(self.sent, now));
+        let retry_time = self.retry_time(session);
+        let status = self.server_status(session, node, now);
         let extended = match (status, fallback) {
             (Status::Failed, _) => return wait_until(limit_end, now),
-            (Status::Unknown, _) => first_query.saturating_add(FIRST_QUERY_WAIT).min(fallback.unwrap_or(Duration::MAX)),
-            (Status::Alive { has_standby: true, .. }, Some(fallback)) => fallback,
+            (Status::Unknown, _) => {
+                let query_end = first_query.saturating_add(FIRST_QUERY_WAIT);
+                query_end.min(fallback.unwrap_or(Duration::MAX)).min(self.latest_retry())
+            }
+            (Status::Alive { has_standby: true, .. }, Some(fallback)) => fallback.min(self.latest_retry()),
             // Without a standby, a read's fallback would only be another request to the same slow server.
-            (Status::Alive { until, .. }, _) => until,
+            (Status::Alive { until, .. }, _) => until.min(retry_time),
         };
-        let end = extended.min(self.latest_retry()).max(limit_end);
+        let end = extended.max(limit_end);
         if now >= end {
+            let was_frozen = now > end.saturating_add(TIMER_TOLERANCE);
+            if end == retry_time && now < self.deadline && !was_frozen {
+                session.timeouts.record_copy(now.saturating_sub(self.sent));
+            }
             return SilenceStep::TimedOut;
         }
         if matches!(status, Status::Alive { .. }) {
@@ -108,10 +141,20 @@ impl RetryingRequest {
             session.nodes.close_idle_connections(node, self.sent, now);
         }
         let next_check = if now < limit_end { limit_end } else { end };
+        if self.spec.is_for_secrets_api() {
+            return wait_until(next_check, now);
+        }
         if now < first_query {
             return wait_until(first_query.min(next_check), now);
         }
         self.begin_query(session, node, now).unwrap_or_else(|due| wait_until(due.min(next_check), now))
+    }
+
+    fn server_status(&self, session: &mut Session, node: NodeId, now: Duration) -> Status {
+        if self.spec.is_for_secrets_api() {
+            return Status::Alive { until: self.retry_time(session), has_standby: false };
+        }
+        session.nodes.liveness(node).map_or(Status::Failed, |liveness| liveness.status(self.sent, now))
     }
 
     /// Starts a liveness query at `node` if one is due. Otherwise returns the time at which to check again.

@@ -20,7 +20,7 @@ const HTTP_ON_TLS_PORT_MESSAGES: [&str; 3] = [
 ];
 
 /// How long to wait for a standby that lags behind the required index. A healthy one is about 80 ms behind the leader.
-const CATCH_UP_DELAY: Duration = Duration::from_millis(250);
+pub(super) const CATCH_UP_DELAY: Duration = Duration::from_millis(250);
 
 /// Whether the server may have executed the request, or may still do so.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -152,7 +152,7 @@ pub(super) fn classify_response(spec: &RequestSpec, response: &Response) -> Verd
         }
         // A lagging standby has rejected the request instead of forwarding it. Its `Retry-After` is a fixed second,
         // which is far longer than it needs.
-        (429, _) if spec.is_node_local() && error_response == ErrorClass::NoMessage => {
+        _ if spec.is_node_local() && is_from_lagging_standby(response) => {
             let reason = "the standby lags behind what this client has seen";
             let error = Error::new(Code::RateLimited).about(spec.path().to_owned()).because(reason);
             AttemptError::new(executed, FailureScope::Throttled, error.with_retry_after(Some(CATCH_UP_DELAY)))
@@ -171,6 +171,11 @@ pub(super) fn classify_response(spec: &RequestSpec, response: &Response) -> Verd
             AttemptError::at_all_nodes(executed, error.because(format!("status {status}")))
         }
     })
+}
+
+/// Returns `true` for the response of a standby that hasn't reached the required index, and may not forward the request.
+pub(super) fn is_from_lagging_standby(response: &Response) -> bool {
+    response.status() == 429 && ErrorClass::parse(response) == ErrorClass::NoMessage
 }
 
 /// Classifies an error from a Secrets API. Returns `None` if the response isn't in that API's error format, such as a

@@ -15,6 +15,9 @@ use crate::session::index::{ClusterIndex, Freshness};
 use crate::session::nodes::NodeId;
 use crate::timeouts::leader::{LEADER_TIMEOUT, LeaderBudget, share_behind_load_balancer};
 
+/// How many attempts a fallback spends on finding a standby that has caught up.
+const MAX_LAGGING_STANDBYS: u8 = 10;
+
 /// A request's route, and its progress on it.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Routing {
@@ -29,6 +32,10 @@ pub(crate) struct Routing {
     /// Whether the last attempt made standbys forward it to the leader, by requiring a cluster index that no node can
     /// reach.
     pub is_forwarded: bool,
+    /// Whether the last attempt was a fallback that a lagging standby must reject.
+    pub avoids_lagging_standby: bool,
+    /// How many more of those rejections the fallback may get before it accepts any standby's data.
+    pub rejections_left: u8,
     /// The latest [`ReviewAction`] step taken so far, which keeps steps from repeating.
     last_review: ReviewAction,
     pub served_by: ServedBy,
@@ -103,7 +110,7 @@ impl Routing {
             let budget = leader_budget(session).time.min(timeout / 2);
             routing.phase = Phase::LeaderPreferred { budget };
         } else {
-            routing.served_by = ServedBy::Fallback;
+            routing.begin_fallback();
         }
         routing
     }
@@ -256,7 +263,16 @@ impl Routing {
         if !is_inconclusive {
             session.leader.record_failure(now);
         }
-        *self = Self { served_by: ServedBy::Fallback, partition: self.partition, ..Self::new(self.route) };
+        self.begin_fallback();
+    }
+
+    fn begin_fallback(&mut self) {
+        *self = Self {
+            served_by: ServedBy::Fallback,
+            rejections_left: MAX_LAGGING_STANDBYS,
+            partition: self.partition,
+            ..Self::new(self.route)
+        };
     }
 
     /// Records whether the leader served the response from `node`. `freshness` is `None` if the response has no cluster

@@ -22,6 +22,7 @@ use crate::config::{CacheConfig, DAY};
 use crate::error::{Code, Error};
 use crate::expiry::Expiry;
 use crate::host::Now;
+use crate::route::ServedBy;
 use crate::shared_request::{LEASE, Requester, Waiter};
 use crate::timeouts::{Extension, RequestKind, Timeouts};
 pub(crate) use cached_secret::CachedSecret;
@@ -31,6 +32,10 @@ use store::{Entry, Key, Record, Store};
 
 /// How long to wait before refreshing an entry again after a failed read.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(64);
+
+/// How soon a value is refreshed if a standby served it as a fallback, because it may have been outdated already.
+const FALLBACK_REFRESH_DELAY: Duration = Duration::from_secs(10);
 
 /// The least time between two warnings of stale values. One secret may keep failing while others are refreshed.
 const STALE_REPORT_INTERVAL: Duration = Duration::from_secs(60);
@@ -174,7 +179,7 @@ impl Cache {
             let age = at.since(entry.fetched);
             has_fallback = age < ttl.saturating_add(stale_if_error);
             is_refresh = age < ttl;
-            timed_out = entry.timed_out;
+            timed_out = entry.timeouts > 0;
             let is_refreshed_by_another = || {
                 let is_timely_refresh =
                     || is_refresh && now < record.started.monotonic.saturating_add(stall_limit(true));
@@ -253,6 +258,7 @@ impl Cache {
         &mut self,
         read: &SharedRead,
         secret: &Arc<CachedSecret>,
+        served_by: ServedBy,
         last_seen: Option<&LastSeen>,
         (fetched, at): (Now, Now),
         jitter: u64,
@@ -279,7 +285,8 @@ impl Cache {
         }
         // Refresh after 80 to 95% of the TTL, so that clients don't all refresh at the same time.
         let thousandths = 800 + u32::try_from(jitter % 150).unwrap_or_default();
-        let refresh_from = Expiry::after(fetched, config.ttl.saturating_mul(thousandths) / 1000);
+        let period = if served_by == ServedBy::Fallback { config.ttl.min(FALLBACK_REFRESH_DELAY) } else { config.ttl };
+        let refresh_from = Expiry::after(fetched, period.saturating_mul(thousandths) / 1000);
         let before = self.store.put(number, secret.clone(), fetched, refresh_from);
         self.removed.entries.extend(before);
         self.make_room(config, number, at);
@@ -326,11 +333,13 @@ impl Cache {
         if let Some(entry) = record.entry.as_mut().filter(|_| keeps_entry) {
             self.last_failure = Some(error.code());
             // A connect timeout has the same code as a refused connection, so also check whether a time limit expired.
-            entry.timed_out =
+            let timed_out =
                 error.code() == Code::DeadlineExceeded || timeouts.last_expiry > Some(record.started.monotonic);
+            entry.timeouts = if timed_out { entry.timeouts.saturating_add(1) } else { 0 };
             // Keep serving the entry, and let one reader retry later.
             let age = at.since(entry.fetched);
-            entry.refresh_from = Expiry::after(at, RETRY_DELAY.min(max_age.saturating_sub(age)));
+            let delay = retry_delay(entry.timeouts, config.ttl);
+            entry.refresh_from = Expiry::after(at, delay.min(max_age.saturating_sub(age)));
             if query.accepts(entry, at) && age < max_age {
                 self.metrics.record_hit(age, config.ttl);
                 fallback = Some(Hit { secret: entry.secret.clone(), is_stale: age >= config.ttl });
@@ -446,6 +455,13 @@ impl Cache {
     pub fn take_removed(&mut self) -> Removed {
         std::mem::take(&mut self.removed)
     }
+}
+
+/// Returns how long to wait after a failed refresh, given the number of consecutive `timeouts`. A slow server still
+/// executes each abandoned read, so the delay grows until refreshes are no more frequent than usual.
+fn retry_delay(timeouts: u32, ttl: Duration) -> Duration {
+    let grown = RETRY_DELAY.saturating_mul(4_u32.saturating_pow(timeouts));
+    grown.min(MAX_RETRY_DELAY).min(ttl).max(RETRY_DELAY)
 }
 
 /// Returns `true` if `secret` is at least as new as `last_seen`. Returns `false` if there is no last seen state.

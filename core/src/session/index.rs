@@ -98,11 +98,15 @@ impl Index {
         Some(Self { cluster: index.get("cluster")?, value, is_sequence_number })
     }
 
-    /// Returns the highest possible index of this cluster, encoded as a header value. OpenBao documents indexes as
-    /// opaque, so this is the only place that creates one, and only from an index that could be decoded. A test on a
-    /// real cluster checks that the server treats it as expected.
+    /// Returns the highest possible index of this cluster, encoded as a header value.
     fn encode_highest(&self) -> Arc<str> {
-        let value = if self.is_sequence_number { "7FFFFFFF/FFFFFFFF" } else { "9223372036854775807" };
+        self.encode(if self.is_sequence_number { "7FFFFFFF/FFFFFFFF" } else { "9223372036854775807" })
+    }
+
+    /// Returns another index of this cluster, encoded as a header value. OpenBao documents indexes as opaque, so this
+    /// is the only place that creates one, and only from an index that could be decoded. A test on a real cluster
+    /// checks that the server treats it as expected.
+    fn encode(&self, value: &str) -> Arc<str> {
         Base64::encode_string(json!({"cluster": self.cluster, "value": value}).to_string().as_bytes()).into()
     }
 
@@ -216,6 +220,17 @@ impl IndexTracker {
     /// the server reports indexes in OpenBao's format and the host can send them.
     pub fn unreachable_index(&self) -> Option<&Arc<str>> {
         self.unreachable_index.as_ref()
+    }
+
+    /// Returns an index that requires both a `position` in the Raft log and [`Self::min_standby_index`]. `None` unless
+    /// the server reports Raft indexes in OpenBao's format and the host can send them.
+    pub fn raft_index(&self, position: u64) -> Option<Arc<str>> {
+        let known = self.newest.as_ref()?.index.as_ref()?;
+        if known.is_sequence_number || self.is_stripped_by_host {
+            return None;
+        }
+        let minimum = self.min_standby_index.as_ref().and_then(|index| index.position()).unwrap_or_default();
+        Some(known.encode(&position.max(minimum).to_string()))
     }
 
     /// Records that the server doesn't report indexes, because a successful response had none.

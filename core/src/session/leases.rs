@@ -57,6 +57,11 @@ impl ParentToken {
         self.expires_at.map(|expires_at| expires_at.remaining(now))
     }
 
+    /// Returns how long before its expiry the token is refreshed for the sake of its leases.
+    fn refresh_window(&self) -> Duration {
+        self.full_ttl / 3 * 2
+    }
+
     fn is_same_token(&self, other: &Self) -> bool {
         self.accessor == other.accessor && self.creation_time == other.creation_time
     }
@@ -90,8 +95,15 @@ impl Leases {
         // A lease expires with its token, so refresh a token that has less than two thirds of its TTL left.
         // The server has just reported the expiry, so a step of the wall clock is no reason for a login.
         let remaining = token.expires_at.map(|expires_at| expires_at.monotonic.saturating_sub(now.monotonic));
-        let is_aging = remaining.is_some_and(|remaining| remaining < token.full_ttl / 3 * 2);
+        let is_aging = remaining.is_some_and(|remaining| remaining < token.refresh_window());
         is_aging && self.refresh_from.has_passed(now)
+    }
+
+    /// Returns the recorded parent of a lease if two thirds of its TTL remain, by both clocks. A renewal then needs no
+    /// lookup of the token, which would double the requests and the time at a slow server.
+    pub fn fresh_parent(&self, lease_id: &str, now: Now) -> Option<ParentToken> {
+        let parent = &self.by_id.get(lease_id)?.parent;
+        (parent.remaining(now)? >= parent.refresh_window()).then(|| parent.clone())
     }
 
     /// Call this after trying to refresh `token`. If it still needs a refresh, further attempts are paused for a third

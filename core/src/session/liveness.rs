@@ -1,12 +1,13 @@
 //! Distinguishes a slow server from a dead one. While requests to an address are unanswered, one call at a time sends a
 //! *liveness query*, `GET sys/leader`, and all calls of the client share the result.
 //!
-//! The query needs no token and isn't audited, so OpenBao responds to it even while its disk or audit device stalls.
+//! The query needs no token and isn't audited, so OpenBao responds to it even while its disk or audit device stalls. Its
+//! response also has the node's Raft index, which a read's fallback to a standby requires.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use crate::call::status::Role;
+use crate::call::status::{NodeReport, Role};
 use crate::timeouts::silence::{QUERY_DELAY, QUERY_INTERVAL, QUERY_TIMEOUT, STANDBY_SEARCH_INTERVAL};
 
 /// How many queries of a series close their connection, so that a load balancer routes the next one to another node.
@@ -36,8 +37,18 @@ struct Series {
     reconnects: u8,
     /// Whether a query may have reached a standby.
     has_standby: bool,
+    /// The highest Raft index that a node has reported.
+    highest_index: Option<u64>,
     /// When the series ends, unless another query succeeds.
     valid_until: Duration,
+}
+
+impl Series {
+    /// Returns `true` if a query at another node could still tell a fallback more. The first standby that responds may
+    /// be cut off from the cluster, which only the other nodes' indexes show.
+    fn seeks_other_node(&self) -> bool {
+        !self.has_standby || self.highest_index.is_some()
+    }
 }
 
 /// The state of an address, according to the queries.
@@ -68,6 +79,11 @@ impl Liveness {
         Status::Alive { until: self.series.valid_until, has_standby: self.series.has_standby }
     }
 
+    /// Returns the highest Raft index that the recent queries have seen.
+    pub fn highest_index(&self, now: Duration) -> Option<u64> {
+        self.series.highest_index.filter(|_| now < self.series.valid_until)
+    }
+
     /// Starts a query if one is due. Otherwise returns the time at which to check again. `seeks_standby` is set for a
     /// read that could fall back to a standby behind this address.
     pub fn begin_query(&mut self, now: Duration, seeks_standby: bool) -> Result<Arc<Query>, Duration> {
@@ -79,28 +95,30 @@ impl Liveness {
         if let Some(query) = self.query.upgrade() {
             return Err(next_check.min(query.deadline));
         }
-        let closes_connection = seeks_standby && !self.series.has_standby && self.series.reconnects < MAX_RECONNECTS;
+        let closes_connection =
+            seeks_standby && self.series.seeks_other_node() && self.series.reconnects < MAX_RECONNECTS;
         let query = Arc::new(Query { deadline: now.saturating_add(QUERY_TIMEOUT), closes_connection });
         self.query = Arc::downgrade(&query);
         self.next_query = next_check;
         Ok(query)
     }
 
-    /// Records the result of a query. `role` is `None` unless it got a valid response.
-    pub fn finish_query(&mut self, query: &Arc<Query>, role: Option<Role>, now: Duration) {
+    /// Records the result of a query. `report` is `None` unless it got a valid response.
+    pub fn finish_query(&mut self, query: &Arc<Query>, report: Option<NodeReport>, now: Duration) {
         let is_current = self.query.as_ptr() == Arc::as_ptr(query);
         if !is_current {
             return;
         }
         self.query = Weak::new();
-        let Some(role) = role else {
+        let Some(NodeReport { role, applied_index }) = report else {
             self.failed_at = now;
             self.series = Series::default();
             return;
         };
         self.series.reconnects += u8::from(query.closes_connection);
         self.series.has_standby |= role != Role::Active;
-        let seeks_standby = query.closes_connection && !self.series.has_standby;
+        self.series.highest_index = self.series.highest_index.max(applied_index);
+        let seeks_standby = query.closes_connection && self.series.seeks_other_node();
         self.next_query = now.saturating_add(if seeks_standby { STANDBY_SEARCH_INTERVAL } else { QUERY_INTERVAL });
         self.series.valid_until = self.next_query.saturating_add(QUERY_TIMEOUT);
     }

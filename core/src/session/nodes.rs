@@ -124,6 +124,11 @@ impl Nodes {
         self.list.get_mut(id.0).map(|node| &mut node.liveness)
     }
 
+    /// Returns the highest Raft index that recent liveness queries have seen.
+    pub fn highest_index(&self, now: Duration) -> Option<u64> {
+        self.list.iter().filter_map(|node| node.liveness.highest_index(now)).max()
+    }
+
     pub fn origin(&self, id: NodeId) -> Option<&Origin> {
         self.list.get(id.0).map(|node| &node.origin)
     }

@@ -29,6 +29,10 @@ pub(crate) const EARLIER_LOGIN_WAIT: Duration = LONG_TIMEOUT;
 /// OpenBao's default `max_request_duration`, after which it cancels a request.
 const MAX_REQUEST_DURATION: Duration = Duration::from_secs(90);
 
+/// The shortest wait before a request is sent again to the same live server. With 10 s, a stall of 18 s becomes an
+/// outage.
+pub(crate) const COPY_DELAY: Duration = Duration::from_secs(20);
+
 /// Returns when an attempt is retried although its server is alive, because it or its response may have been lost.
 /// `began` is when the request's first attempt was sent. The last third of the time is kept for retries.
 pub(crate) fn latest_retry(began: Duration, sent: Duration, deadline: Duration) -> Duration {
@@ -37,6 +41,24 @@ pub(crate) fn latest_retry(began: Duration, sent: Duration, deadline: Duration) 
 }
 
 impl Timeouts {
+    /// Returns the shortest wait before a request is sent again to the same live server.
+    pub fn copy_delay(&self) -> Duration {
+        if self.is_congested { MAX_REQUEST_DURATION } else { COPY_DELAY }
+    }
+
+    /// Records that an attempt which has waited for `time` at a live server is being retried.
+    pub fn record_copy(&mut self, time: Duration) {
+        self.is_congested |= time >= COPY_DELAY;
+    }
+
+    /// Records that the server executed `spec` after `time`, which isn't capped at the attempt's limit.
+    pub fn record_queue_time(&mut self, spec: &RequestSpec, time: Duration) {
+        // Status requests bypass the server's queue.
+        if self.is_congested && time < ATTEMPT_TIMEOUT && !spec.is_about_node() {
+            self.is_congested = false;
+        }
+    }
+
     /// Returns how long an attempt with this `limit` is unanswered before the first query.
     pub fn query_delay(&self, spec: &RequestSpec, limit: Duration) -> Duration {
         // On a slow link, a fixed delay would add a query to every request.

@@ -5,6 +5,7 @@
 mod clocks;
 mod freezes;
 mod parent_token;
+mod slow_server;
 mod stalled;
 
 use std::cell::{Cell, RefCell};

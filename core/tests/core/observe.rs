@@ -151,7 +151,7 @@ fn scenario_gives_a_span_for_each_operation_and_attempt() {
         join(kept.upkeep(), async {
             world.sleep(11 * SECOND).await;
             let stats = client.stats();
-            assert_eq!((stats.attempts, stats.failovers, stats.cache_hits), (9, 1, 1));
+            assert_eq!((stats.attempts, stats.failovers, stats.cache_hits), (8, 1, 1));
             assert!((3500..3600).contains(&stats.token_ttl.unwrap()), "{stats:?}");
             assert!((10..15).contains(&stats.credential_ttls["database"]), "{stats:?}");
             kept.close().await;
@@ -159,7 +159,7 @@ fn scenario_gives_a_span_for_each_operation_and_attempt() {
         .await;
     });
     let expected = "read(login(GET POST!connect POST) GET) read read!SECRET_NOT_FOUND(GET) keep(keep.fetch(GET GET)) \
-                    &keep.renew(GET POST) &keep.revoke(POST!403 POST!connect POST)";
+                    &keep.renew(POST) &keep.revoke(POST!403 POST!connect POST)";
     assert_eq!(spans.tree(None), expected);
     assert_eq!(calls(&client)[..3], ["1 login ok", "2 read ok", "1 read SECRET_NOT_FOUND"]);
     let retry = &spans.all()[4].attributes;

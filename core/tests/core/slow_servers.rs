@@ -17,7 +17,7 @@ use crate::scenario::{
     modelled, nothing, permission_denied, raw, redirect, retry_after, secret, standby_status, wrap_info, written,
 };
 
-const URI: &str = "openbao+kv2://secret/app";
+pub const URI: &str = "openbao+kv2://secret/app";
 const STATUS: &str = "/v1/sys/leader";
 const MILLISECOND: Duration = Duration::from_millis(1);
 
@@ -25,18 +25,18 @@ fn blocked() -> Reply {
     raw(403, "text/html", b"<html>Forbidden</html>".to_vec())
 }
 
-async fn write(client: &Client<World>) -> Result<()> {
+pub async fn write(client: &Client<World>) -> Result<()> {
     client.kv2_write("secret", "app", &SecretValue::from(value!({"a": "1"})), Some(1)).await.map(drop)
 }
 
 /// Returns a world that gives these replies in order, each after its number of seconds, and then none.
-fn scripted<const N: usize>(replies: [(u32, Reply); N]) -> World {
+pub fn scripted<const N: usize>(replies: [(u32, Reply); N]) -> World {
     let mut replies = replies.into_iter();
     World::slow(move |_| replies.next().map_or((SECOND, Reply::Never), |(seconds, reply)| (seconds * SECOND, reply)))
 }
 
 /// Returns the second in which each request was sent.
-fn send_times(world: &World) -> Vec<u64> {
+pub fn send_times(world: &World) -> Vec<u64> {
     world.seen().iter().map(|seen| seen.at.as_secs()).collect()
 }
 
@@ -121,11 +121,11 @@ fn lost_request_is_retried_after_two_thirds_of_the_timeout_or_90_seconds() {
 }
 
 #[test]
-fn lost_renewal_is_retried_at_its_time_limit() {
+fn lost_renewal_is_retried_like_any_other_request() {
     let renewed = json(200, r#"{"lease_id":"a","lease_duration":60,"renewable":true}"#);
     let (world, client) = scripted([(0, Reply::Never), (0, renewed)]).with_status(leader_status).and_client(1);
     world.run(client.sys().renew_lease("a", None)).unwrap();
-    assert_eq!(send_times(&world), [0, 5]);
+    assert_eq!(send_times(&world), [0, 20]);
 }
 
 #[test]

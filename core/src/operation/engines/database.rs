@@ -132,7 +132,8 @@ impl<H: Host> Operation<'_, H> {
         body: &SecretValue,
         call: Call<SecretValue>,
     ) -> Result<SecretValue> {
-        if let Some(lease_id) = body.expose().get("lease_id").and_then(Value::as_str) {
+        let lease_id = body.expose().get("lease_id").and_then(Value::as_str);
+        if let Some(lease_id) = lease_id {
             uri.check_lease(lease_id)?;
             if action == EngineAction::RevokeLease {
                 return self
@@ -144,7 +145,12 @@ impl<H: Host> Operation<'_, H> {
         if uri.is_static_role() {
             return Ok(action.flatten_response(self.send_engine_call(action, call).await?));
         }
-        let token = self.ensure_fresh_token().await?;
+        let now = self.client.host.now();
+        let renewed_id = lease_id.filter(|_| action == EngineAction::RenewLease);
+        let token = match self.with_session(|session| session.leases.fresh_parent(renewed_id?, now)) {
+            Some(parent) => parent,
+            None => self.ensure_fresh_token().await?,
+        };
         let mut fields = action.flatten_response(self.send_engine_call(action, call).await?);
         let now = self.client.host.now();
         self.with_session(|session| match action {

@@ -9,14 +9,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use event_listener::EventListener;
+
 use super::CertificateRequest;
+use crate::drive::race;
 use crate::error::{Code, Error, Result};
 use crate::expiry::Expiry;
 use crate::host::{Host, Now, SIGNAL_POLL_INTERVAL, within};
 use crate::observe::Initiator;
 use crate::operation::{Client, MAX_SLEEP};
 use crate::rules::Rules;
-use crate::session::kept::upkeep::{Step, Upkeep};
+use crate::session::kept::upkeep::{JobLimits, Step, Upkeep};
 use crate::session::kept::{Entry, KeptValue, Source};
 use crate::uri::Engine;
 
@@ -325,33 +328,51 @@ impl<H: Host + Clone> Task<H> {
         deadline: Duration,
         mut result: impl FnMut(&mut Upkeep, Now) -> Option<Result<T>>,
     ) -> Result<T> {
-        let host = &self.client.host;
-        let caller = if role == TaskRole::Runner { Initiator::Background } else { Initiator::Operation };
-        let limit = if role == TaskRole::CatchUp { CATCH_UP_LIMIT } else { Duration::MAX };
         loop {
-            let changed = host.wakes_across_tasks().then(|| self.entry.listen());
+            let changed = self.listen();
             let now = self.now();
-            let job_deadline = deadline.min(now.monotonic.saturating_add(self.client.timeout));
+            let limits = JobLimits {
+                deadline: deadline.min(now.monotonic.saturating_add(self.client.timeout)),
+                while_valid: if role == TaskRole::CatchUp { CATCH_UP_LIMIT } else { Duration::MAX },
+                is_background: role == TaskRole::Runner,
+            };
             let step = self.entry.with(|state| match result(&mut state.upkeep, now) {
                 Some(result) => Err(result),
                 None if now.monotonic >= deadline => Err(Err(state.upkeep.wait_timeout_error())),
                 None if role != TaskRole::Runner && state.has_runner => Ok(Step::WaitUntil(deadline)),
-                None => Ok(state.upkeep.next_step(now, job_deadline, limit)),
+                None => Ok(state.upkeep.next_step(now, limits)),
             });
-            match (step, changed) {
-                (Err(result), _) => return result,
-                (Ok(Step::Run { job, number, deadline }), _) => {
+            match step {
+                Err(result) => return result,
+                Ok(Step::Run { job, number, deadline }) => {
                     let _abandon_if_cancelled = OnDrop(|| self.entry.with(|state| state.upkeep.abandon(number)));
+                    let initiator = if limits.is_background { Initiator::Background } else { Initiator::Operation };
                     // Boxed, so that a job's large future doesn't enlarge the many tasks that only wait.
-                    Box::pin(self.run_job(job, number, deadline, caller)).await;
+                    let job = Box::pin(self.run_job(job, number, deadline, initiator));
+                    if limits.is_background {
+                        race(job, self.supervise(number)).await;
+                    } else {
+                        job.await;
+                    }
                 }
-                (Ok(Step::WaitUntil(time)), Some(changed)) => {
-                    within(host, time.min(deadline).saturating_sub(now.monotonic).min(MAX_SLEEP), changed).await;
-                }
-                (Ok(Step::WaitUntil(time)), None) => {
-                    host.sleep(time.saturating_sub(now.monotonic).min(SIGNAL_POLL_INTERVAL)).await
+                Ok(Step::WaitUntil(time)) => {
+                    self.wait_for_change(changed, time.min(deadline).saturating_sub(now.monotonic)).await;
                 }
             }
+        }
+    }
+
+    /// Listens for the next change of the state, if the host can wake this task for it.
+    fn listen(&self) -> Option<EventListener> {
+        self.client.host.wakes_across_tasks().then(|| self.entry.listen())
+    }
+
+    /// Waits until the state may have changed, for at most `limit`.
+    async fn wait_for_change(&self, changed: Option<EventListener>, limit: Duration) {
+        let host = &self.client.host;
+        match changed {
+            Some(changed) => within(host, limit.min(MAX_SLEEP), changed).await.unwrap_or_default(),
+            None => host.sleep(limit.min(SIGNAL_POLL_INTERVAL)).await,
         }
     }
 }

@@ -10,6 +10,7 @@ use crate::observe::Initiator;
 use crate::operation::{Client, Operation};
 use crate::session::leases::ParentToken;
 use crate::session::token::{Generation, RefreshStatus};
+use crate::timeouts::BACKGROUND_TIMEOUT;
 
 /// How many times in a row the token is refreshed. Two may be needed: if `max_ttl` cuts the renewal short, the second
 /// refresh logs in again.
@@ -37,7 +38,8 @@ impl<H: Host> Client<H> {
         let mut due = Expiry::default();
         let mut is_failing = false;
         while self.sleep_until(due).await {
-            let operation = self.begin_without_slot();
+            let deadline = self.host.now().monotonic.saturating_add(self.timeout.max(BACKGROUND_TIMEOUT));
+            let operation = Operation { deadline, ..self.begin_without_slot() };
             let result =
                 self.span_for(Initiator::Background, "keep_token_alive", "").run(operation.ensure_fresh_token()).await;
             let now = self.host.now();

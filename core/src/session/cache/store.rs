@@ -53,8 +53,8 @@ pub(super) struct Entry {
     pub fetched: Now,
     /// When the entry is due for a refresh.
     pub refresh_from: Expiry,
-    /// Whether the entry's last refresh timed out.
-    pub timed_out: bool,
+    /// The number of consecutive refreshes that timed out.
+    pub timeouts: u32,
     /// The approximate size in bytes, which counts towards `max_bytes`.
     weight: usize,
 }
@@ -186,7 +186,7 @@ impl Store {
         // Besides the secret, count the record twice: once for itself, and once for its share of the hash tables and
         // the allocator's overhead.
         let weight = secret.weight() + 2 * size_of::<Record>() + record.path.len();
-        record.entry = Some(Entry { secret, fetched, refresh_from, timed_out: false, weight });
+        record.entry = Some(Entry { secret, fetched, refresh_from, timeouts: 0, weight });
         record.is_used = false;
         self.entries += 1;
         self.bytes += weight;

@@ -11,12 +11,14 @@
 //! module needn't track the token.
 
 mod held;
+mod jobs;
 mod results;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use self::held::HeldValue;
+pub(crate) use self::jobs::JobLimits;
 use super::orphans::OrphanBudget;
 use super::value::{ChangeReason, KeptValue};
 use super::watchdog::Stall;
@@ -97,7 +99,7 @@ struct Attempt {
     job: Job,
     started: Now,
     /// When another task may take the job over. This is needed on Cloudflare Workers, where a task can be stopped
-    /// without being dropped, and so never releases its job.
+    /// without being dropped, and so never releases its job. The background task [postpones](Upkeep::supervise) it.
     takeover_at: Duration,
     /// Whether a call of `keep` has already waited for this job in vain.
     is_slow: bool,
@@ -349,81 +351,6 @@ impl Upkeep {
     pub fn has_unrevoked(&self) -> bool {
         !self.retired_leases.is_empty()
             || self.attempt.as_ref().is_some_and(|attempt| matches!(attempt.job, Job::Revoke(_)))
-    }
-
-    /// Starts the next job if it is due. The job must end by `deadline`. While the current value is still valid, it
-    /// must also end within `limit`, unless it creates a credential.
-    pub fn next_step(&mut self, now: Now, mut deadline: Duration, limit: Duration) -> Step {
-        if let Some(attempt) = self.running_attempt(now) {
-            return Step::WaitUntil(attempt.takeover_at);
-        }
-        if now.monotonic < self.next_job_due(now) {
-            return Step::WaitUntil(self.next_job_due(now));
-        }
-
-        let job = if self.is_closed {
-            Job::Revoke(std::mem::take(&mut self.retired_leases))
-        } else if let Some((held, lease)) = self.renewable_lease(now) {
-            // Leave time for another attempt, in case this renewal hangs on a frozen leader.
-            let renewal_limit = (held.use_until.monotonic.saturating_sub(now.monotonic) / 2).max(MIN_TTL);
-            deadline = deadline.min(now.monotonic.saturating_add(renewal_limit));
-            Job::Renew(lease.id.clone())
-        } else {
-            let reservation = self.charge_orphan_budget(now);
-            if let Err(wait) = reservation {
-                self.not_before = now.monotonic.saturating_add(wait);
-                self.has_changed = true;
-                return Step::WaitUntil(self.not_before);
-            }
-            Job::Fetch
-        };
-
-        // If a request that creates a credential is cancelled, the server may still create one that nobody uses or
-        // revokes. So such a request gets the full deadline.
-        let creates_credential = self.creates_credentials && matches!(job, Job::Fetch);
-        if self.valid_value(now).is_some() && !creates_credential {
-            deadline = deadline.min(now.monotonic.saturating_add(limit));
-        }
-        self.attempts += 1;
-        let takeover_at = deadline.saturating_add(GRACE_PERIOD);
-        self.attempt = Some(Attempt { job: job.clone(), started: now, takeover_at, is_slow: false });
-        Step::Run { job, number: self.attempts, deadline }
-    }
-
-    /// Returns the current value and its lease, if the next job should renew it rather than fetch another.
-    fn renewable_lease(&self, now: Now) -> Option<(&HeldValue, &Lease)> {
-        let held = self.held.as_ref()?;
-        let lease = held.lease.as_ref()?;
-        // If only the wall clock says that the lease has expired, that clock may be wrong, so the server decides.
-        let may_be_alive = now.monotonic < held.expires_at.monotonic;
-        let should_renew = lease.is_renewable && may_be_alive && self.fetch_reason.is_none();
-        should_renew.then_some((held, lease))
-    }
-
-    /// Charges a fetch to the [`OrphanBudget`], which limits the credentials whose response gets lost. If the budget is
-    /// exhausted, returns how long to wait.
-    fn charge_orphan_budget(&mut self, now: Now) -> Result<(), Duration> {
-        if !self.creates_credentials || !self.rules.is_active(Rule::OrphansAreLimited) {
-            return Ok(());
-        }
-        // Charge the fetch before it is sent, because a cancelled task never reports its result. `finish` refunds the
-        // charge unless the fetch may have left an unused credential behind.
-        self.orphans.bucket().take(now.monotonic)
-    }
-
-    /// Removes and returns the job in flight, if it is still the job `number`.
-    fn take_attempt(&mut self, number: u64) -> Option<Attempt> {
-        if number == self.attempts { self.attempt.take() } else { None }
-    }
-
-    /// Releases a job whose task was cancelled. Does nothing if it has finished.
-    pub fn abandon(&mut self, number: u64) {
-        let Some(attempt) = self.take_attempt(number) else { return };
-        self.has_changed = true;
-        // A revocation owns its lease IDs while it runs. Put them back, so that another task can revoke them.
-        if let Job::Revoke(ids) = attempt.job {
-            self.retired_leases.extend(ids);
-        }
     }
 
     /// Drops the current value, and remembers its lease.

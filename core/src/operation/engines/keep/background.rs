@@ -35,6 +35,16 @@ impl<H: Host + Clone> Task<H> {
         }
     }
 
+    /// Runs beside the background task's job `number`, and returns if that job should be cancelled.
+    pub(super) async fn supervise(&self, number: u64) {
+        loop {
+            let changed = self.listen();
+            let now = self.now().monotonic;
+            let Some(next_check) = self.entry.with(|state| state.upkeep.supervise(number, now)) else { return };
+            self.wait_for_change(changed, next_check.saturating_sub(now)).await;
+        }
+    }
+
     /// Wakes the background task because a job is overdue. If the task was dropped or has ignored earlier wakeups,
     /// warns once and returns the kind of stall.
     pub(super) fn wake_background(&self, now: Duration) -> Option<Stall> {

@@ -75,8 +75,21 @@ impl Upkeep {
                 let should_warn = error.code() == Code::PermissionDenied && self.generation == 1;
                 should_warn.then_some(error)
             }
-            (Err(error), _) => self.record_failure(error, ended, jitter),
+            (Err(error), _) => {
+                if matches!(error.code(), Code::DeadlineExceeded | Code::Indeterminate) {
+                    self.postpone_after_silence(started, ended);
+                }
+                self.record_failure(error, ended, jitter)
+            }
         }
+    }
+
+    /// Postpones the next job for as long as this one has waited in vain, because the server may still have to execute
+    /// it. That moves the due time and not `not_before`, so that the application can still ask for a replacement.
+    fn postpone_after_silence(&mut self, started: Now, ended: Now) {
+        let Some(held) = &mut self.held else { return };
+        let waited = ended.monotonic.saturating_sub(started.monotonic);
+        held.due = Expiry::after(ended, waited.min(held.use_until.remaining(ended) / 4));
     }
 
     /// Applies the result of a successful job. Fails if it created a credential that is too short-lived to use.
