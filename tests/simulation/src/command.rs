@@ -7,7 +7,7 @@ use clap::Parser;
 
 use crate::campaign::{Campaign, Verdict, processors};
 use crate::run::{Plan, Rule, run};
-use crate::{checker, exhaustive, leases};
+use crate::{checker, exhaustive, leases, stalls};
 
 /// Runs baokit-core clients against a simulated cluster with injected faults, and checks the resulting history.
 ///
@@ -35,6 +35,9 @@ struct Arguments {
     /// Run many clients on nodes that stall, instead of injecting faults
     #[arg(long, conflicts_with_all = ["variants", "leases", "slow", "exhaustive"])]
     overload: bool,
+    /// Instead of random seeds, check that clients recover from each stall in a matrix of workloads and timeouts
+    #[arg(long, exclusive = true)]
+    stalls: bool,
     /// Instead of random seeds, try every placement of up to this many faults in one change
     #[arg(long, value_name = "FAULTS", conflicts_with_all = ["seeds", "first_seed", "seed", "leases", "slow", "variants"])]
     exhaustive: Option<usize>,
@@ -72,6 +75,9 @@ pub(crate) fn main() -> ExitCode {
             println!("{name:<24} {}{text}", if checked { "" } else { "(not yet) " });
         }
         return ExitCode::SUCCESS;
+    }
+    if all.stalls {
+        return stalls::check_matrix();
     }
     let plan = Plan {
         leases: all.leases,

@@ -13,6 +13,7 @@
 //! | `leases` | a separate workload that keeps database credentials valid, and its checks |
 //! | `slow` | a separate workload on a healthy cluster behind a slow link, and its checks |
 //! | `overload` | a separate workload of many clients on nodes that stall, and its checks |
+//! | `stalls` | a matrix of every source of requests, timeouts and stalls, which must all recover |
 //! | `exhaustive` | a search of every placement of a few faults in one change |
 //! | `history`, `tally` | recorded operations and event counts |
 //! | `checker` | the invariants and their checks |
@@ -37,6 +38,7 @@ mod random;
 mod rotations;
 mod run;
 mod slow;
+mod stalls;
 mod tally;
 mod watches;
 mod workload;

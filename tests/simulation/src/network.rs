@@ -27,16 +27,17 @@ use crate::world::World;
 pub(crate) const SLACK: Duration = Duration::from_millis(50);
 
 /// A [`Host`] with virtual clocks, seeded randomness and the simulated network.
+#[derive(Clone)]
 pub(crate) struct SimulatedHost {
     world: Rc<World>,
     client: ClientId,
-    random: RefCell<Random>,
+    random: Rc<RefCell<Random>>,
     wakes: bool,
 }
 
 impl SimulatedHost {
     pub(crate) fn new(world: Rc<World>, client: ClientId, random: Random, wakes: bool) -> Self {
-        Self { world, client, random: RefCell::new(random), wakes }
+        Self { world, client, random: Rc::new(RefCell::new(random)), wakes }
     }
 }
 

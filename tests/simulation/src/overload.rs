@@ -40,10 +40,20 @@ const MAX_FINAL_BACKLOG: Duration = Duration::from_secs(2);
 const HORIZON: Duration = Duration::from_secs(1000);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Layout {
+pub(crate) enum Layout {
     OneNode,
     Balancer,
     List,
+}
+
+impl Layout {
+    /// Returns the addresses that a client of a cluster of this many `nodes` is given.
+    pub(crate) fn urls(self, nodes: usize) -> Vec<String> {
+        match self {
+            Self::Balancer => vec![BALANCER.to_owned()],
+            Self::OneNode | Self::List => (0..nodes).map(address).collect(),
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -76,15 +86,11 @@ impl Scenario {
     }
 
     fn settings(&self, nodes: usize) -> Result<Settings> {
-        let urls = match self.layout {
-            Layout::Balancer => vec![BALANCER.to_owned()],
-            Layout::OneNode | Layout::List => (0..nodes).map(address).collect(),
-        };
         let credential = match self.incident {
             Incident::Stall { .. } => Credential::token(FIXED),
             Incident::MassStart { .. } => Credential::app_role(ROLE_ID, SECRET_ID)?,
         };
-        let builder = Settings::builder(Provider::OpenBao).urls(&urls).credential(credential);
+        let builder = Settings::builder(Provider::OpenBao).urls(self.layout.urls(nodes)).credential(credential);
         // Token lookups would add to the intended load.
         builder.renewal_threshold(Duration::ZERO).allowed_mounts(["secret"]).build()
     }

@@ -7,6 +7,8 @@ use std::time::Duration;
 pub(crate) struct Queue {
     /// How long each request occupies the node.
     pub(crate) service_time: Duration,
+    /// The sum of the service times of all requests so far.
+    pub(crate) work: Duration,
     /// When the last queued request is done.
     busy_until: Duration,
 }
@@ -14,6 +16,7 @@ pub(crate) struct Queue {
 impl Queue {
     /// Adds a request, and returns how long it takes until it is executed.
     pub(crate) fn enter(&mut self, now: Duration) -> Duration {
+        self.work += self.service_time;
         self.stall(now, self.service_time);
         self.backlog(now)
     }

@@ -95,9 +95,10 @@ pub(crate) fn health(sealed: bool, standby: bool, target: &str) -> Response {
 }
 
 /// Returns the `sys/leader` response, which reports the node's own view of the leader.
-pub(crate) fn leader(era: Era, is_self: bool, address: &str) -> Response {
+pub(crate) fn leader(era: Era, is_self: bool, address: &str, index: u64) -> Response {
     let mut body = serde_json::json!({
         "ha_enabled": true, "is_self": is_self, "leader_address": address, "leader_cluster_address": "",
+        "raft_applied_index": index,
     });
     if let Some(fields) = body.as_object_mut().filter(|_| era == Era::Unindexed && !is_self) {
         fields.remove("is_self");

@@ -130,7 +130,8 @@ fn decide(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
         _ if node.sealed => return Decision::Respond(responses::sealed()),
         "sys/leader" => {
             let known = if leads { Some(node_id) } else { cluster.leader };
-            return Decision::Respond(responses::leader(cluster.era, leads, &known.map(address).unwrap_or_default()));
+            let address = known.map(address).unwrap_or_default();
+            return Decision::Respond(responses::leader(cluster.era, leads, &address, cluster.index(node_id)));
         }
         _ => {}
     }

@@ -15,6 +15,9 @@ use crate::random::Random;
 /// The longest backoff of the upkeep, plus time for the client to find the healthy nodes again.
 const RECOVERY: Duration = Duration::from_secs(20);
 
+/// The time that a background job gets, even with a shorter timeout.
+const BACKGROUND_JOB_TIME: Duration = Duration::from_secs(30);
+
 /// The lifetime of a lease or token, in seconds.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Lifetime {
@@ -92,7 +95,8 @@ impl Scenario {
     /// Returns the time from which the application must always have a credential. A request that was lost before the
     /// faults ended takes until its deadline.
     pub(super) fn recovered_at(&self) -> Duration {
-        self.fault_phase + self.deadline + RECOVERY
+        let job_time = if self.has_background { self.deadline.max(BACKGROUND_JOB_TIME) } else { self.deadline };
+        self.fault_phase + job_time + RECOVERY
     }
 
     /// Returns the time by which every task has finished, unless it is stuck.
