@@ -30,11 +30,12 @@ impl RetryingRequest {
         self.last_error = Some(self.error(Code::NoLeader, "the leader is unavailable, and the standby lags behind"));
         session.nodes.close_idle_connections(node, self.sent, now);
 
-        // On the same connection, a retry can only wait for the standby to catch up.
-        let pause = if session.closes_connections { Duration::ZERO } else { CATCH_UP_DELAY };
+        // A retry that may use the same connection gives the standby time to catch up.
+        let left = self.deadline.saturating_sub(now);
+        let pause = if session.closes_connections { Duration::ZERO } else { CATCH_UP_DELAY.min(left / 10) };
         let retry_time = pause.saturating_add(now.saturating_sub(self.sent));
         let needed = retry_time.saturating_mul(2).saturating_add(LAST_ATTEMPT_TIME);
-        if self.deadline.saturating_sub(now) < needed {
+        if left < needed {
             self.routing.rejections_left = 0;
             return self.send_attempt(session, now, node);
         }

@@ -17,8 +17,8 @@ use std::time::Duration;
 
 use super::retry::RetryingRequest;
 use super::{CallState, Phase};
-use crate::call::NodeRequirement;
 use crate::call::status::{self, NodeReport};
+use crate::call::{NodeRequirement, RetrySafety};
 use crate::http::{Request, Response};
 use crate::route::leader::StandbyMode;
 use crate::session::Session;
@@ -101,7 +101,9 @@ impl RetryingRequest {
 
     /// Returns when the last attempt times out although its server is alive.
     fn retry_time(&self, session: &Session) -> Duration {
-        if self.node_count(session) > 1 {
+        // No copy follows a change that can't be repeated, but the read that checks its outcome needs time.
+        let is_checked_instead = self.spec.replay == RetrySafety::Unsafe && self.attempt_limit.is_some();
+        if session.nodes.len() > 1 || is_checked_instead {
             return self.latest_retry();
         }
         let earliest_copy = self.sent.saturating_add(session.timeouts.copy_delay());

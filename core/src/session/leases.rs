@@ -103,7 +103,7 @@ impl Leases {
     /// lookup of the token, which would double the requests and the time at a slow server.
     pub fn fresh_parent(&self, lease_id: &str, now: Now) -> Option<ParentToken> {
         let parent = &self.by_id.get(lease_id)?.parent;
-        (parent.remaining(now)? >= parent.refresh_window()).then(|| parent.clone())
+        (parent.remaining(now)? > parent.refresh_window()).then(|| parent.clone())
     }
 
     /// Call this after trying to refresh `token`. If it still needs a refresh, further attempts are paused for a third

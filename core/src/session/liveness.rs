@@ -23,6 +23,8 @@ pub(crate) struct Liveness {
     /// When a query last failed or timed out.
     failed_at: Duration,
     series: Series,
+    /// The highest Raft index that a node has reported, and when it is forgotten. A failed query doesn't reset it.
+    highest_index: Option<(u64, Duration)>,
 }
 
 #[derive(Debug)]
@@ -37,8 +39,7 @@ struct Series {
     reconnects: u8,
     /// Whether a query may have reached a standby.
     has_standby: bool,
-    /// The highest Raft index that a node has reported.
-    highest_index: Option<u64>,
+    has_raft_index: bool,
     /// When the series ends, unless another query succeeds.
     valid_until: Duration,
 }
@@ -47,7 +48,7 @@ impl Series {
     /// Returns `true` if a query at another node could still tell a fallback more. The first standby that responds may
     /// be cut off from the cluster, which only the other nodes' indexes show.
     fn seeks_other_node(&self) -> bool {
-        !self.has_standby || self.highest_index.is_some()
+        !self.has_standby || self.has_raft_index
     }
 }
 
@@ -81,7 +82,7 @@ impl Liveness {
 
     /// Returns the highest Raft index that the recent queries have seen.
     pub fn highest_index(&self, now: Duration) -> Option<u64> {
-        self.series.highest_index.filter(|_| now < self.series.valid_until)
+        self.highest_index.filter(|(_, expires_at)| now < *expires_at).map(|(index, _)| index)
     }
 
     /// Starts a query if one is due. Otherwise returns the time at which to check again. `seeks_standby` is set for a
@@ -117,9 +118,10 @@ impl Liveness {
         };
         self.series.reconnects += u8::from(query.closes_connection);
         self.series.has_standby |= role != Role::Active;
-        self.series.highest_index = self.series.highest_index.max(applied_index);
+        self.series.has_raft_index |= applied_index.is_some();
         let seeks_standby = query.closes_connection && self.series.seeks_other_node();
         self.next_query = now.saturating_add(if seeks_standby { STANDBY_SEARCH_INTERVAL } else { QUERY_INTERVAL });
         self.series.valid_until = self.next_query.saturating_add(QUERY_TIMEOUT);
+        self.highest_index = self.highest_index(now).max(applied_index).map(|index| (index, self.series.valid_until));
     }
 }

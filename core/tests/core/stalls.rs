@@ -5,11 +5,11 @@
 use std::time::Duration;
 
 use baokit_core::config::CacheConfig;
-use baokit_core::http::FailureKind;
-use baokit_core::{Client, Code, Host};
+use baokit_core::http::{FailureKind, Method};
+use baokit_core::{Client, Code, Host, ReadOptions};
 use futures_util::future::join;
 
-use crate::scenario::{Reply, SECOND, World, leader_status, secret, written};
+use crate::scenario::{Reply, SECOND, World, json, leader_status, nothing, secret, wrap_info, written};
 use crate::slow_servers::{URI, scripted, send_times, write};
 
 fn api_client(world: &World, timeout: u32) -> Client<World> {
@@ -38,6 +38,19 @@ fn other_listed_node_gets_a_copy_after_two_thirds_of_the_timeout() {
     let (world, client) = scripted([(0, Reply::Never), (0, written(2))]).with_status(leader_status).and_client(3);
     world.run(write(&client.timeout(12 * SECOND))).unwrap();
     assert_eq!(send_times(&world), [0, 8]);
+}
+
+#[test]
+fn probe_that_hangs_at_one_listed_node_leaves_time_for_another() {
+    let mut is_first = true;
+    let world = World::new(move |seen| match seen.method {
+        Method::Post if std::mem::take(&mut is_first) => Reply::Never,
+        Method::Post => json(200, wrap_info("nothing")),
+        _ => nothing(),
+    });
+    let (world, client) = world.with_status(leader_status).and_client(3);
+    let read = world.run(client.timeout(10 * SECOND).read_with(URI, ReadOptions::new().strong()));
+    assert_eq!(read.unwrap_err().code(), Code::SecretNotFound);
 }
 
 #[test]

@@ -37,8 +37,12 @@ impl<H: Host> Client<H> {
     pub async fn keep_token_alive(&self) {
         let mut due = Expiry::default();
         let mut is_failing = false;
+        let mut expires_at = Expiry::NEVER;
         while self.sleep_until(due).await {
-            let deadline = self.host.now().monotonic.saturating_add(self.timeout.max(BACKGROUND_TIMEOUT));
+            let started = self.host.now();
+            // Leave time for a second check before the token expires, in case the first is lost.
+            let available = if is_failing { Duration::MAX } else { expires_at.remaining(started) / 2 };
+            let deadline = started.monotonic.saturating_add(self.timeout.max(BACKGROUND_TIMEOUT.min(available)));
             let operation = Operation { deadline, ..self.begin_without_slot() };
             let result =
                 self.span_for(Initiator::Background, "keep_token_alive", "").run(operation.ensure_fresh_token()).await;
@@ -46,6 +50,7 @@ impl<H: Host> Client<H> {
             let pause = match result {
                 Ok(token) => {
                     is_failing = false;
+                    expires_at = token.expires_at.unwrap_or(Expiry::NEVER);
                     let remaining = token.remaining(now);
                     self.shared.with(|session| session.tokens.record_expiry(token.expires_at));
                     let pause = (remaining.unwrap_or(Duration::MAX) / 2).min(MAX_CHECK_INTERVAL);

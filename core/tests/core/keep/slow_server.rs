@@ -142,6 +142,16 @@ fn close_lets_a_creation_finish_and_revokes_its_lease() {
 }
 
 #[test]
+fn lost_lookup_leaves_time_to_renew_the_token() {
+    let is_first = Cell::new(true);
+    let server = server_with(move |seen| if seen.at > 10 * SECOND && is_first.take() { LOST } else { Duration::ZERO });
+    let token = server.token(json!({"ttl": "30s"}));
+    let client = server.world.client(super::settings().token(token).deadline(5 * SECOND));
+    server.world.run(baokit_core::within(&server.world, 60 * SECOND, client.keep_token_alive()));
+    server.world.run(client.read(SECRET)).unwrap();
+}
+
+#[test]
 fn keep_token_alive_waits_for_a_slow_server() {
     let server = server_with(|seen| if seen.target == LOOKUP { 15 * SECOND } else { Duration::ZERO });
     let client = hasty_client(&server);

@@ -77,7 +77,9 @@ impl Fleet {
     fn new(cell: Cell, seed: u64) -> Self {
         let mut random = Random::new(seed);
         let nodes = if cell.layout == Layout::OneNode { 1 } else { 3 };
-        let profile = Profile { era: Era::Indexed, nodes, ..Profile::draw(&mut random) };
+        let mut profile = Profile::draw(&mut random);
+        profile.era = Era::Indexed;
+        profile.nodes = nodes;
         let mut cluster = Cluster::new(profile.era, nodes, cell.source.token_ttl(), random.fork());
         cluster.configure(Source::set_up());
         let world = Rc::new(World::new(profile, cluster, random, false));
