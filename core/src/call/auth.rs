@@ -313,6 +313,11 @@ pub(crate) fn renew_self(increment: Option<u64>) -> Result<Call<Renewal>> {
 }
 
 fn parse_renewal(spec: &RequestSpec, response: ServerResponse) -> Result<Renewal> {
+    // The userpass and cert methods refuse a renewal with an empty response.
+    if response.response.status() == 204 {
+        let error = Error::new(Code::RequestRejected).about(spec.path().to_owned());
+        return Err(error.because("the token can't be renewed, because its user or role was deleted or renamed"));
+    }
     response.auth_as(spec, |auth| auth.parse())
 }
 

@@ -124,6 +124,67 @@ fn rejected_renewal_triggers_login_while_old_token_stays_in_use() {
     }
 }
 
+/// Returns the response with which the server passes on an auth method's error.
+fn renewal_error(status: u16, message: &str) -> Reply {
+    let message = format!("1 error occurred:\n\t* failed to renew entry: {message}\n\n");
+    json(status, serde_json::json!({"errors": [message]}).to_string())
+}
+
+/// Returns the numbers of renewals and logins after three reads with a token that is due for renewal.
+fn renewals_and_logins(renewal: impl Fn() -> Reply + 'static) -> (usize, usize) {
+    let world = server(move |_| renewal());
+    let client = client(&world);
+    for at in [0, 245, 246, 247] {
+        read_at(&world, &client, at).unwrap();
+    }
+    (count(&world, RENEW), count(&world, LOGIN))
+}
+
+#[test]
+fn every_auth_methods_refusal_causes_one_login() {
+    let refusals = [
+        // AppRole, JWT and Kubernetes.
+        (500, r#"role "app" does not exist during renewal"#),
+        (500, "CEL role app does not exist during renewal"),
+        (500, "failed to fetch role_name during renewal"),
+        (500, "failed to fetch cel role_name during renewal"),
+        (500, "unknown role type: other"),
+        // Kubernetes on OpenBao 2.7.2.
+        (500, "failed to fetch role during renewal"),
+        (500, "failed to fetch jwt during renewal; existing auth tokens need to be re-issued"),
+        (403, "invalid expiration time (exp) claim: token is expired"),
+        (403, "service account name not authorized"),
+        // Userpass, LDAP and certificates.
+        (500, "policies have changed, not renewing"),
+        (500, "client identity during renewal not matching client identity used during login"),
+        (500, "client authority identity during renewal not matching client identity used during login"),
+        (500, "cannot validate renewal for cert auth for non-stored client certificate"),
+        (500, "failed to base64-decode original certificate: illegal base64 data at input byte 0"),
+        // AWS.
+        (500, "role entry not found"),
+        (500, "error retrieving role_name during renewal"),
+        (500, r#"role "app" no longer bound to ARN "arn:aws:iam::123456789012:role/app""#),
+        (500, r#""inferred_entity_id" not found in auth metadata"#),
+        // Token roles.
+        (500, r#"original token role "app" could not be found, not renewing"#),
+    ];
+    for (status, message) in refusals {
+        assert_eq!(renewals_and_logins(move || renewal_error(status, message)), (1, 2), "{message}");
+    }
+    // The role's maximum TTL was lowered.
+    assert_eq!(renewals_and_logins(|| errors(500, "past the max TTL, cannot renew")), (1, 2));
+    // The user, or the certificate's role, was deleted.
+    assert_eq!(renewals_and_logins(|| scenario::raw(204, "application/json", Vec::new())), (1, 2));
+}
+
+#[test]
+fn storage_error_during_renewal_causes_no_login() {
+    for message in ["context canceled", r#"failed to validate role "app" during renewal: context canceled"#] {
+        let (renewals, logins) = renewals_and_logins(move || renewal_error(500, message));
+        assert!(renewals > 1 && logins == 1, "{message}: {renewals} renewals, {logins} logins");
+    }
+}
+
 #[test]
 fn renewal_with_shorter_lease_is_not_repeated() {
     let world = server(|seen| renewed(seen, 100, true));

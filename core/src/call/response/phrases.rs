@@ -29,6 +29,10 @@ const fn phrase_before_execution(text: &'static str, code: Code) -> Phrase {
     phrase
 }
 
+const fn refused_renewal(text: &'static str, reason: &'static str) -> Phrase {
+    phrase_with_reason(text, Code::RequestRejected, reason)
+}
+
 /// The error for an inline login that needs a second factor.
 pub(super) const INLINE_MFA: Phrase =
     phrase("unable to perform inline authentication with login MFA", Code::AuthenticationFailed);
@@ -50,6 +54,11 @@ const SQL_REJECTED: &str =
 
 const USER_HAS_DEPENDENTS: &str = "PostgreSQL can't drop the user, which owns objects or holds privileges: as an \
      administrator, run REASSIGN OWNED and DROP OWNED for it in each database";
+
+const ROLE_IS_GONE: &str = "the token can't be renewed, because its role was deleted or renamed";
+
+const LOGIN_DATA_IS_MISSING: &str =
+    "the token can't be renewed, because it lacks data that the server now checks, as after an upgrade";
 
 /// The known phrases. The first match wins.
 pub(super) static PHRASES: &[Phrase] = &[
@@ -145,17 +154,33 @@ pub(super) static PHRASES: &[Phrase] = &[
     phrase("error validating token", Code::AuthenticationFailed),
     // The Kubernetes auth method reports this with status 500.
     phrase("could not load backend configuration", Code::RequestRejected),
-    // Auth methods refuse to renew a token with these two, and status 500. Only a new login helps.
-    phrase_with_reason(
-        "client identity during renewal not matching",
-        Code::RequestRejected,
-        "the token can't be renewed, because the client certificate has changed since the login",
-    ),
-    phrase_with_reason(
+    // The server refuses to renew a token with these phrases and status 500, and only a new login helps. Don't match
+    // "failed to renew entry" or "during renewal" alone: both also wrap storage errors, after which a retry succeeds.
+    refused_renewal("does not exist during renewal", ROLE_IS_GONE),
+    refused_renewal("could not be found, not renewing", ROLE_IS_GONE),
+    refused_renewal("failed to renew entry: role entry not found", ROLE_IS_GONE),
+    refused_renewal(
         "policies have changed, not renewing",
-        Code::RequestRejected,
         "the token can't be renewed, because its role's policies have changed since the login",
     ),
+    refused_renewal(
+        "no longer bound to ARN",
+        "the token can't be renewed, because its role no longer accepts the AWS principal",
+    ),
+    refused_renewal(
+        "identity during renewal not matching",
+        "the token can't be renewed, because the client certificate has changed since the login",
+    ),
+    refused_renewal("failed to fetch jwt during renewal", LOGIN_DATA_IS_MISSING),
+    refused_renewal("failed to fetch role during renewal", LOGIN_DATA_IS_MISSING),
+    refused_renewal("failed to fetch role_name during renewal", LOGIN_DATA_IS_MISSING),
+    refused_renewal("failed to fetch cel role_name during renewal", LOGIN_DATA_IS_MISSING),
+    refused_renewal("error retrieving role_name during renewal", LOGIN_DATA_IS_MISSING),
+    refused_renewal("failed to renew entry: unknown role type", LOGIN_DATA_IS_MISSING),
+    refused_renewal("not found in auth metadata", LOGIN_DATA_IS_MISSING),
+    refused_renewal("for non-stored client certificate", LOGIN_DATA_IS_MISSING),
+    refused_renewal("failed to base64-decode original certificate", LOGIN_DATA_IS_MISSING),
+    phrase("past the max TTL, cannot renew", Code::RequestRejected),
     phrase("namespace not found", Code::NotFound),
     phrase("request body too large", Code::ValueTooLarge),
     phrase("value being too large", Code::ValueTooLarge),

@@ -36,6 +36,27 @@ async fn refused_renewal(version: Version) {
     tokio::join!(assert_logs_in_once(&web), assert_logs_in_once(&job));
 }
 
+async fn renamed_app_role(version: Version) {
+    let server = Server::start(version).unwrap();
+    let admin = admin(server.url()).await;
+    admin.sys().enable_auth("approle", &MountConfig::new("approle")).await.unwrap();
+    let create_role = async |name: &str| {
+        let path = format!("auth/approle/role/{name}");
+        put(&admin, &path, json!({"token_policies": "app", "token_ttl": 15})).await;
+        put(&admin, &format!("{path}/role-id"), json!({"role_id": "id"})).await;
+        put(&admin, &format!("{path}/custom-secret-id"), json!({"secret_id": "secret"})).await;
+    };
+    create_role("old").await;
+    let client = builder(server.url()).app_role("id", "secret").build().unwrap();
+    assert_can_read(&client).await;
+    let due = tokio::time::sleep(Duration::from_secs(10));
+
+    admin.request("DELETE", "auth/approle/role/old", None).await.unwrap();
+    create_role("new").await;
+    due.await;
+    assert_logs_in_once(&client).await;
+}
+
 /// Checks that a token that is due for renewal is replaced, without retries of the renewal.
 async fn assert_logs_in_once(client: &Client) {
     assert_eq!(code(client.renew_self(None).await), Code::RequestRejected);
@@ -48,3 +69,4 @@ async fn assert_logs_in_once(client: &Client) {
 }
 
 on_each! { Version::ALL => refused_renewal: new_certificate_or_policies_cause_one_login }
+on_each! { Version::ALL => renamed_app_role: renamed_app_role_causes_one_login }
