@@ -155,8 +155,9 @@ pub trait Host {
     /// Cloudflare Workers do. An attempt that has timed out then stays open only if a connection remains free.
     ///
     /// These platforms report a rejected certificate as a lost connection, so errors name it as a possible cause. If
-    /// [`wakes_across_tasks`](Self::wakes_across_tasks) also returns `false`, retries pause longer, so that an outage
-    /// doesn't use up a Worker's subrequests.
+    /// [`wakes_across_tasks`](Self::wakes_across_tasks) also returns `false`, the host is treated as a Worker, whose
+    /// limits apply to each visitor. Connections are then counted per operation, and retries pause longer, so that an
+    /// outage doesn't use up the subrequests.
     fn limits_connections(&self) -> bool {
         !self.wakes_across_tasks()
     }

@@ -14,7 +14,7 @@ mod trace_parent;
 
 pub(crate) use recorder::{ActiveAttempt, ActiveOperation, Initiator, QueryLog, Recorder};
 pub use scope::Traced;
-pub(crate) use scope::{count_as_failed, count_cache_hit, count_fallback_read};
+pub(crate) use scope::{count_as_failed, count_cache_hit, count_fallback_read, operation_id};
 pub use span::{Attempt, AttributeValue, Kind, Operation, Outcome, Span};
 pub use stats::{OperationStats, Stats};
 pub use trace_parent::TraceParent;

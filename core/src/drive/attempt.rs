@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use super::SharedSession;
 use super::turn::OwnFlight;
-use crate::host::Host;
+use crate::host::{Host, is_worker};
 use crate::http::{Failure, Response};
-use crate::observe::{ActiveAttempt, QueryLog};
+use crate::observe::{ActiveAttempt, QueryLog, operation_id};
 use crate::request_loop::{CallState, Input, LivenessQuery, Overdue};
+use crate::session::connections::{LimitScope, Reservation};
 use crate::shared_request::Waiter;
 
 /// The result of [`Host::send`].
@@ -33,7 +34,7 @@ impl<H: Host> Tracker<'_, H> {
 /// Reserves one of the platform's [connections](crate::session::connections), until it is dropped.
 pub(super) struct ConnectionGuard<'a> {
     shared: &'a SharedSession,
-    deadline: Duration,
+    reservation: Reservation,
 }
 
 impl<'a> ConnectionGuard<'a> {
@@ -43,15 +44,24 @@ impl<'a> ConnectionGuard<'a> {
             return None;
         }
         let now = host.now().monotonic;
-        shared.with(|session| session.connections.reserve(deadline, now));
-        Some(Self { shared, deadline })
+        let reservation = Reservation { scope: limit_scope(host, shared), deadline };
+        shared.with(|session| session.connections.reserve(reservation, now));
+        Some(Self { shared, reservation })
     }
 }
 
 impl Drop for ConnectionGuard<'_> {
     fn drop(&mut self) {
-        self.shared.with(|session| session.connections.release(self.deadline));
+        self.shared.with(|session| session.connections.release(self.reservation));
     }
+}
+
+/// Returns the calls that share a connection limit with the current one.
+fn limit_scope(host: &impl Host, shared: &SharedSession) -> LimitScope {
+    if !is_worker(host) {
+        return LimitScope::Client;
+    }
+    LimitScope::Operation(operation_id(|| shared.with(|session| session.connections.next_operation_id())))
 }
 
 /// An unanswered attempt. Dropping it cancels the call's own request.
@@ -106,7 +116,8 @@ impl<'a, H: Host, F: Future<Output = SendResult>> KeptAttempt<'a, H, F> {
         if let OpenAttempt::Sent(_, tracker) = &mut attempt {
             tracker.span.record_timeout();
         }
-        if !self.is_open() && self.shared.with(|session| session.connections.has_spare()) {
+        let scope = limit_scope(host, self.shared);
+        if !self.is_open() && self.shared.with(|session| session.connections.has_spare(scope)) {
             let _connection = ConnectionGuard::new(host, self.shared, run.request.deadline);
             self.open = run.overdue().map(|overdue| Kept { attempt, overdue, _connection });
         }

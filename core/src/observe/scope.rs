@@ -5,6 +5,7 @@
 //! context parameter.
 
 use std::cell::Cell;
+use std::num::NonZeroU16;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::thread::LocalKey;
@@ -20,6 +21,8 @@ use crate::host::Host;
 pub(super) struct Scope {
     /// The ID of the operation's span, or `None` if the client had no observer when the operation started.
     pub span: Option<u64>,
+    /// The result of [`operation_id`], once it has been called.
+    pub id: Option<NonZeroU16>,
     pub cache_hits: u32,
     pub stale_cache_hits: u32,
     pub fallback_reads: u32,
@@ -30,13 +33,27 @@ pub(super) struct Scope {
 }
 
 impl Scope {
-    pub const NONE: Self =
-        Self { span: None, cache_hits: 0, stale_cache_hits: 0, fallback_reads: 0, code: None, needs_failover: false };
+    pub const NONE: Self = Self {
+        span: None,
+        id: None,
+        cache_hits: 0,
+        stale_cache_hits: 0,
+        fallback_reads: 0,
+        code: None,
+        needs_failover: false,
+    };
 }
 
 thread_local! {
     pub(super) static SCOPE: Cell<Scope> = const { Cell::new(Scope::NONE) };
     pub(super) static TRACE_PARENT: Cell<Option<TraceParent>> = const { Cell::new(None) };
+}
+
+/// Returns the ID of the current operation. The first call in each operation gets it from `new_id`.
+pub(crate) fn operation_id(new_id: impl FnOnce() -> NonZeroU16) -> NonZeroU16 {
+    let id = SCOPE.get().id.unwrap_or_else(new_id);
+    SCOPE.set(Scope { id: Some(id), ..SCOPE.get() });
+    id
 }
 
 /// Records that the cache served a read of the current operation. `is_stale` means that the entry had expired.

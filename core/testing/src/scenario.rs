@@ -620,6 +620,10 @@ impl Host for World {
         self.0.wakes_across_tasks.get()
     }
 
+    fn limits_connections(&self) -> bool {
+        self.0.is_page.get() || !self.wakes_across_tasks()
+    }
+
     fn resends_requests(&self) -> bool {
         self.0.is_page.get()
     }

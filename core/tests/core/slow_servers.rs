@@ -249,13 +249,7 @@ fn overdue_write_keeps_other_writes_of_its_secret_waiting() {
 }
 
 #[test]
-fn worker_sends_no_queries_and_leaves_a_connection_free() {
-    for (reads, connections) in [(1, 2), (3, 5), (5, 5), (6, 6)] {
-        let (world, client) = World::slow(|_| (6 * SECOND, secret(1))).and_client(3);
-        world.isolate_tasks();
-        assert!(world.run_all((0..reads).map(|_| client.read(URI))).iter().all(Result::is_ok));
-        assert_eq!(world.most_in_flight(), connections, "{reads} reads");
-    }
+fn worker_sends_no_queries() {
     let (world, client) = World::slow(|_| (6 * SECOND, secret(1))).and_client(1);
     world.isolate_tasks();
     world.run(client.timeout(10 * SECOND).read(URI)).unwrap();

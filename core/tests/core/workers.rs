@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use baokit_core::config::CacheConfig;
 use baokit_core::http::{FailureKind, Method};
-use baokit_core::{Code, Error, ReadOptions};
+use baokit_core::{Client, Code, Error, Host, ReadOptions, Secret};
 use serde_json::json as value;
 
 use crate::scenario::{Reply, SECOND, Seen, World, errors, raw, redirect, secret, standby_status, written};
@@ -153,4 +153,66 @@ fn lost_connection_names_the_certificate_only_if_it_may_be_the_cause() {
     assert!(!names_certificate(worker(FREE_PLAN, lost), "http://127.0.0.1:1"));
     assert!(!names_certificate(worker(FREE_PLAN, lost_later), "https://127.0.0.1:1"));
     assert!(!names_certificate(World::new(lost), "https://127.0.0.1:1"));
+}
+
+/// Returns a client whose first read has succeeded. Each later one takes 6 s, which is longer than an attempt's limit.
+fn stalled_server(platform: fn(World) -> World) -> (World, Client<World>) {
+    let world = World::slow(|seen| (if seen.at < SECOND { Duration::ZERO } else { 6 * SECOND }, secret(1)));
+    let (world, client) = platform(world.with_status(|| error_page(403))).and_client(1);
+    world.run(client.read(URI)).unwrap();
+    world.pass(10);
+    (world, client)
+}
+
+fn on_worker(world: World) -> World {
+    world.isolate_tasks();
+    world
+}
+
+fn uris(count: usize) -> Vec<String> {
+    (0..count).map(|index| format!("{URI}/{index}")).collect()
+}
+
+#[test]
+fn visitors_that_share_a_client_all_get_their_late_response() {
+    for (visitors, interval) in [(5, Duration::ZERO), (5, SECOND / 10), (50, SECOND / 100)] {
+        let (world, client) = stalled_server(on_worker);
+        let client = client.timeout(10 * SECOND);
+        let visit = async |index| {
+            world.sleep(interval * index).await;
+            client.read(URI).await
+        };
+        let failed = world.run_all((0..visitors).map(visit)).iter().filter(|result| result.is_err()).count();
+        assert_eq!(failed, 0, "of {visitors} visitors");
+    }
+}
+
+#[test]
+fn visitor_gets_a_late_response_beside_the_read_many_of_another() {
+    let (world, client) = stalled_server(on_worker);
+    let uris = uris(6);
+    let hurried = client.timeout(10 * SECOND);
+    let (many, one) = world.run(futures_util::future::join(client.read_many(&uris), hurried.read(URI)));
+    assert!(many.is_ok() && one.is_ok());
+}
+
+/// Returns how many of `reads` stalled reads kept their first attempt open. `read` runs them with a timeout of 10 s,
+/// which leaves a retry too little time.
+fn late_successes(platform: fn(World) -> World, reads: usize, read: ReadAll) -> usize {
+    let (world, client) = stalled_server(platform);
+    read(&world, &client.timeout(10 * SECOND), &uris(reads)).iter().filter(|result| result.is_ok()).count()
+}
+
+type ReadAll = fn(&World, &Client<World>, &[String]) -> Vec<Result<Secret, Error>>;
+
+#[test]
+fn read_many_leaves_its_visitor_a_connection() {
+    let read_many: ReadAll = |world, client, uris| world.run(client.read_many(uris)).unwrap();
+    assert_eq!([1, 2, 3, 5, 6].map(|reads| late_successes(on_worker, reads, read_many)), [1, 2, 2, 0, 0]);
+}
+
+#[test]
+fn separate_reads_share_the_connections_of_a_browser() {
+    let read_each: ReadAll = |world, client, uris| world.run_all(uris.iter().map(|uri| client.read(uri)));
+    assert_eq!([1, 2, 3, 5, 6].map(|reads| late_successes(World::from_a_page, reads, read_each)), [1, 2, 2, 0, 0]);
 }
