@@ -136,6 +136,7 @@ impl NativeHost {
         }
         let response = connect::TIMEOUT.scope(request.connect_timeout(), client.execute(outgoing)).await;
         let response = response.map_err(|error| on_failure(&clients, request, &error))?;
+        clients.record_response(request.node(), &response);
         let mut reply = Response::new(response.status().as_u16(), Zeroizing::new(Vec::new()));
         for (name, value) in response.headers() {
             reply = reply.header(name.as_str(), value.as_bytes());
@@ -219,6 +220,7 @@ impl Host for NativeHost {
 
     fn close_idle_connections(&self, node: &Origin) {
         if let Ok(clients) = self.clients() {
+            clients.record_no_response(node);
             clients.close_idle_connections(node);
         }
     }
@@ -241,12 +243,13 @@ fn erased<'a, T>(future: impl Future<Output = T> + Send + 'a) -> BoxFuture<'a, T
     Box::pin(future)
 }
 
-/// Updates the node's client after a failure to connect, and adds advice about the likely cause.
+/// Updates the node's client after a failure, and adds advice about the likely cause.
 fn on_failure(clients: &HttpClients, request: &Request, error: &reqwest::Error) -> Failure {
     let failure = failure(error);
     if is_thread_limit(error) {
         return failure.with_advice(crate::threads::ADVICE);
     }
+    clients.record_no_response(request.node());
     if failure.kind() != FailureKind::Connect || request.node().socket().is_some() {
         return failure;
     }

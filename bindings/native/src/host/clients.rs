@@ -12,7 +12,7 @@ use reqwest::{Client, ClientBuilder};
 use secrecy::ExposeSecret;
 
 use super::connect::WithTimeout;
-use super::dns::Resolver;
+use super::dns::{AddressOrder, Resolver};
 use crate::tls::{self, Reloading};
 
 /// How long a connection may be idle and still be reused. A NAT may drop it silently, and a request on it would then
@@ -29,8 +29,16 @@ pub(super) struct HttpClients {
     pool_size: usize,
     /// The name to send via SNI, if the nodes' certificates aren't issued for the host in the URL.
     server_name: Option<String>,
-    nodes: Vec<(Origin, Mutex<Option<Pool>>)>,
+    nodes: Vec<Node>,
     others: Mutex<Option<Pool>>,
+}
+
+/// A configured node.
+struct Node {
+    origin: Origin,
+    pool: Mutex<Option<Pool>>,
+    /// The order of the addresses of its name, which outlives each pool.
+    addresses: AddressOrder,
 }
 
 /// A client and its connections.
@@ -78,7 +86,10 @@ impl HttpClients {
         // address, which SNI doesn't allow.
         let works_as_sni = |name: &&str| proxy.is_none() && name.parse::<std::net::IpAddr>().is_err();
         let server_name = server_name.filter(works_as_sni).map(str::to_owned);
-        let pools = nodes.iter().map(|node| (node.clone(), Mutex::default())).collect();
+        let pools = nodes
+            .iter()
+            .map(|origin| Node { origin: origin.clone(), pool: Mutex::default(), addresses: AddressOrder::default() })
+            .collect();
         let clients = Self { tls, proxy, pool_size, server_name, nodes: pools, others: Mutex::default() };
         // Report unusable settings now, instead of with each request.
         for node in nodes {
@@ -99,10 +110,11 @@ impl HttpClients {
         }
         let connect_timeout = connect_timeout.max(CONNECT_TIMEOUT);
         let builder = self.builder(connect_timeout);
+        let resolver = Resolver::new(self.addresses_of(node).cloned().unwrap_or_default());
         let client = build(match node.socket().filter(|_| own_pool.is_some()) {
             Some(path) => with_unix_socket(builder, path)?,
-            None if server_name.is_some() => builder.dns_resolver(Resolver::of(node)),
-            None => builder,
+            None if server_name.is_some() => builder.dns_resolver(resolver.for_host_of(node)),
+            None => builder.dns_resolver(resolver),
         })?;
         let replaced = lock(pool).replace(Pool::new(client.clone(), connect_timeout));
         // Dropped after the lock is released: the HTTP libraries may log, and the application's logger may block.
@@ -124,8 +136,30 @@ impl HttpClients {
         drop(replaced);
     }
 
+    /// Records which of the node's addresses has sent `response`, for the order in which new connections try them.
+    pub fn record_response(&self, node: &Origin, response: &reqwest::Response) {
+        if let (Some(order), Some(address)) = (self.addresses_of(node), response.remote_addr()) {
+            order.record_response(address.ip(), response.status().as_u16());
+        }
+    }
+
+    /// Makes the node's next connection try another address first, after a request that got no response.
+    pub fn record_no_response(&self, node: &Origin) {
+        if let Some(order) = self.addresses_of(node) {
+            order.record_no_response();
+        }
+    }
+
+    fn addresses_of(&self, node: &Origin) -> Option<&AddressOrder> {
+        self.find(node).map(|own| &own.addresses)
+    }
+
     fn pool_of(&self, node: &Origin) -> Option<&Mutex<Option<Pool>>> {
-        self.nodes.iter().find(|(own, _)| own == node).map(|(_, pool)| pool)
+        self.find(node).map(|own| &own.pool)
+    }
+
+    fn find(&self, node: &Origin) -> Option<&Node> {
+        self.nodes.iter().find(|own| own.origin == *node)
     }
 
     fn builder(&self, connect_timeout: Duration) -> ClientBuilder {
@@ -137,7 +171,6 @@ impl HttpClients {
             .referer(false)
             // Ignore `HTTPS_PROXY` and similar variables: a system-wide proxy could see every token.
             .no_proxy()
-            .dns_resolver(Resolver::default())
             .connect_timeout(connect_timeout)
             .connector_layer(tower_layer::layer_fn(WithTimeout))
             .pool_max_idle_per_host(self.pool_size)
