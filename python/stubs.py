@@ -57,7 +57,7 @@ def postprocess(text: str) -> str:
     coroutine = r"def (\w+\(.*\btimeout: .*\)|(?:__aenter__|__aexit__|refresh|write_pem)\(.*\)) -> Coroutine\[Any, Any, (.*)\]:"
     text = re.sub(coroutine, r"async def \1 -> \2:", text)
     # In a class with a method named `list`, that name doesn't refer to the type.
-    text = text.replace("-> list[Secret ", "-> builtins.list[Secret ")
+    text = re.sub(r"-> (list\[(?:Secret |RotationStatus))", r"-> builtins.\1", text)
     # Remove DevServer from __all__: it is exported by baokit.testing, not by baokit/__init__.py.
     text = text.replace('"DevServer", ', "", 1)
     text = re.sub(r"^from ", f"{IMPORTS}from ", text, count=1, flags=re.M)

@@ -300,7 +300,7 @@ class AsyncClient:
         alphabet (default: letters and digits). With if_older_than, it runs only if the last rotation is at least that
         old; otherwise the result has old_version == new_version.
         """
-    async def rotation_status(self, /, prefix: str, *, timeout: float | timedelta | None = None) -> list[RotationStatus]:
+    async def rotation_status(self, /, prefix: str, *, timeout: float | timedelta | None = None) -> builtins.list[RotationStatus]:
         """
         Lists the rotated secrets and keys under prefix, with their age and state. It reads no value.
         """
@@ -951,7 +951,7 @@ class Client:
         alphabet (default: letters and digits). With if_older_than, it runs only if the last rotation is at least that
         old; otherwise the result has old_version == new_version.
         """
-    def rotation_status(self, /, prefix: str, *, timeout: float | timedelta | None = None) -> list[RotationStatus]:
+    def rotation_status(self, /, prefix: str, *, timeout: float | timedelta | None = None) -> builtins.list[RotationStatus]:
         """
         Lists the rotated secrets and keys under prefix, with their age and state. It reads no value.
         """
