@@ -131,9 +131,12 @@ impl<H: Host, A: Apply> AppliedRun<'_, '_, H, A> {
             let is_from_step = error.code() == Code::RotationFailed;
             let cause = error.reason().filter(|_| is_from_step).map_or_else(|| error.to_string(), str::to_owned);
             let stage = self.staging.address().key();
-            let reason = format!("{cause}, and restoring the old value failed: {undo}; the new value is in {stage}");
+            let reason = format!(
+                "{cause}, and restoring the old value failed: {undo}; the target may use the new value, which is only \
+                 in {stage}"
+            );
             let advice = "fix the cause, and rotate again once the lease has expired (the timeout plus 30 s); that \
-                          applies the same value, so if the value is the cause, delete the stage first";
+                          applies the same value, so delete the stage first only if the target rejects that value";
             return Ok(Round::Failed(Phase::Begun, self.run.error(Code::RotationFailed, reason).with_advice(advice)));
         }
         self.record.undone = true;
