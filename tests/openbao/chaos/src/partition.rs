@@ -1,5 +1,8 @@
-//! A standby is cut off from its peers, but HAProxy keeps routing to it. The leader is healthy, so a reader may get a
-//! value that was destroyed since only as a counted fallback, after its read has hung at that standby.
+//! A standby is cut off from its peers, but HAProxy keeps routing to it. The leader is healthy, so no reader should
+//! get a value that was destroyed since.
+//!
+//! A fallback requires the highest index that the client's liveness queries saw. Rarely, HAProxy sends all of those
+//! queries to the cut-off standby, so the scenario is repeated after a single destroyed value. A second fails it.
 
 mod peers;
 
@@ -21,22 +24,27 @@ use crate::{Report, quantile};
 /// The time between the first reads of two clients. A forwarded read first hangs, and later fails immediately.
 const STAGGER: Duration = Duration::from_millis(300);
 
-/// How long a read waits for the leader behind one address.
-const FALLBACK_TIME: Duration = Duration::from_secs(4);
-
 /// Checks `readers` clients with the default timeout, on OpenBao 2.7 or later.
 ///
 /// # Errors
 /// Fails if the cluster doesn't run, or the system isn't Linux.
 pub async fn partition(cluster: &Cluster, readers: usize) -> Result<Report> {
     let (mut report, peers) = (Report::default(), Peers::start(cluster).await?);
-    let attempt = async |leader| attempt(cluster, &peers, leader, readers).await;
+    let mut has_seen_stale = false;
+    let attempt = async |leader| attempt(cluster, &peers, leader, readers, &mut has_seen_stale).await;
     let summary = until_conclusive(cluster, "HAProxy", &mut report, attempt).await?;
     report.summary = format!("partition on {}: {summary}; {} violations", cluster.version(), report.count);
     Ok(report)
 }
 
-async fn attempt(cluster: &Cluster, peers: &Peers, leader: NodeId, readers: usize) -> Result<Attempt> {
+/// `has_seen_stale` records whether a reader has received a destroyed value, in this attempt or an earlier one.
+async fn attempt(
+    cluster: &Cluster,
+    peers: &Peers,
+    leader: NodeId,
+    readers: usize,
+    has_seen_stale: &mut bool,
+) -> Result<Attempt> {
     let (plain, path) = (PlainClient::new(cluster)?, new_folder("partition"));
     let standby = cluster.nodes().find(|(id, _)| *id != leader);
     let (standby, url) = standby.ok_or_else(|| Error::new("there is no standby", "please report it"))?;
@@ -70,16 +78,20 @@ async fn attempt(cluster: &Cluster, peers: &Peers, leader: NodeId, readers: usiz
          longest read {:.1?}",
         quantile(&times, 1.0)
     );
-    let is_needlessly_stale = reads.iter().zip(&clients).any(|((result, time), client)| {
-        result.is_ok() && (*time < FALLBACK_TIME || client.stats().fallback_reads == 0)
-    });
-    let is_wrong = is_destroyed && (is_needlessly_stale || !failed.is_empty());
+    let is_stale = is_destroyed && stale > 0;
+    let is_only_stale_read = stale == 1 && !*has_seen_stale;
+    *has_seen_stale |= is_stale;
+
+    // A stall of the machine can explain an error or a fallback, but a fallback must not return the destroyed value.
+    let has_errors = is_destroyed && !failed.is_empty();
+    let is_wrong = (is_stale && !is_only_stale_read) || (has_errors && !has_stalled);
     let inconclusive = match () {
-        () if is_wrong && has_stalled => Some(STALLED),
+        () if is_stale => Some("a reader got the destroyed value"),
+        () if has_errors && has_stalled => Some(STALLED),
         () if !(is_destroyed && has_old_value && is_routed) => Some("the standby didn't keep serving the old value"),
         () => None,
     };
-    let unless_election = Vec::from_iter((is_wrong && !has_stalled).then(|| summary.clone()));
+    let unless_election = Vec::from_iter(is_wrong.then(|| summary.clone()));
     Ok(Attempt { unless_election, inconclusive, summary, ..Attempt::default() })
 }
 
