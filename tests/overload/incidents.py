@@ -2,20 +2,17 @@
 
 import argparse
 import logging
-import math
-import statistics
 import sys
 import time
-from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from functools import partial
 from itertools import product
-from typing import NamedTuple
 
+from measuring import Figure, failures, read_until, recovery, sleep_until, warm_up
 from raft_cluster import Cluster
-from replicas import PATH, Baokit, Call, Hvac, Replica, provision, timed
+from replicas import PATH, Baokit, Hvac, Replica, provision, timed
 
 # Requests per second and node.
 CAPACITY = 15
@@ -23,36 +20,28 @@ READERS = 100
 READS_PER_SECOND = 9
 STARTS = 150
 MAX_REQUESTS_PER_READ = 1.1
-# These reads teach a client that the server is fast, which gives it its shortest time limits.
-WARM_UP_READS = 5
 
 # The remaining constants are in seconds.
 READ_INTERVAL = READERS / READS_PER_SECOND
 TIME_BEFORE_STALL = 2
-# baokit looks up a supplied token once: when it has used it for this long, and for five requests.
-TOKEN_LOOKUP_DELAY = 2
-# A server has recovered if the reads of the last `RECOVERY_WINDOW` succeed, and their median is below `RECOVERED_LATENCY`.
+# A server has recovered if the reads of the last `RECOVERY_WINDOW` succeed and are fast.
 RECOVERY_WINDOW = 5
-RECOVERED_LATENCY = 1
-
-
-class Figure(NamedTuple):
-    text: str
-    is_ok: bool | None = None
-    """`None` if the figure has no limit."""
 
 
 def audit_stall(seconds: int, cluster: Cluster, library: type[Replica], token: str) -> Iterator[Figure]:
     """Stalls the audit device while readers use 60 % of a node's capacity."""
     readers = [library(cluster.url, token) for _ in range(READERS)]
-    _warm_up(readers)
+    warm_up(readers)
     audited_before = cluster.drain()
     cluster.limit(CAPACITY)
     start = time.monotonic()
     # Without retries, the backlog is gone 2.5 times the stall's length after it began.
     end = start + TIME_BEFORE_STALL + 6 * seconds + RECOVERY_WINDOW
     with ThreadPoolExecutor(READERS) as pool:
-        loops = [pool.submit(_read_until, it, start + number / READS_PER_SECOND, end) for number, it in enumerate(readers)]
+        loops = [
+            pool.submit(read_until, reader, start + number / READS_PER_SECOND, end, READ_INTERVAL)
+            for number, reader in enumerate(readers)
+        ]
         time.sleep(TIME_BEFORE_STALL)
         cluster.stall_audit(seconds)
     reads = [read for loop in loops for read in loop.result()]
@@ -61,31 +50,28 @@ def audit_stall(seconds: int, cluster: Cluster, library: type[Replica], token: s
     longest = max(read.seconds for read in reads)
     yield Figure(f"the stall delayed a read by up to {longest:.1f} s", longest > seconds / 3)
     load = Figure(f"{per_read:.2f} audited requests per read", 1 <= per_read <= MAX_REQUESTS_PER_READ)
-    for figure in (_failures("reads", reads), load):
+    for figure in (failures("reads", reads), load):
         # Behind a balancer, a read may fall back to a standby, which is a second request. Only recovery is required.
         yield Figure(figure.text) if cluster.has_balancer else figure
-    last = [read for read in reads if read.began > end - RECOVERY_WINDOW]
-    median = statistics.median(read.seconds for read in last) if last else math.inf
-    yield _failures(f"reads in the last {RECOVERY_WINDOW} s", last)
-    yield Figure(f"their median is {median:.2f} s", median < RECOVERED_LATENCY)
+    yield from recovery(f"reads in the last {RECOVERY_WINDOW} s", [read for read in reads if read.began > end - RECOVERY_WINDOW])
 
 
 def disk_stall(seconds: int, count: int, cluster: Cluster, library: type[Replica], token: str) -> Iterator[Figure]:
     """Stalls the leader's disk during one write, while `count` readers request that secret."""
     writer, *readers = [library(cluster.url, token) for _ in range(1 + count)]
-    _warm_up([writer, *readers])
+    warm_up([writer, *readers])
     with ThreadPoolExecutor(1 + count) as pool, cluster.stalled_disk():
         end = time.monotonic() + seconds
         writing = pool.submit(timed, writer.write)
         # The readers must arrive after the write has locked the secret.
         time.sleep(0.5)
         reading = [pool.submit(timed, reader.read) for reader in readers]
-        _sleep_until(end)
+        sleep_until(end)
     write = writing.result()
 
     yield Figure(f"the stall delayed the write by {write.seconds:.1f} s", write.seconds > seconds / 2)
-    yield _failures("writes", [write])
-    yield _failures("reads", [read.result() for read in reading])
+    yield failures("writes", [write])
+    yield failures("reads", [read.result() for read in reading])
     # A deadlocked node still passes its health check.
     probe = timed(Hvac(cluster.leader().url, token).read)
     yield Figure(f"the leader is deadlocked: {probe.error}" if probe.error else "no deadlock", not probe.error)
@@ -105,44 +91,14 @@ def mass_start(cluster: Cluster, library: type[Replica], _token: str) -> Iterato
     per_start = (cluster.drain() - audited_before) / STARTS
     tokens = _token_count(cluster) - tokens_before
 
-    yield _failures("starts", starts)
+    yield failures("starts", starts)
     yield Figure(f"{tokens} tokens", tokens == STARTS)
     yield Figure(f"{per_start:.2f} audited requests per start")
     yield Figure(f"the longest start took {max(start.seconds for start in starts):.1f} s")
 
 
-def _warm_up(replicas: list[Replica]) -> None:
-    """Brings the clients into the state of an application that has been running for a while."""
-    for replica in replicas * WARM_UP_READS:
-        replica.read()
-    time.sleep(TOKEN_LOOKUP_DELAY)
-    for replica in replicas:
-        replica.read()
-
-
-def _read_until(replica: Replica, first: float, end: float) -> list[Call]:
-    """Reads on a fixed schedule. A read that is overdue begins when the previous one returns."""
-    reads = []
-    due = first
-    while max(due, time.monotonic()) < end:
-        _sleep_until(due)
-        reads.append(timed(replica.read))
-        due += READ_INTERVAL
-    return reads
-
-
-def _sleep_until(due: float) -> None:
-    time.sleep(max(0, due - time.monotonic()))
-
-
 def _token_count(cluster: Cluster) -> int:
     return len(cluster.request("auth/token/accessors?list=true")["data"]["keys"])
-
-
-def _failures(name: str, calls: list[Call]) -> Figure:
-    errors = Counter(call.error for call in calls if call.error)
-    causes = "".join(f", {count} with {error}" for error, count in errors.items())
-    return Figure(f"{errors.total()} of {len(calls)} {name} failed{causes}", bool(calls) and not errors)
 
 
 CASES: dict[str, Callable[[Cluster, type[Replica], str], Iterator[Figure]]] = {
