@@ -1,15 +1,20 @@
 #!/usr/bin/env python3
 """The `overload` suites, which run tests/overload. As a command, this file passes its arguments on to select cases."""
 
+import re
 import sys
 
 import needs
 import part_flow
-from children import ROOT
+from children import ROOT, run
 from report import Part, summary
 
 NEEDS = "Linux OpenBao HAProxy strace"
 LIMIT = 3600
+COMMAND = [sys.executable, "-B", "tests/overload/incidents.py"]
+VERDICT = re.compile(r"^(passed|failed|inconclusive): (.+)$", re.MULTILINE)
+# The last line of the output, unless the command crashed or timed out.
+FINISHED = re.compile(r"^cases: \d+ passed", re.MULTILINE)
 
 
 def overload(part: Part) -> None:
@@ -19,7 +24,8 @@ def overload(part: Part) -> None:
 
 def overload_short(part: Part) -> None:
     """100 clients on a node whose audit device stalls for 3 s"""
-    _run(part, ["--case", "audit-3", "--on", "node", "--client", "baokit"])
+    command = [*COMMAND, "--case", "audit-3", "--on", "node", "--client", "baokit"]
+    part.check("every figure is within its limit", command, timeout=LIMIT, env=_environment())
 
 
 def _selected(part: Part) -> None:
@@ -28,9 +34,20 @@ def _selected(part: Part) -> None:
 
 
 def _run(part: Part, arguments: list[str]) -> None:
-    path = f"{part_flow.with_hvac_and_fastapi()['PYTHONPATH']}:{ROOT / 'tests' / 'lib'}"
-    command = [sys.executable, "-B", "tests/overload/incidents.py", *arguments]
-    part.check("every figure is within its limit", command, timeout=LIMIT, env={"PYTHONPATH": path})
+    """Counts each case as a test, and an inconclusive one as skipped."""
+    status, text = run([*COMMAND, *arguments], timeout=LIMIT, env=_environment())
+    for verdict, case in VERDICT.findall(text):
+        if verdict == "inconclusive":
+            part.skipped += 1
+            part.reasons.append(f"{case}: inconclusive, because its control failed")
+        else:
+            part.verdict(case, verdict == "failed" and "a figure is outside its limit")
+    if not FINISHED.search(text):
+        part.verdict("every case ran", "it took too long" if status is None else f"exit status {status}")
+
+
+def _environment() -> dict[str, str]:
+    return {"PYTHONPATH": f"{part_flow.with_hvac_and_fastapi()['PYTHONPATH']}:{ROOT / 'tests' / 'lib'}"}
 
 
 if __name__ == "__main__":

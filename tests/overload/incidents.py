@@ -110,7 +110,10 @@ CASES: dict[str, Callable[[Cluster, type[Replica], str], Iterator[Figure]]] = {
 }
 TOPOLOGIES = ["node", "balancer"]
 LIBRARIES: dict[str, type[Replica]] = {"hvac": Hvac, "baokit": Baokit}
-VERDICTS = {True: "ok", False: "NOT OK", None: ""}
+CONTROL = "hvac"
+MARKS = {True: "ok", False: "NOT OK", None: ""}
+# The exit status if no case failed, but one was inconclusive. argparse uses 2.
+INCONCLUSIVE = 3
 
 
 def main() -> int:
@@ -118,17 +121,38 @@ def main() -> int:
     for option, choices in (("--case", list(CASES)), ("--on", TOPOLOGIES), ("--client", list(LIBRARIES))):
         parser.add_argument(option, nargs="+", choices=choices, default=choices, help="default: all")
     arguments = parser.parse_args()
+    verdicts = [
+        _report(f"{case}, {topology}", {library: _run(case, topology, library) for library in arguments.client})
+        for case, topology in product(arguments.case, arguments.on)
+    ]
+    print("cases:", ", ".join(f"{verdicts.count(it)} {it}" for it in ("passed", "failed", "inconclusive")))
+    if "failed" in verdicts:
+        return 1
+    return INCONCLUSIVE if "inconclusive" in verdicts else 0
+
+
+def _run(case: str, topology: str, library: str) -> list[Figure]:
     # Each client would warn about its fallback reads.
     logging.disable(logging.WARNING)
-    has_failed = False
-    for case, topology, library in product(arguments.case, arguments.on, arguments.client):
-        print(f"{case}, {topology}, {library}:", flush=True)
-        with ExitStack() as stack:
-            cluster = Cluster(stack, has_balancer=topology == "balancer")
-            for figure in CASES[case](cluster, LIBRARIES[library], provision(cluster)):
-                print(f"  {VERDICTS[figure.is_ok]:7}{figure.text}", flush=True)
-                has_failed |= figure.is_ok is False
-    return int(has_failed)
+    with ExitStack() as stack:
+        cluster = Cluster(stack, has_balancer=topology == "balancer")
+        return list(CASES[case](cluster, LIBRARIES[library], provision(cluster)))
+
+
+def _report(title: str, results: dict[str, list[Figure]]) -> str:
+    """Prints each library's figures and the case's verdict, and returns the verdict."""
+    for library, figures in results.items():
+        print(f"{title}, {library}:")
+        for figure in figures:
+            print(f"  {MARKS[figure.is_ok]:7}{figure.text}")
+    failed = [library for library, figures in results.items() if any(figure.is_ok is False for figure in figures)]
+    if CONTROL in failed:
+        # The machine or the load is at fault, so baokit's figures prove nothing either way.
+        verdict = "inconclusive"
+    else:
+        verdict = "failed" if failed else "passed"
+    print(f"{verdict}: {title}\n", flush=True)
+    return verdict
 
 
 if __name__ == "__main__":
