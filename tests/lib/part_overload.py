@@ -1,15 +1,17 @@
 #!/usr/bin/env python3
 """The `overload` suites, which run tests/overload. As a command, this file passes its arguments on to select cases."""
 
+import os
 import re
 import sys
 
+import built
 import needs
 import part_flow
 from children import ROOT, run
 from report import Part, summary
 
-NEEDS = "Linux OpenBao HAProxy strace"
+NEEDS = "Linux OpenBao HAProxy PostgreSQL strace"
 LIMIT = 3600
 COMMAND = [sys.executable, "-B", "tests/overload/incidents.py"]
 VERDICT = re.compile(r"^(passed|failed|inconclusive): (.+)$", re.MULTILINE)
@@ -18,7 +20,7 @@ FINISHED = re.compile(r"^cases: \d+ passed", re.MULTILINE)
 
 
 def overload(part: Part) -> None:
-    """100 to 150 clients beside hvac, on a node and behind HAProxy: audit stalls, disk stalls, and a simultaneous start"""
+    """25 to 150 clients beside hvac, in stalls and a simultaneous start: reads, `keep`, the cache and the Secrets API"""
     _run(part, [])
 
 
@@ -35,7 +37,8 @@ def _selected(part: Part) -> None:
 
 def _run(part: Part, arguments: list[str]) -> None:
     """Counts each case as a test, and an inconclusive one as skipped."""
-    status, text = run([*COMMAND, *arguments], timeout=LIMIT, env=_environment())
+    secrets_api = os.environ.get("SECRETS_API") or str(built.program("secrets-api"))
+    status, text = run([*COMMAND, *arguments], timeout=LIMIT, env={**_environment(), "SECRETS_API": secrets_api})
     for verdict, case in VERDICT.findall(text):
         if verdict == "inconclusive":
             part.skipped += 1
@@ -47,10 +50,12 @@ def _run(part: Part, arguments: list[str]) -> None:
 
 
 def _environment() -> dict[str, str]:
-    return {"PYTHONPATH": f"{part_flow.with_hvac_and_fastapi()['PYTHONPATH']}:{ROOT / 'tests' / 'lib'}"}
+    folders = [part_flow.with_hvac_and_fastapi()["PYTHONPATH"], ROOT / "tests" / "lib", ROOT / "tests" / "pools" / "harness"]
+    return {"PYTHONPATH": os.pathsep.join(map(str, folders))}
 
 
 if __name__ == "__main__":
     selection = Part("overload")
-    selection.run(_selected, [needs.INSTALL[need] for need in NEEDS.split()])
+    # Installing PostgreSQL also starts a system service, and only one case needs it. That case says if it is missing.
+    selection.run(_selected, [needs.INSTALL[need] for need in NEEDS.split() if need != "PostgreSQL"])
     sys.exit(summary([selection]))

@@ -2,14 +2,16 @@
 
 import argparse
 import logging
+import multiprocessing
 import sys
 import time
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from contextlib import ExitStack
 from functools import partial
 from itertools import product
 
+import small_node
 from measuring import Figure, failures, read_until, recovery, sleep_until, warm_up
 from raft_cluster import Cluster
 from replicas import PATH, Baokit, Hvac, Replica, provision, timed
@@ -107,6 +109,7 @@ CASES: dict[str, Callable[[Cluster, type[Replica], str], Iterator[Figure]]] = {
     # On a busy machine, the retries of 100 readers can delay the write's retry beyond a short stall, which hides the deadlock.
     "disk-6-few": partial(disk_stall, 6, 40),
     "start": mass_start,
+    **small_node.CASES,
 }
 TOPOLOGIES = ["node", "balancer"]
 LIBRARIES: dict[str, type[Replica]] = {"hvac": Hvac, "baokit": Baokit}
@@ -121,10 +124,15 @@ def main() -> int:
     for option, choices in (("--case", list(CASES)), ("--on", TOPOLOGIES), ("--client", list(LIBRARIES))):
         parser.add_argument(option, nargs="+", choices=choices, default=choices, help="default: all")
     arguments = parser.parse_args()
-    verdicts = [
-        _report(f"{case}, {topology}", {library: _run(case, topology, library) for library in arguments.client})
-        for case, topology in product(arguments.case, arguments.on)
-    ]
+    verdicts = []
+    for case, topology in product(arguments.case, arguments.on):
+        if case not in small_node.CASES:
+            results = {library: _run(case, topology, library) for library in arguments.client}
+            verdicts.append(_report(f"{case}, {topology}", results))
+    if "node" in arguments.on:
+        verdicts += _run_concurrently([case for case in arguments.case if case in small_node.CASES], arguments.client)
+    if not verdicts:
+        parser.error("the selected cases need --on node")
     print("cases:", ", ".join(f"{verdicts.count(it)} {it}" for it in ("passed", "failed", "inconclusive")))
     if "failed" in verdicts:
         return 1
@@ -137,6 +145,16 @@ def _run(case: str, topology: str, library: str) -> list[Figure]:
     with ExitStack() as stack:
         cluster = Cluster(stack, has_balancer=topology == "balancer")
         return list(CASES[case](cluster, LIBRARIES[library], provision(cluster)))
+
+
+def _run_concurrently(cases: list[str], libraries: list[str]) -> list[str]:
+    """Runs each of these mostly idle cases with each library, in a process of its own. Returns the verdicts."""
+    if not cases:
+        return []
+    # A forked process would inherit the locks of the earlier cases' threads.
+    with ProcessPoolExecutor(len(cases) * len(libraries), multiprocessing.get_context("spawn")) as pool:
+        runs = {case: {library: pool.submit(_run, case, "node", library) for library in libraries} for case in cases}
+        return [_report(f"{case}, node", {library: run.result() for library, run in runs[case].items()}) for case in cases]
 
 
 def _report(title: str, results: dict[str, list[Figure]]) -> str:

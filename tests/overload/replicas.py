@@ -1,4 +1,4 @@
-"""One replica of an application, on baokit or on hvac. Both use their default settings, with a timeout of 30 s."""
+"""One replica of an application, on baokit or on hvac. Both have a default timeout of 30 s."""
 
 import time
 from collections.abc import Callable
@@ -13,8 +13,12 @@ from baokit import Client
 ROLE_ID = "app"
 SECRET_ID = "app-secret-id"
 PATH = "app"
+URI = f"openbao+kv2://secret/{PATH}"
 DATA = {"password": "first"}
-POLICY = 'path "secret/*" { capabilities = ["create", "read", "update"] }'
+POLICY = """
+path "secret/*" { capabilities = ["create", "read", "update"] }
+path "database/creds/app" { capabilities = ["read"] }
+"""
 
 
 def provision(cluster: Cluster) -> str:
@@ -34,34 +38,42 @@ def provision(cluster: Cluster) -> str:
     return token
 
 
+def variables(url: str, token: str = "", mounts: str = "secret") -> dict[str, str]:
+    """Returns baokit's configuration. Without a token, it logs in with AppRole."""
+    login = {"OPENBAO_TOKEN": token} if token else {"OPENBAO_ROLE_ID": ROLE_ID, "OPENBAO_SECRET_ID": SECRET_ID}
+    return {"OPENBAO_URL": url, "TENANT_ALLOWED_MOUNTS": mounts, **login}
+
+
 class Baokit:
     """Without a token, its first read logs in."""
 
-    def __init__(self, url: str, token: str = "") -> None:
-        login = {"OPENBAO_TOKEN": token} if token else {"OPENBAO_ROLE_ID": ROLE_ID, "OPENBAO_SECRET_ID": SECRET_ID}
-        self._client = Client.from_env({"OPENBAO_URL": url, "TENANT_ALLOWED_MOUNTS": "secret", **login})
+    def __init__(self, url: str, token: str = "", *, timeout: float | None = None) -> None:
+        self._client = Client.from_env(variables(url, token), timeout=timeout)
 
     def read(self) -> None:
-        self._client.read(f"openbao+kv2://secret/{PATH}")
+        self._client.read(URI)
 
     def write(self) -> None:
-        self._client.write(f"openbao+kv2://secret/{PATH}", {"password": "second"})
+        self._client.write(URI, {"password": "second"})
 
 
 class Hvac:
     """The control, which sends each request once. Without a token, its first read logs in."""
 
-    def __init__(self, url: str, token: str = "") -> None:
-        self._client = hvac.Client(url=url, token=token)
+    def __init__(self, url: str, token: str = "", *, timeout: float = 30) -> None:
+        self._client = hvac.Client(url=url, token=token, timeout=timeout)
         self._client.session.trust_env = False
 
     def read(self) -> None:
-        if not self._client.token:
-            self._client.auth.approle.login(ROLE_ID, SECRET_ID)
+        self._log_in()
         self._client.secrets.kv.v2.read_secret_version(PATH, raise_on_deleted_version=True)
 
     def write(self) -> None:
         self._client.secrets.kv.v2.create_or_update_secret(PATH, {"password": "second"})
+
+    def _log_in(self) -> None:
+        if not self._client.token:
+            self._client.auth.approle.login(ROLE_ID, SECRET_ID)
 
 
 Replica = Baokit | Hvac
