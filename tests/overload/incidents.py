@@ -12,6 +12,7 @@ from functools import partial
 from itertools import product
 
 import small_node
+from children import CannotRun
 from measuring import Figure, failures, read_until, recovery, sleep_until, warm_up
 from raft_cluster import Cluster
 from replicas import PATH, Baokit, Hvac, Replica, provision, timed
@@ -144,7 +145,16 @@ def _run(case: str, topology: str, library: str) -> list[Figure]:
     logging.disable(logging.WARNING)
     with ExitStack() as stack:
         cluster = Cluster(stack, has_balancer=topology == "balancer")
-        return list(CASES[case](cluster, LIBRARIES[library], provision(cluster)))
+        try:
+            return list(CASES[case](cluster, LIBRARIES[library], provision(cluster)))
+        except CannotRun as error:
+            # The logs are deleted with the cluster, and the other cases' results are still needed.
+            exits = [
+                Figure(f"a node exited with status {node.process.returncode}:\n{node.log.read_text()[-20_000:]}")
+                for node in cluster.nodes
+                if node.process.poll() is not None
+            ]
+            return [Figure(str(error), False), *exits]
 
 
 def _run_concurrently(cases: list[str], libraries: list[str]) -> list[str]:

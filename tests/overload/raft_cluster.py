@@ -66,7 +66,7 @@ class Node:
         self.address = f"127.0.0.1:{free_port()}"
         self.url = f"http://{self.address}"
         folder.mkdir()
-        log = folder / "log"
+        self.log = log = folder / "log"
         self.audit = AuditPipe(log)
         config = folder / "node.hcl"
         # Short Raft timeouts speed up the start, but would cause elections in a cluster on a busy machine.
