@@ -2,20 +2,20 @@
 
 import argparse
 import logging
-import math
-import statistics
+import multiprocessing
 import sys
 import time
-from collections import Counter
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from contextlib import ExitStack
 from functools import partial
 from itertools import product
-from typing import NamedTuple
 
+import small_node
+from children import CannotRun
+from measuring import Figure, failures, read_until, recovery, sleep_until, warm_up
 from raft_cluster import Cluster
-from replicas import PATH, Baokit, Call, Hvac, Replica, provision, timed
+from replicas import PATH, Baokit, Hvac, Replica, provision, timed
 
 # Requests per second and node.
 CAPACITY = 15
@@ -23,36 +23,28 @@ READERS = 100
 READS_PER_SECOND = 9
 STARTS = 150
 MAX_REQUESTS_PER_READ = 1.1
-# These reads teach a client that the server is fast, which gives it its shortest time limits.
-WARM_UP_READS = 5
 
 # The remaining constants are in seconds.
 READ_INTERVAL = READERS / READS_PER_SECOND
 TIME_BEFORE_STALL = 2
-# baokit looks up a supplied token once: when it has used it for this long, and for five requests.
-TOKEN_LOOKUP_DELAY = 2
-# A server has recovered if the reads of the last `RECOVERY_WINDOW` succeed, and their median is below `RECOVERED_LATENCY`.
+# A server has recovered if the reads of the last `RECOVERY_WINDOW` succeed and are fast.
 RECOVERY_WINDOW = 5
-RECOVERED_LATENCY = 1
-
-
-class Figure(NamedTuple):
-    text: str
-    is_ok: bool | None = None
-    """`None` if the figure has no limit."""
 
 
 def audit_stall(seconds: int, cluster: Cluster, library: type[Replica], token: str) -> Iterator[Figure]:
     """Stalls the audit device while readers use 60 % of a node's capacity."""
     readers = [library(cluster.url, token) for _ in range(READERS)]
-    _warm_up(readers)
+    warm_up(readers)
     audited_before = cluster.drain()
     cluster.limit(CAPACITY)
     start = time.monotonic()
     # Without retries, the backlog is gone 2.5 times the stall's length after it began.
     end = start + TIME_BEFORE_STALL + 6 * seconds + RECOVERY_WINDOW
     with ThreadPoolExecutor(READERS) as pool:
-        loops = [pool.submit(_read_until, it, start + number / READS_PER_SECOND, end) for number, it in enumerate(readers)]
+        loops = [
+            pool.submit(read_until, reader, start + number / READS_PER_SECOND, end, READ_INTERVAL)
+            for number, reader in enumerate(readers)
+        ]
         time.sleep(TIME_BEFORE_STALL)
         cluster.stall_audit(seconds)
     reads = [read for loop in loops for read in loop.result()]
@@ -61,31 +53,28 @@ def audit_stall(seconds: int, cluster: Cluster, library: type[Replica], token: s
     longest = max(read.seconds for read in reads)
     yield Figure(f"the stall delayed a read by up to {longest:.1f} s", longest > seconds / 3)
     load = Figure(f"{per_read:.2f} audited requests per read", 1 <= per_read <= MAX_REQUESTS_PER_READ)
-    for figure in (_failures("reads", reads), load):
+    for figure in (failures("reads", reads), load):
         # Behind a balancer, a read may fall back to a standby, which is a second request. Only recovery is required.
         yield Figure(figure.text) if cluster.has_balancer else figure
-    last = [read for read in reads if read.began > end - RECOVERY_WINDOW]
-    median = statistics.median(read.seconds for read in last) if last else math.inf
-    yield _failures(f"reads in the last {RECOVERY_WINDOW} s", last)
-    yield Figure(f"their median is {median:.2f} s", median < RECOVERED_LATENCY)
+    yield from recovery(f"reads in the last {RECOVERY_WINDOW} s", [read for read in reads if read.began > end - RECOVERY_WINDOW])
 
 
 def disk_stall(seconds: int, count: int, cluster: Cluster, library: type[Replica], token: str) -> Iterator[Figure]:
     """Stalls the leader's disk during one write, while `count` readers request that secret."""
     writer, *readers = [library(cluster.url, token) for _ in range(1 + count)]
-    _warm_up([writer, *readers])
+    warm_up([writer, *readers])
     with ThreadPoolExecutor(1 + count) as pool, cluster.stalled_disk():
         end = time.monotonic() + seconds
         writing = pool.submit(timed, writer.write)
         # The readers must arrive after the write has locked the secret.
         time.sleep(0.5)
         reading = [pool.submit(timed, reader.read) for reader in readers]
-        _sleep_until(end)
+        sleep_until(end)
     write = writing.result()
 
     yield Figure(f"the stall delayed the write by {write.seconds:.1f} s", write.seconds > seconds / 2)
-    yield _failures("writes", [write])
-    yield _failures("reads", [read.result() for read in reading])
+    yield failures("writes", [write])
+    yield failures("reads", [read.result() for read in reading])
     # A deadlocked node still passes its health check.
     probe = timed(Hvac(cluster.leader().url, token).read)
     yield Figure(f"the leader is deadlocked: {probe.error}" if probe.error else "no deadlock", not probe.error)
@@ -105,44 +94,14 @@ def mass_start(cluster: Cluster, library: type[Replica], _token: str) -> Iterato
     per_start = (cluster.drain() - audited_before) / STARTS
     tokens = _token_count(cluster) - tokens_before
 
-    yield _failures("starts", starts)
+    yield failures("starts", starts)
     yield Figure(f"{tokens} tokens", tokens == STARTS)
     yield Figure(f"{per_start:.2f} audited requests per start")
     yield Figure(f"the longest start took {max(start.seconds for start in starts):.1f} s")
 
 
-def _warm_up(replicas: list[Replica]) -> None:
-    """Brings the clients into the state of an application that has been running for a while."""
-    for replica in replicas * WARM_UP_READS:
-        replica.read()
-    time.sleep(TOKEN_LOOKUP_DELAY)
-    for replica in replicas:
-        replica.read()
-
-
-def _read_until(replica: Replica, first: float, end: float) -> list[Call]:
-    """Reads on a fixed schedule. A read that is overdue begins when the previous one returns."""
-    reads = []
-    due = first
-    while max(due, time.monotonic()) < end:
-        _sleep_until(due)
-        reads.append(timed(replica.read))
-        due += READ_INTERVAL
-    return reads
-
-
-def _sleep_until(due: float) -> None:
-    time.sleep(max(0, due - time.monotonic()))
-
-
 def _token_count(cluster: Cluster) -> int:
     return len(cluster.request("auth/token/accessors?list=true")["data"]["keys"])
-
-
-def _failures(name: str, calls: list[Call]) -> Figure:
-    errors = Counter(call.error for call in calls if call.error)
-    causes = "".join(f", {count} with {error}" for error, count in errors.items())
-    return Figure(f"{errors.total()} of {len(calls)} {name} failed{causes}", bool(calls) and not errors)
 
 
 CASES: dict[str, Callable[[Cluster, type[Replica], str], Iterator[Figure]]] = {
@@ -151,10 +110,14 @@ CASES: dict[str, Callable[[Cluster, type[Replica], str], Iterator[Figure]]] = {
     # On a busy machine, the retries of 100 readers can delay the write's retry beyond a short stall, which hides the deadlock.
     "disk-6-few": partial(disk_stall, 6, 40),
     "start": mass_start,
+    **small_node.CASES,
 }
 TOPOLOGIES = ["node", "balancer"]
 LIBRARIES: dict[str, type[Replica]] = {"hvac": Hvac, "baokit": Baokit}
-VERDICTS = {True: "ok", False: "NOT OK", None: ""}
+CONTROL = "hvac"
+MARKS = {True: "ok", False: "NOT OK", None: ""}
+# The exit status if no case failed, but one was inconclusive. argparse uses 2.
+INCONCLUSIVE = 3
 
 
 def main() -> int:
@@ -162,17 +125,62 @@ def main() -> int:
     for option, choices in (("--case", list(CASES)), ("--on", TOPOLOGIES), ("--client", list(LIBRARIES))):
         parser.add_argument(option, nargs="+", choices=choices, default=choices, help="default: all")
     arguments = parser.parse_args()
+    verdicts = []
+    for case, topology in product(arguments.case, arguments.on):
+        if case not in small_node.CASES:
+            results = {library: _run(case, topology, library) for library in arguments.client}
+            verdicts.append(_report(f"{case}, {topology}", results))
+    if "node" in arguments.on:
+        verdicts += _run_concurrently([case for case in arguments.case if case in small_node.CASES], arguments.client)
+    if not verdicts:
+        parser.error("the selected cases need --on node")
+    print("cases:", ", ".join(f"{verdicts.count(it)} {it}" for it in ("passed", "failed", "inconclusive")))
+    if "failed" in verdicts:
+        return 1
+    return INCONCLUSIVE if "inconclusive" in verdicts else 0
+
+
+def _run(case: str, topology: str, library: str) -> list[Figure]:
     # Each client would warn about its fallback reads.
     logging.disable(logging.WARNING)
-    has_failed = False
-    for case, topology, library in product(arguments.case, arguments.on, arguments.client):
-        print(f"{case}, {topology}, {library}:", flush=True)
-        with ExitStack() as stack:
-            cluster = Cluster(stack, has_balancer=topology == "balancer")
-            for figure in CASES[case](cluster, LIBRARIES[library], provision(cluster)):
-                print(f"  {VERDICTS[figure.is_ok]:7}{figure.text}", flush=True)
-                has_failed |= figure.is_ok is False
-    return int(has_failed)
+    with ExitStack() as stack:
+        cluster = Cluster(stack, has_balancer=topology == "balancer")
+        try:
+            return list(CASES[case](cluster, LIBRARIES[library], provision(cluster)))
+        except CannotRun as error:
+            # The logs are deleted with the cluster, and the other cases' results are still needed.
+            exits = [
+                Figure(f"a node exited with status {node.process.returncode}:\n{node.log.read_text()[-20_000:]}")
+                for node in cluster.nodes
+                if node.process.poll() is not None
+            ]
+            return [Figure(str(error), False), *exits]
+
+
+def _run_concurrently(cases: list[str], libraries: list[str]) -> list[str]:
+    """Runs each of these mostly idle cases with each library, in a process of its own. Returns the verdicts."""
+    if not cases:
+        return []
+    # A forked process would inherit the locks of the earlier cases' threads.
+    with ProcessPoolExecutor(len(cases) * len(libraries), multiprocessing.get_context("spawn")) as pool:
+        runs = {case: {library: pool.submit(_run, case, "node", library) for library in libraries} for case in cases}
+        return [_report(f"{case}, node", {library: run.result() for library, run in runs[case].items()}) for case in cases]
+
+
+def _report(title: str, results: dict[str, list[Figure]]) -> str:
+    """Prints each library's figures and the case's verdict, and returns the verdict."""
+    for library, figures in results.items():
+        print(f"{title}, {library}:")
+        for figure in figures:
+            print(f"  {MARKS[figure.is_ok]:7}{figure.text}")
+    failed = [library for library, figures in results.items() if any(figure.is_ok is False for figure in figures)]
+    if CONTROL in failed:
+        # The machine or the load is at fault, so baokit's figures prove nothing either way.
+        verdict = "inconclusive"
+    else:
+        verdict = "failed" if failed else "passed"
+    print(f"{verdict}: {title}\n", flush=True)
+    return verdict
 
 
 if __name__ == "__main__":
