@@ -9,6 +9,7 @@ use baokit_core::{Client, Result, Settings};
 
 use super::Cell;
 use super::source::Source;
+use crate::cluster::queue::Queue;
 use crate::cluster::{Cluster, Era};
 use crate::history::ClientId;
 use crate::network::SimulatedHost;
@@ -26,16 +27,15 @@ const WARM_UP: Duration = Duration::from_secs(120);
 /// The time before the stall in which the load is measured.
 const MEASUREMENT: Duration = Duration::from_secs(60);
 
-/// A cell has recovered if no call fails for this long, and the leader's queue then is at most [`MAX_BACKLOG`].
-const QUIET_PERIOD: Duration = Duration::from_secs(20);
-const MAX_BACKLOG: Duration = Duration::from_secs(2);
+/// A cell has recovered if, in this many seconds at the end of its run, no call fails and the leader's queue empties.
+const FINAL_SECONDS: u32 = 30;
 
 /// What a cell's run has shown.
 #[derive(Debug)]
 pub(super) struct Outcome {
     /// The share of the leader's capacity that the clients use before the stall.
     pub(super) load: f64,
-    /// The leader's queue when the run ends.
+    /// The leader's shortest queue in the final seconds.
     pub(super) backlog: Duration,
     pub(super) has_recovered: bool,
 }
@@ -46,7 +46,7 @@ pub(super) struct Fleet {
     last_failure: cell::Cell<Duration>,
 }
 
-/// Runs `cell` for twice as long as plain clients need to recover, and one more minute for jobs that are paused.
+/// Runs `cell`. Its clients get twice as long to recover as plain ones need, and one more minute for paused jobs.
 pub(super) fn run(cell: Cell, seed: u64) -> Outcome {
     let fleet = Rc::new(Fleet::new(cell, seed));
     let world = &fleet.world;
@@ -55,8 +55,7 @@ pub(super) fn run(cell: Cell, seed: u64) -> Outcome {
 
     world.cluster.borrow_mut().nodes.iter_mut().for_each(|node| node.queue.service_time = SERVICE_TIME);
     fleet.run_for(MEASUREMENT);
-    let served = world.cluster.borrow().node(0).map_or(Duration::ZERO, |leader| leader.queue.work);
-    let load = served.div_duration_f64(MEASUREMENT);
+    let load = fleet.leader_queue().work.div_duration_f64(MEASUREMENT);
 
     if let Some(leader) = world.cluster.borrow_mut().nodes.first_mut() {
         leader.queue.stall(world.now(), cell.stall);
@@ -65,11 +64,15 @@ pub(super) fn run(cell: Cell, seed: u64) -> Outcome {
     let plain_recovery = cell.stall.div_f64((1.0 - load).max(0.1));
     fleet.run_for(2 * plain_recovery + Duration::from_secs(60));
 
-    let end = world.now();
-    let backlog = world.cluster.borrow().node(0).map_or(Duration::MAX, |leader| leader.queue.backlog(end));
+    let expected_by = world.now();
+    let mut backlog = Duration::MAX;
+    for _ in 0..FINAL_SECONDS {
+        fleet.run_for(Duration::from_secs(1));
+        backlog = backlog.min(fleet.leader_queue().backlog(world.now()));
+    }
     // Break the reference cycle between the world and its tasks.
     world.executor.clear();
-    let has_recovered = backlog <= MAX_BACKLOG && fleet.last_failure.get() + QUIET_PERIOD <= end;
+    let has_recovered = backlog <= SERVICE_TIME && fleet.last_failure.get() <= expected_by;
     Outcome { load, backlog, has_recovered }
 }
 
@@ -96,10 +99,14 @@ impl Fleet {
                 fleet.world.clock.sleep(period * number / clients).await;
                 if fleet.cell.source.run(fleet.clone(), number).await.is_err() {
                     // The application has stopped, so it never recovers.
-                    fleet.last_failure.set(Duration::MAX - QUIET_PERIOD);
+                    fleet.last_failure.set(Duration::MAX);
                 }
             });
         }
+    }
+
+    fn leader_queue(&self) -> Queue {
+        self.world.cluster.borrow().node(0).map(|leader| leader.queue.clone()).unwrap_or_default()
     }
 
     fn run_for(&self, duration: Duration) {

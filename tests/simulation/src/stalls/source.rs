@@ -20,9 +20,9 @@ const USE_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Source {
     Reads,
-    /// Writes of a whole secret, which can't be repeated.
+    /// Writes of a whole secret.
     Writes,
-    /// Rotations of a key, which read and then write with check-and-set.
+    /// Rotations of one key of a secret.
     Rotations,
     /// New clients, which log in and read once.
     Logins,
@@ -53,7 +53,8 @@ impl Source {
     /// half and two thirds of its capacity.
     pub(super) fn load(self) -> (u32, Duration) {
         let (clients, seconds) = match self {
-            Self::Reads | Self::Writes | Self::Watches | Self::Cache => (25, 14),
+            Self::Reads | Self::Watches | Self::Cache => (25, 14),
+            Self::Writes => (25, 28),
             Self::Rotations | Self::Logins => (25, 42),
             Self::TokenRenewals => (30, 54),
             Self::KeptSecrets => (50, 28),
