@@ -3,20 +3,35 @@ http:
   routers:
     openbao:
       rule: Host(`openbao.internal`) # change
-      service: openbao
+      service: openbao-leader-first
   services:
-    openbao:
+    # Routes to the leader, whose reads are fresh. Without a leader, routes to the unsealed nodes, which still serve reads.
+    openbao-leader-first:
+      failover:
+        service: openbao-leader
+        fallback: openbao-unsealed
+    openbao-leader:
       loadBalancer:
         serversTransport: openbao
-        # Keeps requests away from sealed nodes, which return 503. Standbys forward requests that need the leader.
+        # Only the leader returns 200.
+        healthCheck:
+          path: /v1/sys/health
+          interval: 1s
+          timeout: 1s
+        servers: &nodes
+          - url: https://openbao-1.internal:8200 # change
+          - url: https://openbao-2.internal:8200 # change
+          - url: https://openbao-3.internal:8200 # change
+    # As the router's service, it routes to every unsealed node in turn.
+    openbao-unsealed:
+      loadBalancer:
+        serversTransport: openbao
+        # Keeps requests away from sealed nodes, which return 503.
         healthCheck:
           path: /v1/sys/health?standbyok=true
           interval: 1s
           timeout: 1s
-        servers:
-          - url: https://openbao-1.internal:8200 # change
-          - url: https://openbao-2.internal:8200 # change
-          - url: https://openbao-3.internal:8200 # change
+        servers: *nodes
   serversTransports:
     openbao:
       # The CA that issued the node certificates. Without it, every request fails with 500.
@@ -24,6 +39,9 @@ http:
         - /etc/traefik/openbao-ca.crt # change
       forwardingTimeouts:
         dialTimeout: 2s
+        # Close an HTTP/2 connection whose node no longer responds to pings, for example after it lost power.
+        readIdleTimeout: 1s
+        pingTimeout: 3s
 tls:
   certificates:
     - certFile: /etc/traefik/tls.crt # change

@@ -41,7 +41,8 @@ audit "file" "pipe" {{
   }}
 }}
 """
-# Like examples/deploy/haproxy.cfg, but a health check has more time, because strace slows a node down on a busy machine.
+# Round robin, like the backend `unsealed` of examples/deploy/haproxy.cfg. A health check has more time, because strace slows a
+# node down on a busy machine.
 HAPROXY = """
 global
   maxconn 1500
