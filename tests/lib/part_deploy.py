@@ -107,7 +107,7 @@ def _check_node(part: Part, name: str, config: str, work: Path) -> str:
 
 
 def proxies(part: Part) -> None:
-    """Traefik, HAProxy and Envoy with the files in examples/deploy, in front of a cluster that loses two nodes"""
+    """Traefik, HAProxy and Envoy from examples/deploy, as shipped and with round robin, on a cluster that loses its quorum"""
     folder = tools.python_packages(PINNED / "requirements.txt")
     env = {"TRAEFIK": str(folder / "bin" / "traefik"), "ENVOY": str(folder / "envoy" / "_bin" / "envoy")}
     part.check("proxies", [built.programs("chaos", "secrets-api") / "chaos", "proxies", "--writes=60"], env=env)

@@ -5,7 +5,7 @@
 //! | `reads` | read-after-write through another node, the node list and HAProxy |
 //! | `kills` | kills the leader under load and measures write downtime |
 //! | `pauses` | pauses the leader for an election, then resumes it |
-//! | `proxies` | read-after-write through Traefik, HAProxy and Envoy, with one node sealed and another dead |
+//! | `proxies` | read-after-write through Traefik, HAProxy and Envoy, with nodes sealed or dead, and reads without a leader |
 //! | `outage` | takes down all nodes for a minute and counts the requests that clients still send |
 //! | `mixed` | injects faults of every kind |
 //! | `driver` | kills the leader under load from a client in another language |

@@ -33,7 +33,15 @@ pub(crate) struct PlainClient {
 
 impl PlainClient {
     pub(crate) fn new(cluster: &Cluster) -> Result<Self> {
-        let http = http_client(cluster)?;
+        Self::with_http(cluster, http_client(cluster)?)
+    }
+
+    /// Returns a client that opens a new connection for each request, so that a TCP load balancer routes each one.
+    pub(crate) fn without_keep_alive(cluster: &Cluster) -> Result<Self> {
+        Self::with_http(cluster, http_builder(cluster)?.pool_max_idle_per_host(0).build().map_err(setup_error)?)
+    }
+
+    fn with_http(cluster: &Cluster, http: reqwest::Client) -> Result<Self> {
         Ok(Self { http, token: cluster.root_token()?.expose_str()?.to_owned(), nodes: cluster.nodes().collect() })
     }
 
@@ -141,6 +149,11 @@ impl PlainClient {
         request.timeout(POLL_LIMIT).send().await.is_ok_and(|response| response.status() == 200)
     }
 
+    /// Returns `true` if a request to the load balancer reaches a node that claims to be the leader.
+    pub(crate) async fn reaches_leader(&self, url: &str) -> bool {
+        matches!(self.get(url, "sys/health").await, Some((200, _)))
+    }
+
     /// Returns `true` if the node claims to be the leader.
     pub(crate) async fn claims_to_lead(&self, node: NodeId) -> bool {
         self.claim(node).await == Some(true)
@@ -216,11 +229,15 @@ impl PlainClient {
 
 /// Returns an HTTP client that trusts the cluster's CA, and uses neither proxies nor redirects.
 pub(crate) fn http_client(cluster: &Cluster) -> Result<reqwest::Client> {
+    http_builder(cluster)?.build().map_err(setup_error)
+}
+
+fn http_builder(cluster: &Cluster) -> Result<reqwest::ClientBuilder> {
     // reqwest needs a default crypto provider. This fails harmlessly if one is already installed.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let certificate = reqwest::Certificate::from_pem(cluster.ca_pem()?.as_bytes()).map_err(setup_error)?;
     let builder = reqwest::Client::builder().tls_certs_only([certificate]).no_proxy();
-    builder.redirect(reqwest::redirect::Policy::none()).build().map_err(setup_error)
+    Ok(builder.redirect(reqwest::redirect::Policy::none()))
 }
 
 fn setup_error(error: reqwest::Error) -> Error {
