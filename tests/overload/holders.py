@@ -24,13 +24,15 @@ class BaokitKept:
         self._client = Client.from_env(variables(url, mounts="secret,openbao+database:database"), timeout=timeout)
         self._uri = uri
         self._kept: Kept | None = None
-        self.username = ""
-        """Empty unless the value is a database user."""
+        self.usernames: list[str] = []
+        """The database users that it has held, oldest first."""
 
     def read(self) -> None:
         if self._kept is None:
             self._kept = self._client.keep(self._uri)
-        self.username = self._kept.current().value.expose().get("username", "")
+        username = self._kept.current().value.expose().get("username")
+        if username and username not in self.usernames:
+            self.usernames.append(username)
 
 
 class HvacCache(Hvac):
@@ -57,7 +59,7 @@ class HvacUser(Hvac):
 
     def __init__(self, url: str) -> None:
         super().__init__(url)
-        self.username = ""
+        self.usernames: list[str] = []
         self._lease_id = ""
         self._due = 0.0
 
@@ -70,6 +72,6 @@ class HvacUser(Hvac):
             lease = self._client.sys.renew_lease(lease_id)
         else:
             lease = self._client.secrets.database.generate_credentials("app")
-            self.username = lease["data"]["username"]
+            self.usernames.append(lease["data"]["username"])
         self._lease_id = lease["lease_id"]
         self._due = time.monotonic() + lease["lease_duration"] * 2 / 3

@@ -21,8 +21,10 @@ CLIENTS = 25
 CAPACITY = 3
 # The reading threads of each client.
 THREADS = 3
-# The renewals that are due early in the stall of `database_users` can finish too late, even without retries.
-MAX_LOST_USERS = 3
+# A renewal that is due as the stall of `database_users` begins can finish after its lease has expired.
+MAX_LOST_USERS = 1
+# `keep` withholds a user for the last 9 s of its TTL. That affects the renewals that are due in the stall's first 12 s.
+MAX_INTERRUPTED_CLIENTS = 5
 
 # The remaining constants are in seconds.
 # How often an application uses a value that its client holds in memory.
@@ -67,9 +69,11 @@ def database_users(cluster: Cluster, library: type[Replica], token: str) -> Iter
         outcome = _stall(cluster, token, clients, seconds=30, duration=150, period=USER_TTL * 2 / 3, interval=USE_INTERVAL)
         valid_users = postgres.sql("SELECT rolname FROM pg_roles WHERE rolvaliduntil > now()")
 
-    lost = sum(any(call.error for call in calls) for calls in outcome.calls)
-    missing = sum(client.username not in valid_users for client in clients)
+    lost = sum(len(client.usernames) > 1 for client in clients)
+    interrupted = sum(any(call.error for call in calls) for calls in outcome.calls)
+    missing = sum(client.usernames[-1] not in valid_users for client in clients)
     yield Figure(f"{lost} of {CLIENTS} clients lost their user (limit {MAX_LOST_USERS})", lost <= MAX_LOST_USERS)
+    yield Figure(f"{interrupted} had a failed call (limit {MAX_INTERRUPTED_CLIENTS})", interrupted <= MAX_INTERRUPTED_CLIENTS)
     yield Figure(f"{missing} have no valid user in PostgreSQL at the end", not missing)
     yield from outcome.figures(max_failed=45, max_requests=110)
 
