@@ -83,6 +83,15 @@ fn lost_renewal_leaves_time_for_another() {
 }
 
 #[test]
+fn lost_replacement_leaves_time_for_another() {
+    let is_first = Cell::new(true);
+    let is_lost = move |seen: &Seen| seen.target == CREATE && seen.at > SECOND && is_first.take();
+    let server = server_with(move |seen| if is_lost(seen) { LOST } else { Duration::ZERO });
+    server.keep(&hasty_client(&server), ROLE, async |kept| server.stays_valid(kept, 250, 0).await);
+    assert_eq!(server.count(CREATE), 3);
+}
+
+#[test]
 fn repeated_renewal_waits_for_a_slow_server() {
     let server = server_with(|seen| if seen.target == RENEW { 12 * SECOND } else { Duration::ZERO });
     server.keep(&hasty_client(&server), ROLE, async |kept| {
@@ -136,7 +145,7 @@ fn close_cancels_a_renewal_and_revokes_the_lease() {
 #[test]
 fn close_lets_a_creation_finish_and_revokes_its_lease() {
     let server =
-        server_with(|seen| if seen.target == CREATE && seen.at > SECOND { 9 * SECOND } else { Duration::ZERO });
+        server_with(|seen| if seen.target == CREATE && seen.at > SECOND { 5 * SECOND } else { Duration::ZERO });
     server.keep(&hasty_client(&server), ROLE, async |_| wait_for_request(&server, CREATE, 2).await);
     assert_eq!(server.users().len(), 0);
 }

@@ -55,16 +55,18 @@ impl Upkeep {
     }
 
     fn job_deadline(&self, job: &Job, now: Now, limits: JobLimits) -> Duration {
+        // Leave time for a second job before the value expires, in case the first is lost. If that one is slow too, then
+        // so is the server, and ever shorter jobs would all fail.
+        let is_repeated = limits.is_background && self.failure.is_some();
+        let share = self.held.as_ref().filter(|_| !is_repeated).map_or(Duration::MAX, |held| half_of_rest(held, now));
+
         let mut limit = limits.deadline.saturating_sub(now.monotonic);
         // A revocation keeps the client's timeout, because a shutdown may be waiting for it.
         if limits.is_background && !matches!(job, Job::Revoke(_)) {
-            limit = limit.max(BACKGROUND_TIMEOUT);
+            limit = limit.max(BACKGROUND_TIMEOUT.min(share));
         }
-        // Leave time for a second renewal, in case the first is lost. If that one is slow too, then so is the server,
-        // and ever shorter attempts would all fail.
-        let is_repeated = limits.is_background && self.failure.is_some();
-        if let (Job::Renew(_), Some(held), false) = (job, &self.held, is_repeated) {
-            limit = limit.min(renewal_limit(held, now));
+        if matches!(job, Job::Renew(_)) {
+            limit = limit.min(share);
         }
         if self.valid_value(now).is_some() && !self.is_creation(job) {
             limit = limit.min(limits.while_valid);
@@ -133,6 +135,6 @@ impl Upkeep {
 }
 
 /// Returns half of the time for which `held` remains usable.
-fn renewal_limit(held: &HeldValue, now: Now) -> Duration {
+fn half_of_rest(held: &HeldValue, now: Now) -> Duration {
     (held.use_until.monotonic.saturating_sub(now.monotonic) / 2).max(MIN_TTL)
 }
