@@ -91,8 +91,8 @@ pub(crate) enum InitialLimit {
     UntilFallback(Duration),
     /// The operation chose this limit, for example to keep time for checking or repeating the request.
     SetByOperation(Duration),
-    /// Up to 20 s of the read's time, because the previous read got no response. Keeping an attempt open doesn't help
-    /// if its connect limit ends it, or if retries take the bandwidth that its download needs.
+    /// Up to 20 s of the read's time, because the previous read needed all or most of its own. Keeping an attempt open
+    /// doesn't help if its connect limit ends it, or if retries take the bandwidth that its download needs.
     Long,
 }
 
@@ -222,8 +222,8 @@ pub(crate) struct Timeouts {
     /// How far the limits have grown since the last response. It is shared because, in an outage, each probe may come
     /// from a different call, so per-call limits would never grow.
     shared_growth: Growth,
-    /// Whether a read has reached its deadline without a response, and no response has arrived since.
-    has_unanswered_read: bool,
+    /// Whether a read has used up all or most of its time, and no response has arrived since.
+    needs_long_attempt: bool,
     /// Whether the server's queue may be longer than [`silence::COPY_DELAY`]. Every request would then be sent twice,
     /// and the queue would never drain.
     is_congested: bool,
@@ -351,7 +351,7 @@ impl Timeouts {
             self.slow_connect_limit = connect;
         }
         self.shared_growth = Growth::default();
-        self.has_unanswered_read = false;
+        self.needs_long_attempt = false;
         growth.connect = Duration::ZERO;
         growth.short_connects = 0;
     }
@@ -389,13 +389,19 @@ impl Timeouts {
     /// Records that a read, which started at `began`, has failed with `code`.
     pub fn record_failed_read(&mut self, began: Duration, code: Code) {
         let got_no_response = matches!(code, Code::DeadlineExceeded | Code::ServerUnreachable);
-        self.has_unanswered_read |= got_no_response && self.last_expiry > Some(began);
+        self.needs_long_attempt |= got_no_response && self.last_expiry > Some(began);
+    }
+
+    /// Records a read that outlasted its limit, and succeeded with little time to spare. Its latency was capped at that
+    /// limit, so the next read would fall back too early, and then share a slow link with its own fallback.
+    pub fn record_barely_timely_read(&mut self) {
+        self.needs_long_attempt = true;
     }
 
     /// Returns `true` if a read should start with [`InitialLimit::Long`]. Only one read gets `true`, because a node
     /// that hangs looks like a slow link.
     pub fn claim_long_attempt(&mut self) -> bool {
-        std::mem::take(&mut self.has_unanswered_read)
+        std::mem::take(&mut self.needs_long_attempt)
     }
 
     /// Records that every node has just timed out with a short limit. The next request then starts with

@@ -75,8 +75,7 @@ impl RetryingRequest {
         error_response: Option<ErrorClass>,
     ) -> Progress {
         let is_success = error_response.is_none();
-        session.timeouts.record_latency(&self.spec, self.attempt_duration(now), now);
-        session.timeouts.record_queue_time(&self.spec, now.saturating_sub(self.sent));
+        self.record_duration(session, now);
         let freshness = self.record_index(session, &response, is_success);
         self.routing.record_response(session, now, &self.spec, self.node, freshness, is_success);
         self.is_current = freshness == Some(Freshness::Fresh);

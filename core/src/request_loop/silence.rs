@@ -95,7 +95,7 @@ impl RetryingRequest {
         !other_node_can_serve
     }
 
-    fn latest_retry(&self) -> Duration {
+    pub(super) fn latest_retry(&self) -> Duration {
         latest_retry(self.first_sent.unwrap_or(self.sent), self.sent, self.deadline)
     }
 

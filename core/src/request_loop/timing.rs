@@ -56,6 +56,17 @@ impl RetryingRequest {
         session.timeouts.record_response(&mut self.growth, elapsed);
     }
 
+    /// Records how long the server took to execute the last attempt.
+    pub(super) fn record_duration(&self, session: &mut Session, now: Duration) {
+        let elapsed = now.saturating_sub(self.sent);
+        session.timeouts.record_latency(&self.spec, self.attempt_duration(now), now);
+        session.timeouts.record_queue_time(&self.spec, elapsed);
+        let outlasted_limit = elapsed > self.limits.attempt;
+        if outlasted_limit && now > self.latest_retry() && self.spec.is_read() && session.nodes.len() == 1 {
+            session.timeouts.record_barely_timely_read();
+        }
+    }
+
     /// Handles an attempt that got no response.
     pub(super) fn on_transport_failure(
         &mut self,
