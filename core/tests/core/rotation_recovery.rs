@@ -5,7 +5,7 @@
 use baokit_core::{Apply, Code};
 use serde_json::{Value, json};
 
-use crate::rotation::bao::{Bao, Database, LEASE, PASSWORD, SECRET, code, is_write};
+use crate::rotation::bao::{Bao, Database, LEASE, PASSWORD, SECRET, after_each_step, code, is_write};
 use crate::rotation::target::{Failure, Kind, Target};
 
 const STAGE: &str = "secret/data/app.baokit-stage";
@@ -39,6 +39,42 @@ fn stage_in_the_first_format_resumes_with_or_without_its_record() {
             (bao.password().as_str(), database.password().as_str(), bao.has_stage()),
             ("staged", "staged", false)
         );
+    }
+}
+
+/// Checks the fields that version 0.6 requires. It ignores all others.
+fn assert_has_first_format(bao: &Bao) {
+    if let Some(record) = bao.custom().get("baokit_rotation") {
+        let record: Value = serde_json::from_str(record).unwrap();
+        assert!(["op", "by"].iter().all(|name| record[name].is_string()), "{record}");
+        assert!(["base", "until", "of"].iter().all(|name| record[name].is_u64()), "{record}");
+        assert!(["begun", "finished", "abandoned", "unclear"].iter().any(|phase| record["phase"] == *phase));
+        assert!(record["applied"].is_boolean(), "{record}");
+        assert!(serde_json::from_value::<Vec<u16>>(record["marks"].clone()).unwrap().len() <= 16);
+    }
+    let stage = stage(bao);
+    assert!(stage.is_null() || (stage["operation_id"].is_string() && stage["value"].is_string()));
+}
+
+#[test]
+fn records_and_stages_keep_the_first_format_at_every_step() {
+    for failing in [&[][..], &["test"], &["test", "undo"]] {
+        after_each_step(|step| {
+            let (bao, database, client) = Bao::with_database();
+            let rotation = client.rotation();
+            database.fails(failing);
+            bao.kill_after(step, client.rotate_applied(PASSWORD, &rotation, &database));
+            assert_has_first_format(&bao);
+            bao.wait(LEASE);
+            let resumed = client.resume_rotation(rotation.operation_id());
+            bao.kill_after(step, client.rotate_applied(PASSWORD, &resumed, &database));
+            assert_has_first_format(&bao);
+            bao.wait(LEASE);
+            database.fails(&[]);
+            let is_over = bao.kill_after(step, client.rotate_applied(PASSWORD, &client.rotation(), &database));
+            assert_has_first_format(&bao);
+            is_over.is_some()
+        });
     }
 }
 
