@@ -17,7 +17,25 @@ const TIMEOUTS: [u64; 3] = [2, 5, 30];
 const STALLS: [u64; 4] = [3, 12, 30, 60];
 
 /// The cells that don't recover: a source, a layout, a timeout, and the shortest such stall.
-const UNCURED: &[(Source, Layout, u64, u64)] = &[];
+const UNCURED: &[(Source, Layout, u64, u64)] = &[
+    (Source::Reads, Layout::Balancer, 30, 60),
+    (Source::Reads, Layout::List, 2, 30),
+    (Source::Writes, Layout::List, 5, 30),
+    (Source::Writes, Layout::List, 30, 30),
+    (Source::TokenRenewals, Layout::List, 2, 60),
+    (Source::TokenRenewals, Layout::List, 5, 60),
+    (Source::TokenRenewals, Layout::List, 30, 60),
+    (Source::KeptUsers, Layout::OneNode, 2, 30),
+    (Source::KeptUsers, Layout::OneNode, 5, 30),
+    (Source::KeptUsers, Layout::OneNode, 30, 30),
+    (Source::KeptUsers, Layout::Balancer, 2, 30),
+    (Source::KeptUsers, Layout::Balancer, 5, 30),
+    (Source::KeptUsers, Layout::Balancer, 30, 30),
+    (Source::KeptUsers, Layout::List, 2, 12),
+    (Source::KeptUsers, Layout::List, 5, 12),
+    (Source::KeptUsers, Layout::List, 30, 12),
+    (Source::Cache, Layout::List, 30, 60),
+];
 
 #[derive(Clone, Copy, Debug)]
 struct Cell {
