@@ -218,9 +218,10 @@ test("a scheduled rotation creates one version, and rejects bad periods and resu
   const { client } = inMemory();
   for (const ifOlderThan of [-1, NaN, true, "30d"]) assert.throws(() => client.rotation({ ifOlderThan }), { code: "INVALID_VALUE" });
   const daily = client.rotation({ ifOlderThan: 86_400 });
-  const rotate = (create) => client.rotateApplied(SECRET, daily, { create, apply() {}, test() {}, undo() {} });
+  const rotate = (create, on = client) => on.rotateApplied(SECRET, daily, { create, apply() {}, test() {}, undo() {} });
   for (const [created, code] of [[undefined, "ROTATION_FAILED"], [{ key: bytes(MARKER) }, "ROTATION_FAILED"], [MARKER, "INVALID_VALUE"]]) {
-    const error = await rotate(() => created).catch((error) => error);
+    // Each failure has its own server, because a failure pauses the schedule.
+    const error = await rotate(() => created, inMemory().client).catch((error) => error);
     assert.equal(error.code, code);
     assert.doesNotMatch(inspect(error), /marker/);
   }
