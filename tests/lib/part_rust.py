@@ -169,7 +169,8 @@ def simulation(part: Part) -> None:
     part.check("kept credentials", [*command, "3000", "--leases"], expect=says("3000 seeds, 0 violations"), env=env)
     part.check("slow links", [*command, "1000", "--slow"], expect=says("1000 seeds, 0 violations"), env=env)
     part.check("overload", [*command, "100", "--overload"], expect=says("100 seeds, 0 violations"), env=env)
-    part.check("recovery from stalls", [*command[:-1], "--stalls"], expect=says(" 0 unexpected"), env=env)
+    matrix = [*command[:-1], "--stalls"]
+    part.check("recovery from stalls", matrix, expect=says("324 cells, 32 uncured, 0 unexpected"), env=env)
     search = [*command[:-1], "--exhaustive=1"]
     part.check("every placement of one fault", search, env=env)
     # Each rule stops at the first seed that notices it.
