@@ -35,7 +35,7 @@ def _import_for_native_module():
     import difflib
     import logging
 
-    from . import _coroutine, _file, _lists, _observer, _settings, _shield, _steps, _token, _values
+    from . import _claims, _coroutine, _file, _lists, _observer, _settings, _shield, _steps, _token, _values
 
 
 TYPE_CHECKING = False  # As typing has it, which takes long to import.
