@@ -93,7 +93,8 @@ impl HealthSearch {
         let Some(leader) = last_leader.filter(|leader| session.nodes.is_healthy(*leader)) else {
             return (nodes, session.nodes.len());
         };
-        nodes.sort_by_key(|node| *node != leader);
+        nodes.retain(|node| *node != leader);
+        nodes.insert(0, leader);
         (nodes, 1)
     }
 

@@ -202,6 +202,8 @@ fn registry_remap_flags(home: &Path) -> Vec<String> {
 fn optimize(root: &Path, module: &Path) -> Result<()> {
     let mut command = Command::new("node");
     command.arg(tool(root, "binaryen/bin/wasm-opt")?).args(FEATURES).arg("-Oz");
+    // Inlining the functions that have one caller makes the module smaller, but it then compresses worse.
+    command.args(["--one-caller-inline-max-function-size", "0"]);
     run(command.arg(module).arg("-o").arg(module))
 }
 

@@ -4,9 +4,10 @@ use std::io::{Read, Write};
 
 use baokit_core::Code;
 use baokit_core::sys::{SnapshotInfo, SnapshotVerifier};
-use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
+use flate2::{Compression, Crc, GzBuilder};
+use sha2::{Digest, Sha256};
 
 use crate::scenario::{SNAPSHOT, World, raw};
 
@@ -56,6 +57,52 @@ fn complete_snapshot_is_accepted_in_pieces_of_any_size() {
         }
     }
     assert_eq!(verify(&repack(false, |_| ()), 100).unwrap().created, 7);
+}
+
+#[test]
+fn optional_fields_of_the_gzip_header_are_accepted_and_checked() {
+    let with_header = |header: GzBuilder| {
+        let mut encoder = header.write(Vec::new(), Compression::fast());
+        std::io::copy(&mut GzDecoder::new(SNAPSHOT), &mut encoder).unwrap();
+        encoder.finish().unwrap()
+    };
+    let with_checksum = |error: u8| {
+        let mut header = SNAPSHOT[..10].to_vec();
+        header[3] |= 2;
+        let mut crc = Crc::new();
+        crc.update(&header);
+        let [low, high, ..] = crc.sum().to_le_bytes();
+        [&header, &[low ^ error, high][..], &SNAPSHOT[10..]].concat()
+    };
+    let cases = [
+        (with_header(GzBuilder::new().filename("n".repeat(511))), true),
+        (with_header(GzBuilder::new().filename("n".repeat(512))), false),
+        (with_header(GzBuilder::new().extra(vec![0; 65_535]).filename("raft.tar").comment("daily")), true),
+        (with_checksum(0), true),
+        (with_checksum(1), false),
+        ([&SNAPSHOT[..3], &[0x20], &SNAPSHOT[4..]].concat(), false),
+    ];
+    for (index, (snapshot, is_valid)) in cases.into_iter().enumerate() {
+        for piece in [1, usize::MAX] {
+            assert_eq!(verify(&snapshot, piece).is_ok(), is_valid, "case {index}");
+        }
+    }
+}
+
+#[test]
+fn state_larger_than_the_deflate_window_is_verified() {
+    let state: Vec<u8> = (0..200_000_u32).flat_map(|number| (number / 50).to_le_bytes()).collect();
+    let snapshot = repack(false, |files| {
+        let line = |(name, content): &(String, Vec<u8>)| {
+            let hash: Vec<_> = Sha256::digest(content).iter().map(|byte| format!("{byte:02x}")).collect();
+            format!("{}  {name}\n", hash.concat())
+        };
+        files[1].1 = state;
+        files[2].1 = (line(&files[0]) + &line(&files[1])).into_bytes();
+    });
+    for piece in [1, 511, usize::MAX] {
+        verify(&snapshot, piece).unwrap();
+    }
 }
 
 #[test]
