@@ -314,7 +314,7 @@ def test_api_rejects_a_shared_client_of_another_namespace(clients: dict[str, Env
     os.environ.update(clients["acme"])
     set_shared_client(AsyncClient.from_env(clients["globex"]))
     with pytest.raises(BaokitError, match="differs between env and the client"):
-        SecretsApi.from_env(clients["acme"])
+        SecretsApi.from_env(dict(os.environ))
 
 
 def test_service_of_a_temporary_environment_serves_no_other_tenant(clients: dict[str, Env]) -> None:
