@@ -127,6 +127,11 @@ const HISTORIES: &str = "
     x commits 1, o read fresh=0, o sends token, o sends*5, o -> 1
     x commits 1, o read fresh=2, o sends token, o sends, o -> 1
     x commits 1, o read fresh=2, o sends token, o sends*2, o -> 1 | never-settles
+    // A load balancer in front of 2.6 may pick a standby for every probe until the deadline. That has its own name.
+    before 2.7, x commits 1, o read fresh=0, o seeks*3, o -> STALE_READ | missed-leader
+    before 2.7, x commits 1, o read fresh=0, o seeks*3 node=1, o -> STALE_READ | no-agreement
+    before 2.7, x commits 1, o read fresh=0, o seeks, o sends, o -> STALE_READ | no-agreement
+    x commits 1, o read fresh=0, o seeks*3, o -> STALE_READ | no-agreement
     // Versions beyond the limit are pruned.
     x limits 1, x commits 1 2, a read -> 2, b read 1 -> VERSION_NOT_FOUND
     x limits 1, x commits 1 2, a read -> 2, b read 2 -> VERSION_NOT_FOUND | stale-read
@@ -301,8 +306,6 @@ fn checker_finds_expected_violations_in_sample_histories() {
     covered.extend(["dead-connection", "needless-wait", "needless-replacement"]);
     // So do the slow and overload workloads.
     covered.extend(["slow-failure", "slow-to-adapt", "overload-failure", "added-load"]);
-    // A seed in seeds.rs shows this one.
-    covered.insert("missed-leader");
     assert_eq!(covered, checker::table().map(|(name, ..)| name).collect());
 }
 

@@ -24,6 +24,7 @@
 //! | `a tries lost`, `a tries throttled wait=900` | a forwarded read with this [ending](ending), then a pause |
 //! | `a gets 1`, `a gets 1 deposed` | a plain read served with the state after entry 1, by a standby or a deposed leader |
 //! | `a wraps`, `a probes leads node=0` | a wrapped read, and a health check |
+//! | `a seeks` | the probe with which a strong read searches for the leader |
 //! | `at the leader` | the first client reads at the leader, with a timeout of 30 s |
 //! | `10 ms`, `before 2.7` | time passes; servers send no index |
 
@@ -280,6 +281,7 @@ impl TestHistory {
         let request_line = match (verb, words.number()) {
             ("sends", _) => String::new(),
             ("probes", _) => "GET /v1/sys/health".to_owned(),
+            ("seeks", _) => "POST /v1/sys/wrapping/wrap".to_owned(),
             ("looks", Some(version)) => format!("GET /v1/secret/data/k1?version={version}"),
             ("looks", None) => format!("GET /v1/secret/metadata/{}", words.key),
             _ => format!("GET /v1/secret/data/{}", words.key),
@@ -349,7 +351,7 @@ impl TestHistory {
                 self.enter(op, Sent { record, length: self.log.len(), ..Sent::default() }, effect);
             }
             "refused" => self.history.sent.last_mut().unwrap().refused = true,
-            "sends" | "looks" | "tries" | "gets" | "wraps" | "probes" => self.request(op, verb, words),
+            "sends" | "looks" | "tries" | "gets" | "wraps" | "probes" | "seeks" => self.request(op, verb, words),
             "hears" | "mishears" => {
                 for entry in words.numbers.iter().map(|entry| *entry as usize) {
                     let Effect::Wrote { version, .. } = self.log[entry].effect else {

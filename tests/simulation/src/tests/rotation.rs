@@ -196,7 +196,13 @@ fn abandoned_rotation_creates_at_most_one_version() {
         let mut taken_up = 0;
         for poll in 2.. {
             let end = play(Case { dropped_at: Some(poll), is_abandoned: true, ..case });
-            assert!(is_rotated(&end.last, None), "{case:?} {poll} {:?}", end.last);
+            if matches!(end.last, Outcome::Failed("CAS_CONFLICT", _)) {
+                // A call with its own value reports that it has published the staged one instead.
+                assert!(case.given && case.applied, "{case:?} {poll}");
+                assert_eq!(end.versions, 1, "{case:?} {poll}");
+            } else {
+                assert!(is_rotated(&end.last, None), "{case:?} {poll} {:?}", end.last);
+            }
             // Either the next rotation finishes this one under its ID, or it adds a version under a new ID.
             taken_up += usize::from(end.versions == 1);
             assert!((1..=2).contains(&end.versions) && end.own <= 1, "{case:?} {poll}");

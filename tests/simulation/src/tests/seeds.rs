@@ -82,13 +82,6 @@ fn deposed_leader_does_not_decide_a_strong_read() {
     }
 }
 
-/// In this run, a load balancer in front of 2.6 picks a standby for every probe until the deadline.
-#[test]
-fn probes_that_miss_the_leader_are_reported() {
-    let violations = run(861_012_970, &Plan::default()).violations;
-    assert!(matches!(violations[..], [("missed-leader", _)]), "{violations:?}");
-}
-
 /// In this run, the token lookup before a new lease overtakes another call's renewal of the token.
 #[test]
 fn new_lease_accounts_for_concurrent_token_renewal() {
