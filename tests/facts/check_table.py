@@ -4,6 +4,7 @@ import base64
 import json
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
@@ -25,7 +26,17 @@ class Runner:
         self._cluster_id = str(cluster.request("sys/health")["cluster_id"])
         self._last_index = 0
 
-    def run(self, step: Json) -> str | None:
+    def check(self, fact: Json) -> list[str]:
+        """Runs the fact's steps, and returns how their responses differ from the expected ones."""
+        steps = fact["steps"]
+        if fact.get("concurrent"):
+            with ThreadPoolExecutor(len(steps)) as pool:
+                differences = list(pool.map(self._run, steps))
+        else:
+            differences = [self._run(step) for step in steps]
+        return [difference for difference in differences if difference]
+
+    def _run(self, step: Json) -> str | None:
         """Returns how the response differs from the expected one, or `None` if it doesn't."""
         if "do" in step:
             self._cluster.apply(step["do"])
@@ -48,6 +59,7 @@ class Runner:
     def _headers(self, step: Json) -> dict[str, str]:
         options = {
             "wrap": ("X-Vault-Wrap-TTL", "600s"),
+            "namespace": ("X-Vault-Namespace", "team"),
             "forward": ("X-Vault-Inconsistent", "forward-active-node"),
             "last-index": index_header(self._cluster_id, self._last_index),
             "future-index": index_header(self._cluster_id, FUTURE_INDEX),
@@ -105,7 +117,7 @@ def main(version: str) -> int:
             if "not_run" in fact:
                 verdict, details = "not run", [fact["not_run"]]
             else:
-                details = [difference for step in fact["steps"] if (difference := runner.run(step))]
+                details = runner.check(fact)
                 verdict = "FALSE" if details else "true"
             counts[verdict] += 1
             print(f"{verdict}: {fact['fact']}", *details, sep="\n    ", flush=True)

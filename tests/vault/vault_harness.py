@@ -31,10 +31,12 @@ class Server:
 
     url: str
 
-    def send(self, method: str, target: str, body: object = None, token: str = "root") -> tuple[int, Any]:
+    def send(self, method: str, target: str, body: object = None, token: str = "root", *, wrap: bool = False) -> tuple[int, Any]:
         connection = http.client.HTTPConnection(self.url.removeprefix("http://"), timeout=PATIENCE)
         kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
         headers = {"X-Vault-Token": token, "Content-Type": kind}
+        if wrap:
+            headers["X-Vault-Wrap-TTL"] = "600s"
         try:
             connection.request(method, target, None if body is None else json.dumps(body), headers)
             response = connection.getresponse()
