@@ -115,6 +115,33 @@ fn host_that_cannot_reconnect_backs_off_and_drops_the_requirement_before_the_dea
 }
 
 #[test]
+fn slow_rejections_leave_time_for_an_attempt_without_the_requirement() {
+    let mut cluster = balancer(&[CURRENT], &[CUT_OFF]);
+    let world = World::slow(move |seen| {
+        let is_fallback = seen.at > SECOND && seen.target != STATUS;
+        (if is_fallback { SECOND / 3 } else { Duration::ZERO }, cluster(seen))
+    });
+    let client = warm(&world, None);
+    assert_eq!(world.run(client.timeout(4 * SECOND).read(URI)).unwrap().version(), 1);
+}
+
+#[test]
+fn requirement_expires_with_the_queries() {
+    let mut cluster = balancer(&[CURRENT], &[CURRENT]);
+    let world = World::of_closing_connections(move |seen| match seen.at.as_secs() {
+        60.. if is_forwarded(seen) => scenario::errors(500, "local node not active but active cluster node not found"),
+        60.. => at_index(secret(1), "c", CURRENT.index),
+        _ => cluster(seen),
+    });
+    let client = warm(&world, None);
+    world.run(client.read(URI)).unwrap();
+    world.pass(60);
+    world.forget();
+    world.run(client.read(format!("{URI}/other"))).unwrap();
+    assert_eq!(fallbacks(&world)[0].header("x-vault-inconsistent"), Some("forward-active-node"));
+}
+
+#[test]
 fn queries_stop_at_the_first_standby_without_a_raft_index() {
     let world = World::of_closing_connections(|seen| match seen.target.as_str() {
         STATUS => scenario::standby_status(),

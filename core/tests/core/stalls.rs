@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use baokit_core::config::CacheConfig;
 use baokit_core::http::{FailureKind, Method};
-use baokit_core::{Client, Code, Host, ReadOptions};
+use baokit_core::{Client, Code, Host, ReadOptions, SecretValue};
 use futures_util::future::join;
 
-use crate::scenario::{Reply, SECOND, World, json, leader_status, nothing, secret, wrap_info, written};
+use crate::scenario::{EPOCH, Reply, SECOND, World, holding, json, leader_status, nothing, secret, wrap_info, written};
 use crate::slow_servers::{URI, scripted, send_times, write};
 
 fn api_client(world: &World, timeout: u32) -> Client<World> {
@@ -54,6 +54,20 @@ fn probe_that_hangs_at_one_listed_node_leaves_time_for_another() {
 }
 
 #[test]
+fn change_that_cannot_be_repeated_leaves_time_for_its_check() {
+    let world = World::wrapping(|seen| match seen.method {
+        Method::Post => Reply::Never,
+        _ if seen.at < SECOND => secret(1),
+        _ => holding(2, "new", EPOCH),
+    });
+    let (world, client) = world.with_status(leader_status).and_client(1);
+    world.run(client.read(URI)).unwrap();
+    let data = SecretValue::from(serde_json::json!({"token": "new"}));
+    let written = world.run(client.timeout(15 * SECOND).kv2_write("secret", "app", &data, None));
+    assert_eq!((written.unwrap().version(), world.elapsed().as_secs()), (2, 10));
+}
+
+#[test]
 fn call_after_a_lost_request_succeeds_immediately() {
     let (world, client) = scripted([(0, Reply::Never), (0, written(2))]).with_status(leader_status).and_client(1);
     let client = client.timeout(10 * SECOND);
@@ -69,6 +83,15 @@ fn client_that_had_to_send_a_copy_sends_none_until_a_response_is_quick() {
     let (world, client) = scripted(replies).with_status(leader_status).and_client(1);
     let times = [(); 6].map(|()| times_of(&world, write(&client)));
     assert_eq!(times, [&[0, 20][..], &[0], &[0], &[0], &[0], &[0, 20]]);
+}
+
+#[test]
+fn quick_status_response_does_not_show_that_the_queue_has_drained() {
+    let (world, client) =
+        scripted([(25, written(2)), (0, Reply::Never), (0, json(200, "{}"))]).with_status(leader_status).and_client(1);
+    assert_eq!(times_of(&world, write(&client)), [0, 20]);
+    world.run(client.request("GET", "sys/seal-status", None)).unwrap();
+    assert_eq!(times_of(&world, write(&client)), [0]);
 }
 
 #[test]
@@ -98,6 +121,14 @@ fn secrets_api_gets_no_copy_in_twenty_seconds_unless_the_timeout_is_shorter() {
         assert_eq!(times_of(&world, client.read(URI)), [0]);
         assert_eq!(times_of(&world, api_client(&world, 20).read(URI))[..2], [0, 5]);
     }
+}
+
+#[test]
+fn secrets_api_with_several_addresses_fails_over_quickly() {
+    let world = scripted([]);
+    let settings = World::settings(1).secrets_api("https://one.example");
+    let client = world.client(settings.urls(["https://one.example", "https://two.example"]));
+    assert_eq!(times_of(&world, client.read(URI))[..2], [0, 1]);
 }
 
 #[test]

@@ -76,10 +76,14 @@ fn job_without_a_response_pauses_as_long_as_it_took_but_refresh_does_not_wait() 
 
 #[test]
 fn lost_renewal_leaves_time_for_another() {
-    let is_first = Cell::new(true);
-    let server = server_with(move |seen| if seen.target == RENEW && is_first.take() { LOST } else { Duration::ZERO });
-    server.keep(&hasty_client(&server), ROLE, async |kept| server.stays_valid(kept, 100, 0).await);
-    assert_eq!(server.count(CREATE), 1);
+    for timeout in [2, 90] {
+        let is_first = Cell::new(true);
+        let is_lost = move |seen: &Seen| seen.target == RENEW && is_first.take();
+        let server = server_with(move |seen| if is_lost(seen) { LOST } else { Duration::ZERO });
+        let client = server.world.client(server.login(json!({"token_ttl": 3600})).deadline(timeout * SECOND));
+        server.keep(&client, ROLE, async |kept| server.stays_valid(kept, 100, 0).await);
+        assert_eq!(server.count(CREATE), 1, "timeout {timeout}");
+    }
 }
 
 #[test]
@@ -127,6 +131,8 @@ fn job_that_was_lost_in_a_short_freeze_is_repeated_before_keep_returns() {
         let client = hasty_client(&server);
         server.keep(&client, SECRET, async |_| {
             wait_for_request(&server, "/v1/secret/data/app", 2).await;
+            // A liveness query succeeds meanwhile, so the request itself would keep waiting.
+            server.world.sleep(SECOND).await;
             server.admin("POST", "secret/data/app", json!({"data": {"key": "two"}}));
             server.world.clock().pass(server.world.elapsed() + freeze * SECOND);
             assert_eq!(key(&client.keep(SECRET).await.unwrap()), "two", "after {freeze} s");
@@ -140,6 +146,13 @@ fn close_cancels_a_renewal_and_revokes_the_lease() {
     server.keep(&hasty_client(&server), ROLE, async |_| wait_for_request(&server, RENEW, 1).await);
     assert!(server.world.elapsed() < times(&server, RENEW)[0] + SECOND);
     assert_eq!((server.users(), server.world.notices()), (vec![], vec![]));
+}
+
+#[test]
+fn lost_revocation_ends_with_the_timeout_of_the_client() {
+    let server = server_with(|seen| if seen.target.contains("revoke") { LOST } else { Duration::ZERO });
+    server.keep(&hasty_client(&server), ROLE, async |_| {});
+    assert!(server.world.elapsed() < 5 * SECOND, "{:?}", server.world.elapsed());
 }
 
 #[test]
