@@ -22,6 +22,9 @@ pub(crate) enum Balancing {
     PerConnection,
     /// For each request, like Traefik or HAProxy in HTTP mode. Other traffic makes the choice look random.
     PerRequest,
+    /// For each request, in strict rotation, as for a proxy's only client. A call that repeats as many requests as there
+    /// are nodes sends each of them to the same node every time.
+    RoundRobin,
 }
 
 #[derive(Default)]
@@ -59,18 +62,23 @@ pub(crate) fn choose(world: &World, client: ClientId) -> Option<usize> {
         cluster.node(*node_id).is_some_and(|node| node.process != ProcessState::Down && !node.unreachable)
     };
     let up: Vec<_> = (0..cluster.nodes.len()).filter(is_up).collect();
-    if world.profile.balancing == Balancing::PerRequest {
-        return world.draw(|random| random.pick(&up).copied());
+    match world.profile.balancing {
+        Balancing::PerRequest => world.draw(|random| random.pick(&up).copied()),
+        Balancing::RoundRobin => world.state_of(client, |state| take_turn(&mut state.balanced_requests, &up))?,
+        Balancing::PerConnection => {
+            let kept = world.state_of(client, |state| state.connection).flatten().filter(is_up);
+            let chosen = kept.or_else(|| take_turn(&mut world.balancer.borrow_mut().connections, &up));
+            world.state_of(client, |state| state.connection = chosen);
+            chosen
+        }
     }
-    let kept = world.state_of(client, |state| state.connection).flatten().filter(is_up);
-    let chosen = kept.or_else(|| {
-        let mut balancer = world.balancer.borrow_mut();
-        let turn = balancer.connections;
-        balancer.connections = turn.wrapping_add(1);
-        up.get(turn.checked_rem(up.len())?).copied()
-    });
-    world.state_of(client, |state| state.connection = chosen);
-    chosen
+}
+
+/// Returns the next of `nodes` in rotation, and counts that turn.
+fn take_turn(turns: &mut usize, nodes: &[usize]) -> Option<usize> {
+    let turn = *turns;
+    *turns = turn.wrapping_add(1);
+    nodes.get(turn.checked_rem(nodes.len())?).copied()
 }
 
 /// Awaits a node's response. Returns `None` if the load balancer restarts first.

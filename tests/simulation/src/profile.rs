@@ -75,6 +75,13 @@ impl Profile {
             let one_of = |random: &mut Random, seconds: &[u64]| random.pick(seconds).copied().unwrap_or_default();
             (one_of(&mut aside, &[1, 5, 20]), one_of(&mut aside, &[0, 10]))
         });
+        let routes_requests = aside.chance(0.5);
+        let may_patch = aside.chance(0.5);
+        let balancing = match (routes_requests, aside.chance(0.4)) {
+            (true, true) => Balancing::RoundRobin,
+            (true, false) => Balancing::PerRequest,
+            (false, _) => Balancing::PerConnection,
+        };
         Self {
             era,
             nodes,
@@ -88,8 +95,8 @@ impl Profile {
             rotates,
             external: random.chance(0.15),
             lingers: rotates && random.chance(0.25),
-            balancing: if aside.chance(0.5) { Balancing::PerRequest } else { Balancing::PerConnection },
-            may_patch: aside.chance(0.5),
+            balancing,
+            may_patch,
         }
     }
 

@@ -28,6 +28,8 @@ pub(crate) struct ClientState {
     pub(crate) token: Option<(String, Duration)>,
     /// The node behind the client's load balancer connection, or `None` if there is no open connection.
     pub(crate) connection: Option<usize>,
+    /// How many of the client's requests a round-robin load balancer has routed.
+    pub(crate) balanced_requests: usize,
     /// The extra time that responses take to reach the client's reads, so that other clients' changes overlap them.
     pub(crate) latency: Duration,
     /// The offset of the client's wall clock, in seconds.
