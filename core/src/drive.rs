@@ -18,13 +18,12 @@ use futures_util::future::Either;
 
 use crate::call::ServerResponse;
 use crate::error::Result;
-use crate::host::{Host, Notice, Now, Signal, is_worker};
+use crate::host::{Host, Notice, Now, Platform, Signal};
 use crate::http::{Failure, FailureKind, Request};
 use crate::observe::{ActiveAttempt, ActiveOperation, Initiator, QueryLog, Recorder};
 use crate::request_loop::{CallState, Input, SilenceStep, Step};
 use crate::session::Session;
 use crate::shared_request::Waiter;
-use crate::timeouts::silence::QUERY_DELAY;
 use attempt::{ConnectionGuard, KeptAttempt, OpenAttempt, OwnQuery, SendResult, Tracker};
 use dpop::{ClockSkew, Sending};
 pub(crate) use race::race;
@@ -34,6 +33,8 @@ use turn::QueueGuard;
 #[derive(Debug)]
 pub(crate) struct SharedSession {
     session: Mutex<Session>,
+    /// The session's platform, which can be read without the lock.
+    pub platform: Platform,
     pub closed: Signal,
     pub recorder: Recorder,
     hides_names: AtomicBool,
@@ -46,6 +47,7 @@ pub(crate) struct SharedSession {
 impl SharedSession {
     pub fn new(session: Session) -> Self {
         Self {
+            platform: session.platform,
             session: Mutex::new(session),
             closed: Signal::default(),
             recorder: Recorder::default(),
@@ -169,7 +171,7 @@ impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a
             let step = self.run.step(session, now, input);
             // Don't queue or coalesce requests on Cloudflare Workers. A task can be terminated there without releasing
             // its slot in the queue.
-            if !is_worker(self.host) {
+            if !self.shared.platform.is_worker {
                 self.turn.claim(session, self.run, &step, now.monotonic, self.host.wakes_across_tasks());
             }
             step
@@ -200,9 +202,6 @@ impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a
     async fn send(&mut self, mut request: Request, now: Duration, limit: Duration) -> Outcome<'a, H, F> {
         let Self { host, shared, .. } = *self;
         let deadline = self.run.request.deadline;
-        // Cloudflare Workers limit the number of requests, and a Secrets API has no status endpoint.
-        let is_for_secrets_api = self.run.is_for_secrets_api();
-        let sends_queries = !is_worker(host) && !is_for_secrets_api;
         let attempt = if self.turn.must_wait() {
             let Some(flight) = Box::pin(self.turn.wait(host, deadline)).await else { return self.replan() };
             OpenAttempt::Joined(flight)
@@ -213,19 +212,14 @@ impl<'a, H: Host, S: Fn(Request) -> F, F: Future<Output = SendResult>> Driver<'a
             let login = self.login_span.as_deref();
             let span = ActiveAttempt::start(host, &shared.recorder, login, &mut request, self.run.resend_count(), now);
             let mut tracker = Tracker { span, flight: self.turn.take_flight() };
-            let first_wait = if sends_queries { limit.min(QUERY_DELAY) } else { limit };
-            let attempt = match dpop::send(host, &shared.clock_skew, &self.send, request, first_wait, deadline).await {
+            let first_wait = self.run.first_wait(shared.platform, limit);
+            match dpop::send(host, &shared.clock_skew, &self.send, request, first_wait, deadline).await {
                 Sending::Finished(result) => {
                     tracker.finish(&result);
                     return Outcome::Input(result.map_or_else(Input::Failed, Input::Response));
                 }
                 Sending::Unanswered(response) => OpenAttempt::Sent(response, Box::new(tracker)),
-            };
-            // Without a query, only a Secrets API counts as alive.
-            if !sends_queries && !is_for_secrets_api {
-                return Outcome::TimedOut(attempt, limit);
             }
-            attempt
         };
         Box::pin(self.wait_for_response(attempt, now, limit)).await
     }

@@ -1,6 +1,7 @@
 //! The interface between the core and its host, which provides I/O and time.
 
 mod notice;
+mod platform;
 mod signal;
 
 use std::future::{Future, poll_fn};
@@ -16,6 +17,7 @@ use crate::http::{Failure, FailureKind, Request, Response};
 use crate::identity::{AwsCredentials, IdentityRequest};
 use crate::observe::{Attempt, Outcome};
 pub use notice::Notice;
+pub(crate) use platform::Platform;
 pub(crate) use signal::{SIGNAL_POLL_INTERVAL, Signal};
 
 /// The I/O that the core needs: clocks, randomness and an HTTP transport.
@@ -176,12 +178,6 @@ pub trait Host {
     fn wakes_across_tasks(&self) -> bool {
         true
     }
-}
-
-/// Returns `true` for a host like Cloudflare Workers. A task there may send only a few requests, and can be stopped
-/// without being dropped.
-pub(crate) fn is_worker(host: &impl Host) -> bool {
-    host.limits_connections() && !host.wakes_across_tasks()
 }
 
 /// A reading of the host's two clocks.

@@ -35,7 +35,7 @@ use crate::config::{DAY, Settings};
 use crate::drive::SharedSession;
 use crate::error::{Code, Error, Result};
 use crate::expiry::Expiry;
-use crate::host::{Host, Notice, is_worker};
+use crate::host::{Host, Notice, Platform};
 use crate::jitter::Jitter;
 use crate::session::Session;
 use crate::session::cache::ReadId;
@@ -88,7 +88,7 @@ impl<H: Host> Client<H> {
     #[must_use]
     pub fn new(host: H, mut settings: Settings) -> Self {
         let credential = settings.take_credential();
-        let session = Session::new(&settings, credential).for_host(&host);
+        let session = Session::new(&settings, credential, Platform::of(&host));
         Self {
             host,
             shared: Arc::new(SharedSession::new(session)),
@@ -193,7 +193,7 @@ impl<H: Host> Client<H> {
     /// Returns `None` on Cloudflare Workers, so no limit applies there. If an HTTP client disconnects from a Worker,
     /// the future that serves it is neither polled nor dropped, and would hold its slot forever.
     fn queue_for_slot(&self, slots: &Arc<Semaphore>) -> Option<Slot> {
-        (!is_worker(&self.host)).then(|| slots.queue())
+        (!self.shared.platform.is_worker).then(|| slots.queue())
     }
 
     /// Waits until `slot` is acquired. Fails with `DeadlineExceeded` if `deadline` passes first.
@@ -292,7 +292,7 @@ impl<'a> CacheInvalidation<'a> {
     fn new(client: &'a Client<impl Host>, key: Option<String>) -> Self {
         let guard = Self { shared: &client.shared, key };
         // If a Worker's visitor disconnects during the change, the guard may never be dropped.
-        if is_worker(&client.host) {
+        if client.shared.platform.is_worker {
             guard.invalidate();
         }
         guard

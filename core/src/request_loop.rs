@@ -23,6 +23,7 @@ mod refusal;
 mod response;
 mod retry;
 mod silence;
+mod timer;
 mod timing;
 mod token;
 mod verdict;
@@ -182,16 +183,16 @@ impl CallState {
     }
 
     pub fn summary(&self) -> CallSummary {
-        let RetryingRequest { node, attempts, is_current, position, in_doubt, routing, .. } = self.request;
+        let RetryingRequest { ref attempt, attempts, is_current, position, in_doubt, .. } = self.request;
         let is_single_request = attempts == 1 && !self.has_managed_token;
         CallSummary {
-            node,
+            node: attempt.node,
             attempts,
             is_single_request,
             is_current,
             position,
             is_index_unchanged: self.request.is_index_unchanged(),
-            served_by: routing.served_by,
+            served_by: attempt.routing.served_by,
             in_doubt,
             generation: self.generation,
         }
@@ -210,13 +211,13 @@ impl CallState {
         if !is_first_attempt || request.carries_credential() {
             return None;
         }
-        let partition = request.routing.partition?;
+        let partition = request.attempt.routing.partition?;
         Some(Key {
             target: request.spec.target.clone(),
             partition,
             token: self.generation,
-            node: request.node,
-            is_forwarded: request.routing.is_forwarded,
+            node: request.attempt.node,
+            is_forwarded: request.attempt.routing.is_forwarded,
         })
     }
 
@@ -229,10 +230,6 @@ impl CallState {
     /// Returns how many attempts of the same request came before the last [`Step::Send`].
     pub fn resend_count(&self) -> u32 {
         self.current_request().map_or(0, |request| request.attempts.saturating_sub(1))
-    }
-
-    pub fn is_for_secrets_api(&self) -> bool {
-        self.request.spec.is_for_secrets_api()
     }
 
     /// Returns the request in progress: the call's own, or one that gets its token.

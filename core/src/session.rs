@@ -14,7 +14,6 @@ pub(crate) mod leases;
 pub(crate) mod liveness;
 pub(crate) mod mounts;
 pub(crate) mod nodes;
-pub(crate) mod pace;
 pub(crate) mod semaphore;
 pub(crate) mod token;
 pub(crate) mod token_bucket;
@@ -27,7 +26,7 @@ use std::time::Duration;
 use crate::call::{NodeRequirement, Observation};
 use crate::config::{Credential, Settings};
 use crate::error::Error;
-use crate::host::Host;
+use crate::host::Platform;
 use crate::http::Header;
 use crate::route::leader::Leader;
 use crate::rules::{Rule, Rules};
@@ -43,7 +42,6 @@ use last_seen::{LastSeen, SeenVersions};
 use leases::Leases;
 use mounts::Mounts;
 use nodes::Nodes;
-use pace::Pace;
 use semaphore::Queues;
 use token::Tokens;
 use token_bucket::TokenBucket;
@@ -70,11 +68,7 @@ pub(crate) struct Session {
     pub cache: Cache,
     pub breaker: CircuitBreaker,
     pub retry_budget: TokenBucket,
-    pub pace: Pace,
-    /// Whether the platform reports a rejected certificate as a lost connection, as browsers and Workers do.
-    pub hides_tls_failures: bool,
-    /// Whether the host can close a connection, so that a load balancer routes the next request to another node.
-    pub closes_connections: bool,
+    pub platform: Platform,
     pub warned: Warned,
     pub watches: Watches,
     pub leases: Leases,
@@ -94,7 +88,7 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    pub fn new(settings: &Settings, credential: Option<Credential>) -> Self {
+    pub fn new(settings: &Settings, credential: Option<Credential>, platform: Platform) -> Self {
         Self {
             nodes: Nodes::new(settings.nodes().iter().cloned()),
             connections: Connections::default(),
@@ -108,9 +102,7 @@ impl Session {
             cache: Cache::default(),
             breaker: CircuitBreaker::default(),
             retry_budget: RETRY_BUDGET,
-            pace: Pace::default(),
-            hides_tls_failures: false,
-            closes_connections: false,
+            platform,
             warned: Warned::default(),
             watches: Watches::default(),
             leases: Leases::default(),
@@ -122,18 +114,6 @@ impl Session {
             closed: false,
             finished: Vec::new(),
             first_outage: None,
-        }
-    }
-
-    /// Adapts a new session to the restrictions of `host`.
-    pub fn for_host(self, host: &impl Host) -> Self {
-        let pace = Pace::for_host(host);
-        Self {
-            pace,
-            breaker: CircuitBreaker::new(pace),
-            hides_tls_failures: host.limits_connections(),
-            closes_connections: host.closes_connections(),
-            ..self
         }
     }
 

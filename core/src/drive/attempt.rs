@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::SharedSession;
 use super::turn::OwnFlight;
-use crate::host::{Host, is_worker};
+use crate::host::Host;
 use crate::http::{Failure, Response};
 use crate::observe::{ActiveAttempt, QueryLog, operation_id};
 use crate::request_loop::{CallState, Input, LivenessQuery, Overdue};
@@ -40,11 +40,11 @@ pub(super) struct ConnectionGuard<'a> {
 impl<'a> ConnectionGuard<'a> {
     /// Returns `None` unless the platform limits connections.
     pub fn new(host: &impl Host, shared: &'a SharedSession, deadline: Duration) -> Option<Self> {
-        if !host.limits_connections() {
+        if !shared.platform.limits_connections {
             return None;
         }
         let now = host.now().monotonic;
-        let reservation = Reservation { scope: limit_scope(host, shared), deadline };
+        let reservation = Reservation { scope: limit_scope(shared), deadline };
         shared.with(|session| session.connections.reserve(reservation, now));
         Some(Self { shared, reservation })
     }
@@ -57,8 +57,8 @@ impl Drop for ConnectionGuard<'_> {
 }
 
 /// Returns the calls that share a connection limit with the current one.
-fn limit_scope(host: &impl Host, shared: &SharedSession) -> LimitScope {
-    if !is_worker(host) {
+fn limit_scope(shared: &SharedSession) -> LimitScope {
+    if !shared.platform.is_worker {
         return LimitScope::Client;
     }
     LimitScope::Operation(operation_id(|| shared.with(|session| session.connections.next_operation_id())))
@@ -116,7 +116,7 @@ impl<'a, H: Host, F: Future<Output = SendResult>> KeptAttempt<'a, H, F> {
         if let OpenAttempt::Sent(_, tracker) = &mut attempt {
             tracker.span.record_timeout();
         }
-        let scope = limit_scope(host, self.shared);
+        let scope = limit_scope(self.shared);
         if !self.is_open() && self.shared.with(|session| session.connections.has_spare(scope)) {
             let _connection = ConnectionGuard::new(host, self.shared, run.request.deadline);
             self.open = run.overdue().map(|overdue| Kept { attempt, overdue, _connection });
@@ -147,7 +147,7 @@ impl<'a, H: Host, F: Future<Output = SendResult>> KeptAttempt<'a, H, F> {
     fn finish(&mut self, result: Option<SendResult>) -> Option<Input> {
         let overdue = self.open.take()?.overdue;
         let response = result?.ok()?;
-        self.shared.with(|session| session.nodes.record_reachable(overdue.node));
+        self.shared.with(|session| session.nodes.record_reachable(overdue.attempt.node));
         overdue.accepts(&response).then(|| Input::Late(overdue, response))
     }
 }

@@ -102,7 +102,7 @@ impl<H: Host> Operation<'_, H> {
         let Client { host, shared, .. } = self.client;
         self.client.check_backend(&spec)?;
         let mut run = CallState::new(spec, self.node, self.deadline, shared.next_seed(host));
-        run.request.routing = routing;
+        run.request.attempt.routing = routing;
         run.request.attempt_limit = self.attempt_limit;
         let response = drive(host, shared, &mut run).await?;
         Ok((response, run.summary()))

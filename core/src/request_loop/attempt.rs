@@ -9,9 +9,25 @@ use crate::call::RetrySafety;
 use crate::call::auth::RequestAuth;
 use crate::http::{Header, Method, Request};
 use crate::login::INLINE_NAMESPACE_HEADER;
+use crate::route::Routing;
 use crate::session::Session;
 use crate::session::index::ClusterIndex;
 use crate::session::nodes::NodeId;
+use crate::timeouts::Limits;
+
+/// Where and when an attempt was sent, and what it required. Its response is validated against this.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Attempt {
+    pub node: Option<NodeId>,
+    /// The request's progress on its route. The next attempt continues from it.
+    pub routing: Routing,
+    pub(super) sent: Duration,
+    pub(super) limits: Limits,
+    /// Whether it probably needed a new connection.
+    pub(super) opens_connection: bool,
+    /// The cluster index that the response must have reached.
+    pub(super) required_index: Option<Arc<ClusterIndex>>,
+}
 
 impl RetryingRequest {
     /// Sends an attempt immediately. Redirects and circuit breaker probes call this directly, to bypass the retry
@@ -40,15 +56,15 @@ impl RetryingRequest {
             connect_timeout: Duration::ZERO,
         };
 
-        self.node = Some(node);
+        self.attempt.node = Some(node);
         self.tried.push(node);
         self.attempts = self.attempts.saturating_add(1);
         self.first_sent.get_or_insert(now);
-        self.sent = now;
-        self.opens_connection = !session.nodes.is_connected(node) || self.growth.is_connecting_slowly();
-        self.limits = self.next_limits(session, now);
-        request.connect_timeout = self.limits.connect;
-        Progress::Next(Step::Send(request, self.limits.attempt.min(left)))
+        self.attempt.sent = now;
+        self.attempt.opens_connection = !session.nodes.is_connected(node) || self.growth.is_connecting_slowly();
+        self.attempt.limits = self.next_limits(session, now);
+        request.connect_timeout = self.attempt.limits.connect;
+        Progress::Next(Step::Send(request, self.attempt.limits.attempt.min(left)))
     }
 
     /// Returns the headers of the next attempt, and records the cluster index that they require.
@@ -77,9 +93,9 @@ impl RetryingRequest {
             let content_type = if is_patch { "application/merge-patch+json" } else { "application/json" };
             headers.push(Header::plain("content-type", content_type));
         }
-        self.required_index = None;
+        self.attempt.required_index = None;
         let fallback_index = self.index_for_fallback(session, now);
-        self.routing.avoids_lagging_standby = fallback_index.is_some();
+        self.attempt.routing.avoids_lagging_standby = fallback_index.is_some();
         if self.spec.is_node_local() {
             // A standby must not forward this request: a forwarded `sys/seal` would seal the leader. Send the header
             // even without an index, because a listener can be configured to forward all requests that lack it. Vault
@@ -92,14 +108,14 @@ impl RetryingRequest {
             headers.push(Header::shared("x-vault-index", index));
             // A request that the standby tried to forward would hang there, like the one that was meant for the leader.
             headers.push(Header::plain("x-vault-inconsistent", "fail"));
-            self.required_index = session.index.min_standby_index();
-        } else if let Some((index, text)) = self.routing.begin_attempt(session, &self.spec) {
+            self.attempt.required_index = session.index.min_standby_index();
+        } else if let Some((index, text)) = self.attempt.routing.begin_attempt(session, &self.spec) {
             headers.push(Header::shared("x-vault-index", text));
             if index.is_openbao() {
                 // Without this header, a lagging standby rejects the request instead of forwarding it.
                 headers.push(Header::plain("x-vault-inconsistent", "forward-active-node"));
             }
-            self.required_index = Some(index);
+            self.attempt.required_index = Some(index);
         }
         if let Some(seconds) = self.spec.wrap_ttl {
             headers.push(Header::plain("x-vault-wrap-ttl", format!("{seconds}s")));
@@ -139,7 +155,7 @@ impl RetryingRequest {
     /// Sends the attempt that `undo_attempt` cancelled, to the same node. Choosing a node again would advance the
     /// round-robin order, and skip this node.
     pub(super) fn resume(&mut self, session: &mut Session, now: Duration) -> Progress {
-        let Some(node) = self.node else { return self.try_next_node(session, now) };
+        let Some(node) = self.attempt.node else { return self.try_next_node(session, now) };
         let is_probe = self.is_probe;
         let progress = self.send_attempt(session, now, node);
         self.is_probe = is_probe;

@@ -61,15 +61,15 @@ impl RetryingRequest {
     /// Handles a read that failed for lack of a leader. Such a failure must not open the circuit breaker, because
     /// standbys can still serve reads. Returns `None` for other failures, which are handled as usual.
     fn on_missing_leader(&mut self, session: &mut Session, now: Duration, failed: &AttemptError) -> Option<Progress> {
-        let Routing { leader, is_forwarded, .. } = self.routing;
-        let node = self.node?;
+        let Routing { leader, is_forwarded, .. } = self.attempt.routing;
+        let node = self.attempt.node?;
         let code = match failed.expired {
             // The only address may be a load balancer that passed the TLS handshake to a hung node, so treat this like
             // a request that timed out.
             Some(ExpiredLimit::Connect) if session.nodes.len() == 1 => Code::DeadlineExceeded,
             // A connect timeout may be due to a slow link, so it doesn't count as time spent waiting for the leader.
             Some(ExpiredLimit::Connect) => {
-                self.routing.restart_timer();
+                self.attempt.routing.restart_timer();
                 return None;
             }
             _ => failed.error.code(),
@@ -77,7 +77,7 @@ impl RetryingRequest {
         let timed_out = code == Code::DeadlineExceeded;
         if failed.scope == FailureScope::Throttled {
             // Waiting for a rate limit doesn't count as time spent waiting for the leader.
-            self.routing.restart_timer();
+            self.attempt.routing.restart_timer();
             if leader == Some(node) && !is_forwarded {
                 // Don't move on to a standby, which would serve the read from its own, possibly stale data. Mark all
                 // nodes as tried, so that the read backs off and then retries the leader.
@@ -90,14 +90,14 @@ impl RetryingRequest {
         if is_unrelated || (timed_out && self.spec.is_expensive) {
             return None;
         }
-        let found_no_leader = self.routing.record_failure(session, now, node, code);
+        let found_no_leader = self.attempt.routing.record_failure(session, now, node, code);
         if !found_no_leader {
             return None;
         }
-        self.routing.fall_back_if_due(session, now, self.deadline);
+        self.attempt.routing.fall_back_if_due(session, now, self.deadline);
         self.last_error = Some(failed.error.clone());
 
-        let wants_leader = self.routing.wants_leader();
+        let wants_leader = self.attempt.routing.wants_leader();
         // The read still needs the leader, and standbys don't forward it. So it must go to this node, the leader,
         // again.
         let is_only_leader = wants_leader && !is_forwarded;
@@ -125,7 +125,7 @@ impl RetryingRequest {
     /// Counts consecutive TLS and CORS failures that point to a wrong configuration. Returns `error`, marked as an
     /// outage if it is a TLS failure that is probably temporary.
     fn count_handshake_failure(&mut self, session: &Session, scope: FailureScope, mut error: Error) -> Error {
-        let was_verified = self.node.is_some_and(|node| session.nodes.was_verified(node));
+        let was_verified = self.attempt.node.is_some_and(|node| session.nodes.was_verified(node));
         let is_handshake_failure = match error.code() {
             // This address has had a valid certificate before, so treat the failure as temporary. A load balancer that
             // restarts may serve its default certificate for a moment.
@@ -168,9 +168,10 @@ impl RetryingRequest {
 
     /// Marks the node as failed, and opens the circuit breaker if the failure affects other requests too.
     fn record_node_failure(&self, session: &mut Session, now: Duration, scope: FailureScope, code: Code) {
-        let Some(node) = self.node.filter(|_| self.affects_node_health()) else { return };
+        let Some(node) = self.attempt.node.filter(|_| self.affects_node_health()) else { return };
         session.nodes.mark_failed(node);
-        let has_timed_out = code == Code::DeadlineExceeded && now.saturating_sub(self.sent) >= MIN_WAIT_TO_OPEN_CIRCUIT;
+        let has_timed_out =
+            code == Code::DeadlineExceeded && now.saturating_sub(self.attempt.sent) >= MIN_WAIT_TO_OPEN_CIRCUIT;
         let is_hanging = has_timed_out && !self.spec.may_hang_alone();
         if scope == FailureScope::Node || is_hanging {
             let reported = self.last_error.clone().map_or_else(|| Error::new(Code::NoLeader), Error::without_response);
@@ -201,11 +202,11 @@ impl RetryingRequest {
         let is_still_running = self.spec.is_expensive
             && self.spec.is_read()
             && self.in_doubt
-            && now.saturating_sub(self.sent) >= ATTEMPT_TIMEOUT;
+            && now.saturating_sub(self.attempt.sent) >= ATTEMPT_TIMEOUT;
 
         // A proxy may drop every `PATCH`, or never respond to one. Stop while there is time to send a `POST` instead.
-        let long_attempt_timed_out =
-            code == Code::DeadlineExceeded && self.limits.attempt.max(now.saturating_sub(self.sent)) >= LONG_TIMEOUT;
+        let long_attempt_timed_out = code == Code::DeadlineExceeded
+            && self.attempt.limits.attempt.max(now.saturating_sub(self.attempt.sent)) >= LONG_TIMEOUT;
         let is_patch_dropped =
             self.spec.has_fallback && (self.lost_attempts >= MAX_LOST_PATCHES || long_attempt_timed_out);
 

@@ -17,7 +17,7 @@ use crate::session::breaker::LAST_ATTEMPT_TIME;
 impl RetryingRequest {
     /// Returns the index that the next attempt requires, if it is a fallback behind a single address.
     pub(super) fn index_for_fallback(&self, session: &Session, now: Duration) -> Option<Arc<str>> {
-        if self.routing.rejections_left == 0 || session.nodes.len() > 1 {
+        if self.attempt.routing.rejections_left == 0 || session.nodes.len() > 1 {
             return None;
         }
         session.index.raft_index(session.nodes.highest_index(now)?)
@@ -26,20 +26,20 @@ impl RetryingRequest {
     /// Retries a fallback that a lagging standby has rejected. Its `Retry-After` is ignored, because the retry is meant
     /// for another node.
     pub(super) fn on_lagging_standby(&mut self, session: &mut Session, now: Duration) -> Progress {
-        let Some(node) = self.node else { return self.try_next_node(session, now) };
+        let Some(node) = self.attempt.node else { return self.try_next_node(session, now) };
         self.last_error = Some(self.error(Code::NoLeader, "the leader is unavailable, and the standby lags behind"));
-        session.nodes.close_idle_connections(node, self.sent, now);
+        session.nodes.close_idle_connections(node, self.attempt.sent, now);
 
         // A retry that may use the same connection gives the standby time to catch up.
         let left = self.deadline.saturating_sub(now);
-        let pause = if session.closes_connections { Duration::ZERO } else { CATCH_UP_DELAY.min(left / 10) };
-        let retry_time = pause.saturating_add(now.saturating_sub(self.sent));
+        let pause = if session.platform.closes_connections { Duration::ZERO } else { CATCH_UP_DELAY.min(left / 10) };
+        let retry_time = pause.saturating_add(now.saturating_sub(self.attempt.sent));
         let needed = retry_time.saturating_mul(2).saturating_add(LAST_ATTEMPT_TIME);
         if left < needed {
-            self.routing.rejections_left = 0;
+            self.attempt.routing.rejections_left = 0;
             return self.send_attempt(session, now, node);
         }
-        self.routing.rejections_left = self.routing.rejections_left.saturating_sub(1);
+        self.attempt.routing.rejections_left = self.attempt.routing.rejections_left.saturating_sub(1);
         if pause.is_zero() { self.send_attempt(session, now, node) } else { self.sleep(now, pause) }
     }
 }

@@ -117,7 +117,7 @@ impl LoginState {
         request.growth = growth;
         if !call.spec.method.is_read() || self.purpose == LoginPurpose::Check {
             // Send the login to the leader, because a standby would reject a credential that it hasn't replicated yet.
-            request.routing = Routing::new(Route::Leader);
+            request.attempt.routing = Routing::new(Route::Leader);
         }
         if let Bearer::Token(token) = &call.spec.bearer {
             request.set_proof(token.clone());
@@ -139,7 +139,7 @@ impl LoginState {
             return ControlFlow::Break(Err(unexpected_input()));
         };
         let mut may_send = matches!(input, Input::Start);
-        if let (Input::Failed(_), Some(node)) = (&input, request.node) {
+        if let (Input::Failed(_), Some(node)) = (&input, request.attempt.node) {
             session.nodes.mark_failed(node);
             // Try another node only after a quick failure. After a timeout, the login itself needs the remaining time.
             may_send = request.attempt_duration(now) < SHORT_TIMEOUT && request.tried.len() < session.nodes.len();
@@ -184,7 +184,7 @@ impl LoginState {
                         call.parse(response).map_err(|error| request.with_node(session, error))
                     }
                 };
-                self.sent = request.sent;
+                self.sent = request.attempt.sent;
                 let is_spent = result.as_ref().is_err_and(|error| error.code() == Code::WrappingTokenSpent);
                 let next = match result {
                     result if session.tokens.is_unwrap_request(&call.spec) => {

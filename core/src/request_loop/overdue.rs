@@ -5,14 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::CallState;
+use super::attempt::Attempt;
 use super::retry::{Progress, RetryingRequest};
 use super::verdict::{self, Verdict};
 use crate::call::RequestSpec;
 use crate::http::Response;
-use crate::route::Routing;
 use crate::session::Session;
-use crate::session::index::ClusterIndex;
-use crate::session::nodes::NodeId;
 use crate::session::token::Generation;
 
 /// The state of a request when it sent an attempt that is now overdue. A late response is validated against this state,
@@ -24,12 +22,7 @@ pub(crate) struct Overdue {
     nonce: u64,
     generation: Option<Generation>,
     carries_credential: bool,
-    pub node: Option<NodeId>,
-    sent: Duration,
-    limit: Duration,
-    opens_connection: bool,
-    routing: Routing,
-    required_index: Option<Arc<ClusterIndex>>,
+    pub attempt: Attempt,
 }
 
 impl Overdue {
@@ -54,12 +47,7 @@ impl CallState {
             nonce: request.nonce,
             generation: self.generation,
             carries_credential: request.carries_credential(),
-            node: request.node,
-            sent: request.sent,
-            limit: request.limits.attempt,
-            opens_connection: request.opens_connection,
-            routing: request.routing,
-            required_index: request.required_index.clone(),
+            attempt: request.attempt.clone(),
         }))
     }
 
@@ -78,16 +66,13 @@ impl RetryingRequest {
         overdue: Overdue,
         response: Response,
     ) -> Progress {
-        self.node = overdue.node;
-        self.sent = overdue.sent;
-        self.opens_connection = overdue.opens_connection;
-        self.routing = overdue.routing;
-        self.required_index = overdue.required_index;
         // The limit caps the latency that is recorded. One stall must not raise later limits more than a retry's
         // success would, or the next failover would be slow.
-        self.limits.attempt = self.limits.attempt.max(overdue.limit);
+        let limit = self.attempt.limits.attempt.max(overdue.attempt.limits.attempt);
+        self.attempt = overdue.attempt;
+        self.attempt.limits.attempt = limit;
         // If the response is a rejection or stale, another node must be tried, even the one whose retry was cancelled.
-        self.tried = Vec::from_iter(overdue.node);
+        self.tried = Vec::from_iter(self.attempt.node);
         self.has_expired = false;
         self.on_response(session, now, response)
     }

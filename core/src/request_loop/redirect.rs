@@ -51,8 +51,11 @@ impl RetryingRequest {
         let can_be_forwarded = self.spec.transfer.is_none()
             && self.spec.headers.iter().all(|header| header.name() != "x-vault-no-request-forwarding")
             && !self.spec.is_for_secrets_api();
-        let node =
-            self.node.and_then(|node| session.nodes.origin(node)).filter(|_| can_be_forwarded && !left.is_zero());
+        let node = self
+            .attempt
+            .node
+            .and_then(|node| session.nodes.origin(node))
+            .filter(|_| can_be_forwarded && !left.is_zero());
         let Some(node) = node.cloned() else { return self.on_attempt_error(session, now, refused) };
         session.breaker.postpone_next_probe();
         self.refused_redirect = Some(refused);
@@ -107,7 +110,7 @@ impl RetryingRequest {
             let error = if self.may_echo_secret(address) { error } else { error.about(address.to_owned()) };
             return Err(AttemptError::at_node(Executed::Maybe, error));
         };
-        if self.node == Some(node) {
+        if self.attempt.node == Some(node) {
             // The node redirects to itself, so it wrongly believes that it is the leader.
             session.nodes.mark_suspect(node);
         }

@@ -21,7 +21,7 @@ use crate::session::index::{Freshness, IndexRequirement};
 impl RetryingRequest {
     pub(super) fn on_response(&mut self, session: &mut Session, now: Duration, response: Response) -> Progress {
         self.record_any_response(session, now);
-        if self.routing.avoids_lagging_standby && verdict::is_from_lagging_standby(&response) {
+        if self.attempt.routing.avoids_lagging_standby && verdict::is_from_lagging_standby(&response) {
             return self.on_lagging_standby(session, now);
         }
         match verdict::classify_response(&self.spec, &response) {
@@ -41,7 +41,7 @@ impl RetryingRequest {
             }
             // A standby redirects if it can't reach the leader. If this read may fall back to a standby's data, treat
             // the redirect as "no leader" instead of following it.
-            Verdict::Redirect if response.status() == 307 && self.routing.may_fall_back() => {
+            Verdict::Redirect if response.status() == 307 && self.attempt.routing.may_fall_back() => {
                 let error = self.error(Code::NoLeader, LEADER_UNREACHABLE_REASON);
                 self.on_attempt_error(session, now, AttemptError::at_node(Executed::No, error))
             }
@@ -77,7 +77,7 @@ impl RetryingRequest {
         let is_success = error_response.is_none();
         self.record_duration(session, now);
         let freshness = self.record_index(session, &response, is_success);
-        self.routing.record_response(session, now, &self.spec, self.node, freshness, is_success);
+        self.attempt.routing.record_response(session, now, &self.spec, self.attempt.node, freshness, is_success);
         self.is_current = freshness == Some(Freshness::Fresh);
         match freshness {
             // Only reads are retried for a stale index: a write has already been executed.
@@ -96,7 +96,7 @@ impl RetryingRequest {
         if error_response.is_some_and(ErrorClass::may_be_replication_lag) && self.needs_confirmation(session) {
             return self.confirm_refusal(session, now, PendingRefusal::Response(response, error_response));
         }
-        if let Some(node) = self.node.filter(|_| self.affects_node_health()) {
+        if let Some(node) = self.attempt.node.filter(|_| self.affects_node_health()) {
             // Only a check-and-set write proves that a node is current: a stale node accepts other writes too.
             if is_success && self.spec.replay == RetrySafety::Guarded {
                 session.nodes.record_acknowledged_write(node);
@@ -122,14 +122,14 @@ impl RetryingRequest {
             // Only the leader can wrap a response, so trust this index even if it is lower than earlier ones. A lower
             // index means that the cluster was restored from a snapshot.
             IndexRequirement::Authoritative
-        } else if self.routing.may_fall_back() {
+        } else if self.attempt.routing.may_fall_back() {
             // This read was meant for the leader. Don't require standbys to reach its index: if the leader fails now,
             // they can't catch up until the election ends.
             IndexRequirement::LeaderRead
         } else {
             IndexRequirement::AllNodes
         };
-        let freshness = session.index.record_response_index(index, self.required_index.as_deref(), requirement);
+        let freshness = session.index.record_response_index(index, self.attempt.required_index.as_deref(), requirement);
         self.position = session.index.position(index);
         Some(freshness)
     }
@@ -143,7 +143,7 @@ impl RetryingRequest {
 
     /// Handles a response that is older than the state that the client has seen.
     fn on_stale_response(&mut self, session: &mut Session, now: Duration) -> Progress {
-        let node = self.node.filter(|_| self.affects_node_health());
+        let node = self.attempt.node.filter(|_| self.affects_node_health());
         if let Some(node) = node {
             session.nodes.mark_suspect(node);
         }

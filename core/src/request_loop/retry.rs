@@ -5,7 +5,7 @@
 //! - Each attempt goes to a different node, with backoff only after all have failed. An election or a dead node costs
 //!   one round trip, and an outage isn't made worse. A single address gets one immediate retry, because it may be a
 //!   load balancer.
-//! - Silence alone doesn't cause a retry ([`super::silence`]), and a late response still counts ([`super::overdue`]).
+//! - Silence alone doesn't cause a retry ([`super::timer`]), and a late response still counts ([`super::overdue`]).
 //! - A non-idempotent write without check-and-set isn't retried once any byte of it may have been sent: a request that
 //!   got no response can still be executed at any later time.
 //! - Each request carries the newest cluster index that the client has seen. Otherwise a lagging standby could return
@@ -19,6 +19,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::attempt::Attempt;
 use super::backoff::Backoff;
 use super::refusal::PendingRefusal;
 use super::verdict::AttemptError;
@@ -26,12 +27,10 @@ use super::{Input, Step};
 use crate::call::auth::RequestAuth;
 use crate::call::{NodeRequirement, RequestSpec, ServerResponse};
 use crate::error::{Code, Error, Reason, Result};
-use crate::route::Routing;
 use crate::session::Session;
 use crate::session::breaker::{Admission, LAST_ATTEMPT_TIME};
-use crate::session::index::ClusterIndex;
 use crate::session::nodes::NodeId;
-use crate::timeouts::{ATTEMPT_TIMEOUT, Growth, LONG_TIMEOUT, Limits};
+use crate::timeouts::{ATTEMPT_TIMEOUT, Growth, LONG_TIMEOUT};
 
 /// The state of a request after a step.
 #[derive(Debug)]
@@ -49,34 +48,25 @@ pub(crate) struct RetryingRequest {
     pub(super) spec: Arc<RequestSpec>,
     /// The only node to use, if the caller chose one.
     pub(super) pinned_node: Option<NodeId>,
-    pub routing: Routing,
     /// The token or inline credential that authenticates the request.
     pub(super) proof: Option<RequestAuth>,
     pub deadline: Duration,
     pub(super) backoff: Backoff,
     /// A number that distinguishes this request from all others, including those of other clients.
     pub(super) nonce: u64,
-    /// The node of the last attempt.
-    pub node: Option<NodeId>,
+    /// The last attempt.
+    pub attempt: Attempt,
     /// The nodes tried since the last backoff.
     pub(super) tried: Vec<NodeId>,
     pub attempts: u32,
     /// When the first attempt was sent.
     pub(super) first_sent: Option<Duration>,
-    /// When the last attempt was sent.
-    pub(super) sent: Duration,
-    /// Whether the last attempt probably needed a new connection.
-    pub(super) opens_connection: bool,
-    /// The time limits of the last attempt.
-    pub(super) limits: Limits,
     /// How far timeouts have raised the time limits.
     pub(super) growth: Growth,
     /// Whether the last attempt timed out in a way that suggests a slow network link.
     pub(super) may_be_slow: bool,
     /// The time limit for each attempt, if the operation overrides the default.
     pub attempt_limit: Option<Duration>,
-    /// The cluster index that the last attempt required.
-    pub(super) required_index: Option<Arc<ClusterIndex>>,
     /// Whether the responding node confirmed that it has reached `required_index`.
     pub is_current: bool,
     /// The responding node's position in the cluster's log, if it reported one.
@@ -111,22 +101,17 @@ impl RetryingRequest {
         Self {
             spec,
             pinned_node,
-            routing: Routing::default(),
             proof: None,
             deadline,
             backoff: Backoff::new(seed),
             nonce: seed,
-            node: None,
+            attempt: Attempt::default(),
             tried: Vec::new(),
             attempts: 0,
             first_sent: None,
-            sent: Duration::ZERO,
-            opens_connection: false,
-            limits: Limits::default(),
             growth: Growth::default(),
             may_be_slow: false,
             attempt_limit: None,
-            required_index: None,
             is_current: false,
             position: None,
             in_doubt: false,
@@ -156,12 +141,13 @@ impl RetryingRequest {
 
     /// Adds the node and the number of attempts to an error.
     pub fn with_node(&self, session: &Session, error: Error) -> Error {
-        session.nodes.annotate_error(error, self.node, self.attempts)
+        session.nodes.annotate_error(error, self.attempt.node, self.attempts)
     }
 
     /// Returns `true` if the response's cluster index equals the index that the attempt required.
     pub(super) fn is_index_unchanged(&self) -> bool {
-        self.position.is_some() && self.position == self.required_index.as_ref().and_then(|index| index.position())
+        self.position.is_some()
+            && self.position == self.attempt.required_index.as_ref().and_then(|index| index.position())
     }
 
     /// Creates an error about this request's path.
@@ -178,7 +164,7 @@ impl RetryingRequest {
                 self.tried.clear();
                 self.refusal = None;
                 self.has_expired = false;
-                self.routing.restart_timer();
+                self.attempt.routing.restart_timer();
                 self.try_next_node(session, now)
             }
             Input::Elapsed if self.has_expired => self.give_up(session),
@@ -215,7 +201,7 @@ impl RetryingRequest {
                 None => self.back_off(session, now),
             };
         }
-        self.routing.fall_back_if_due(session, now, self.deadline);
+        self.attempt.routing.fall_back_if_due(session, now, self.deadline);
         if self.refusal.is_some() {
             return match session.nodes.choose_trusted(&self.tried) {
                 Some(node) => self.send_within_budget(session, now, node),
@@ -226,9 +212,10 @@ impl RetryingRequest {
         // Leave a first attempt enough time for a slow response. If calls with a short timeout only probed at their
         // last moment, they would never see the outage end.
         let reserve = if self.attempts == 0 { LONG_TIMEOUT } else { LAST_ATTEMPT_TIME };
-        match session.breaker.admit(self.node_requirement(session), now, self.deadline.saturating_sub(reserve)) {
+        let latest = self.deadline.saturating_sub(reserve);
+        match session.breaker.admit(self.node_requirement(session), now, latest, session.platform) {
             Admission::Send => {
-                let Some(node) = self.routing.choose(session, now, &self.tried, self.nonce) else {
+                let Some(node) = self.attempt.routing.choose(session, now, &self.tried, self.nonce) else {
                     return self.back_off(session, now);
                 };
                 // When an outage ends, all the calls that waited for it resume together. Bypass the retry budget, which
@@ -290,7 +277,7 @@ impl RetryingRequest {
         let wait = match self.throttled.take() {
             Some(Some(retry_after)) if is_rate_limited => self.backoff.delay_after_rate_limit(retry_after, left),
             Some(retry_after) => self.backoff.delay_after_throttling(retry_after, left),
-            None => self.backoff.delay_after_failure(session.pace.min_pause(self.attempts.saturating_sub(1)), left),
+            None => self.backoff.delay_after_failure(session.platform.min_pause(self.attempts.saturating_sub(1)), left),
         };
         self.sleep(now, wait)
     }
@@ -306,7 +293,7 @@ impl RetryingRequest {
 
     /// Returns the kind of node that the request needs.
     pub(super) fn node_requirement(&self, session: &Session) -> NodeRequirement {
-        self.routing.needs(session, &self.spec)
+        self.attempt.routing.needs(session, &self.spec)
     }
 
     /// Returns the number of nodes that the request may use.

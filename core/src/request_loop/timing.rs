@@ -21,11 +21,11 @@ impl RetryingRequest {
     pub(super) fn next_limits(&mut self, session: &Session, now: Duration) -> Limits {
         let timeouts = &session.timeouts;
         let needed = timeouts.limit_before_fallback(&self.spec).max(timeouts.time_to_connect(&self.growth));
-        let until_fallback = self.routing.start_timer(session, now, self.deadline, needed);
+        let until_fallback = self.attempt.routing.start_timer(session, now, self.deadline, needed);
         let has_other_nodes = session.nodes.len() > 1 && self.affects_node_health();
         let first = if let Some(limit) = self.attempt_limit {
             InitialLimit::SetByOperation(limit)
-        } else if self.routing.has_long_attempt && self.attempts == 1 && self.spec.has_typical_latency() {
+        } else if self.attempt.routing.has_long_attempt && self.attempts == 1 && self.spec.has_typical_latency() {
             InitialLimit::Long
         } else if let Some(limit) = until_fallback {
             InitialLimit::UntilFallback(limit)
@@ -42,26 +42,26 @@ impl RetryingRequest {
     /// Returns how long the last attempt took. The result is capped at the attempt's limit, because a process that was
     /// suspended may see its response much later.
     pub(super) fn attempt_duration(&self, now: Duration) -> Duration {
-        now.saturating_sub(self.sent).min(self.limits.attempt)
+        now.saturating_sub(self.attempt.sent).min(self.attempt.limits.attempt)
     }
 
     /// Records that the last attempt got a response, even an error.
     pub(super) fn record_any_response(&mut self, session: &mut Session, now: Duration) {
         self.may_be_slow = false;
         let elapsed = self.attempt_duration(now);
-        if self.opens_connection && self.spec.has_typical_latency() {
+        if self.attempt.opens_connection && self.spec.has_typical_latency() {
             session.timeouts.record_connection(elapsed);
         }
-        session.nodes.record_any_response(self.node);
+        session.nodes.record_any_response(self.attempt.node);
         session.timeouts.record_response(&mut self.growth, elapsed);
     }
 
     /// Records how long the server took to execute the last attempt.
     pub(super) fn record_duration(&self, session: &mut Session, now: Duration) {
-        let elapsed = now.saturating_sub(self.sent);
+        let elapsed = now.saturating_sub(self.attempt.sent);
         session.timeouts.record_latency(&self.spec, self.attempt_duration(now), now);
         session.timeouts.record_queue_time(&self.spec, elapsed);
-        let outlasted_limit = elapsed > self.limits.attempt;
+        let outlasted_limit = elapsed > self.attempt.limits.attempt;
         if outlasted_limit && now > self.latest_retry() && self.spec.is_read() && session.nodes.len() == 1 {
             session.timeouts.record_barely_timely_read();
         }
@@ -77,17 +77,17 @@ impl RetryingRequest {
         let expired = self.expired_limit(failure.kind(), now);
         // A NAT may have dropped this connection. If so, it has probably dropped the node's idle connections too, so
         // close them.
-        if let Some(node) = self.node
+        if let Some(node) = self.attempt.node
             && matches!(failure.kind(), FailureKind::Timeout | FailureKind::AfterSend)
         {
-            session.nodes.close_idle_connections(node, self.sent, now);
+            session.nodes.close_idle_connections(node, self.attempt.sent, now);
         }
         self.may_be_slow = false;
         if expired == Some(ExpiredLimit::Connect) {
             failure.advice.get_or_insert(CONNECT_TIMEOUT_ADVICE);
         }
-        let is_unverified = self.node.is_some_and(|node| session.nodes.has_unverified_certificate(node));
-        if session.hides_tls_failures && is_unverified && failure.kind() == FailureKind::AfterSend {
+        let is_unverified = self.attempt.node.is_some_and(|node| session.nodes.has_unverified_certificate(node));
+        if session.platform.limits_connections && is_unverified && failure.kind() == FailureKind::AfterSend {
             failure.advice.get_or_insert(HIDDEN_TLS_ADVICE);
         }
         let mut failed = verdict::classify_failure(&self.spec, failure);
@@ -95,20 +95,20 @@ impl RetryingRequest {
         if let Some(expired) = expired {
             session.timeouts.last_expiry = Some(now);
             let nodes = self.node_count(session);
-            let has_grown = self.growth.record(expired, self.limits, nodes);
+            let has_grown = self.growth.record(expired, self.attempt.limits, nodes);
             let any_node_could_serve =
                 self.affects_node_health() && self.node_requirement(session) == NodeRequirement::AnyNode;
             // Let only some timeouts raise the limits of other calls. When one node hangs, the first attempts of many
             // calls time out there together. Sharing them all would raise the limits although the link is fast.
-            if self.is_probe || (has_grown && any_node_could_serve && !self.routing.may_fall_back()) {
-                session.timeouts.share_expiry(expired, self.limits, nodes);
+            if self.is_probe || (has_grown && any_node_could_serve && !self.attempt.routing.may_fall_back()) {
+                session.timeouts.share_expiry(expired, self.attempt.limits, nodes);
             }
             self.may_be_slow =
-                has_grown && (expired == ExpiredLimit::Connect || self.limits.attempt >= ATTEMPT_TIMEOUT);
+                has_grown && (expired == ExpiredLimit::Connect || self.attempt.limits.attempt >= ATTEMPT_TIMEOUT);
             if has_grown && expired == ExpiredLimit::Connect {
                 // Connecting is slow at every node, so the link is at fault and not the leader. Restart the read's wait
                 // for the leader.
-                self.routing.reset_budget();
+                self.attempt.routing.reset_budget();
             }
         }
         self.on_attempt_error(session, now, failed)
@@ -120,20 +120,22 @@ impl RetryingRequest {
             .nodes
             .in_order()
             .into_iter()
-            .any(|node| Some(node) != self.node && session.nodes.is_connected(node));
+            .any(|node| Some(node) != self.attempt.node && session.nodes.is_connected(node));
         let timeouts = &session.timeouts;
         !is_other_connected || timeouts.has_connected_slowly() || timeouts.allowance_to_connect() >= ATTEMPT_TIMEOUT
     }
 
     /// Returns the time limit whose expiry caused a failure. Returns `None` if the deadline or anything else caused it.
     fn expired_limit(&self, kind: FailureKind, now: Duration) -> Option<ExpiredLimit> {
-        let elapsed = now.saturating_sub(self.sent);
+        let elapsed = now.saturating_sub(self.attempt.sent);
         match kind {
             FailureKind::Timeout if now < self.deadline => Some(ExpiredLimit::Attempt),
             // Hosts report a connect timeout and a refused connection as the same kind, so tell them apart by the
             // elapsed time. Count four fifths of the limit as a timeout, because a timer may fire early. A refusal
             // comes sooner, although it can take 2 s on Windows.
-            FailureKind::Connect if elapsed >= self.limits.connect.saturating_mul(4) / 5 => Some(ExpiredLimit::Connect),
+            FailureKind::Connect if elapsed >= self.attempt.limits.connect.saturating_mul(4) / 5 => {
+                Some(ExpiredLimit::Connect)
+            }
             _ => None,
         }
     }

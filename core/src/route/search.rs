@@ -8,9 +8,9 @@ use super::LeaderAccess;
 use super::leader::{RETRY_INTERVAL, StandbyMode};
 use crate::call::status::NodeStatus;
 use crate::error::{Code, Error, Result};
+use crate::host::Platform;
 use crate::session::Session;
 use crate::session::nodes::NodeId;
-use crate::session::pace::Pace;
 use crate::shared_request::{Requester, SharedRequest, Waiter};
 use crate::timeouts::leader::LEADER_TIMEOUT;
 use crate::timeouts::{RequestKind, next_attempt_limit};
@@ -280,7 +280,7 @@ impl ProbeSearch {
 
     /// Ends a round that found no leader, and returns the pause before the next one. `left` is the time until the
     /// deadline.
-    pub fn end_round(&mut self, can_reconnect: bool, pace: Pace, left: Duration) -> Duration {
+    pub fn end_round(&mut self, can_reconnect: bool, pace: Platform, left: Duration) -> Duration {
         let reached_standby = self.nodes == 1 && self.unavailable == 0;
         if reached_standby && can_reconnect && self.rounds <= ROUNDS_WITHOUT_PAUSE {
             return Duration::ZERO;

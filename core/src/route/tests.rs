@@ -19,7 +19,7 @@ enum Index {
 fn access(standbys: StandbyMode, index: Index, nodes: usize) -> LeaderAccess {
     let urls = (1..=nodes).map(|port| format!("http://127.0.0.1:{port}"));
     let settings = Settings::builder(Provider::OpenBao).urls(urls).credential(Credential::token("t")).build().unwrap();
-    let mut session = Session::new(&settings, None);
+    let mut session = Session::new(&settings, None, crate::host::Platform::default());
     session.leader.set_standby_mode(standbys);
     match index {
         Index::NotYet => {}

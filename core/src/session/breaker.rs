@@ -4,14 +4,14 @@
 //! the circuit. Each other node is then tried once immediately; a single address is tried once more, because it may be
 //! a load balancer. After that, operations wait, and every 500 ms one of them sends its request as a probe, rotating
 //! through the nodes. The first success closes the circuit for all, so the end of an election is noticed immediately.
-//! Once the outage has outlasted an election, the probes slow down. With [`Pace::Slow`], they do so from the start.
+//! Once the outage has outlasted an election, the probes slow down. On a Worker, they do so from the start.
 
 use std::time::Duration;
 
 use super::nodes::NodeId;
-use super::pace::Pace;
 use crate::call::NodeRequirement;
 use crate::error::Error;
+use crate::host::Platform;
 use crate::shared_request::{Requester, SharedRequest, Waiter};
 
 /// The interval between probes, the requests that test whether an outage has ended. Both circuits share this rate
@@ -55,10 +55,10 @@ struct Outage {
 
 impl Outage {
     /// Returns until when probes are held back because the outage continues.
-    fn paused_until(&self, pace: Pace) -> Duration {
+    fn paused_until(&self, platform: Platform) -> Duration {
         // Measure the outage in probes and not in time, because a circuit also stays open while the client is idle.
         let may_be_election = PROBE_INTERVAL.saturating_mul(self.probes) < ELECTION_TIME;
-        let pause = if may_be_election { pace.min_pause(self.probes) } else { LONG_OUTAGE_PAUSE };
+        let pause = if may_be_election { platform.min_pause(self.probes) } else { LONG_OUTAGE_PAUSE };
         self.probed_at.saturating_add(pause)
     }
 
@@ -78,14 +78,9 @@ pub(crate) struct CircuitBreaker {
     next_probe: Duration,
     /// Which of the two circuits sent the last probe.
     last_probe: Option<NodeRequirement>,
-    pace: Pace,
 }
 
 impl CircuitBreaker {
-    pub fn new(pace: Pace) -> Self {
-        Self { pace, ..Self::default() }
-    }
-
     fn outage_mut(&mut self, needs: NodeRequirement) -> &mut Option<Outage> {
         match needs {
             NodeRequirement::AnyNode => &mut self.any_node,
@@ -94,18 +89,17 @@ impl CircuitBreaker {
     }
 
     /// Decides whether a request may be sent now. The pause of a long outage holds it back until `latest` at most.
-    pub fn admit(&mut self, needs: NodeRequirement, now: Duration, latest: Duration) -> Admission {
+    pub fn admit(&mut self, needs: NodeRequirement, now: Duration, latest: Duration, platform: Platform) -> Admission {
         let are_both_open = self.any_node.is_some() && self.leader.is_some();
         // If both circuits are open, alternate their probes, so that neither starves.
         let pause = if are_both_open && self.last_probe == Some(needs) { PROBE_INTERVAL } else { Duration::ZERO };
         let next_probe = self.next_probe.saturating_add(pause);
-        let pace = self.pace;
         let Some(outage) = self.outage_mut(needs) else { return Admission::Send };
         if let Some(left) = outage.immediate_probes_left.checked_sub(1) {
             outage.immediate_probes_left = left;
             return Admission::SendAsProbe;
         }
-        let next_probe = next_probe.max(outage.paused_until(pace).min(latest));
+        let next_probe = next_probe.max(outage.paused_until(platform).min(latest));
         if now < next_probe {
             return Admission::Wait(outage.end.waiter(), next_probe);
         }
@@ -201,7 +195,8 @@ mod tests {
         let mut count = vec![0; kinds.len()];
         for tick in 0..400 {
             for (count, needs) in count.iter_mut().zip(kinds) {
-                let admission = breaker.admit(*needs, start + PROBE_INTERVAL * tick / 10, Duration::MAX);
+                let admission =
+                    breaker.admit(*needs, start + PROBE_INTERVAL * tick / 10, Duration::MAX, Platform::default());
                 *count += usize::from(matches!(admission, Admission::SendAsProbe));
             }
         }
@@ -237,17 +232,29 @@ mod tests {
         breaker.open_after_failure(NodeRequirement::AnyNode, SECOND, 1, sealed());
         probes(&mut breaker, SECOND, &[NodeRequirement::Leader, NodeRequirement::AnyNode]);
         let now = 60 * SECOND;
-        assert!(matches!(breaker.admit(NodeRequirement::AnyNode, now, Duration::MAX), Admission::SendAsProbe));
-        assert!(matches!(breaker.admit(NodeRequirement::Leader, now, Duration::MAX), Admission::Wait(..)));
+        assert!(matches!(
+            breaker.admit(NodeRequirement::AnyNode, now, Duration::MAX, Platform::default()),
+            Admission::SendAsProbe
+        ));
+        assert!(matches!(
+            breaker.admit(NodeRequirement::Leader, now, Duration::MAX, Platform::default()),
+            Admission::Wait(..)
+        ));
         breaker.close_after_success(NodeRequirement::AnyNode, &mut Vec::new());
-        assert!(matches!(breaker.admit(NodeRequirement::Leader, now, Duration::MAX), Admission::SendAsProbe));
+        assert!(matches!(
+            breaker.admit(NodeRequirement::Leader, now, Duration::MAX, Platform::default()),
+            Admission::SendAsProbe
+        ));
     }
 
     #[test]
     fn intermittent_read_failures_do_not_delay_leader_probe() {
         let mut breaker = CircuitBreaker::default();
         breaker.open_after_failure(NodeRequirement::Leader, SECOND, 1, sealed());
-        assert!(matches!(breaker.admit(NodeRequirement::Leader, SECOND, Duration::MAX), Admission::SendAsProbe));
+        assert!(matches!(
+            breaker.admit(NodeRequirement::Leader, SECOND, Duration::MAX, Platform::default()),
+            Admission::SendAsProbe
+        ));
         for step in 1..50 {
             breaker.open_after_failure(
                 NodeRequirement::AnyNode,
@@ -258,7 +265,7 @@ mod tests {
             breaker.close_after_success(NodeRequirement::AnyNode, &mut Vec::new());
         }
         assert!(matches!(
-            breaker.admit(NodeRequirement::Leader, SECOND + PROBE_INTERVAL, Duration::MAX),
+            breaker.admit(NodeRequirement::Leader, SECOND + PROBE_INTERVAL, Duration::MAX, Platform::default()),
             Admission::SendAsProbe
         ));
     }

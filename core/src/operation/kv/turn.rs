@@ -6,7 +6,7 @@
 use super::{Client, Operation};
 use crate::call::kv2::SecretLocation;
 use crate::error::{Code, Error, Result};
-use crate::host::{Host, is_worker};
+use crate::host::Host;
 use crate::session::semaphore::Slot;
 
 /// An operation, with its place at the head of a secret's change queue if it was queued. Dropping it lets the next
@@ -22,7 +22,7 @@ impl<H: Host> Client<H> {
     pub(super) async fn begin_queued(&self, at: SecretLocation<'_>) -> Result<QueuedOperation<'_, H>> {
         // Don't queue on Cloudflare Workers. There, the future of a request whose caller disconnects is never dropped,
         // so it would block the queue forever.
-        if is_worker(&self.host) {
+        if self.shared.platform.is_worker {
             return Ok(self.begin_unqueued());
         }
         let deadline = self.host.now().monotonic.saturating_add(self.timeout);

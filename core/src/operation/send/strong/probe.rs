@@ -83,7 +83,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             }
             let can_reconnect = operation.client.host.closes_connections();
             let left = operation.deadline.saturating_sub(operation.now());
-            let pause = self.probes.end_round(can_reconnect, operation.with_session(|session| session.pace), left);
+            let pause = self.probes.end_round(can_reconnect, operation.with_session(|session| session.platform), left);
             // Every node denied the probe, so the token lacks the capability and another round won't help.
             if self.probes.denials == nodes.len() {
                 return Err(last_error.clone());

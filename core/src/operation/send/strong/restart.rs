@@ -22,7 +22,7 @@ impl Restarts {
     pub async fn wait<H: Host>(&mut self, operation: &Operation<'_, H>, error: &Error) -> Result<()> {
         let client = operation.client;
         let left = operation.deadline.saturating_sub(operation.now());
-        let pace = operation.with_session(|session| session.pace);
+        let pace = operation.with_session(|session| session.platform);
         let mut pause = pace.min_pause(self.count).min(left / 2).max(RETRY_DELAY);
         self.count += 1;
         if self.count > QUICK_RESTARTS {
