@@ -47,8 +47,11 @@ impl Host for RacingHost {
         Ok((self.serve)(request).await)
     }
 
-    /// Time is frozen, so a sleep never completes.
-    async fn sleep(&self, _: Duration) {
+    /// Time is frozen, so no timeout fires. Only the short wait for the retry budget ends, which successes refill too.
+    async fn sleep(&self, duration: Duration) {
+        if duration <= Duration::from_millis(50) {
+            return pause().await;
+        }
         poll_fn(|_| {
             (self.yield_fn)();
             Poll::Pending
