@@ -168,6 +168,21 @@ fn value_that_cannot_be_applied_twice_is_published() {
     assert_eq!((bao.version(), bao.password()), (2, database.password()));
 }
 
+/// Found by the simulator's seed 921.
+#[test]
+fn first_value_that_the_target_has_stays_resumable_after_apply_fails() {
+    let (bao, database, client) = Bao::with_database();
+    bao.request("DELETE", "secret/metadata/app", "");
+    let rotation = client.rotation();
+    bao.kill_at(is_write, client.rotate_applied(PASSWORD, &rotation, &database));
+    let resume =
+        || bao.run(client.rotate_applied(PASSWORD, &client.resume_rotation(rotation.operation_id()), &database));
+    database.fails(&["apply"]);
+    assert_eq!(code(resume()), Code::RotationFailed);
+    database.fails(&[]);
+    assert_eq!((resume().unwrap().new_version, bao.password()), (1, database.password()));
+}
+
 #[test]
 fn repeated_failures_with_a_dead_password_block_neither_key() {
     let (bao, database, client) = Bao::with_database();

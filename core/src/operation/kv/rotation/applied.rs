@@ -160,6 +160,8 @@ impl<'r, 'a, H: Host, A: Apply> AppliedRun<'r, 'a, H, A> {
             }
             (Action::Apply, ..) => self.publish(&staged, Origin::Interrupted).await,
             (Action::Undo, _, Some(error)) => self.undo(&self.data_with(&staged)?, Origin::Interrupted, error).await,
+            // Without a published value, the target has only this one, so a later call must continue with it.
+            (Action::Fail, _, Some(error)) if facts.is_missing => Ok(Round::Failed(Phase::Begun, error)),
             (Action::Fail, _, Some(error)) => Ok(Round::Failed(Phase::Unclear, error)),
             (Action::Supersede, ..) if !self.is_new && staged.belongs_to(&self.record) => Ok(self.give_up()),
             (Action::Supersede, ..) => self.supersede(stage, staged, facts).await,
