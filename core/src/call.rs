@@ -86,6 +86,8 @@ pub(crate) struct RequestSpec {
     pub namespaced: bool,
     /// Whether the request queries a node's current status. Each node is then tried once, without backoff.
     pub is_node_status: bool,
+    /// Whether this is a strong read's probe for the leader.
+    pub is_leader_probe: bool,
     /// Whether the request is slow to serve. A single attempt may then run until the operation's deadline.
     pub is_expensive: bool,
     /// The response wrapping TTL in seconds, or `None` for no wrapping.
@@ -110,6 +112,7 @@ impl RequestSpec {
             bearer: Bearer::Client,
             namespaced: true,
             is_node_status: false,
+            is_leader_probe: false,
             is_expensive: false,
             wrap_ttl: None,
             closes: false,
@@ -162,16 +165,6 @@ impl RequestSpec {
     /// Returns `true` if the request only looks up the client's own token, or the mounts that the token can use.
     pub fn is_about_client(&self) -> bool {
         ["auth/token/lookup-self", "sys/internal/ui/mounts"].contains(&self.path())
-    }
-
-    /// Returns `true` for a strong read's probe for the leader. Unlike other status requests, it writes to storage.
-    pub fn is_leader_probe(&self) -> bool {
-        self.is_node_status && self.wrap_ttl.is_some()
-    }
-
-    /// Returns `true` if the request only reads a node's status.
-    pub fn reads_node_status(&self) -> bool {
-        self.is_node_status && !self.is_leader_probe()
     }
 
     /// Returns `true` if the request can time out on a healthy cluster: it is expensive, or waits for another system,

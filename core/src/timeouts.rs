@@ -214,9 +214,9 @@ pub(crate) struct Timeouts {
     others: Latency,
     /// The latency of the last request that is known to have opened a new connection.
     new_connection_latency: Duration,
-    /// The latency of the last request on a new connection that took [`CONNECT_TIMEOUT`] or longer. A later fast
-    /// request doesn't reset this: some hosts can't close idle connections, so that request may have reused one.
-    slow_connection_latency: Option<Duration>,
+    /// Whether a request on a new connection has ever taken [`CONNECT_TIMEOUT`] or longer. A later fast request doesn't
+    /// reset this: some hosts can't close idle connections, so that request may have reused one.
+    pub has_connected_slowly: bool,
     /// The raised connect limit that was in effect when a request last got a response after connect timeouts.
     slow_connect_limit: Duration,
     /// How far the limits have grown since the last response. It is shared because, in an outage, each probe may come
@@ -269,8 +269,6 @@ impl Timeouts {
 
         let remembered = self.slow_connect_limit.min(if is_set_by_operation { attempt } else { allowance });
         let connect = self.raised_connect_limit(growth).min(before_last_attempt).max(remembered).max(CONNECT_TIMEOUT);
-        // A probe has only one attempt, so its connect limit has no chance to grow.
-        let connect = if spec.is_leader_probe() { attempt } else { connect };
         // The connect timeout must fire before the attempt's limit and the deadline. Only a connect timeout proves that
         // a change was never sent; after any other timeout, its outcome must be reported as indeterminate.
         let end = if spec.replay == RetrySafety::Harmless { attempt } else { attempt.min(left) };
@@ -313,16 +311,6 @@ impl Timeouts {
         with_headroom(self.new_connection_latency).max(self.allowance(RequestKind::Read))
     }
 
-    /// Returns the time to allow for a request on a new connection, if such a request has ever been slow.
-    pub fn allowance_to_connect_slowly(&self) -> Option<Duration> {
-        self.slow_connection_latency.map(with_headroom)
-    }
-
-    /// Returns `true` if a request on a new connection has ever been slow.
-    pub fn has_connected_slowly(&self) -> bool {
-        self.slow_connection_latency.is_some()
-    }
-
     /// Returns how long the next request probably takes.
     pub fn expected_latency(&self, kind: RequestKind) -> Duration {
         self.max_latency(kind, |latency| latency.last)
@@ -359,9 +347,7 @@ impl Timeouts {
     /// Records that a request took `time` on a new connection.
     pub fn record_connection(&mut self, time: Duration) {
         self.new_connection_latency = time;
-        if time >= CONNECT_TIMEOUT {
-            self.slow_connection_latency = Some(time);
-        }
+        self.has_connected_slowly |= time >= CONNECT_TIMEOUT;
     }
 
     /// Records that a node took `time` to serve `spec`.

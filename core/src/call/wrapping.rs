@@ -7,29 +7,33 @@ use secrecy::{ExposeSecret, SecretString};
 use serde_json::Value;
 
 use super::auth::LoginResponse;
-use super::{Call, Fields, Parser, RequestSpec, RetrySafety, ServerResponse, health};
+use super::{Call, Fields, Parser, RequestSpec, RetrySafety, ServerResponse, health, kv2};
 use crate::error::Result;
 use crate::http::Method;
 use crate::login::{check_secret, check_token};
 use crate::secret::SecretValue;
 
-/// Extracts the wrapping token from a wrapped response.
-pub(crate) fn extract_token(spec: &RequestSpec, response: &ServerResponse) -> Result<SecretValue> {
-    response.parse_part(spec, "wrap_info", |mut info| Some(info.take("token")))
+/// Returns the wrapping token of a successful response, if it has one.
+pub(crate) fn token_of(spec: &RequestSpec, response: &ServerResponse) -> Option<SecretValue> {
+    if !response.is_success() {
+        return None;
+    }
+    response.parse_part(spec, "wrap_info", |mut info| Some(info.take("token"))).ok()
 }
 
 fn post<T>(endpoint: &str, replay: RetrySafety, body: &Fields<'_, &str>, parser: Parser<T>) -> Result<Call<T>> {
     Call::with_body(Method::Post, ["/v1/sys/wrapping/", endpoint].concat(), replay, body, parser)
 }
 
-/// `POST sys/wrapping/wrap` with a dummy value, to test whether a node is the leader. Only the leader can store the
-/// value; a standby or a deposed leader returns 500.
-pub(crate) fn leader_probe_call(seconds: u64) -> Result<Call<()>> {
-    let call = post("wrap", RetrySafety::Harmless, &Fields(&[("baokit", "who leads?")]), ServerResponse::discard_body)?;
-    Ok(call.with(|spec| {
-        spec.wrap_ttl = Some(seconds);
-        spec.is_node_status = true;
-    }))
+/// Returns a request that only the leader can complete, because it stores a wrapped response for `seconds`: the lookup
+/// of `mount`, or else `POST sys/wrapping/wrap` with a dummy value.
+pub(crate) fn leader_probe(mount: Option<&str>, seconds: u64) -> Result<RequestSpec> {
+    let dummy = Fields(&[("baokit", "who leads?")]);
+    let spec = match mount {
+        Some(mount) => kv2::mount::find(mount).spec,
+        None => post("wrap", RetrySafety::Harmless, &dummy, ServerResponse::discard_body)?.spec,
+    };
+    Ok(RequestSpec { is_leader_probe: true, ..spec.wrapped(seconds) })
 }
 
 /// A dummy request that closes its connection, so that a load balancer can route the next request to another node.

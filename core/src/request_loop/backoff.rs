@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::host::Platform;
 use crate::jitter::Random;
 use crate::session::breaker::{ELECTION_TIME, LAST_ATTEMPT_TIME, LONG_OUTAGE_PAUSE};
 
@@ -42,6 +43,13 @@ impl Backoff {
         let delay = shortest.max(min_pause) + self.doubling_delay(BASE_DELAY, MAX_DELAY);
         self.paused = self.paused.saturating_add(delay);
         fit_before_deadline(delay, left)
+    }
+
+    /// Returns the delay before an operation repeats requests that had a response. Each repetition may cost the leader
+    /// a write.
+    pub fn delay_before_restart(&mut self, platform: Platform, left: Duration) -> Duration {
+        let min_pause = platform.min_pause(self.rounds).min(left / 2).max(BASE_DELAY);
+        self.delay_after_failure(min_pause, left)
     }
 
     /// Returns the delay after a node asked for a later retry, which is at least `retry_after`.

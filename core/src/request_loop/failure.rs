@@ -49,7 +49,7 @@ impl RetryingRequest {
         }
         // A status query normally tries each node once. On a slow link, all those attempts time out, so try the nodes
         // again with the time limits that the timeouts have raised.
-        if self.spec.reads_node_status() && expired.is_some() && self.may_be_slow_link(session) {
+        if self.spec.is_node_status && expired.is_some() && self.may_be_slow_link(session) {
             let is_last_node = self.pinned_node.is_some() || session.nodes.choose(&self.tried).is_none();
             if is_last_node {
                 self.tried.clear();
@@ -195,7 +195,8 @@ impl RetryingRequest {
 
         // Standbys before OpenBao 2.6.2 return a server error for a wrapped read instead of forwarding it.
         let is_wrapped_read = self.spec.method.is_read() && self.spec.wrap_ttl.is_some();
-        let failed_to_wrap = is_wrapped_read && code == Code::ServerError && scope == FailureScope::Request;
+        let is_plain_server_error = code == Code::ServerError && scope == FailureScope::Request;
+        let failed_to_wrap = (is_wrapped_read || self.spec.is_leader_probe) && is_plain_server_error;
         let no_node_wraps = failed_to_wrap && session.nodes.choose(&self.tried).is_none();
 
         // Don't retry an expensive read that a proxy gave up on: the server is probably still executing it.

@@ -42,7 +42,7 @@ impl RetryingRequest {
     /// Returns `true` if the last attempt may outlast its time limit.
     pub(super) fn waits_for_slow_server(&self, session: &Session) -> bool {
         let has_long_limit = self.attempt.sent.saturating_add(self.attempt.limits.attempt) >= self.copy_time(session);
-        if has_long_limit || session.closed || self.spec.reads_node_status() {
+        if has_long_limit || session.closed || self.spec.is_node_status {
             return false;
         }
         if self.spec.is_for_secrets_api() {

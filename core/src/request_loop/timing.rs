@@ -29,6 +29,8 @@ impl RetryingRequest {
             InitialLimit::Long
         } else if let Some(limit) = until_fallback {
             InitialLimit::UntilFallback(limit)
+        } else if has_other_nodes && self.spec.is_leader_probe {
+            InitialLimit::Short
         } else if has_other_nodes && self.spec.is_read() && self.spec.wrap_ttl.is_some() {
             InitialLimit::Wrapped
         } else if has_other_nodes && self.spec.may_time_out_early() {
@@ -122,7 +124,7 @@ impl RetryingRequest {
             .into_iter()
             .any(|node| Some(node) != self.attempt.node && session.nodes.is_connected(node));
         let timeouts = &session.timeouts;
-        !is_other_connected || timeouts.has_connected_slowly() || timeouts.allowance_to_connect() >= ATTEMPT_TIMEOUT
+        !is_other_connected || timeouts.has_connected_slowly || timeouts.allowance_to_connect() >= ATTEMPT_TIMEOUT
     }
 
     /// Returns the time limit whose expiry caused a failure. Returns `None` if the deadline or anything else caused it.

@@ -65,8 +65,8 @@ pub(crate) struct Leader {
     /// Until this time, write operations don't confirm their reads with a wrapped read, because wrapping recently
     /// failed. `None` if wrapping has never been blocked.
     wrapping_blocked_until: Option<Duration>,
-    /// When a `ProbeSearch` last finished closing the connection in order to reach another node. While a search is
-    /// still closing it, this is the time at which other searches stop waiting for that.
+    /// When a strong read last finished closing the connection in order to reach another node. While a read is still
+    /// closing it, this is the time at which other reads stop waiting for that.
     reconnecting_until: Duration,
 }
 
@@ -150,11 +150,11 @@ impl Leader {
         is_first
     }
 
-    /// Decides whether a search may close the connection after a failed probe, which was sent at `probed`. If it may,
+    /// Decides whether a read may close the connection after a failed probe, which was sent at `probed`. If it may,
     /// records that a reconnect has begun, and returns `true`.
     ///
-    /// Returns `false` if another search has reconnected since the probe was sent. The new connection may lead to the
-    /// leader. Closing it could send the other search's read to a standby, right after its probe has succeeded.
+    /// Returns `false` if another read has reconnected since the probe was sent. The new connection may lead to the
+    /// leader. Closing it could send the other read to a standby, right after its probe has succeeded.
     pub fn begin_reconnect(&mut self, probed: Duration, now: Duration) -> bool {
         if probed < self.reconnecting_until {
             return false;

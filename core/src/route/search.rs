@@ -1,19 +1,17 @@
-//! The two searches for the leader. [`HealthSearch`] trusts a node's own report, which is cheap and enough for a plain
-//! read. [`ProbeSearch`] finds the leader by sending a test write. A strong read uses it if there is no response to
-//! wrap, as for a missing secret.
+//! Finds the leader among the listed nodes. The search trusts a node's own report, which is cheap and enough for a plain
+//! read.
 
 use std::time::Duration;
 
 use super::LeaderAccess;
 use super::leader::{RETRY_INTERVAL, StandbyMode};
 use crate::call::status::NodeStatus;
-use crate::error::{Code, Error, Result};
-use crate::host::Platform;
+use crate::error::Result;
 use crate::session::Session;
 use crate::session::nodes::NodeId;
 use crate::shared_request::{Requester, SharedRequest, Waiter};
+use crate::timeouts::RequestKind;
 use crate::timeouts::leader::LEADER_TIMEOUT;
-use crate::timeouts::{RequestKind, next_attempt_limit};
 
 /// How long a node's report that it is the leader is trusted. A new leader needs at least 0.6 s to take over, so there
 /// can't be one within this time.
@@ -185,125 +183,5 @@ impl HealthSearch {
         session.leader.search.last = Some(SearchResult { sent, leader });
         session.leader.search.request.finish(requester, None);
         leader
-    }
-}
-
-/// After this many pauses between rounds, the search gives up on nodes that respond but can't write. They are taken to
-/// be standbys that are cut off from the leader.
-const MAX_STANDBY_PAUSES: u32 = 30;
-
-/// With a single address, the number of rounds after which the search reconnects without pausing first. A load balancer
-/// can need several connections to reach the leader of a healthy cluster, and a pause after each would use up a short
-/// timeout.
-const ROUNDS_WITHOUT_PAUSE: u32 = 8;
-
-/// If there is a single address and the host can't reconnect, the search gives up after this many rounds, and sends a
-/// plain read.
-const ROUNDS_BEFORE_PLAIN_READ: u32 = 10;
-
-/// The minimum pause between rounds.
-const ROUND_PAUSE: Duration = Duration::from_millis(100);
-
-/// The pause after [`MAX_STANDBY_PAUSES`], for a read that can't use a standby. Each round may cost a new connection.
-const LATE_ROUND_PAUSE: Duration = Duration::from_millis(500);
-
-/// Finds the leader by sending a test write, the probe, to each node in turn. One pass over the nodes is a round. A
-/// node that accepts the write is the leader or forwards to it, so its next response is current. This doesn't hold for
-/// a single address, where a load balancer may send the next request to another node.
-#[derive(Debug, Default)]
-pub(crate) struct ProbeSearch {
-    pub rounds: u32,
-    pub round_began: Duration,
-    pauses: u32,
-    /// When to stop searching among nodes that can't write, even before [`MAX_STANDBY_PAUSES`].
-    standby_deadline: Option<Duration>,
-    /// The number of nodes in this round.
-    nodes: usize,
-    /// The number of nodes that denied this round's probe.
-    pub denials: usize,
-    /// The number of nodes that failed in this round with anything but a server error.
-    unavailable: usize,
-    /// The time limit of the last read that timed out at a node that had passed the probe. The next read gets more
-    /// time.
-    expired_read_limit: Duration,
-    /// How long to pause after this round, based on its failures.
-    pause: Duration,
-}
-
-/// What follows a round that found no leader.
-pub(crate) enum NextRound {
-    /// Probe the nodes again.
-    Probe,
-    /// Close the connection, since a load balancer may route the next one to another node.
-    Reconnect,
-    /// Stop probing, and send the read without proof that it reaches the leader.
-    PlainRead,
-    /// Nodes respond, but none accepts the probe's write.
-    StandbysOnly,
-    /// No node is the leader or knows of one.
-    NoLeader,
-}
-
-impl ProbeSearch {
-    pub fn new(standby_deadline: Option<Duration>) -> Self {
-        Self { standby_deadline, ..Self::default() }
-    }
-
-    /// Begins a round among `nodes` nodes.
-    pub fn begin_round(&mut self, nodes: usize, now: Duration) {
-        self.rounds += 1;
-        self.round_began = now;
-        self.nodes = nodes;
-        self.denials = 0;
-        self.unavailable = 0;
-        self.pause = ROUND_PAUSE;
-    }
-
-    /// Returns the time limit for the read that follows a successful probe. `probe_limit` was the probe's own limit.
-    pub fn read_limit(&self, probe_limit: Duration) -> Duration {
-        probe_limit.max(next_attempt_limit(self.expired_read_limit))
-    }
-
-    /// Records that a read at a node that passed the probe has timed out after `limit`.
-    pub fn record_read_timeout(&mut self, limit: Duration) {
-        self.expired_read_limit = limit;
-    }
-
-    /// Records a failed probe, or the failure of the read after it.
-    pub fn record_failure(&mut self, error: &Error) {
-        if error.code() != Code::ServerError {
-            // The node is down or still starting, so wait longer before the next round.
-            self.unavailable += 1;
-            self.pause = self.pause.max(error.retry_after().unwrap_or(ROUND_PAUSE * self.rounds.min(5)));
-        }
-    }
-
-    /// Ends a round that found no leader, and returns the pause before the next one. `left` is the time until the
-    /// deadline.
-    pub fn end_round(&mut self, can_reconnect: bool, pace: Platform, left: Duration) -> Duration {
-        let reached_standby = self.nodes == 1 && self.unavailable == 0;
-        if reached_standby && can_reconnect && self.rounds <= ROUNDS_WITHOUT_PAUSE {
-            return Duration::ZERO;
-        }
-        self.pauses += 1;
-        if self.pauses > MAX_STANDBY_PAUSES {
-            self.pause = self.pause.max(LATE_ROUND_PAUSE.min(left / 2));
-        }
-        if self.unavailable == 0 { self.pause } else { self.pause.max(pace.min_pause(self.rounds).min(left / 2)) }
-    }
-
-    /// Decides what follows the round that has just ended.
-    pub fn next_round(&self, now: Duration, can_reconnect: bool) -> NextRound {
-        let is_past_deadline = self.standby_deadline.is_some_and(|deadline| now >= deadline);
-        let has_waited_enough = self.pauses >= MAX_STANDBY_PAUSES || is_past_deadline;
-        if self.unavailable == 0 && has_waited_enough {
-            return NextRound::StandbysOnly;
-        }
-        match self.nodes {
-            1 if can_reconnect => NextRound::Reconnect,
-            1 if self.rounds >= ROUNDS_BEFORE_PLAIN_READ => NextRound::PlainRead,
-            nodes if self.unavailable == nodes => NextRound::NoLeader,
-            _ => NextRound::Probe,
-        }
     }
 }

@@ -24,9 +24,9 @@ const ROW_SIZE: usize = 8;
 /// The number of versions that OpenBao keeps by default. It is no surprise if an older one is missing.
 const KEPT_VERSIONS: u64 = 10;
 
-/// After this many reads have failed to confirm a 404, the next one accepts it. Otherwise a client whose rechecks
-/// always fail, as under a tight rate limit, would never learn that a secret is gone. A cached read makes two attempts.
-const MAX_FAILED_RECHECKS: u8 = 2;
+/// After this many reads have failed to confirm a 404, the next one needs fewer requests for that. Otherwise a client
+/// under a tight rate limit would never learn that a secret is gone. A cached read makes two attempts.
+const MAX_UNCONFIRMED_404S: u8 = 2;
 
 /// The last seen state of one secret. A revision is a value of [`SeenVersions::revision`], which counts the changes to
 /// all secrets and so orders them in time.
@@ -56,7 +56,7 @@ pub(crate) struct LastSeen {
     /// versions first, so those below it are missing too.
     pruned_up_to: u64,
     /// How many reads have failed to confirm a 404 since the last one that had a result.
-    failed_rechecks: u8,
+    unconfirmed_404s: u8,
     /// The revision of the last change to this entry.
     revision: u64,
 }
@@ -116,7 +116,7 @@ impl LastSeen {
         if self.is_pruned(version) {
             self.pruned_up_to = 0;
         }
-        self.failed_rechecks = 0;
+        self.unconfirmed_404s = 0;
         if let Some(availability) = self.later_availability(observed, revision) {
             self.set_availability(version, availability);
         }
@@ -171,7 +171,7 @@ impl LastSeen {
     fn subsumes(&self, observed: &Observation, revision: u64) -> bool {
         let adds_creation_time =
             observed.version == self.version && self.created.is_none() && observed.created.is_some();
-        let was_doubted = self.failed_rechecks > 0 || self.is_pruned(observed.version);
+        let was_doubted = self.unconfirmed_404s > 0 || self.is_pruned(observed.version);
         let is_known_version = observed.version <= self.version && !was_doubted;
         is_known_version && !adds_creation_time && self.later_availability(observed, revision).is_none()
     }
@@ -269,13 +269,13 @@ impl SeenVersions {
         let Some(last) = self.get(key) else { return false };
         let gone_up_to = last.pruned_up_to.max(last.version.saturating_sub(KEPT_VERSIONS));
         let is_known = pin.map_or(last.version > 0, |pin| gone_up_to < pin && pin <= last.version);
-        is_known && last.failed_rechecks < MAX_FAILED_RECHECKS && !self.is_deletion_expected(key)
+        is_known && last.unconfirmed_404s < MAX_UNCONFIRMED_404S && !self.is_deletion_expected(key)
     }
 
     /// Records that a read couldn't confirm a 404 for data that [should exist](Self::should_exist).
-    pub fn record_failed_recheck(&mut self, key: &str) {
+    pub fn record_unconfirmed_404(&mut self, key: &str) {
         if let Some(last) = self.touch_or_insert(key) {
-            last.failed_rechecks = last.failed_rechecks.saturating_add(1);
+            last.unconfirmed_404s = last.unconfirmed_404s.saturating_add(1);
         }
     }
 

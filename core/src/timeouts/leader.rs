@@ -52,13 +52,6 @@ impl Timeouts {
         default_search_limit(timeout, false).max(slow_search_limit(timeout, self.allowance(RequestKind::Read)))
     }
 
-    /// Returns the time limit of a strong read's probe in the given `round` among `nodes` nodes.
-    pub fn probe_limit(&self, round: u32, nodes: usize) -> Duration {
-        // Keep probes short, so that a hanging node leaves time for the others.
-        let limit = if nodes > 1 { ATTEMPT_TIMEOUT.min(LEADER_TIMEOUT * round) } else { ATTEMPT_TIMEOUT };
-        limit.max(self.allowance(RequestKind::Other))
-    }
-
     /// Returns how much of its remaining time a read may spend on the leader. It normally keeps half for the
     /// fallback to a standby, even if a login or a queue has already used most of the timeout.
     pub fn time_for_leader(&self, left: Duration) -> Duration {

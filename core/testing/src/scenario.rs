@@ -69,6 +69,12 @@ impl Seen {
         self.header("x-vault-wrap-ttl").is_some()
     }
 
+    /// Returns `true` for either of the probes with which a strong read finds the leader.
+    pub fn is_probe(&self) -> bool {
+        self.target == "/v1/sys/wrapping/wrap"
+            || (self.is_wrapped() && self.target.contains("/sys/internal/ui/mounts/"))
+    }
+
     /// Returns the value of the header `name`, which must be in lower case, if the request has it.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(known, _)| *known == name).map(|(_, value)| value.as_str())
@@ -277,7 +283,7 @@ impl World {
                 };
             }
             let reply = server(seen);
-            if seen.target == "/v1/sys/wrapping/wrap" {
+            if seen.is_probe() {
                 return match reply {
                     Reply::Response(response) if response.status() == 200 => json(200, wrap_info("wrap-nothing")),
                     refused => refused,
@@ -548,7 +554,9 @@ impl Host for World {
             },
             false => request,
         };
+        let is_wrapped = request.headers().iter().any(|header| header.name() == "x-vault-wrap-ttl");
         if !self.0.forwards_mount_lookups.get()
+            && !is_wrapped
             && let Some(path) = request.target().strip_prefix("/v1/sys/internal/ui/mounts/")
         {
             let mount = path.split('/').next().unwrap_or_default();

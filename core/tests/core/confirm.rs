@@ -104,11 +104,14 @@ fn concurrent_searches_close_a_standbys_connection_once() {
         }
     });
     let client = world.client(World::settings(1));
-    world.run_all(["a", "b", "c"].map(|path| client.kv2_read("secret", path, None, ReadOptions::new().strong())));
+    // A path with `..` can't be wrapped, so its read needs the connection that has passed the probe.
+    world.run_all(
+        ["a..b", "b..c", "c..d"].map(|path| client.kv2_read("secret", path, None, ReadOptions::new().strong())),
+    );
     assert_eq!(world.seen().iter().filter(|seen| seen.closes).count(), 1);
 }
 
-/// A load balancer in front of a standby older than OpenBao 2.6.2, which forwards writes but can't wrap responses.
+/// A proxy that sends every `GET` to a standby older than OpenBao 2.6.2, which can't wrap responses.
 fn old_standby(mut changed: impl FnMut(&Seen) -> Reply + 'static, held: fn() -> Reply) -> World {
     World::new(move |seen| match seen.method {
         Method::Get if seen.is_wrapped() => errors(500, "internal error"),
@@ -125,11 +128,11 @@ fn wrapped_reads_to_old_standby_are_not_retried_until_deadline() {
 
     let world = old_standby(|_| json(204, ""), || gone(3));
     world.run(world.client(World::settings(1)).delete("openbao+kv2://secret/app")).unwrap();
-    assert_eq!((wrapped(&world), world.elapsed() < SECOND), (11, true), "{:?}", world.elapsed());
+    assert_eq!((wrapped(&world), world.elapsed() < SECOND), (7, true), "{:?}", world.elapsed());
 
     let world = old_standby(|_| errors(400, MISMATCH), || secret(5));
     let error = write(&world, &world.client(World::settings(1)), 3).unwrap_err();
-    assert_eq!((error.code(), wrapped(&world), world.elapsed() < SECOND), (Code::CasConflict, 11, true), "{error}");
+    assert_eq!((error.code(), wrapped(&world), world.elapsed() < SECOND), (Code::CasConflict, 7, true), "{error}");
 }
 
 #[test]

@@ -43,7 +43,7 @@ fn trace(world: &World, from: usize) -> String {
     let describe = |seen: &Seen| {
         let kind = match seen.target.as_str() {
             UNWRAP => 'u',
-            PROBE => 'p',
+            _ if seen.is_probe() => 'p',
             _ if seen.is_wrapped() => 'w',
             _ if seen.method == Method::Get => 'r',
             _ => 'x',
@@ -98,9 +98,9 @@ fn leader_read_may_regress_version_and_warns_once() {
 #[test]
 fn missing_secret_is_confirmed_by_leader() {
     // Node 2 is a standby, so it fails the probe, which needs a write.
-    let world = World::wrapping(|seen| match (seen.target.as_str(), seen.node_index()) {
-        (PROBE, 2) => errors(500, "standby"),
-        (PROBE, _) => json(200, "{}"),
+    let world = World::wrapping(|seen| match (seen.is_probe(), seen.node_index()) {
+        (true, 2) => errors(500, "standby"),
+        (true, _) => json(200, "{}"),
         _ if is_write(seen) => written(5),
         _ => nothing(),
     });
@@ -115,9 +115,9 @@ fn missing_secret_is_confirmed_by_leader() {
 
 #[test]
 fn not_found_from_deposed_leader_is_ignored() {
-    let world = World::wrapping(|seen| match (seen.target.as_str(), seen.node_index()) {
-        (PROBE, 1 | 2) => errors(500, "no leader any more"),
-        (PROBE, _) => json(200, "{}"),
+    let world = World::wrapping(|seen| match (seen.is_probe(), seen.node_index()) {
+        (true, 1 | 2) => errors(500, "no leader any more"),
+        (true, _) => json(200, "{}"),
         _ if is_write(seen) => written(1),
         (_, 1 | 2) => nothing(),
         _ => secret(1),
@@ -225,7 +225,7 @@ fn read_returns_at_least_min_version_or_fails_as_stale() {
 }
 
 #[test]
-fn rejected_or_lost_unwrap_retries_with_new_wrapping_token() {
+fn rejected_unwrap_is_retried_and_a_lost_one_needs_a_new_wrapping_token() {
     let wrong: [fn() -> Reply; 6] = [
         || errors(400, "wrapping token is not valid or does not exist"),
         || errors(403, "permission denied"),
@@ -243,7 +243,8 @@ fn rejected_or_lost_unwrap_retries_with_new_wrapping_token() {
         })
         .and_client(1);
         let read = world.run(client.read_with(URI, ReadOptions::new().strong()));
-        assert_eq!((i, version(&read), trace(&world, 0)), (i, 3, "w1 u1 w1 u1".to_owned()));
+        let expected = if i < 4 { "w1 u1 u1" } else { "w1 u1 w1 u1" };
+        assert_eq!((i, version(&read), trace(&world, 0)), (i, 3, expected.to_owned()));
         assert!(world.elapsed() < SECOND);
     }
 }
@@ -264,24 +265,23 @@ fn failing_unwrap_reports_stale_read_without_leaking_token() {
 }
 
 #[test]
-fn read_retried_behind_load_balancer_probes_leader_again() {
+fn plain_read_retried_behind_load_balancer_probes_leader_again() {
     let mut reads = 0;
     let (world, client) = World::wrapping(move |seen| match seen.target.as_str() {
         PROBE => json(200, ""),
         _ => {
             reads += 1;
             match reads {
+                1 => Reply::Fail(FailureKind::AfterSend),
                 // A node that hasn't replicated the secret yet.
-                1 | 3 => nothing(),
-                2 => Reply::Fail(FailureKind::AfterSend),
+                2 => nothing(),
                 _ => secret(3),
             }
         }
     })
     .and_client(1);
-    let read = world.run(client.read_with(URI, ReadOptions::new().strong()));
-    assert_eq!(version(&read), 3);
-    assert_eq!(["p1", "w1"].map(|kind| trace(&world, 0).matches(kind).count()), [2, 4]);
+    let read = world.run(client.kv2_read("secret", "x..y", None, ReadOptions::new().strong()));
+    assert_eq!((version(&read), trace(&world, 0)), (3, "p1 r1 r1 p1 r1".to_owned()));
 }
 
 #[test]

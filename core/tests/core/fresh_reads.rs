@@ -376,7 +376,7 @@ fn change_proceeds_if_a_proxy_blocks_unwrapping() {
         cluster.replicate();
     }
     let wrapped = cluster.world.seen().iter().filter(|seen| seen.is_wrapped()).count();
-    assert_eq!((wrapped, codes(&cluster)), (2, vec!["WRAPPING_UNAVAILABLE".to_owned()]));
+    assert_eq!((wrapped, codes(&cluster)), (1, vec!["WRAPPING_UNAVAILABLE".to_owned()]));
 }
 
 #[test]

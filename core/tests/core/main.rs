@@ -57,6 +57,7 @@ mod slow_links;
 mod slow_nodes;
 mod slow_servers;
 mod stalls;
+mod strong_reads;
 mod sys;
 mod timeout;
 mod token_from;

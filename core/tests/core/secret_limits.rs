@@ -130,8 +130,9 @@ fn reads_of_other_partitions_and_versions_and_on_workers_are_not_shared() {
     }));
     assert_eq!(world.most_in_flight(), 4);
 
-    let (world, client) = changing().and_client(1);
+    let world = changing();
     world.isolate_tasks();
+    let (world, client) = world.and_client(1);
     world.run_all((0..20).map(|_| client.read(URI)));
     assert_eq!(world.most_in_flight(), 20);
 }

@@ -143,15 +143,18 @@ fn read_behind_load_balancer_drops_connection_to_leaderless_node() {
     for hangs in [false, true] {
         let pinned = Rc::new(Cell::new(true));
         let is_pinned = pinned.clone();
-        let (world, client) = World::of_closing_connections(move |seen| match (is_pinned.get(), seen.method) {
-            _ if seen.target.starts_with("/v1/sys/health") => {
+        let (world, client) = World::of_closing_connections(move |seen| match is_pinned.get() {
+            _ if !seen.is_probe() => nothing(),
+            // A client closes the connection of a request that times out.
+            true if hangs => {
                 is_pinned.set(false);
-                json(200, "{}")
+                Reply::Never
             }
-            (_, Method::Get) => nothing(),
-            (true, _) if hangs => Reply::Never,
-            (true, _) => errors(500, NO_LEADER),
-            (false, _) => json(200, wrap_info("w")),
+            true => {
+                is_pinned.set(!seen.closes);
+                errors(500, NO_LEADER)
+            }
+            false => json(200, wrap_info("w")),
         })
         .and_client(1);
         let error = world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap_err();

@@ -250,8 +250,9 @@ fn overdue_write_keeps_other_writes_of_its_secret_waiting() {
 
 #[test]
 fn worker_sends_no_queries() {
-    let (world, client) = World::slow(|_| (6 * SECOND, secret(1))).and_client(1);
+    let world = World::slow(|_| (6 * SECOND, secret(1)));
     world.isolate_tasks();
+    let (world, client) = world.and_client(1);
     world.run(client.timeout(10 * SECOND).read(URI)).unwrap();
     assert_eq!(send_times(&world), [0, 5]);
 }

@@ -39,6 +39,8 @@ pub(super) enum Guarantee {
     KeysOrMissing,
     /// The state is current, even if a deposed leader still responds.
     Strong,
+    /// Like `Strong`, for a secret that probably exists although this client hasn't seen it.
+    StrongExpected,
     /// Like `Strong`, but if no standby can reach the leader, a standby that has caught up with the client may respond.
     StrongOrCaughtUp,
 }
@@ -63,7 +65,7 @@ impl Guarantee {
             Self::VersionOrMissing => ReadStrategy::plain(Route::LeaderIfFound),
             Self::Keys => ReadStrategy { confirms_keys: true, ..ReadStrategy::plain(Route::Leader) },
             Self::KeysOrMissing => ReadStrategy { confirms_keys: true, ..ReadStrategy::plain(Route::LeaderIfFound) },
-            Self::Strong => STRONG,
+            Self::Strong | Self::StrongExpected => STRONG,
             Self::StrongOrCaughtUp => ReadStrategy { accepts_caught_up: true, ..STRONG },
         }
     }

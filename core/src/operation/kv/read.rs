@@ -13,7 +13,7 @@ use crate::call::metadata::{self, Metadata};
 use crate::call::{Call, Observation};
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
-use crate::operation::send::strong::{StrongRead, stale_read_error};
+use crate::operation::send::strong::{StrongOptions, StrongRead, stale_read_error};
 use crate::request_loop::CallSummary;
 use crate::route::{Route, Routing, ServedBy};
 use crate::rules::Rule;
@@ -216,13 +216,14 @@ impl<H: Host> Operation<'_, H> {
     ) -> Result<ReadResult> {
         let Read { at, pin, call, min_version, .. } = read;
         let key = &at.key();
-        // If a change follows this read, limit the time spent looking for the leader among standbys, so that the change
-        // has time left.
-        let standby_limit = self.strategy_for(read).is_for_change().then(|| self.leader_search_timeout());
-        let mut strong_read = StrongRead::new(self, &call.spec, standby_limit);
+        let mut strong_read = StrongRead::new(self, &call.spec, self.strong_options(read, key));
         let (seen_revision, response, run) = loop {
             let seen_revision = self.with_session(|session| session.seen.revision());
-            if let Some((response, run)) = strong_read.attempt_for_secret(key, *pin).await? {
+            let result = strong_read.run().await;
+            if result.is_err() && strong_read.is_probably_missing() {
+                self.with_session(|session| session.seen.record_unconfirmed_404(key));
+            }
+            if let Some((response, run)) = result? {
                 break (seen_revision, response, run);
             }
             if !accepts_standby {
@@ -252,6 +253,18 @@ impl<H: Host> Operation<'_, H> {
             return Err(self.annotate_error(&run, stale_read_error(key, reason)));
         }
         Ok((value, run))
+    }
+
+    fn strong_options<'a>(&self, read: &Read<'a>, key: &str) -> StrongOptions<'a> {
+        let was_seen = self.with_session(|session| session.seen.should_exist(key, read.pin));
+        // If a change follows this read, limit the time spent looking for the leader among standbys, so that the change
+        // has time left.
+        let standby_limit = self.strategy_for(read).is_for_change().then(|| self.leader_search_timeout());
+        StrongOptions {
+            mount: Some(read.at.parts().0),
+            is_expected: was_seen || read.guarantee == Guarantee::StrongExpected,
+            standby_deadline: standby_limit.map(|limit| self.now().saturating_add(limit)),
+        }
     }
 
     /// Falls back to a standby when no leader is available. Returns `None` if the response is too old, or if it has a

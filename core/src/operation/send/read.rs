@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 
-use super::strong::StrongRead;
+use super::strong::{StrongOptions, StrongRead};
 use super::{CallResponse, Operation};
 use crate::call::status::{self, NodeStatus};
 use crate::call::{RequestSpec, ServerResponse};
@@ -143,7 +143,8 @@ impl<H: Host> Operation<'_, H> {
                 return Ok(repeated);
             }
         }
-        match StrongRead::new(self, spec, Some(self.leader_search_timeout() / 2)).attempt().await {
+        let standby_deadline = Some(self.now().saturating_add(self.leader_search_timeout() / 2));
+        match StrongRead::new(self, spec, StrongOptions { standby_deadline, ..StrongOptions::default() }).run().await {
             Err(error) if error.has_reason(&Reason::ProbeDenied) => Ok(rejected),
             // Only standbys respond. They have had time to catch up during the search, so try any node again.
             Ok(None) => self.send_request(spec.clone(), Routing::default()).await,

@@ -3,60 +3,91 @@
 //! A strong read requests a wrapped response and unwraps it. Wrapping writes to the cluster's log, so a standby
 //! forwards the request and a deposed leader fails.
 //!
-//! Sometimes there is nothing to wrap, as for a missing secret. The read then finds the leader with a [`ProbeSearch`],
-//! and is sent there. A *probe* is a dummy write, which only the leader can complete.
+//! A missing secret has nothing to wrap, so a stale node can send that 404. The read then sends a [`probe`], a small
+//! write that only the leader can complete, and reads again at the address that passed. A load balancer may still
+//! choose another node, so behind one address the read waits for several 404s.
 //!
-//! A wrapped read's 404 may be from a deposed leader, but a plain response may be from any stale node. So once a
-//! wrapped read has had a response other than a server error, only a wrapped response is accepted.
+//! ```text
+//! Read ──┬─ a wrapping token ──────────────────────────► Unwrap ─► Done, or Read if that fails
+//!        ├─ a 404 or a 500, and no probe has passed ───► Probe ──► Read
+//!        ├─ a 404 ─────────────────────────────────────► Read, or Done if it is the last one required
+//!        └─ a 500 ─────────────────────────────────────► Read, or Probe ─► PlainRead if no node can wrap it
+//! ```
+//!
+//! The request loop handles elections, timeouts and rate limits for each of these requests.
 
 mod probe;
-mod recheck;
-mod restart;
 mod unwrap;
 
 use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use self::probe::SearchOutcome;
-use self::restart::Restarts;
+use self::probe::PassedProbe;
+use self::unwrap::Unwraps;
 use super::{CallResponse, Operation};
-use crate::call::{RequestSpec, ServerResponse, wrapping};
+use crate::call::{RequestSpec, wrapping};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
-use crate::route::search::ProbeSearch;
+use crate::request_loop::Backoff;
+use crate::route::leader::StandbyMode;
 use crate::route::{Route, Routing};
 use crate::rules::Rule;
-use crate::timeouts::ATTEMPT_TIMEOUT;
+use crate::secret::SecretValue;
 
 /// The TTL of a strong read's wrapping token. The token is unwrapped immediately, so the TTL hardly matters. An unusual
 /// value distinguishes this token from one that a control group returns with its own TTL.
 const WRAP_TTL_SECONDS: u64 = 61;
 
-/// How many times a wrapped read is repeated to confirm the response that a probed node gave. This is only needed if
-/// the address may be a load balancer, which can send the probe and the read to different nodes.
-const MAX_CONFIRMATIONS: u32 = 5;
+/// How many 404s after a probe settle a read behind a load balancer. They needn't be consecutive, because beside a
+/// deposed leader they never would be.
+const FEW_READS: u32 = 3;
 
-/// How many times in a row a wrapped read is repeated if a load balancer may also reach a stale node. A round-robin
-/// balancer may send every probe to the leader and no read, but consecutive reads reach each of up to five nodes.
-const MAX_REPEATS: u32 = 5;
+/// The same number for a secret that probably exists. Also how often wrapping must fail before the read goes without it.
+const MANY_READS: u32 = 10;
+
+/// How many 500s behind a load balancer are retried without a pause. Standbys before OpenBao 2.6.2 send them, so a
+/// healthy cluster can take several attempts, and pauses would use up a short timeout.
+const QUICK_RETRIES: u32 = 15;
 
 impl<H: Host> Operation<'_, H> {
     /// Sends a strong read. If only standbys respond, it retries until the deadline.
     pub(crate) async fn read_strong(&self, spec: &Arc<RequestSpec>) -> Result<CallResponse> {
-        let mut strong_read = StrongRead::new(self, spec, None);
+        let mut strong_read = StrongRead::new(self, spec, StrongOptions::default());
         loop {
-            if let Some(read) = strong_read.attempt().await? {
+            if let Some(read) = strong_read.run().await? {
                 return Ok(read);
             }
         }
     }
 }
 
+/// What the caller of a strong read knows.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct StrongOptions<'a> {
+    /// The secret's mount, which allows a probe that standbys forward.
+    pub mount: Option<&'a str>,
+    /// Whether the secret probably exists, for example because the client has seen it.
+    pub is_expected: bool,
+    /// When to stop early if only standbys respond.
+    pub standby_deadline: Option<Duration>,
+}
+
+/// The next step of a strong read.
+enum Step {
+    Read,
+    Unwrap(SecretValue),
+    Probe,
+    PlainRead,
+    Done(CallResponse),
+    /// Nodes respond, but none passes a probe.
+    StandbysOnly,
+}
+
 /// The strongest response that a wrapped read has had, weakest first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Evidence {
-    /// No wrapped read has had a result, so a plain response after a probe is the best available.
+    /// Only server errors. No other evidence allows a plain read, whose response may be from any stale node.
     Nothing,
     /// A 404, which a deposed leader can send too, or a damaged response, which may have held a token.
     Unproven,
@@ -64,194 +95,222 @@ enum Evidence {
     Found,
 }
 
-/// The state of one strong read, kept across attempts.
+/// The state of one strong read.
 pub(crate) struct StrongRead<'a, H> {
     operation: &'a Operation<'a, H>,
     spec: &'a Arc<RequestSpec>,
-    /// Whether two requests may reach different nodes, because the only address may be a load balancer.
-    may_be_load_balancer: bool,
-    probes: ProbeSearch,
-    /// When the last attempt began to probe for the leader.
-    search_began: Option<Duration>,
-    evidence: Evidence,
-    /// Whether the last attempt's wrapped read returned 404.
-    is_missing: bool,
-    /// Whether the plain response after a probe has shown the secret.
-    was_shown: bool,
-    /// Until when a wrapped read is [repeated](MAX_REPEATS) without a probe. It is zero unless the address may reach a
-    /// stale node: a wrapped read has failed although a probe passed, or a known secret is missing.
-    repeat_until: Duration,
-    /// The number of responses to wrapped reads that were truncated or not JSON.
-    damaged_responses: u32,
-    /// The time limit of the next unwrap. Other requests that can't be retried run until the deadline. An unwrap may
-    /// time out earlier, because the read can start again with a new wrapping token.
-    unwrap_limit: Duration,
-    restarts: Restarts,
-}
-
-/// The progress of one [`StrongRead::attempt`].
-struct AttemptState {
-    /// Whether OpenBao can wrap the response. If not, only a probe can find the leader.
+    options: StrongOptions<'a>,
+    /// Whether OpenBao can wrap the response. If not, only a probe vouches for it.
     can_wrap: bool,
-    /// The error to return if time runs out.
-    last_error: Error,
-    /// How often the wrapped read was repeated to confirm the result of a search.
-    confirmations: u32,
-    /// How often the wrapped read was repeated without a probe, since the last wrapping token.
-    repeats: u32,
-    /// The number of unwraps that the server or a proxy rejected.
-    rejected_unwraps: u32,
-}
-
-impl AttemptState {
-    fn new(spec: &RequestSpec) -> Self {
-        // OpenBao can't wrap a response for a path that contains `..`: its lease manager rejects the path. A `POST`,
-        // such as a transit request, isn't wrapped either, because the server would store its response.
-        let can_wrap = spec.method.is_read() && !spec.path().contains("..");
-        Self { can_wrap, last_error: leader_read_error(spec), confirmations: 0, repeats: 0, rejected_unwraps: 0 }
-    }
+    evidence: Evidence,
+    /// Whether the last wrapped read returned 404.
+    is_missing: bool,
+    probe: Option<PassedProbe>,
+    /// The number of 404s after a probe, since the last wrapping token.
+    not_found: u32,
+    /// Whether any request has failed. A load balancer may then reach a stale node.
+    has_failed: bool,
+    /// The number of 500s that were retried.
+    retries: u32,
+    unwraps: Unwraps,
+    backoff: Backoff,
 }
 
 impl<'a, H: Host> StrongRead<'a, H> {
-    /// Creates a strong read. If only standbys respond, it stops searching for the leader after `standby_limit`.
-    pub fn new(operation: &'a Operation<'a, H>, spec: &'a Arc<RequestSpec>, standby_limit: Option<Duration>) -> Self {
-        let probes = ProbeSearch::new(standby_limit.map(|limit| operation.now().saturating_add(limit)));
-        let may_be_load_balancer = operation.client.settings.nodes().len() == 1;
+    pub fn new(operation: &'a Operation<'a, H>, spec: &'a Arc<RequestSpec>, options: StrongOptions<'a>) -> Self {
         Self {
             operation,
             spec,
-            may_be_load_balancer,
-            probes,
-            search_began: None,
+            options,
+            // OpenBao can't wrap a response for a path that contains `..`: its lease manager rejects the path. A
+            // `POST`, such as a transit request, isn't wrapped either, because the server would store its response.
+            can_wrap: spec.method.is_read() && !spec.path().contains(".."),
             evidence: Evidence::Nothing,
             is_missing: false,
-            was_shown: false,
-            repeat_until: Duration::ZERO,
-            damaged_responses: 0,
-            unwrap_limit: ATTEMPT_TIMEOUT,
-            restarts: Restarts::default(),
+            probe: None,
+            not_found: 0,
+            has_failed: false,
+            retries: 0,
+            unwraps: Unwraps::default(),
+            backoff: Backoff::new(operation.client.shared.next_seed(&operation.client.host)),
         }
     }
 
-    /// Returns `true` if the last attempt found the secret missing, but no node that could confirm it. Earlier
-    /// attempts don't count, because their 404 may be from a standby that has caught up since.
+    /// Returns `true` if the last wrapped read found the secret missing.
     pub fn is_missing(&self) -> bool {
         self.is_missing
     }
 
+    /// Returns `true` if the secret is probably missing, and only further 404s were needed to be sure.
+    pub fn is_probably_missing(&self) -> bool {
+        self.not_found > 0 && self.evidence != Evidence::Found
+    }
+
     /// Reads from the leader. Returns `None` if the only responses come from standbys that can't forward the request,
-    /// as before OpenBao 2.6.2.
-    pub async fn attempt(&mut self) -> Result<Option<CallResponse>> {
-        let operation = self.operation;
-        let spec = self.spec;
-        if !operation.with_session(|session| session.rules.is_active(Rule::StrongReadsNeedLeader)) {
-            return operation.send_request(spec.clone(), Routing::default()).await.map(Some);
+    /// as before OpenBao 2.6.2. Calling it again continues the read.
+    pub async fn run(&mut self) -> Result<Option<CallResponse>> {
+        if !self.operation.with_session(|session| session.rules.is_active(Rule::StrongReadsNeedLeader)) {
+            return self.operation.send_request(self.spec.clone(), Routing::default()).await.map(Some);
         }
-        let wrapped = Arc::new(spec.wrapped(WRAP_TTL_SECONDS));
-        let mut state = AttemptState::new(spec);
-        self.search_began = None;
-        // The last attempt reached only standbys, and a load balancer would send this one to the same node.
-        if self.probes.rounds > 0 && self.may_be_load_balancer {
-            self.repeat_until = Duration::ZERO;
-            self.reconnect(self.probes.round_began).await;
-        }
+        let mut step = if self.can_wrap { Step::Read } else { Step::Probe };
         loop {
-            let read = if state.can_wrap {
-                Some(operation.send_request(wrapped.clone(), Routing::new(Route::Leader)).await)
-            } else {
-                None
+            step = match step {
+                Step::Read => self.read_wrapped().await?,
+                Step::Unwrap(token) => self.unwrap(token).await?,
+                Step::Probe => self.send_probe().await?,
+                Step::PlainRead => self.read_plain().await?,
+                Step::Done(read) => return Ok(Some(read)),
+                Step::StandbysOnly => return Ok(None),
             };
-            self.is_missing = matches!(&read, Some(Ok((response, _))) if response.is_not_found());
-            if matches!(read, Some(Ok(_))) {
-                self.evidence = self.evidence.max(Evidence::Unproven);
-            }
-            let must_wrap = state.can_wrap && self.evidence > Evidence::Nothing;
-            let (response, run) = match read {
-                Some(Ok(read)) if !self.is_missing => read,
-                Some(Err(error)) if error.code() != Code::ServerError || error.is_outage() => {
-                    return Err(into_stale_read_error(spec, error));
-                }
-                Some(_) if state.repeats < MAX_REPEATS && operation.now() < self.repeat_until => {
-                    state.repeats += 1;
-                    continue;
-                }
-                // No node has wrapped the read, so probe for the leader. Either the secret is missing, and that 404 may
-                // be from a stale node, or wrapping failed with a server error or is impossible for this request.
-                read => match self.probe_and_read(must_wrap.then_some(&wrapped), &mut state.last_error).await? {
-                    SearchOutcome::Read(found) if must_wrap && shows_secret(&found.0) => found,
-                    SearchOutcome::Read(found) => {
-                        let is_missing = found.0.is_not_found();
-                        self.was_shown |= shows_secret(&found.0);
-                        let failed_to_wrap = matches!(read, Some(Err(_)));
-                        if !self.needs_confirmation(&state, is_missing, failed_to_wrap) {
-                            return Ok(Some(found));
-                        }
-                        state.confirmations += 1;
-                        if failed_to_wrap {
-                            self.repeat_until = operation.deadline;
-                        }
-                        continue;
-                    }
-                    SearchOutcome::Diverted => {
-                        // The repeated reads found no secret either, so accept the 404 without a probe's confirmation.
-                        let is_settled = state.repeats == MAX_REPEATS && self.evidence == Evidence::Unproven;
-                        if let Some(Ok(missing)) = read.filter(|_| is_settled) {
-                            return Ok(Some(missing));
-                        }
-                        self.repeat_until = operation.deadline;
-                        continue;
-                    }
-                    SearchOutcome::StandbysOnly => return Ok(None),
-                    // Try again. The next wrapped read waits for an election, like all other requests that need a
-                    // leader.
-                    SearchOutcome::NoLeader => continue,
-                },
-            };
-            // Return error responses to the caller, except the 404 for a deleted version. OpenBao normally wraps that
-            // 404, so receiving it unwrapped means that wrapping failed.
-            if !response.is_success() && !response.is_deleted_version() {
-                return Ok(Some((response, run)));
-            }
-            let Some(Ok(token)) = response.is_success().then(|| wrapping::extract_token(&wrapped, &response)) else {
-                self.on_missing_wrapping_token(&response)
-                    .await
-                    .map_err(|error| operation.annotate_error(&run, error))?;
-                continue;
-            };
-            self.evidence = Evidence::Found;
-            state.repeats = 0;
-            if let Some(read) = self.try_unwrap(&mut state, &token).await? {
-                return Ok(Some(read));
-            }
         }
     }
 
-    /// Returns `true` if the response of the probed node may be stale, so that the wrapped read must be repeated first.
-    fn needs_confirmation(&self, state: &AttemptState, is_missing: bool, failed_to_wrap: bool) -> bool {
-        // Only a load balancer can send the read to another node than the one that passed the probe.
-        if !state.can_wrap || !self.may_be_load_balancer {
-            return false;
+    async fn read_wrapped(&mut self) -> Result<Step> {
+        let result = self.send(self.spec.wrapped(WRAP_TTL_SECONDS)).await;
+        self.is_missing = matches!(&result, Ok((response, _)) if response.is_not_found());
+        let (response, run) = match result {
+            Ok(read) => read,
+            Err(error) if is_failure_to_wrap(&error) => return self.on_failure_to_wrap(error).await,
+            Err(error) => return Err(into_stale_read_error(self.spec, error)),
+        };
+        self.evidence = self.evidence.max(Evidence::Unproven);
+        if self.is_missing {
+            return self.on_not_found((response, run)).await;
         }
-        // A 404 has no cluster index, which could reveal that a deposed leader sent it. So allow more confirmations.
-        let limit = if is_missing { 2 * MAX_CONFIRMATIONS } else { MAX_CONFIRMATIONS };
-        if state.confirmations >= limit {
-            return false;
+        // Return error responses to the caller, except the 404 for a deleted version. OpenBao normally wraps that 404,
+        // so receiving it unwrapped means that wrapping failed.
+        if !response.is_success() && !response.is_deleted_version() {
+            return Ok(self.on_rejection((response, run)));
         }
-        // A failure to wrap or a failed probe shows that the load balancer also reaches nodes other than the leader. A
-        // failed probe justifies only the first confirmation.
-        let has_failed_probe = self.probes.rounds > 1;
-        let reached_other_node = failed_to_wrap || (has_failed_probe && state.confirmations == 0);
-        // The wrapped read returned no secret. The nodes therefore disagree unless the probed node returned 404, and no
-        // earlier read showed or wrapped the secret.
-        let nodes_disagree = !is_missing || self.was_shown || self.evidence == Evidence::Found;
-        nodes_disagree || reached_other_node
+        let Some(token) = wrapping::token_of(self.spec, &response) else {
+            return self.on_missing_wrapping_token(&response, &run).await;
+        };
+        self.evidence = Evidence::Found;
+        self.probe = None;
+        self.not_found = 0;
+        Ok(Step::Unwrap(token))
+    }
+
+    async fn on_not_found(&mut self, read: CallResponse) -> Result<Step> {
+        let Some(probe) = self.probe else { return Ok(Step::Probe) };
+        if read.1.node != probe.node {
+            return self.probe_again(leader_read_error(self.spec)).await;
+        }
+        self.not_found += 1;
+        let is_out_of_time = probe.settles_at.is_some_and(|time| self.operation.now() >= time);
+        if self.not_found >= self.required_not_found() || is_out_of_time {
+            return Ok(Step::Done(read));
+        }
+        Ok(self.next_read())
+    }
+
+    /// Returns how many 404s after a probe show that the secret is missing.
+    fn required_not_found(&self) -> u32 {
+        let is_expected = self.options.is_expected || self.evidence == Evidence::Found;
+        match (self.can_wrap, is_expected) {
+            _ if !self.may_reach_stale_node() => 1,
+            (true, true) => MANY_READS,
+            (true, false) => FEW_READS,
+            // Each further plain read could reach a stale node that still has an erased secret.
+            (false, true) => FEW_READS,
+            (false, false) => 1,
+        }
+    }
+
+    /// Handles a rejection. After a probe, it contradicts the first response, so a stale node may lack a new policy.
+    fn on_rejection(&mut self, read: CallResponse) -> Step {
+        let may_be_stale = self.may_reach_stale_node();
+        let Some(probe) = self.probe.as_mut().filter(|probe| may_be_stale && probe.rejections < FEW_READS) else {
+            return Step::Done(read);
+        };
+        probe.rejections += 1;
+        self.record_failure();
+        Step::Read
+    }
+
+    /// Handles a 500. It comes from a standby before OpenBao 2.6.2, from a deposed leader, or from a leader that can't
+    /// store this response.
+    async fn on_failure_to_wrap(&mut self, error: Error) -> Result<Step> {
+        let limit = if self.may_reach_stale_node() { MANY_READS } else { 1 };
+        let Some(probe) = &mut self.probe else { return Ok(Step::Probe) };
+        probe.failures_to_wrap += 1;
+        if probe.failures_to_wrap >= limit && self.evidence == Evidence::Nothing {
+            self.can_wrap = false;
+            return Ok(Step::Probe);
+        }
+        self.prepare_retry(error).await?;
+        Ok(Step::Read)
+    }
+
+    fn next_read(&self) -> Step {
+        if self.can_wrap { Step::Read } else { Step::PlainRead }
+    }
+
+    /// Returns `true` if two requests may reach different nodes, because the only address may be a load balancer.
+    fn may_be_load_balancer(&self) -> bool {
+        self.operation.client.settings.nodes().len() == 1
+    }
+
+    /// Returns `true` if a stale node may respond at an address that has passed a probe.
+    fn may_reach_stale_node(&self) -> bool {
+        // Only the leader can count the use of a token, so it serves every request with such a token.
+        let only_leader_responds = self.operation.with_session(|session| {
+            session.tokens.has_limited_uses() || session.leader.standbys() == StandbyMode::Absent
+        });
+        self.may_be_load_balancer() && !only_leader_responds
+    }
+
+    /// Returns `true` if each request should close its connection, so that a load balancer routes the next one to
+    /// another node. A plain read needs the connection of its probe instead.
+    fn closes_connections(&self) -> bool {
+        self.has_failed && self.can_wrap && self.may_be_load_balancer()
+    }
+
+    /// Sends a wrapped read or a probe.
+    async fn send(&mut self, mut spec: RequestSpec) -> Result<CallResponse> {
+        spec.closes = self.closes_connections();
+        let result = self.operation.send_request(Arc::new(spec), Routing::new(Route::Leader)).await;
+        if !matches!(result, Ok((_, run)) if run.attempts == 1) {
+            self.record_failure();
+        }
+        result
+    }
+
+    fn record_failure(&mut self) {
+        self.has_failed = true;
+        if let Some(probe) = &mut self.probe {
+            probe.settles_at = None;
+        }
+    }
+
+    /// Waits as long as necessary before a request that got the 500 `error` is sent again.
+    async fn prepare_retry(&mut self, error: Error) -> Result<()> {
+        let error = into_stale_read_error(self.spec, error);
+        self.retries += 1;
+        if self.retries > self.quick_retries() {
+            return self.back_off(error).await;
+        }
+        if self.operation.wait_to_retry_after(Duration::ZERO).await { Ok(()) } else { Err(error) }
+    }
+
+    /// Returns how many 500s are retried without a pause. With a list of nodes, a request has already tried them all.
+    fn quick_retries(&self) -> u32 {
+        if self.may_be_load_balancer() { QUICK_RETRIES } else { 0 }
+    }
+
+    /// Pauses after `error`. Returns that error if no time is left.
+    async fn back_off(&mut self, error: Error) -> Result<()> {
+        let operation = self.operation;
+        let left = operation.deadline.saturating_sub(operation.now());
+        let pause = self.backoff.delay_before_restart(operation.client.shared.platform, left);
+        let may_retry = operation.wait_to_retry_after(pause.max(error.retry_after().unwrap_or_default())).await;
+        if may_retry { Ok(()) } else { Err(error) }
     }
 }
 
-/// Returns `true` if the response has the secret's data or a deleted version. An error says nothing about the secret:
-/// for example, a node that doesn't know the token yet returns 403.
-fn shows_secret(response: &ServerResponse) -> bool {
-    response.is_success() || response.is_deleted_version()
+/// Returns `true` if every address has responded to a wrapped request with a 500 that names no cause.
+fn is_failure_to_wrap(error: &Error) -> bool {
+    error.code() == Code::ServerError && !error.is_outage()
 }
 
 /// Converts a transient or indeterminate failure into [`Code::StaleRead`]. Returns other errors unchanged.

@@ -21,9 +21,9 @@ fn serve(node: Node, seen: &Seen) -> Reply {
     match (node, seen.target.as_str()) {
         (_, target) if target.starts_with("/v1/sys/health") => health(node != Node::Leader, "primary"),
         _ if seen.at < SECOND => secret(1),
-        (Node::Leader, "/v1/sys/wrapping/wrap") => json(200, wrap_info("probe")),
-        (_, "/v1/sys/wrapping/wrap") => errors(500, "internal error"),
+        (Node::Standby | Node::Removed, "/v1/sys/wrapping/wrap") => errors(500, "internal error"),
         (Node::RemovedOld, _) if seen.is_wrapped() => errors(500, "internal error"),
+        _ if seen.is_probe() => json(200, wrap_info("probe")),
         (Node::Removed | Node::RemovedOld, _) if !seen.is_wrapped() => secret(1),
         _ => nothing(),
     }
@@ -55,11 +55,12 @@ fn new_secret_is_found_although_every_read_after_a_probe_reaches_a_standby() {
     let mut turns = [Node::RemovedOld, Node::Leader, Node::Standby].into_iter().cycle();
     let world = World::of_closing_connections(move |seen| match turns.next().unwrap() {
         _ if seen.target == "/v1/sys/wrapping/unwrap" => secret(1),
+        node if seen.target.starts_with("/v1/sys/health") => health(node != Node::Leader, "primary"),
         Node::Leader => json(200, wrap_info("token")),
-        Node::RemovedOld if seen.target != "/v1/sys/wrapping/wrap" => nothing(),
+        Node::RemovedOld if !seen.is_probe() => nothing(),
         _ => errors(500, "internal error"),
     });
-    let (world, client) = world.and_client(1);
+    let (world, client) = world.with_health().and_client(1);
     assert_eq!(world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap().version(), 1);
 }
 
@@ -68,7 +69,7 @@ fn new_secret_is_found_although_every_read_after_a_probe_reaches_a_standby() {
 fn plain_response_is_not_accepted_once_the_leader_has_wrapped_the_secret() {
     let mut wrapped_reads = 0;
     let world = World::new(move |seen| match seen.target.as_str() {
-        "/v1/sys/wrapping/wrap" => json(200, wrap_info("probe")),
+        _ if seen.is_probe() => json(200, wrap_info("probe")),
         "/v1/sys/wrapping/unwrap" if wrapped_reads == 1 => errors(400, "wrapping token is not valid or does not exist"),
         "/v1/sys/wrapping/unwrap" => secret(2),
         _ if seen.is_wrapped() => {
@@ -86,7 +87,7 @@ fn plain_response_is_not_accepted_once_the_leader_has_wrapped_the_secret() {
 fn plain_response_is_not_accepted_after_a_truncated_wrapped_response() {
     let mut wrapped_reads = 0;
     let world = World::new(move |seen| match seen.target.as_str() {
-        "/v1/sys/wrapping/wrap" => json(200, wrap_info("probe")),
+        _ if seen.is_probe() => json(200, wrap_info("probe")),
         "/v1/sys/wrapping/unwrap" => secret(2),
         _ if seen.is_wrapped() => {
             wrapped_reads += 1;
@@ -102,51 +103,30 @@ fn plain_response_is_not_accepted_after_a_truncated_wrapped_response() {
     assert_eq!(world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap().version(), 2);
 }
 
-/// On 2.6.1, a standby that has the secret fails to wrap it, and a standby that lags returns 404.
 #[test]
-fn missing_secret_is_confirmed_more_often_after_a_plain_response_has_shown_it() {
-    let mut wrapped_reads = 0;
-    let world = World::new(move |seen| match seen.target.as_str() {
-        "/v1/sys/wrapping/wrap" => json(200, wrap_info("probe")),
-        _ if seen.is_wrapped() => {
-            wrapped_reads += 1;
-            match wrapped_reads {
-                1 => errors(500, "internal error"),
-                2..12 => nothing(),
-                _ => json(200, wrap_info("token")),
+fn only_ten_404s_overrule_a_wrapping_token() {
+    for (stale_responses, expected) in [(10, Ok(1)), (11, Err(Code::SecretNotFound))] {
+        let mut wrapped_reads = 0;
+        let world = World::new(move |seen| match seen.target.as_str() {
+            target if target.starts_with("/v1/sys/health") => health(true, "primary"),
+            _ if seen.is_probe() => json(200, wrap_info("probe")),
+            "/v1/sys/wrapping/unwrap" if wrapped_reads == 1 => errors(500, "internal error"),
+            "/v1/sys/wrapping/unwrap" => secret(1),
+            _ if seen.is_wrapped() => {
+                wrapped_reads += 1;
+                let is_stale = (2..2 + stale_responses).contains(&wrapped_reads);
+                if is_stale { nothing() } else { json(200, wrap_info("token")) }
             }
-        }
-        _ => secret(1),
-    });
-    let (world, client) = world.and_client(1);
-    assert_eq!(world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap().version(), 1);
+            _ => nothing(),
+        });
+        let (world, client) = world.with_health().and_client(1);
+        let result = world.run(client.read_with(URI, ReadOptions::new().strong()));
+        assert_eq!(result.map(|secret| secret.version()).map_err(|error| error.code()), expected);
+    }
 }
 
 #[test]
-fn unconfirmed_404_does_not_overrule_a_wrapping_token() {
-    let mut has_wrapped = false;
-    let mut follows_probe = false;
-    let world = World::new(move |seen| {
-        let is_probe = seen.target == "/v1/sys/wrapping/wrap";
-        let is_diverted = std::mem::replace(&mut follows_probe, is_probe);
-        match seen.target.as_str() {
-            _ if is_probe => json(200, wrap_info("probe")),
-            "/v1/sys/wrapping/unwrap" => errors(400, "wrapping token is not valid or does not exist"),
-            _ if is_diverted => errors(500, "internal error"),
-            _ if has_wrapped => nothing(),
-            _ => {
-                has_wrapped = true;
-                json(200, wrap_info("token"))
-            }
-        }
-    });
-    let (world, client) = world.and_client(1);
-    let error = world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap_err();
-    assert_eq!(error.code(), Code::StaleRead);
-}
-
-#[test]
-fn rechecks_do_not_spend_a_token_with_limited_uses() {
+fn one_404_after_the_probe_is_enough_for_a_token_with_limited_uses() {
     let world = World::new(|seen| match seen.target.as_str() {
         "/v1/auth/approle/login" => json(200, r#"{"auth":{"client_token":"t","lease_duration":60,"num_uses":50}}"#),
         target if target.starts_with("/v1/sys/health") => health(true, "primary"),
@@ -157,5 +137,5 @@ fn rechecks_do_not_spend_a_token_with_limited_uses() {
     world.run(client.read(URI)).unwrap();
     world.pass(1);
     assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::SecretNotFound);
-    assert_eq!(world.seen().iter().filter(|seen| seen.target == "/v1/sys/wrapping/wrap").count(), 1);
+    assert_eq!(world.seen().iter().filter(|seen| seen.is_wrapped()).count(), 3);
 }

@@ -190,7 +190,7 @@ fn node_that_reports_being_sealed_gets_no_read() {
 #[test]
 fn strong_read_gives_slow_probes_more_time_in_each_round() {
     let world = World::slow(|seen| match seen.target.as_str() {
-        "/v1/sys/wrapping/wrap" => (SECOND * 5 / 2, scenario::json(200, scenario::wrap_info("nothing"))),
+        _ if seen.is_probe() => (SECOND * 5 / 2, scenario::json(200, scenario::wrap_info("nothing"))),
         _ => (SECOND / 100, scenario::nothing()),
     });
     let client = world.client(World::settings(2));
@@ -200,40 +200,39 @@ fn strong_read_gives_slow_probes_more_time_in_each_round() {
 
 /// Found by the simulator's seed 79044791.
 #[test]
-fn denial_after_a_probe_costs_a_missing_secret_only_one_more_search() {
+fn denial_after_a_probe_does_not_decide_the_read_of_a_missing_secret() {
     let mut probes = 0;
     let mut was_denied = false;
     let world = World::slow(move |seen| {
-        let reply = if seen.target == "/v1/sys/wrapping/wrap" {
+        let reply = if seen.is_probe() {
             probes += 1;
             scenario::json(200, scenario::wrap_info("nothing"))
-        } else if probes == 1 && !std::mem::replace(&mut was_denied, true) {
+        } else if seen.is_wrapped() && probes == 1 && !std::mem::replace(&mut was_denied, true) {
             errors(403, "1 error occurred:\n\t* permission denied\n\n")
         } else {
             scenario::nothing()
         };
         (SECOND / 100, reply)
     });
-    let client = world.client(World::settings(1));
+    let (world, client) = world.with_health().and_client(1);
     let error = world.run(client.kv2_read("secret", "app", None, ReadOptions::new().strong())).unwrap_err();
     assert_eq!(error.code(), Code::SecretNotFound, "{error}");
-    assert_eq!(world.seen().iter().filter(|seen| seen.target == "/v1/sys/wrapping/wrap").count(), 2);
+    assert_eq!(world.seen().iter().filter(|seen| seen.is_probe()).count(), 1);
 }
 
 /// Found by the simulator's search with two faults.
 #[test]
 fn strong_read_still_changes_its_connection_after_a_long_search() {
     let mut is_at_leader = false;
-    let world = World::of_closing_connections(move |seen| match seen.target.as_str() {
-        // This request closes its connection.
-        target if target.contains("perfstandbyok") => {
-            is_at_leader = seen.at > 20 * SECOND;
-            scenario::health(true, "primary")
+    let world = World::of_closing_connections(move |seen| {
+        let was_at_leader = is_at_leader;
+        is_at_leader |= seen.closes && seen.at > 20 * SECOND;
+        match seen.target.as_str() {
+            target if target.starts_with("/v1/sys/health") => scenario::health(true, "primary"),
+            _ if !was_at_leader => errors(500, "internal error"),
+            _ if seen.is_wrapped() => scenario::json(200, scenario::wrap_info("token")),
+            _ => scenario::secret(1),
         }
-        target if target.starts_with("/v1/sys/health") => scenario::health(true, "primary"),
-        _ if !is_at_leader => errors(500, "internal error"),
-        _ if seen.is_wrapped() => scenario::json(200, scenario::wrap_info("token")),
-        _ => scenario::secret(1),
     });
     let (world, client) = world.with_health().and_client(1);
     let secret = world.run(client.read_with(URI, baokit_core::ReadOptions::new().strong())).unwrap();

@@ -20,7 +20,11 @@ fn seen_behind_one_address() -> (Cluster, Client<World>) {
 
 /// Sends each probe to the leader, as a load balancer may. A standby would return 500.
 fn probe_at_leader(seen: &Seen) -> Option<Reply> {
-    (seen.target == "/v1/sys/wrapping/wrap").then(|| scenario::json(200, scenario::wrap_info("nothing")))
+    (seen.is_probe()).then(|| scenario::json(200, scenario::wrap_info("nothing")))
+}
+
+fn wrapped_reads(cluster: &Cluster) -> usize {
+    cluster.world.seen().iter().filter(|seen| seen.is_wrapped() && !seen.is_probe()).count()
 }
 
 /// Found by the simulator's seed 80000355.
@@ -89,10 +93,9 @@ fn secret_that_another_client_removed_is_confirmed_missing_only_once() {
     cluster.change("DELETE", "secret/metadata/app", json!({}));
     cluster.replicate();
     cluster.proxy(|seen, _| probe_at_leader(seen));
-    for expected_probes in [3, 0] {
+    for expected_reads in [11, 0] {
         assert_eq!(cluster.world.run(client.read(URI)).unwrap_err().code(), Code::SecretNotFound);
-        let probes = cluster.world.seen().iter().filter(|seen| seen.target == "/v1/sys/wrapping/wrap").count();
-        assert_eq!(probes, expected_probes);
+        assert_eq!(wrapped_reads(&cluster), expected_reads);
         cluster.world.forget();
     }
 }
@@ -104,7 +107,7 @@ fn failed_rechecks_fail_two_reads_and_then_the_404_is_accepted() {
     cluster.change("DELETE", "secret/metadata/app", json!({}));
     cluster.replicate();
     for expected in [Code::StaleRead, Code::StaleRead, Code::SecretNotFound] {
-        let mut successful_reads = 0..3;
+        let mut successful_reads = 0..5;
         cluster.proxy(move |seen, _| {
             let fails = seen.target == "/v1/secret/data/app" && successful_reads.next().is_none();
             fails.then(|| errors(503, "Vault is sealed")).or_else(|| probe_at_leader(seen))
@@ -136,11 +139,10 @@ fn pruned_version_is_rechecked_once_and_only_if_it_is_recent() {
     cluster.replicate();
     assert_eq!(version(&cluster, &client), 12);
     cluster.proxy(|seen, _| probe_at_leader(seen));
-    for (pin, expected_probes) in [(2, 1), (10, 3), (10, 1), (9, 1)] {
+    for (pin, expected_reads) in [(2, 4), (10, 11), (10, 4), (9, 4)] {
         cluster.world.forget();
         let error = cluster.world.run(client.read(format!("{URI}?version={pin}"))).unwrap_err();
-        let probes = cluster.world.seen().iter().filter(|seen| seen.target == "/v1/sys/wrapping/wrap").count();
-        assert_eq!((error.code(), probes), (Code::VersionNotFound, expected_probes), "version {pin}");
+        assert_eq!((error.code(), wrapped_reads(&cluster)), (Code::VersionNotFound, expected_reads), "version {pin}");
     }
 }
 

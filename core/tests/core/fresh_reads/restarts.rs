@@ -14,14 +14,15 @@ fn invalid_token() -> Reply {
 /// Returns a cluster whose first connections reach a removed standby, which rejects every unwrap.
 fn with_removed_standby(connections: usize, unwrap: fn(&Seen) -> Reply) -> World {
     let mut reconnects = 0;
-    let world = World::of_closing_connections(move |seen| match seen.target.as_str() {
-        target if target.starts_with("/v1/sys/health") => {
-            reconnects += usize::from(target.contains("perfstandbyok"));
-            health(true, "primary")
+    let world = World::of_closing_connections(move |seen| {
+        let is_at_removed_standby = reconnects < connections;
+        reconnects += usize::from(seen.closes);
+        match seen.target.as_str() {
+            target if target.starts_with("/v1/sys/health") => health(true, "primary"),
+            UNWRAP if is_at_removed_standby => invalid_token(),
+            UNWRAP => unwrap(seen),
+            _ => json(200, wrap_info("wrapping-token")),
         }
-        UNWRAP if reconnects < connections => invalid_token(),
-        UNWRAP => unwrap(seen),
-        _ => json(200, wrap_info("wrapping-token")),
     });
     world.with_health()
 }
@@ -32,7 +33,7 @@ fn wrapped_requests(world: &World) -> usize {
 
 #[test]
 fn strong_read_leaves_a_removed_standby_within_a_second() {
-    for (connections, expected_reads) in [(1, 4), (2, 7)] {
+    for (connections, expected_reads) in [(1, 1), (2, 2)] {
         let (world, client) = with_removed_standby(connections, |_| secret(2)).and_client(1);
         let secret = world.run(client.timeout(SECOND).read_with(URI, ReadOptions::new().strong())).unwrap();
         assert_eq!((secret.version(), wrapped_requests(&world)), (2, expected_reads));
@@ -50,7 +51,7 @@ fn strong_read_leaves_a_removed_standby_behind_a_proxy_that_replaces_the_token()
 fn strong_read_leaves_a_node_that_fails_to_unwrap() {
     let mut has_reconnected = false;
     let world = World::of_closing_connections(move |seen| {
-        has_reconnected |= seen.target.contains("perfstandbyok");
+        has_reconnected |= seen.closes && seen.target != UNWRAP;
         match seen.target.as_str() {
             target if target.starts_with("/v1/sys/health") => health(true, "primary"),
             UNWRAP if has_reconnected => secret(2),
@@ -103,14 +104,15 @@ fn strong_read_backs_off_if_every_unwrap_fails() {
 }
 
 #[test]
-fn strong_read_backs_off_if_every_read_after_a_probe_fails() {
+fn strong_read_backs_off_and_probes_once_if_every_read_after_the_probe_fails() {
     let mut first_reply = Some(nothing());
     let world = World::new(move |seen| match seen.target.as_str() {
-        "/v1/sys/wrapping/wrap" => json(200, wrap_info("probe")),
+        _ if seen.is_probe() => json(200, wrap_info("probe")),
         _ => first_reply.take().unwrap_or_else(|| errors(500, "internal error")),
     });
-    let probes = requests_until_deadline(world, "/v1/sys/wrapping/wrap");
-    assert!(probes <= 40, "{probes} probes");
+    let reads = requests_until_deadline(world.clone(), "/v1/secret/");
+    assert!(reads <= 45, "{reads} wrapped reads");
+    assert_eq!(world.seen().iter().filter(|seen| seen.is_probe()).count(), 1);
 }
 
 #[test]

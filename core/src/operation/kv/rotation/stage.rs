@@ -12,6 +12,7 @@ use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
 use crate::operation::Operation;
 use crate::operation::kv::cas::CasState;
+use crate::operation::kv::guarantee::Guarantee;
 use crate::secret::{SecretValue, json_object};
 use crate::uri::path::{Mount, SecretPath};
 
@@ -109,7 +110,10 @@ impl StagingPath {
 
     /// Reads the stage for a rotation of the key `of`. `last` is the last rotation's record, which knows how it ended.
     pub async fn read<H: Host>(&self, operation: &Operation<'_, H>, of: u64, last: Option<&Record>) -> Result<Stage> {
-        let held = operation.read_version_strong(self.address(), None).await?;
+        // A wrong "not found" would lose the value of an unfinished rotation.
+        let is_recovery = last.is_some_and(|record| record.applied && record.phase != Phase::Finished);
+        let guarantee = if is_recovery { Guarantee::StrongExpected } else { Guarantee::Strong };
+        let (held, _) = operation.read_version(self.address(), None, guarantee).await?;
         let mut stage = Stage { own: Vec::new(), others: Vec::new(), version: held.observation() };
         let VersionState::Data(secret) = held else { return Ok(stage) };
         let newest = secret.value.expose();

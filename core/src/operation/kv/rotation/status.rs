@@ -16,6 +16,7 @@ use crate::call::metadata;
 use crate::call::time::parse_exact_timestamp;
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
+use crate::operation::kv::guarantee::Guarantee;
 use crate::operation::kv::search::MAX_METADATA_READS;
 use crate::operation::{Client, Operation};
 use crate::secret::Secret;
@@ -158,9 +159,9 @@ impl<H: Host> Operation<'_, H> {
         let Some(record) = record.filter(|it| it.applied && it.phase != Phase::Finished) else { return Ok(()) };
         let staging = StagingPath::for_secret(at)?;
         if record.phase != Phase::Begun || record.is_expired(self.client.host.now().wall) {
-            match Box::pin(self.read_version_strong(staging.address(), None)).await {
+            match Box::pin(self.read_version(staging.address(), None, Guarantee::StrongExpected)).await {
                 Err(error) if error.code() != Code::PermissionDenied => return Err(error),
-                Ok(VersionState::Data(_)) | Err(_) => {}
+                Ok((VersionState::Data(_), _)) | Err(_) => {}
                 Ok(_) => return Ok(()),
             }
         }

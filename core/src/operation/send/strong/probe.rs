@@ -1,175 +1,143 @@
-//! Finds the leader for a strong read that has nothing to wrap, and sends the read there.
+//! The probe of a strong read that has nothing to wrap, and the plain read that it may vouch for.
+//!
+//! The usual probe is a wrapped lookup of the secret's mount. Standbys forward it as they do the wrapped read, and it
+//! needs no policy. But they don't forward a plain read, so that needs `sys/wrapping/wrap`, which passes only where the
+//! plain read reaches the leader too. That endpoint also serves if the mount is unknown, or its lookup is rejected.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use super::{
-    CallResponse, Evidence, Operation, StrongRead, WRAP_TTL_SECONDS, into_stale_read_error, leader_read_error,
+    Evidence, Step, StrongRead, WRAP_TTL_SECONDS, into_stale_read_error, is_failure_to_wrap, leader_read_error,
 };
-use crate::call::{NodeRequirement, RequestSpec, wrapping};
+use crate::call::wrapping;
 use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
-use crate::route::search::NextRound;
+use crate::request_loop::CallSummary;
 use crate::route::{Route, Routing};
 use crate::session::nodes::NodeId;
 
-/// The result of probing the nodes for the leader. A probe is a dummy write, which only the leader can complete.
-pub(super) enum SearchOutcome {
-    /// The response of the node that passed a probe.
-    Read(CallResponse),
-    /// A probe passed, but the wrapped read after it failed. A load balancer may have sent it to another node.
-    Diverted,
-    /// No node is the leader or knows of one.
-    NoLeader,
-    /// Nodes respond, but none accepts the probe's write.
-    StandbysOnly,
+/// After this many pauses, nodes that keep failing the probe count as standbys that can't reach the leader.
+const MAX_STANDBY_PAUSES: u32 = 5;
+
+/// After this many 500s, the probe is no longer a mount lookup. A proxy may send every `GET` to an old standby.
+const MAX_FAILED_LOOKUPS: u32 = 5;
+
+/// A probe that has passed, and what has happened since.
+#[derive(Clone, Copy)]
+pub(super) struct PassedProbe {
+    pub node: Option<NodeId>,
+    /// From when any 404 is accepted, since a slow link or a rate limit may leave no time for more. `None` after a
+    /// failure.
+    pub settles_at: Option<Duration>,
+    pub failures_to_wrap: u32,
+    pub rejections: u32,
 }
 
-impl<'a, H: Host> StrongRead<'a, H> {
-    /// Probes the nodes with a dummy write, and reads from the first node that accepts it. That read is `wrapped`,
-    /// if it is given. Stores each failure in `last_error`.
-    pub(super) async fn probe_and_read(
-        &mut self,
-        wrapped: Option<&Arc<RequestSpec>>,
-        last_error: &mut Error,
-    ) -> Result<SearchOutcome> {
+impl<H: Host> StrongRead<'_, H> {
+    pub(super) async fn send_probe(&mut self) -> Result<Step> {
+        let mount = self.options.mount.filter(|_| self.can_wrap && self.retries < MAX_FAILED_LOOKUPS);
+        let sent = self.operation.now();
+        self.probe = None;
+        let (response, run) = match self.send(wrapping::leader_probe(mount, WRAP_TTL_SECONDS)?).await {
+            Ok(result) => result,
+            Err(error) if is_failure_to_wrap(&error) => return self.on_failed_probe(error, sent).await,
+            Err(error) => return Err(into_stale_read_error(self.spec, error)),
+        };
+        // A mount lookup also succeeds without writing, if a proxy has removed the request for wrapping.
+        let has_written = mount.is_none() || wrapping::token_of(self.spec, &response).is_some();
+        if response.is_success() && has_written {
+            return Ok(self.on_passed_probe(&run).await);
+        }
+        if response.is_truncated() {
+            return self.probe_again(leader_read_error(self.spec)).await;
+        }
+        if mount.is_some() {
+            self.options.mount = None;
+            return Ok(Step::Probe);
+        }
+        let denied = leader_read_error(self.spec).with_reason(Reason::ProbeDenied);
+        Err(self.operation.annotate_error(&run, denied.with_advice("grant update on that path")))
+    }
+
+    async fn on_passed_probe(&mut self, run: &CallSummary) -> Step {
         let operation = self.operation;
-        let spec = self.spec;
-        let to_leader = Routing::new(Route::Leader);
-        self.search_began.get_or_insert(operation.now());
-        loop {
-            let nodes = operation.with_session(|session| session.nodes.in_order());
-            self.probes.begin_round(nodes.len(), operation.now());
-            let limit = operation.with_session(|session| session.timeouts.probe_limit(self.probes.rounds, nodes.len()));
-            for &node in &nodes {
-                let probe = wrapping::leader_probe_call(WRAP_TTL_SECONDS)?.spec;
-                let probe = self.probe_operation(node, limit).send_request(probe, to_leader).await;
-                let may_reach_other_node = probe.is_ok() && self.may_be_load_balancer;
-                let read = match probe {
-                    Ok((response, _)) if response.is_success() => {
-                        self.read_at_probed_node(wrapped.unwrap_or(spec), node, limit).await
-                    }
-                    Ok((_, run)) => {
-                        let denied = leader_read_error(spec).with_reason(Reason::ProbeDenied);
-                        *last_error = operation.annotate_error(&run, denied.with_advice("grant update on that path"));
-                        self.probes.denials += 1;
-                        continue;
-                    }
-                    Err(error) => Err(error),
-                };
-                match read {
-                    Err(error) if matches!(error.code(), Code::ClientClosed | Code::AuthenticationFailed) => {
-                        return Err(error);
-                    }
-                    Err(error) if wrapped.is_some() && may_reach_other_node && is_node_failure(&error) => {
-                        *last_error = into_stale_read_error(spec, error);
-                        self.restarts.wait(operation, last_error).await?;
-                        return Ok(SearchOutcome::Diverted);
-                    }
-                    Err(error) => {
-                        self.probes.record_failure(&error);
-                        *last_error = into_stale_read_error(spec, error);
-                    }
-                    // A wrapping token proves that the leader responded, on whichever connection.
-                    Ok(read) if wrapped.is_some() && read.0.is_success() => return Ok(SearchOutcome::Read(read)),
-                    // Discard this response. A retry or a token request since the probe may have opened a new
-                    // connection, which the load balancer may have routed to a standby. That standby's 404 would be
-                    // mistaken for the leader's.
-                    Ok((_, run)) if !run.is_single_request && may_reach_other_node => {
-                        *last_error = leader_read_error(spec)
-                    }
-                    Ok(read) => return Ok(SearchOutcome::Read(read)),
-                }
-            }
-            let can_reconnect = operation.client.host.closes_connections();
-            let left = operation.deadline.saturating_sub(operation.now());
-            let pause = self.probes.end_round(can_reconnect, operation.with_session(|session| session.platform), left);
-            // Every node denied the probe, so the token lacks the capability and another round won't help.
-            if self.probes.denials == nodes.len() {
-                return Err(last_error.clone());
-            }
-            let may_retry = operation.wait_to_retry_after(pause).await;
-            if !may_retry {
-                return Err(last_error.clone());
-            }
-            if self.probes.rounds == 1 {
-                // Discovery may learn the cluster's index, which makes standbys forward the next probes to the leader.
-                drop(operation.discover_leader_access().await);
-            }
-            let now = operation.now();
-            match self.probes.next_round(now, can_reconnect) {
-                NextRound::Probe => {}
-                NextRound::Reconnect => self.reconnect(self.probes.round_began).await,
-                NextRound::PlainRead => {
-                    let read = operation.send_request(spec.clone(), to_leader).await?;
-                    // A standby may have served this read, so accept only a 404. For any other response, report
-                    // `StandbysOnly`: the caller can then send a plain read and check that read for staleness.
-                    let is_missing = read.0.is_not_found() && self.evidence != Evidence::Found;
-                    return Ok(if is_missing { SearchOutcome::Read(read) } else { SearchOutcome::StandbysOnly });
-                }
-                NextRound::StandbysOnly => return Ok(SearchOutcome::StandbysOnly),
-                NextRound::NoLeader => {
-                    let failure = (last_error.clone().without_response(), None);
-                    operation.with_session(|session| {
-                        session.breaker.open_after_failure(NodeRequirement::Leader, now, nodes.len(), failure)
-                    });
-                    return Ok(SearchOutcome::NoLeader);
-                }
-            }
+        if let Some(node) = run.node {
+            // This makes the node the first choice for the next read.
+            operation.with_session(|session| session.nodes.record_acknowledged_write(node));
         }
-    }
-
-    /// Returns the operation that probes `node` with the attempt limit `limit`, or a longer one for a slow connection.
-    ///
-    /// Otherwise a connected standby could keep the search from ever reaching the leader: each of its quick responses
-    /// resets the limits that the other nodes' timeouts have raised.
-    fn probe_operation(&self, node: NodeId, limit: Duration) -> Operation<'a, H> {
-        let time_to_connect = self.operation.with_session(|session| {
-            session.timeouts.allowance_to_connect_slowly().filter(|_| !session.nodes.is_connected(node))
-        });
-        // The link may have become fast again, and the node may hang. So leave half of the time for the other nodes.
-        let max_limit = self.operation.deadline.saturating_sub(self.operation.now()) / 2;
-        let limit = time_to_connect.map_or(limit, |needed| needed.min(max_limit).max(limit));
-        self.operation.sub_operation(Some(node), Duration::MAX).with_attempt_limit(limit)
-    }
-
-    /// Sends `read` to `node`, which has just passed a probe. `probe_limit` was that probe's timeout.
-    async fn read_at_probed_node(
-        &mut self,
-        read: &Arc<RequestSpec>,
-        node: NodeId,
-        probe_limit: Duration,
-    ) -> Result<CallResponse> {
-        self.operation.with_session(|session| {
-            session.nodes.record_acknowledged_write(node);
-            session.close_circuits(NodeRequirement::Leader);
-        });
-        let limit = self.probes.read_limit(probe_limit);
-        let at_node = self.operation.sub_operation(Some(node), limit).with_attempt_limit(limit);
-        let read = at_node.send_request(read.clone(), Routing::new(Route::Leader)).await;
-        if read.as_ref().is_err_and(|error| error.code() == Code::DeadlineExceeded) {
-            self.probes.record_read_timeout(limit);
+        if self.can_wrap && self.may_be_load_balancer() {
+            // If the server turns out to have no standbys, one 404 is enough.
+            drop(operation.discover_leader_access().await);
         }
-        read
-    }
-
-    /// Closes the connection after a request has failed, so that a load balancer can route the next one to another
-    /// node. Does nothing if another read has reconnected since that request's `sent_at`.
-    pub(super) async fn reconnect(&self, sent_at: Duration) {
-        let operation = self.operation;
-        if !operation.client.host.closes_connections() {
-            return;
-        }
+        // Leave most of the time to a change that may follow this read.
         let now = operation.now();
-        if operation.with_session(|session| session.leader.begin_reconnect(sent_at, now)) {
-            drop(operation.send(&wrapping::close_connection_call(), Route::Any).await);
+        let settles_at = now.saturating_add(operation.deadline.saturating_sub(now) / 3);
+        self.probe =
+            Some(PassedProbe { node: run.node, settles_at: Some(settles_at), failures_to_wrap: 0, rejections: 0 });
+        self.next_read()
+    }
+
+    /// Handles the 500 of a standby or a deposed leader, for a probe that was `sent` at that time.
+    async fn on_failed_probe(&mut self, error: Error, sent: Duration) -> Result<Step> {
+        let operation = self.operation;
+        if self.retries == 0 {
+            // Discovery may learn the cluster's index, which makes standbys forward the next probes to the leader.
+            drop(operation.discover_leader_access().await);
+        }
+        self.prepare_retry(error).await?;
+        let can_reconnect = operation.client.shared.platform.closes_connections;
+        if self.may_be_load_balancer() && can_reconnect && !self.can_wrap {
+            self.reconnect(sent).await;
+        }
+
+        let is_overdue = self.options.standby_deadline.is_some_and(|deadline| operation.now() >= deadline);
+        if self.retries < self.quick_retries() + MAX_STANDBY_PAUSES && !is_overdue {
+            return Ok(Step::Probe);
+        }
+        // This host may never get away from its standby, which has had time to catch up by now. So accept its 404.
+        if self.may_be_load_balancer() && !can_reconnect && self.evidence != Evidence::Found {
+            let read = operation.send_request(self.spec.clone(), Routing::new(Route::Leader)).await;
+            let read = read.map_err(|error| into_stale_read_error(self.spec, error))?;
+            if read.0.is_not_found() {
+                return Ok(Step::Done(read));
+            }
+        }
+        Ok(Step::StandbysOnly)
+    }
+
+    /// Sends the read without wrapping, and accepts its response if it comes from the node that passed the probe.
+    pub(super) async fn read_plain(&mut self) -> Result<Step> {
+        let (response, run) = match self.operation.send_request(self.spec.clone(), Routing::new(Route::Leader)).await {
+            Ok(read) => read,
+            Err(error) if error.code() == Code::StaleRead => return self.probe_again(error).await,
+            Err(error) => return Err(into_stale_read_error(self.spec, error)),
+        };
+        // A retry or a token request may have opened a new connection, which a load balancer routes to any node.
+        let may_have_reconnected = self.may_be_load_balancer() && !run.is_single_request;
+        if may_have_reconnected || self.probe.is_none_or(|probe| probe.node != run.node) {
+            return self.probe_again(leader_read_error(self.spec)).await;
+        }
+        if response.is_not_found() {
+            return self.on_not_found((response, run)).await;
+        }
+        Ok(Step::Done((response, run)))
+    }
+
+    /// Pauses before another probe, because each one is a write. Returns `error` if no time is left.
+    pub(super) async fn probe_again(&mut self, error: Error) -> Result<Step> {
+        self.back_off(error).await?;
+        Ok(Step::Probe)
+    }
+
+    /// Closes the connection after a probe has failed, so that a load balancer can route the next one to another node.
+    /// Does nothing if another read has reconnected since that probe was `sent`.
+    async fn reconnect(&self, sent: Duration) {
+        let operation = self.operation;
+        let now = operation.now();
+        if operation.with_session(|session| session.leader.begin_reconnect(sent, now)) {
+            drop(operation.send_request(wrapping::close_connection_call().spec, Routing::default()).await);
             let now = operation.now();
             operation.with_session(|session| session.leader.end_reconnect(now));
         }
     }
-}
-
-/// Returns `true` if a node responded that it can neither execute a request nor forward it.
-fn is_node_failure(error: &Error) -> bool {
-    matches!(error.code(), Code::ServerError | Code::NoLeader)
 }

@@ -1,0 +1,157 @@
+//! What a strong read sends through a proxy that routes each request to the next node.
+
+#![allow(clippy::unwrap_used)]
+
+use std::time::Duration;
+
+use baokit_core::{Client, Code, ReadOptions};
+
+use crate::scenario::{
+    Reply, SECOND, Seen, World, errors, health, json, nothing, permission_denied, secret, wrap_info,
+};
+
+const URI: &str = "openbao+kv2://secret/app";
+const LOOKUP: &str = "/v1/sys/internal/ui/mounts/secret";
+const WRAP: &str = "/v1/sys/wrapping/wrap";
+const UNWRAP: &str = "/v1/sys/wrapping/unwrap";
+
+/// The nodes of a cluster on 2.6.2.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Node {
+    Leader,
+    Standby,
+    /// A deposed leader that still has the secret.
+    Deposed,
+}
+
+/// Serves a request. The secret is erased after the first second.
+fn serve(node: Node, seen: &Seen) -> Reply {
+    match (node, seen.target.as_str()) {
+        (_, target) if target.starts_with("/v1/sys/health") => health(node == Node::Standby, "primary"),
+        _ if seen.at < SECOND => secret(1),
+        (Node::Deposed, _) if seen.is_wrapped() => errors(500, "internal error"),
+        (Node::Deposed, _) => secret(1),
+        (Node::Standby, WRAP) => errors(500, "internal error"),
+        _ if seen.is_probe() => json(200, wrap_info("probe")),
+        _ => nothing(),
+    }
+}
+
+fn round_robin(nodes: &'static [Node]) -> impl FnMut(&Seen) -> Reply + use<> {
+    let mut turns = nodes.iter().cycle();
+    move |seen| serve(*turns.next().unwrap(), seen)
+}
+
+/// Returns a client of one address after the secret was erased. If `has_seen`, it has read the secret before.
+fn client_of(world: &World, has_seen: bool) -> Client<World> {
+    let client = world.client(World::settings(1));
+    world.run(client.read(if has_seen { URI } else { "openbao+kv2://secret/other" })).unwrap();
+    world.pass(1);
+    world.forget();
+    client
+}
+
+/// Runs a strong read that fails. Returns its code, and its requests other than health checks: `w` is a wrapped read,
+/// `m` a mount lookup, and `p` the other probe.
+fn strong_read(world: &World, client: &Client<World>) -> (Code, String) {
+    let error = world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap_err();
+    let letter = |seen: &Seen| match seen.target.as_str() {
+        LOOKUP => Some('m'),
+        WRAP => Some('p'),
+        _ => seen.is_wrapped().then_some('w'),
+    };
+    (error.code(), world.seen().iter().filter_map(letter).collect())
+}
+
+#[test]
+fn missing_secret_takes_five_requests_and_an_erased_one_twelve() {
+    for nodes in [&[Node::Leader, Node::Standby][..], &[Node::Standby]] {
+        for (has_seen, expected) in [(false, "wmwww"), (true, "wmwwwwwwwwww")] {
+            let world = World::of_closing_connections(round_robin(nodes)).with_health();
+            let result = strong_read(&world, &client_of(&world, has_seen));
+            assert_eq!(result, (Code::SecretNotFound, expected.to_owned()), "{nodes:?}");
+            assert!(!world.seen().iter().any(|seen| seen.closes));
+        }
+    }
+}
+
+#[test]
+fn count_continues_beside_a_deposed_leader() {
+    let world = World::of_closing_connections(round_robin(&[Node::Leader, Node::Deposed, Node::Standby])).with_health();
+    let (code, requests) = strong_read(&world, &client_of(&world, true));
+    assert_eq!((code, requests.len(), requests.matches('m').count()), (Code::SecretNotFound, 17, 1), "{requests}");
+    assert!(world.elapsed() < SECOND + SECOND / 10 && world.seen().last().unwrap().closes);
+}
+
+#[test]
+fn one_404_after_the_probe_is_enough_with_a_node_list_or_without_standbys() {
+    for (nodes, is_cluster) in [(3, true), (1, false)] {
+        let world = World::new(|seen| serve(Node::Leader, seen));
+        let (world, client) = if is_cluster { world.with_health() } else { world }.and_client(nodes);
+        world.pass(1);
+        assert_eq!(strong_read(&world, &client), (Code::SecretNotFound, "wmw".to_owned()));
+    }
+}
+
+#[test]
+fn token_without_the_default_policy_finds_that_a_secret_was_erased() {
+    let world = World::new(|seen| if seen.target == WRAP { permission_denied() } else { serve(Node::Leader, seen) });
+    let client = client_of(&world, true);
+    assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::SecretNotFound);
+}
+
+#[test]
+fn other_probe_follows_a_lookup_that_is_rejected_or_not_wrapped() {
+    for reply in [permission_denied, || json(200, r#"{"data":{"type":"kv"},"wrap_info":null}"#)] {
+        let world = World::new(move |seen| if seen.target == LOOKUP { reply() } else { serve(Node::Leader, seen) });
+        assert_eq!(strong_read(&world, &client_of(&world, false)), (Code::SecretNotFound, "wmpw".to_owned()));
+    }
+}
+
+/// Found by the simulator's seed 4101118575.
+#[test]
+fn slow_probe_does_not_shorten_the_count() {
+    let mut stale_responses = 0..6;
+    let world = World::slow(move |seen| match seen.target.as_str() {
+        LOOKUP => (27 * SECOND, json(200, wrap_info("probe"))),
+        UNWRAP => (Duration::ZERO, secret(1)),
+        _ if !seen.is_wrapped() => (Duration::ZERO, serve(Node::Leader, seen)),
+        _ if stale_responses.next().is_some() => (SECOND / 100, nothing()),
+        _ => (Duration::ZERO, json(200, wrap_info("token"))),
+    });
+    let world = world.with_health();
+    let client = client_of(&world, true);
+    assert_eq!(world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap().version(), 1);
+}
+
+#[test]
+fn slow_link_shortens_the_count_only_if_nothing_has_failed() {
+    for (has_failure, expected) in [(false, Code::SecretNotFound), (true, Code::StaleRead)] {
+        let mut requests = 0;
+        let world = World::slow(move |seen| {
+            if !seen.is_wrapped() {
+                return (Duration::ZERO, serve(Node::Leader, seen));
+            }
+            requests += 1;
+            (3 * SECOND, serve(if has_failure && requests == 3 { Node::Deposed } else { Node::Leader }, seen))
+        });
+        let world = world.with_health();
+        assert_eq!(strong_read(&world, &client_of(&world, true)).0, expected);
+    }
+}
+
+#[test]
+fn response_that_the_leader_cannot_wrap_is_read_plainly() {
+    for (nodes, wrapped_reads) in [(1, 11), (3, 6)] {
+        let world = World::new(|seen| match seen.target.as_str() {
+            _ if seen.is_probe() => json(200, wrap_info("probe")),
+            _ if seen.is_wrapped() => errors(500, "internal error"),
+            _ => serve(Node::Leader, seen),
+        });
+        let (world, client) = world.with_health().and_client(nodes);
+        assert_eq!(world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap().version(), 1);
+        let probes: Vec<_> = world.seen().into_iter().filter(Seen::is_probe).map(|seen| seen.target).collect();
+        assert_eq!(probes, [LOOKUP, WRAP]);
+        assert_eq!(world.seen().iter().filter(|seen| seen.is_wrapped()).count(), wrapped_reads + 2);
+    }
+}
