@@ -27,7 +27,7 @@ mod send;
 pub(crate) mod sys;
 mod token;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use crate::call::kv2::SecretLocation;
@@ -37,6 +37,7 @@ use crate::error::{Code, Error, Result};
 use crate::expiry::Expiry;
 use crate::host::{Host, Notice, Platform};
 use crate::jitter::Jitter;
+use crate::request_loop::Backoff;
 use crate::session::Session;
 use crate::session::cache::ReadId;
 use crate::session::nodes::NodeId;
@@ -49,9 +50,6 @@ pub use kv::{
     Apply, ApplyError, Change, Copied, CopyOptions, Created, Generator, MAX_READS, Pages, ReadOptions, Rotated,
     Rotation, RotationStatus, Scan, Search, Watch, Watched,
 };
-
-/// How long an operation waits before it repeats a request.
-const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The longest that a background task sleeps at a time. Timers stop while the system is suspended, so the task wakes
 /// this often to check the clock.
@@ -184,8 +182,7 @@ impl<H: Host> Client<H> {
 
     /// Like [`Self::begin`], with an explicit deadline.
     fn begin_with_deadline(&self, deadline: Duration) -> Operation<'_, H> {
-        let slot = self.queue_for_slot(&self.slots);
-        Operation { client: self, node: None, shared_read: ReadId::default(), deadline, attempt_limit: None, slot }
+        Operation::new(self, deadline, self.queue_for_slot(&self.slots))
     }
 
     /// Takes a slot from `slots`, or queues for one.
@@ -210,15 +207,7 @@ impl<H: Host> Client<H> {
     /// Starts an operation that bypasses the concurrency limit. For example, a health check must still run when all
     /// slots are taken.
     fn begin_without_slot(&self) -> Operation<'_, H> {
-        let deadline = self.host.now().monotonic.saturating_add(self.timeout);
-        Operation {
-            client: self,
-            node: None,
-            shared_read: ReadId::default(),
-            deadline,
-            attempt_limit: None,
-            slot: None,
-        }
+        Operation::new(self, self.host.now().monotonic.saturating_add(self.timeout), None)
     }
 
     /// Stops renewing all credentials from [`Client::keep`]. Returns the URIs whose leases weren't revoked.
@@ -323,9 +312,16 @@ struct Operation<'a, H> {
     /// Overrides the initial time limit of each attempt.
     attempt_limit: Option<Duration>,
     slot: Option<Slot>,
+    /// The pauses of all the operation's loops, which would otherwise each begin with quick retries again.
+    backoff: Mutex<Option<Backoff>>,
 }
 
-impl<H: Host> Operation<'_, H> {
+impl<'a, H: Host> Operation<'a, H> {
+    fn new(client: &'a Client<H>, deadline: Duration, slot: Option<Slot>) -> Self {
+        let shared_read = ReadId::default();
+        Self { client, node: None, shared_read, deadline, attempt_limit: None, slot, backoff: Mutex::default() }
+    }
+
     /// Waits for the operation's slot under the concurrency limit. Sending a request does this implicitly.
     ///
     /// Session state may change during the wait. So if a response will be validated against that state, call this
@@ -338,7 +334,7 @@ impl<H: Host> Operation<'_, H> {
     /// operation's slot.
     fn sub_operation(&self, node: Option<NodeId>, limit: Duration) -> Self {
         let deadline = self.deadline.min(self.now().saturating_add(limit));
-        Self { client: self.client, node, shared_read: ReadId::default(), deadline, attempt_limit: None, slot: None }
+        Self { node, ..Self::new(self.client, deadline, None) }
     }
 
     /// Returns a sub-operation whose attempts have the time limit `limit`. It also applies to a request that can't be
@@ -360,9 +356,18 @@ impl<H: Host> Operation<'_, H> {
         self.client.host.now().monotonic
     }
 
-    /// Waits before the next attempt. Returns `false` if no time is left for one.
+    /// Backs off before the operation repeats its requests. Returns `false` if no time is left for that.
     async fn wait_to_retry(&self) -> bool {
-        self.wait_to_retry_after(RETRY_DELAY).await
+        self.wait_to_retry_after(self.next_pause()).await
+    }
+
+    /// Returns the next pause of the operation's backoff.
+    fn next_pause(&self) -> Duration {
+        let Client { host, shared, .. } = self.client;
+        let left = self.deadline.saturating_sub(self.now());
+        let seed = shared.next_seed(host);
+        let mut backoff = self.backoff.lock().unwrap_or_else(PoisonError::into_inner);
+        backoff.get_or_insert_with(|| Backoff::new(seed)).delay_before_restart(shared.platform, left)
     }
 
     /// Like [`Self::wait_to_retry`], for `duration`.

@@ -5,13 +5,16 @@
 
 use std::time::Duration;
 
-use super::{Operation, RETRY_DELAY};
+use super::Operation;
 use crate::error::{Code, Error, TIMEOUT_ADVICE};
 use crate::host::Host;
 
 /// The longest wait for a response that still counts as normal progress. It caps the limit that is derived from the
 /// slowest step, because that step may have been slowed down by a login.
 const STALL_THRESHOLD: Duration = Duration::from_secs(5);
+
+/// How early or late a host's timer may fire.
+const TIMER_MARGIN: Duration = Duration::from_millis(100);
 
 /// Tracks how long an operation's steps take.
 pub(super) struct Progress<'a, H> {
@@ -40,10 +43,9 @@ impl<'a, H: Host> Progress<'a, H> {
     /// usual. `done` says how far the operation got, as in "12 versions were read".
     pub fn explain(&self, error: Error, done: &str) -> Error {
         let now = self.operation.now();
-        // A host's timer may fire slightly early, so allow a margin of `RETRY_DELAY`.
-        let has_expired = now.saturating_add(RETRY_DELAY) >= self.operation.deadline;
+        let has_expired = now.saturating_add(TIMER_MARGIN) >= self.operation.deadline;
         let silence = now.saturating_sub(self.last_finished);
-        let is_on_pace = self.slowest.is_some_and(|slowest| silence <= STALL_THRESHOLD.min(slowest * 2 + RETRY_DELAY));
+        let is_on_pace = self.slowest.is_some_and(|slowest| silence <= STALL_THRESHOLD.min(slowest * 2 + TIMER_MARGIN));
         // A strong read reports a timeout as `StaleRead`, and a change as `Indeterminate`.
         let is_timeout = matches!(error.code(), Code::DeadlineExceeded | Code::StaleRead | Code::Indeterminate);
         if !(has_expired && is_on_pace && is_timeout) {

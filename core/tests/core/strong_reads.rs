@@ -4,10 +4,11 @@
 
 use std::time::Duration;
 
+use baokit_core::http::Method;
 use baokit_core::{Client, Code, ReadOptions};
 
 use crate::scenario::{
-    Reply, SECOND, Seen, World, errors, health, json, nothing, permission_denied, secret, wrap_info,
+    MISMATCH, Reply, SECOND, Seen, World, errors, health, json, nothing, permission_denied, secret, wrap_info,
 };
 
 const URI: &str = "openbao+kv2://secret/app";
@@ -154,4 +155,13 @@ fn response_that_the_leader_cannot_wrap_is_read_plainly() {
         assert_eq!(probes, [LOOKUP, WRAP]);
         assert_eq!(world.seen().iter().filter(|seen| seen.is_wrapped()).count(), wrapped_reads + 2);
     }
+}
+
+#[test]
+fn write_in_step_with_a_deposed_leader_backs_off() {
+    let world = World::wrapping(|seen| if seen.method == Method::Post { errors(400, MISMATCH) } else { secret(1) });
+    let (world, client) = world.and_client(1);
+    let error = world.run(crate::slow_servers::write(&client)).unwrap_err();
+    assert_eq!(error.code(), Code::StaleRead);
+    assert!(world.seen().len() < 100, "{} requests", world.seen().len());
 }

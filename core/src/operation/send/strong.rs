@@ -29,7 +29,6 @@ use super::{CallResponse, Operation};
 use crate::call::{RequestSpec, wrapping};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
-use crate::request_loop::Backoff;
 use crate::route::leader::StandbyMode;
 use crate::route::{Route, Routing};
 use crate::rules::Rule;
@@ -113,7 +112,6 @@ pub(crate) struct StrongRead<'a, H> {
     /// The number of 500s that were retried.
     retries: u32,
     unwraps: Unwraps,
-    backoff: Backoff,
 }
 
 impl<'a, H: Host> StrongRead<'a, H> {
@@ -132,7 +130,6 @@ impl<'a, H: Host> StrongRead<'a, H> {
             has_failed: false,
             retries: 0,
             unwraps: Unwraps::default(),
-            backoff: Backoff::new(operation.client.shared.next_seed(&operation.client.host)),
         }
     }
 
@@ -299,12 +296,9 @@ impl<'a, H: Host> StrongRead<'a, H> {
     }
 
     /// Pauses after `error`. Returns that error if no time is left.
-    async fn back_off(&mut self, error: Error) -> Result<()> {
-        let operation = self.operation;
-        let left = operation.deadline.saturating_sub(operation.now());
-        let pause = self.backoff.delay_before_restart(operation.client.shared.platform, left);
-        let may_retry = operation.wait_to_retry_after(pause.max(error.retry_after().unwrap_or_default())).await;
-        if may_retry { Ok(()) } else { Err(error) }
+    async fn back_off(&self, error: Error) -> Result<()> {
+        let pause = self.operation.next_pause().max(error.retry_after().unwrap_or_default());
+        if self.operation.wait_to_retry_after(pause).await { Ok(()) } else { Err(error) }
     }
 }
 

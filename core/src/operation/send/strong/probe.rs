@@ -124,7 +124,7 @@ impl<H: Host> StrongRead<'_, H> {
     }
 
     /// Pauses before another probe, because each one is a write. Returns `error` if no time is left.
-    pub(super) async fn probe_again(&mut self, error: Error) -> Result<Step> {
+    pub(super) async fn probe_again(&self, error: Error) -> Result<Step> {
         self.back_off(error).await?;
         Ok(Step::Probe)
     }
