@@ -312,7 +312,7 @@ struct Operation<'a, H> {
     /// Overrides the initial time limit of each attempt.
     attempt_limit: Option<Duration>,
     slot: Option<Slot>,
-    /// The pauses of all the operation's loops, which would otherwise each begin with quick retries again.
+    /// The pauses after a failure. Nested loops share them, so that none begins with quick retries again.
     backoff: Mutex<Option<Backoff>>,
 }
 

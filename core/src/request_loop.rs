@@ -140,6 +140,10 @@ pub(crate) struct CallSummary {
     pub attempts: u32,
     /// Whether the call sent exactly one request: no retry, and no login, renewal or lookup of the token.
     pub is_single_request: bool,
+    /// Whether an attempt has failed, for any reason but a rate limit.
+    pub has_failed: bool,
+    /// Whether the last attempt closed its connection.
+    pub closed_connection: bool,
     /// Whether the responding node confirmed that it has reached the cluster index that the request required.
     pub is_current: bool,
     /// The responding node's position in the cluster's log, if it reported one.
@@ -189,6 +193,8 @@ impl CallState {
             node: attempt.node,
             attempts,
             is_single_request,
+            has_failed: self.request.has_failed,
+            closed_connection: attempt.closes_connection,
             is_current,
             position,
             is_index_unchanged: self.request.is_index_unchanged(),

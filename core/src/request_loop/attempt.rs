@@ -25,6 +25,7 @@ pub(crate) struct Attempt {
     pub(super) limits: Limits,
     /// Whether it probably needed a new connection.
     pub(super) opens_connection: bool,
+    pub(super) closes_connection: bool,
     /// The cluster index that the response must have reached.
     pub(super) required_index: Option<Arc<ClusterIndex>>,
 }
@@ -61,6 +62,7 @@ impl RetryingRequest {
         self.attempts = self.attempts.saturating_add(1);
         self.first_sent.get_or_insert(now);
         self.attempt.sent = now;
+        self.attempt.closes_connection = request.closes;
         self.attempt.opens_connection = !session.nodes.is_connected(node) || self.growth.is_connecting_slowly();
         self.attempt.limits = self.next_limits(session, now);
         request.connect_timeout = self.attempt.limits.connect;

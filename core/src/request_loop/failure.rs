@@ -24,6 +24,7 @@ const RETRY_NOT_SENT_HINT: &str = "a retry wasn't sent, because the Worker has u
 impl RetryingRequest {
     /// Handles an attempt that the node couldn't serve or didn't respond to.
     pub(super) fn on_attempt_error(&mut self, session: &mut Session, now: Duration, failed: AttemptError) -> Progress {
+        self.has_failed |= failed.scope != FailureScope::Throttled;
         if let Some(progress) = self.on_missing_leader(session, now, &failed) {
             return progress;
         }

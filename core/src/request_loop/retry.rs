@@ -73,6 +73,8 @@ pub(crate) struct RetryingRequest {
     pub position: Option<u64>,
     /// Whether an attempt may have been executed although its response was lost.
     pub in_doubt: bool,
+    /// Whether an attempt has failed, for any reason but a rate limit.
+    pub(super) has_failed: bool,
     /// Why the last attempt failed.
     pub(super) last_error: Option<Error>,
     /// Set if a node throttled the request since the last backoff. Contains the longest `Retry-After`, if any.
@@ -115,6 +117,7 @@ impl RetryingRequest {
             is_current: false,
             position: None,
             in_doubt: false,
+            has_failed: false,
             last_error: None,
             throttled: None,
             has_expired: false,

@@ -16,7 +16,7 @@ use crate::shared_request::{Requester, SharedRequest, Waiter};
 
 /// The interval between probes, the requests that test whether an outage has ended. Both circuits share this rate
 /// limit.
-const PROBE_INTERVAL: Duration = Duration::from_millis(500);
+pub(crate) const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The longest time that an election is expected to take. With Raft's default settings, it takes 8 to 22 s.
 pub(crate) const ELECTION_TIME: Duration = Duration::from_secs(25);

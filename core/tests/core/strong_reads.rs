@@ -4,11 +4,13 @@
 
 use std::time::Duration;
 
+use baokit_core::config::Credential;
 use baokit_core::http::Method;
 use baokit_core::{Client, Code, ReadOptions};
 
 use crate::scenario::{
-    MISMATCH, Reply, SECOND, Seen, World, errors, health, json, nothing, permission_denied, secret, wrap_info,
+    MISMATCH, Reply, SECOND, Seen, World, errors, health, json, nothing, permission_denied, retry_after, secret,
+    wrap_info,
 };
 
 const URI: &str = "openbao+kv2://secret/app";
@@ -164,4 +166,119 @@ fn write_in_step_with_a_deposed_leader_backs_off() {
     let error = world.run(crate::slow_servers::write(&client)).unwrap_err();
     assert_eq!(error.code(), Code::StaleRead);
     assert!(world.seen().len() < 100, "{} requests", world.seen().len());
+}
+
+#[test]
+fn inline_login_does_not_look_up_the_mount() {
+    let world = World::new(|seen| serve(Node::Leader, seen));
+    let client = world.client(World::settings(1).credential(Credential::app_role("role", "id").unwrap().inline()));
+    world.pass(1);
+    assert_eq!(strong_read(&world, &client), (Code::SecretNotFound, "wpw".to_owned()));
+}
+
+#[test]
+fn probe_that_closed_its_connection_does_not_vouch_for_a_plain_read() {
+    let mut is_first = true;
+    let mut is_at_leader = false;
+    let world = World::of_closing_connections(move |seen| match seen.target.as_str() {
+        WRAP if std::mem::take(&mut is_first) => errors(502, "bad gateway"),
+        WRAP => {
+            is_at_leader = !seen.closes;
+            json(200, wrap_info("probe"))
+        }
+        _ => secret(if is_at_leader { 2 } else { 1 }),
+    });
+    let (world, client) = world.and_client(1);
+    assert_eq!(world.run(client.kv2_read("secret", "a..b", None, ReadOptions::new().strong())).unwrap().version(), 2);
+}
+
+#[test]
+fn change_does_not_accept_a_404_that_no_probe_has_confirmed() {
+    let world = World::slow(|seen| match seen.target.as_str() {
+        _ if seen.is_probe() => (SECOND, errors(500, "internal error")),
+        _ => (Duration::ZERO, serve(Node::Leader, seen)),
+    });
+    let world = world.with_health();
+    let client = client_of(&world, true);
+    let patch = serde_json::json!({"token": "new"});
+    assert_eq!(world.run(client.write(format!("{URI}#a"), patch)).unwrap_err().code(), Code::StaleRead);
+}
+
+#[test]
+fn tight_quota_shortens_the_count() {
+    let mut next_request = Duration::ZERO;
+    let world = World::new(move |seen| match seen.is_wrapped() {
+        true if seen.at < next_request => retry_after(errors(429, "rate limit quota exceeded"), "2"),
+        is_wrapped => {
+            next_request = if is_wrapped { seen.at + 3 * SECOND } else { next_request };
+            serve(Node::Leader, seen)
+        }
+    });
+    let world = world.with_health();
+    assert_eq!(strong_read(&world, &client_of(&world, true)).0, Code::SecretNotFound);
+}
+
+#[test]
+fn count_ends_with_the_last_use_of_a_supplied_token() {
+    let mut uses = 0..5;
+    let world = World::new(move |seen| match seen.is_wrapped() && uses.next().is_none() {
+        true => errors(403, "permission denied"),
+        false => serve(Node::Leader, seen),
+    });
+    let world = world.with_health();
+    assert_eq!(strong_read(&world, &client_of(&world, true)).0, Code::SecretNotFound);
+}
+
+#[test]
+fn read_keeps_the_leaders_connection_if_standbys_cannot_forward_it() {
+    let mut connection = 0;
+    let world = World::of_closing_connections(move |seen| {
+        let is_at_leader = connection % 5 == 3;
+        connection += usize::from(seen.closes);
+        match seen.target.as_str() {
+            target if target.starts_with("/v1/sys/health") => json(
+                200,
+                r#"{"sealed":false,"standby":true,"replication_performance_mode":"primary","version":"2.6.1"}"#,
+            ),
+            _ if !seen.is_wrapped() => secret(1),
+            _ if is_at_leader => json(200, wrap_info("token")),
+            _ => errors(500, "internal error"),
+        }
+    });
+    let (world, client) = world.with_health().and_client(1);
+    world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap();
+    world.forget();
+    world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap();
+    assert_eq!(world.seen().len(), 2);
+}
+
+#[test]
+fn read_at_a_standby_recovers_soon_after_wrapping_has_failed_for_long() {
+    for is_narrow in [false, true] {
+        let world = World::new(move |seen| match seen.target.as_str() {
+            WRAP if is_narrow => permission_denied(),
+            UNWRAP => secret(2),
+            LOOKUP if !is_narrow => json(200, wrap_info("probe")),
+            WRAP => errors(500, "internal error"),
+            _ if seen.is_wrapped() && seen.at < 15 * SECOND => errors(500, "internal error"),
+            _ if seen.is_wrapped() => json(200, wrap_info("token")),
+            _ if seen.target.contains("health") => health(true, "primary"),
+            _ => secret(1),
+        });
+        let (world, client) = world.with_health().and_client(1);
+        assert_eq!(world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap().version(), 2);
+        assert!(world.elapsed() < 17 * SECOND, "{:?}", world.elapsed());
+    }
+}
+
+#[test]
+fn denial_that_no_other_node_can_confirm_is_not_final() {
+    let world = World::new(|seen| match (seen.target.as_str(), seen.node_index()) {
+        (WRAP, 1) => permission_denied(),
+        (WRAP, _) if seen.at < 3 * SECOND => errors(503, "Vault is sealed"),
+        (WRAP, _) => json(200, wrap_info("probe")),
+        _ => secret(1),
+    });
+    let (world, client) = world.and_client(3);
+    world.run(client.kv2_read("secret", "a..b", None, ReadOptions::new().strong())).unwrap();
 }

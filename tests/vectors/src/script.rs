@@ -105,8 +105,10 @@ impl Script {
     fn mount(&self, request: &Request) -> Option<Exchange> {
         const MOUNTS: &str = "/v1/sys/internal/ui/mounts/";
         let mount = request.target.strip_prefix(MOUNTS).filter(|_| request.method == "GET")?;
-        let mut targets = self.expected.iter().filter_map(|expected| expected.exchange.target.as_ref());
-        if targets.any(|target| target.starts_with(MOUNTS)) {
+        // A wrapped lookup is a strong read's probe, which flows always script.
+        let lookups = self.expected.iter().filter(|expected| !expected.exchange.wrap);
+        let mut targets = lookups.filter_map(|expected| expected.exchange.target.as_ref());
+        if request.header("x-vault-wrap-ttl").is_some() || targets.any(|target| target.starts_with(MOUNTS)) {
             return None;
         }
         // The lookup may be for the mount or for a path under it.

@@ -66,7 +66,8 @@ impl ReadOptions {
     /// `..`, or if repeated attempts reach no node that can wrap it.
     ///
     /// Endpoints: that of the read, wrapped (`X-Vault-Wrap-TTL`), and `POST sys/wrapping/unwrap`. If there is nothing
-    /// to wrap, `POST sys/wrapping/wrap` identifies the leader. The default policy allows both.
+    /// to wrap, a wrapped `GET sys/internal/ui/mounts/MOUNT` identifies the leader. These need no further policy. A
+    /// response that can't be wrapped needs `POST sys/wrapping/wrap`, which the default policy allows.
     #[must_use]
     pub const fn strong(mut self) -> Self {
         self.strong = true;

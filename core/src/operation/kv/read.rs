@@ -220,7 +220,7 @@ impl<H: Host> Operation<'_, H> {
         let (seen_revision, response, run) = loop {
             let seen_revision = self.with_session(|session| session.seen.revision());
             let result = strong_read.run().await;
-            if result.is_err() && strong_read.is_probably_missing() {
+            if result.is_err() && strong_read.is_confirming_404() {
                 self.with_session(|session| session.seen.record_unconfirmed_404(key));
             }
             if let Some((response, run)) = result? {

@@ -8,10 +8,13 @@
 //! choose another node, so behind one address the read waits for several 404s.
 //!
 //! ```text
-//! Read ──┬─ a wrapping token ──────────────────────────► Unwrap ─► Done, or Read if that fails
-//!        ├─ a 404 or a 500, and no probe has passed ───► Probe ──► Read
-//!        ├─ a 404 ─────────────────────────────────────► Read, or Done if it is the last one required
-//!        └─ a 500 ─────────────────────────────────────► Read, or Probe ─► PlainRead if no node can wrap it
+//! Read ──────┬─ a wrapping token ─────────────────────► Unwrap
+//!            ├─ a 404 or a 500, before any probe ─────► Probe
+//!            ├─ a 404 ────────────────────────────────► Read, or Done if it is the last one required
+//!            └─ a 500 ────────────────────────────────► Read, or Probe for a plain read if no node can wrap it
+//! Unwrap ────► Done; after a failure Unwrap or Read; with a control group Probe for a plain read
+//! Probe ─────► Read or PlainRead; after a 500 Probe, and finally StandbysOnly
+//! PlainRead ─► Done, or Probe if another node may have responded
 //! ```
 //!
 //! The request loop handles elections, timeouts and rate limits for each of these requests.
@@ -33,6 +36,7 @@ use crate::route::leader::StandbyMode;
 use crate::route::{Route, Routing};
 use crate::rules::Rule;
 use crate::secret::SecretValue;
+use crate::session::breaker::PROBE_INTERVAL;
 
 /// The TTL of a strong read's wrapping token. The token is unwrapped immediately, so the TTL hardly matters. An unusual
 /// value distinguishes this token from one that a control group returns with its own TTL.
@@ -40,10 +44,16 @@ const WRAP_TTL_SECONDS: u64 = 61;
 
 /// How many 404s after a probe settle a read behind a load balancer. They needn't be consecutive, because beside a
 /// deposed leader they never would be.
-const FEW_READS: u32 = 3;
+const NOT_FOUND_READS: usize = 3;
 
-/// The same number for a secret that probably exists. Also how often wrapping must fail before the read goes without it.
-const MANY_READS: u32 = 10;
+/// The same number for a secret that probably exists.
+const UNEXPECTED_NOT_FOUND_READS: usize = 10;
+
+/// How often wrapping must fail after a probe, behind a load balancer, before the read goes without it.
+const MAX_FAILURES_TO_WRAP: u32 = 10;
+
+/// How many rejections after a probe are ignored behind a load balancer.
+const MAX_REJECTIONS: u32 = 3;
 
 /// How many 500s behind a load balancer are retried without a pause. Standbys before OpenBao 2.6.2 send them, so a
 /// healthy cluster can take several attempts, and pauses would use up a short timeout.
@@ -105,8 +115,10 @@ pub(crate) struct StrongRead<'a, H> {
     /// Whether the last wrapped read returned 404.
     is_missing: bool,
     probe: Option<PassedProbe>,
-    /// The number of 404s after a probe, since the last wrapping token.
-    not_found: u32,
+    /// The number of mount lookups that got a 500.
+    failed_lookups: u32,
+    /// The 404s after a probe, since the last wrapping token.
+    not_found: Vec<CallResponse>,
     /// Whether any request has failed. A load balancer may then reach a stale node.
     has_failed: bool,
     /// The number of 500s that were retried.
@@ -120,13 +132,12 @@ impl<'a, H: Host> StrongRead<'a, H> {
             operation,
             spec,
             options,
-            // OpenBao can't wrap a response for a path that contains `..`: its lease manager rejects the path. A
-            // `POST`, such as a transit request, isn't wrapped either, because the server would store its response.
-            can_wrap: spec.method.is_read() && !spec.path().contains(".."),
+            can_wrap: is_wrappable(spec),
             evidence: Evidence::Nothing,
             is_missing: false,
             probe: None,
-            not_found: 0,
+            failed_lookups: 0,
+            not_found: Vec::new(),
             has_failed: false,
             retries: 0,
             unwraps: Unwraps::default(),
@@ -138,9 +149,9 @@ impl<'a, H: Host> StrongRead<'a, H> {
         self.is_missing
     }
 
-    /// Returns `true` if the secret is probably missing, and only further 404s were needed to be sure.
-    pub fn is_probably_missing(&self) -> bool {
-        self.not_found > 0 && self.evidence != Evidence::Found
+    /// Returns `true` if the read has begun to confirm the 404 for an expected secret, and nothing has contradicted it.
+    pub fn is_confirming_404(&self) -> bool {
+        self.options.is_expected && !self.not_found.is_empty() && self.evidence != Evidence::Found
     }
 
     /// Reads from the leader. Returns `None` if the only responses come from standbys that can't forward the request,
@@ -149,6 +160,9 @@ impl<'a, H: Host> StrongRead<'a, H> {
         if !self.operation.with_session(|session| session.rules.is_active(Rule::StrongReadsNeedLeader)) {
             return self.operation.send_request(self.spec.clone(), Routing::default()).await.map(Some);
         }
+        // If standbys ended the last run, what made it give up on wrapping or on mount lookups may have passed.
+        self.can_wrap = is_wrappable(self.spec);
+        self.failed_lookups = 0;
         let mut step = if self.can_wrap { Step::Read } else { Step::Probe };
         loop {
             step = match step {
@@ -168,7 +182,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
         let (response, run) = match result {
             Ok(read) => read,
             Err(error) if is_failure_to_wrap(&error) => return self.on_failure_to_wrap(error).await,
-            Err(error) => return Err(into_stale_read_error(self.spec, error)),
+            Err(error) => return self.on_error(error),
         };
         self.evidence = self.evidence.max(Evidence::Unproven);
         if self.is_missing {
@@ -184,7 +198,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
         };
         self.evidence = Evidence::Found;
         self.probe = None;
-        self.not_found = 0;
+        self.not_found.clear();
         Ok(Step::Unwrap(token))
     }
 
@@ -193,23 +207,26 @@ impl<'a, H: Host> StrongRead<'a, H> {
         if read.1.node != probe.node {
             return self.probe_again(leader_read_error(self.spec)).await;
         }
-        self.not_found += 1;
         let is_out_of_time = probe.settles_at.is_some_and(|time| self.operation.now() >= time);
-        if self.not_found >= self.required_not_found() || is_out_of_time {
-            return Ok(Step::Done(read));
-        }
-        Ok(self.next_read())
+        let required = if is_out_of_time { 1 } else { self.required_not_found() };
+        Ok(self.count_not_found(read, required).map_or_else(|| self.next_read(), Step::Done))
+    }
+
+    /// Counts a 404, and returns it if that makes the `required` number.
+    fn count_not_found(&mut self, read: CallResponse, required: usize) -> Option<CallResponse> {
+        self.not_found.push(read);
+        if self.not_found.len() >= required { self.not_found.pop() } else { None }
     }
 
     /// Returns how many 404s after a probe show that the secret is missing.
-    fn required_not_found(&self) -> u32 {
+    fn required_not_found(&self) -> usize {
         let is_expected = self.options.is_expected || self.evidence == Evidence::Found;
         match (self.can_wrap, is_expected) {
             _ if !self.may_reach_stale_node() => 1,
-            (true, true) => MANY_READS,
-            (true, false) => FEW_READS,
+            (true, true) => UNEXPECTED_NOT_FOUND_READS,
+            (true, false) => NOT_FOUND_READS,
             // Each further plain read could reach a stale node that still has an erased secret.
-            (false, true) => FEW_READS,
+            (false, true) => NOT_FOUND_READS,
             (false, false) => 1,
         }
     }
@@ -217,7 +234,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
     /// Handles a rejection. After a probe, it contradicts the first response, so a stale node may lack a new policy.
     fn on_rejection(&mut self, read: CallResponse) -> Step {
         let may_be_stale = self.may_reach_stale_node();
-        let Some(probe) = self.probe.as_mut().filter(|probe| may_be_stale && probe.rejections < FEW_READS) else {
+        let Some(probe) = self.probe.as_mut().filter(|probe| may_be_stale && probe.rejections < MAX_REJECTIONS) else {
             return Step::Done(read);
         };
         probe.rejections += 1;
@@ -228,7 +245,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
     /// Handles a 500. It comes from a standby before OpenBao 2.6.2, from a deposed leader, or from a leader that can't
     /// store this response.
     async fn on_failure_to_wrap(&mut self, error: Error) -> Result<Step> {
-        let limit = if self.may_reach_stale_node() { MANY_READS } else { 1 };
+        let limit = if self.may_reach_stale_node() { MAX_FAILURES_TO_WRAP } else { 1 };
         let Some(probe) = &mut self.probe else { return Ok(Step::Probe) };
         probe.failures_to_wrap += 1;
         if probe.failures_to_wrap >= limit && self.evidence == Evidence::Nothing {
@@ -237,6 +254,13 @@ impl<'a, H: Host> StrongRead<'a, H> {
         }
         self.prepare_retry(error).await?;
         Ok(Step::Read)
+    }
+
+    /// Ends the read after a request has failed.
+    fn on_error(&mut self, error: Error) -> Result<Step> {
+        // The 404s may have spent the token's last use. Only the leader can count a use, so it has sent them.
+        let last_404 = self.not_found.pop_if(|_| error.code() == Code::AuthenticationFailed);
+        last_404.map(Step::Done).ok_or_else(|| into_stale_read_error(self.spec, error))
     }
 
     fn next_read(&self) -> Step {
@@ -250,24 +274,29 @@ impl<'a, H: Host> StrongRead<'a, H> {
 
     /// Returns `true` if a stale node may respond at an address that has passed a probe.
     fn may_reach_stale_node(&self) -> bool {
-        // Only the leader can count the use of a token, so it serves every request with such a token.
-        let only_leader_responds = self.operation.with_session(|session| {
-            session.tokens.has_limited_uses() || session.leader.standbys() == StandbyMode::Absent
+        let only_leader_responds = self.operation.with_session(|session| match session.leader.standbys() {
+            StandbyMode::Absent => true,
+            StandbyMode::Forward if !self.has_failed => true,
+            // Only the leader can count the use of a token, so it serves every request with such a token.
+            _ => session.tokens.has_limited_uses(),
         });
         self.may_be_load_balancer() && !only_leader_responds
     }
 
     /// Returns `true` if each request should close its connection, so that a load balancer routes the next one to
-    /// another node. A plain read needs the connection of its probe instead.
-    fn closes_connections(&self) -> bool {
-        self.has_failed && self.can_wrap && self.may_be_load_balancer()
+    /// another node. Not if standbys can't forward the read: it then needs the connection on which a probe has passed.
+    fn changes_connections(&self) -> bool {
+        let has_old_standbys = self.operation.with_session(|session| {
+            session.leader.standbys() == StandbyMode::Serve && session.leader.forwards_wrapped_reads() == Some(false)
+        });
+        self.has_failed && self.may_be_load_balancer() && self.can_wrap && !has_old_standbys
     }
 
     /// Sends a wrapped read or a probe.
     async fn send(&mut self, mut spec: RequestSpec) -> Result<CallResponse> {
-        spec.closes = self.closes_connections();
+        spec.closes = self.changes_connections();
         let result = self.operation.send_request(Arc::new(spec), Routing::new(Route::Leader)).await;
-        if !matches!(result, Ok((_, run)) if run.attempts == 1) {
+        if !matches!(result, Ok((_, run)) if !run.has_failed) {
             self.record_failure();
         }
         result
@@ -282,12 +311,13 @@ impl<'a, H: Host> StrongRead<'a, H> {
 
     /// Waits as long as necessary before a request that got the 500 `error` is sent again.
     async fn prepare_retry(&mut self, error: Error) -> Result<()> {
-        let error = into_stale_read_error(self.spec, error);
+        let operation = self.operation;
         self.retries += 1;
-        if self.retries > self.quick_retries() {
-            return self.back_off(error).await;
-        }
-        if self.operation.wait_to_retry_after(Duration::ZERO).await { Ok(()) } else { Err(error) }
+        // A 500 has cost the leader no write, and may be due to an election, whose end must be noticed soon.
+        let longest = PROBE_INTERVAL.max(operation.client.shared.platform.min_pause(self.retries));
+        let pause =
+            if self.retries > self.quick_retries() { operation.next_pause().min(longest) } else { Duration::ZERO };
+        if operation.wait_to_retry_after(pause).await { Ok(()) } else { Err(into_stale_read_error(self.spec, error)) }
     }
 
     /// Returns how many 500s are retried without a pause. With a list of nodes, a request has already tried them all.
@@ -300,6 +330,12 @@ impl<'a, H: Host> StrongRead<'a, H> {
         let pause = self.operation.next_pause().max(error.retry_after().unwrap_or_default());
         if self.operation.wait_to_retry_after(pause).await { Ok(()) } else { Err(error) }
     }
+}
+
+/// Returns `false` for a path that contains `..`, which OpenBao's lease manager rejects. A `POST`, such as a transit
+/// request, isn't wrapped either, because the server would store its response.
+fn is_wrappable(spec: &RequestSpec) -> bool {
+    spec.method.is_read() && !spec.path().contains("..")
 }
 
 /// Returns `true` if every address has responded to a wrapped request with a 500 that names no cause.

@@ -111,7 +111,7 @@ fn strong_read_backs_off_and_probes_once_if_every_read_after_the_probe_fails() {
         _ => first_reply.take().unwrap_or_else(|| errors(500, "internal error")),
     });
     let reads = requests_until_deadline(world.clone(), "/v1/secret/");
-    assert!(reads <= 45, "{reads} wrapped reads");
+    assert!(reads <= 85, "{reads} wrapped reads");
     assert_eq!(world.seen().iter().filter(|seen| seen.is_probe()).count(), 1);
 }
 

@@ -300,8 +300,7 @@ impl<'a, H: Host, A: Apply> RotationRun<'a, H, A> {
     /// version in the response was stale.
     pub async fn metadata(&self) -> Result<MetadataSnapshot> {
         let metadata = match self.operation.read_metadata(self.at, Guarantee::Strong).await {
-            // A strong read of a missing secret calls `sys/wrapping/wrap`, which a token without the default policy may
-            // not be allowed to do.
+            // A policy may allow the read, but forbid wrapping it.
             Err(error) if error.code() == Code::PermissionDenied => {
                 self.operation.read_metadata(self.at, Guarantee::Version).await?.0
             }

@@ -2,13 +2,11 @@
 //!
 //! The usual probe is a wrapped lookup of the secret's mount. Standbys forward it as they do the wrapped read, and it
 //! needs no policy. But they don't forward a plain read, so that needs `sys/wrapping/wrap`, which passes only where the
-//! plain read reaches the leader too. That endpoint also serves if the mount is unknown, or its lookup is rejected.
+//! plain read reaches the leader too. That endpoint also serves if the mount is unknown, or can't be looked up.
 
 use std::time::Duration;
 
-use super::{
-    Evidence, Step, StrongRead, WRAP_TTL_SECONDS, into_stale_read_error, is_failure_to_wrap, leader_read_error,
-};
+use super::{Evidence, NOT_FOUND_READS, Step, StrongRead, WRAP_TTL_SECONDS, is_failure_to_wrap, leader_read_error};
 use crate::call::wrapping;
 use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
@@ -33,30 +31,51 @@ pub(super) struct PassedProbe {
     pub rejections: u32,
 }
 
-impl<H: Host> StrongRead<'_, H> {
+impl<'a, H: Host> StrongRead<'a, H> {
     pub(super) async fn send_probe(&mut self) -> Result<Step> {
-        let mount = self.options.mount.filter(|_| self.can_wrap && self.retries < MAX_FAILED_LOOKUPS);
+        let mount = self.mount_to_look_up().filter(|_| self.failed_lookups < MAX_FAILED_LOOKUPS);
         let sent = self.operation.now();
+        let keeps_connection = !self.changes_connections();
         self.probe = None;
         let (response, run) = match self.send(wrapping::leader_probe(mount, WRAP_TTL_SECONDS)?).await {
             Ok(result) => result,
-            Err(error) if is_failure_to_wrap(&error) => return self.on_failed_probe(error, sent).await,
-            Err(error) => return Err(into_stale_read_error(self.spec, error)),
+            Err(error) if is_failure_to_wrap(&error) => {
+                self.failed_lookups += u32::from(mount.is_some());
+                if keeps_connection {
+                    self.reconnect(sent).await;
+                }
+                return self.on_failed_probe(error).await;
+            }
+            Err(error) => return self.on_error(error),
         };
+        // A retry closes its connection, and a load balancer would route a plain read on the next one to any node.
+        if response.is_truncated() || (run.closed_connection && !self.can_wrap) {
+            return self.probe_again(leader_read_error(self.spec)).await;
+        }
         // A mount lookup also succeeds without writing, if a proxy has removed the request for wrapping.
         let has_written = mount.is_none() || wrapping::token_of(self.spec, &response).is_some();
         if response.is_success() && has_written {
             return Ok(self.on_passed_probe(&run).await);
-        }
-        if response.is_truncated() {
-            return self.probe_again(leader_read_error(self.spec)).await;
         }
         if mount.is_some() {
             self.options.mount = None;
             return Ok(Step::Probe);
         }
         let denied = leader_read_error(self.spec).with_reason(Reason::ProbeDenied);
-        Err(self.operation.annotate_error(&run, denied.with_advice("grant update on that path")))
+        let denied = self.operation.annotate_error(&run, denied.with_advice("grant update on that path"));
+        // The denial isn't final if the mount can still be looked up, or if the other nodes have failed to confirm it.
+        if self.mount_to_look_up().is_some() || run.has_failed {
+            self.failed_lookups = 0;
+            return self.probe_again(denied).await;
+        }
+        Err(denied)
+    }
+
+    /// Returns the secret's mount, if its lookup can serve as the probe.
+    fn mount_to_look_up(&self) -> Option<&'a str> {
+        // OpenBao rejects a mount lookup with an inline login, whose token it doesn't store.
+        let is_inline = self.operation.with_session(|session| session.tokens.is_inline());
+        self.options.mount.filter(|_| self.can_wrap && !is_inline)
     }
 
     async fn on_passed_probe(&mut self, run: &CallSummary) -> Step {
@@ -77,32 +96,33 @@ impl<H: Host> StrongRead<'_, H> {
         self.next_read()
     }
 
-    /// Handles the 500 of a standby or a deposed leader, for a probe that was `sent` at that time.
-    async fn on_failed_probe(&mut self, error: Error, sent: Duration) -> Result<Step> {
+    /// Handles the 500 of a standby or a deposed leader.
+    async fn on_failed_probe(&mut self, error: Error) -> Result<Step> {
         let operation = self.operation;
         if self.retries == 0 {
             // Discovery may learn the cluster's index, which makes standbys forward the next probes to the leader.
             drop(operation.discover_leader_access().await);
         }
         self.prepare_retry(error).await?;
-        let can_reconnect = operation.client.shared.platform.closes_connections;
-        if self.may_be_load_balancer() && can_reconnect && !self.can_wrap {
-            self.reconnect(sent).await;
+        if self.options.standby_deadline.is_some_and(|deadline| operation.now() >= deadline) {
+            return Ok(Step::StandbysOnly);
         }
-
-        let is_overdue = self.options.standby_deadline.is_some_and(|deadline| operation.now() >= deadline);
-        if self.retries < self.quick_retries() + MAX_STANDBY_PAUSES && !is_overdue {
+        if self.retries < self.quick_retries() + MAX_STANDBY_PAUSES {
             return Ok(Step::Probe);
         }
-        // This host may never get away from its standby, which has had time to catch up by now. So accept its 404.
-        if self.may_be_load_balancer() && !can_reconnect && self.evidence != Evidence::Found {
-            let read = operation.send_request(self.spec.clone(), Routing::new(Route::Leader)).await;
-            let read = read.map_err(|error| into_stale_read_error(self.spec, error))?;
-            if read.0.is_not_found() {
-                return Ok(Step::Done(read));
-            }
+        let may_be_stuck = self.may_be_load_balancer() && !operation.client.shared.platform.closes_connections;
+        if !may_be_stuck || self.evidence == Evidence::Found {
+            return Ok(Step::StandbysOnly);
         }
-        Ok(Step::StandbysOnly)
+        // This host may never get away from its standby, which has had time to catch up by now. So accept its 404.
+        let required = if self.options.is_expected { NOT_FOUND_READS } else { 1 };
+        match operation.send_request(self.spec.clone(), Routing::new(Route::Leader)).await {
+            Ok(read) if read.0.is_not_found() => {
+                Ok(self.count_not_found(read, required).map_or(Step::StandbysOnly, Step::Done))
+            }
+            Ok(_) => Ok(Step::StandbysOnly),
+            Err(error) => self.on_error(error),
+        }
     }
 
     /// Sends the read without wrapping, and accepts its response if it comes from the node that passed the probe.
@@ -110,7 +130,7 @@ impl<H: Host> StrongRead<'_, H> {
         let (response, run) = match self.operation.send_request(self.spec.clone(), Routing::new(Route::Leader)).await {
             Ok(read) => read,
             Err(error) if error.code() == Code::StaleRead => return self.probe_again(error).await,
-            Err(error) => return Err(into_stale_read_error(self.spec, error)),
+            Err(error) => return self.on_error(error),
         };
         // A retry or a token request may have opened a new connection, which a load balancer routes to any node.
         let may_have_reconnected = self.may_be_load_balancer() && !run.is_single_request;
@@ -134,7 +154,8 @@ impl<H: Host> StrongRead<'_, H> {
     async fn reconnect(&self, sent: Duration) {
         let operation = self.operation;
         let now = operation.now();
-        if operation.with_session(|session| session.leader.begin_reconnect(sent, now)) {
+        let can_reconnect = self.may_be_load_balancer() && operation.client.shared.platform.closes_connections;
+        if can_reconnect && operation.with_session(|session| session.leader.begin_reconnect(sent, now)) {
             drop(operation.send_request(wrapping::close_connection_call().spec, Routing::default()).await);
             let now = operation.now();
             operation.with_session(|session| session.leader.end_reconnect(now));

@@ -75,7 +75,7 @@ impl<H: Host> StrongRead<'_, H> {
     /// Sends an unwrap. Unlike other requests that can't be retried, it may time out before the deadline, because the
     /// read can start again with a new wrapping token.
     async fn send_unwrap(&mut self, call: Call<SecretValue>) -> Result<CallResponse> {
-        let call = call.with(|spec| spec.closes = self.closes_connections());
+        let call = call.with(|spec| spec.closes = self.changes_connections());
         let operation = self.operation.with_attempt_limit(next_attempt_limit(self.unwraps.longest_failure));
         let sent = operation.now();
         let result = operation.send_request(call.spec, Routing::default()).await;
