@@ -107,7 +107,8 @@ fn token_without_the_default_policy_finds_that_a_secret_was_erased() {
 fn other_probe_follows_a_lookup_that_is_rejected_or_not_wrapped() {
     for reply in [permission_denied, || json(200, r#"{"data":{"type":"kv"},"wrap_info":null}"#)] {
         let world = World::new(move |seen| if seen.target == LOOKUP { reply() } else { serve(Node::Leader, seen) });
-        assert_eq!(strong_read(&world, &client_of(&world, false)), (Code::SecretNotFound, "wmpw".to_owned()));
+        let world = world.with_health();
+        assert_eq!(strong_read(&world, &client_of(&world, false)), (Code::SecretNotFound, "wmpwww".to_owned()));
     }
 }
 
@@ -157,6 +158,20 @@ fn response_that_the_leader_cannot_wrap_is_read_plainly() {
         assert_eq!(probes, [LOOKUP, WRAP]);
         assert_eq!(world.seen().iter().filter(|seen| seen.is_wrapped()).count(), wrapped_reads + 2);
     }
+}
+
+#[test]
+fn each_wrapping_token_gets_three_unwraps() {
+    let mut rejections = 0..4;
+    let world = World::new(move |seen| match seen.target.as_str() {
+        UNWRAP if rejections.next().is_some() => errors(400, "wrapping token is not valid or does not exist"),
+        UNWRAP => secret(1),
+        _ => json(200, wrap_info("token")),
+    });
+    let (world, client) = world.and_client(1);
+    world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap();
+    let requests: String = world.seen().iter().map(|seen| if seen.is_wrapped() { 'w' } else { 'u' }).collect();
+    assert_eq!(requests, "wuuuwuu");
 }
 
 #[test]

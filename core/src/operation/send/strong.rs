@@ -132,7 +132,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             operation,
             spec,
             options,
-            can_wrap: is_wrappable(spec),
+            can_wrap: allows_wrapping(spec),
             evidence: Evidence::Nothing,
             is_missing: false,
             probe: None,
@@ -161,7 +161,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             return self.operation.send_request(self.spec.clone(), Routing::default()).await.map(Some);
         }
         // If standbys ended the last run, what made it give up on wrapping or on mount lookups may have passed.
-        self.can_wrap = is_wrappable(self.spec);
+        self.can_wrap = allows_wrapping(self.spec);
         self.failed_lookups = 0;
         let mut step = if self.can_wrap { Step::Read } else { Step::Probe };
         loop {
@@ -284,7 +284,8 @@ impl<'a, H: Host> StrongRead<'a, H> {
     }
 
     /// Returns `true` if each request should close its connection, so that a load balancer routes the next one to
-    /// another node. Not if standbys can't forward the read: it then needs the connection on which a probe has passed.
+    /// another node. Standbys forward neither a plain read nor, before 2.6.2, a wrapped one. Such a read must instead
+    /// use the connection on which a probe has passed.
     fn changes_connections(&self) -> bool {
         let has_old_standbys = self.operation.with_session(|session| {
             session.leader.standbys() == StandbyMode::Serve && session.leader.forwards_wrapped_reads() == Some(false)
@@ -334,7 +335,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
 
 /// Returns `false` for a path that contains `..`, which OpenBao's lease manager rejects. A `POST`, such as a transit
 /// request, isn't wrapped either, because the server would store its response.
-fn is_wrappable(spec: &RequestSpec) -> bool {
+fn allows_wrapping(spec: &RequestSpec) -> bool {
     spec.method.is_read() && !spec.path().contains("..")
 }
 

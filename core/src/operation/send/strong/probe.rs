@@ -58,6 +58,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             return Ok(self.on_passed_probe(&run).await);
         }
         if mount.is_some() {
+            // The mount is missing or hidden from the token, or a proxy interferes. Use the other endpoint.
             self.options.mount = None;
             return Ok(Step::Probe);
         }

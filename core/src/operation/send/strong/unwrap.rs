@@ -60,6 +60,7 @@ impl<H: Host> StrongRead<'_, H> {
             self.can_wrap = false;
             return Ok(Step::Probe);
         }
+        // The secret, or the 404 of a deleted version.
         if response.is_wrappable() && !response.is_blocked() {
             operation.with_session(|session| session.leader.record_unwrap(in_body));
             return Ok(Step::Done((response, run)));
