@@ -29,6 +29,7 @@ use serde::{Serialize, Serializer};
 use crate::error::{Code, Error, Result};
 use crate::http::{Body, Header, Method, Transfer};
 use crate::secret::{SecretValue, to_body};
+use crate::text::before;
 use crate::uri::path::ApiPath;
 pub(crate) use observation::{Availability, Observation};
 pub(crate) use paths::{is_node_local, secret_path};
@@ -213,8 +214,7 @@ impl RequestSpec {
 
     /// The path as it appears in OpenBao's policies, for error messages.
     pub fn path(&self) -> &str {
-        let path = self.target.strip_prefix("/v1/").unwrap_or(&self.target);
-        path.split_once('?').map_or(path, |(path, _)| path)
+        before(self.target.strip_prefix("/v1/").unwrap_or(&self.target), b'?')
     }
 }
 

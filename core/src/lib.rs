@@ -56,6 +56,7 @@ mod rules;
 mod secret;
 mod session;
 mod shared_request;
+mod text;
 mod timeouts;
 
 /// Parameter and result types of the administrative calls; see [`Sys`].

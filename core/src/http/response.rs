@@ -10,6 +10,7 @@ use zeroize::Zeroizing;
 
 use crate::error::{Code, Error, RawResponse, Result};
 use crate::secret::{SecretValue, from_json, parse_json};
+use crate::text::before;
 
 /// An HTTP response with any status.
 ///
@@ -87,7 +88,7 @@ impl Response {
             let (found, rest) = self.headers.get(start..)?.split_at_checked(name.len())?;
             rest.strip_prefix(':').filter(|_| found.eq_ignore_ascii_case(name))
         });
-        rest?.split('\n').next()
+        rest.map(|rest| before(rest, b'\n'))
     }
 
     /// The `content-type` header, if present.
@@ -102,7 +103,7 @@ impl Response {
     }
 
     pub(crate) fn has_content_type(&self, wanted: &str) -> bool {
-        let essence = |kind: &str| kind.split(';').next().unwrap_or_default().trim().eq_ignore_ascii_case(wanted);
+        let essence = |kind: &str| before(kind, b';').trim_ascii().eq_ignore_ascii_case(wanted);
         self.content_type().is_some_and(essence)
     }
 

@@ -71,7 +71,7 @@ pub(super) fn append_canonical(raw: &str, context: Context, out: &mut String) ->
     let mut has_backslash = false;
     loop {
         // Fast path: usually nothing needs escaping, and the first iteration copies everything.
-        let run = rest.bytes().take_while(|byte| is_plain(*byte) || *byte == b'/').count();
+        let run = rest.bytes().position(|byte| !is_plain(byte) && byte != b'/').unwrap_or(rest.len());
         let (plain, other) = rest.split_at_checked(run).unwrap_or((rest, ""));
         out.push_str(plain);
         if other.is_empty() {
@@ -101,20 +101,11 @@ fn reject_backslash_traversal(names: &str) -> Result<(), &'static str> {
 /// Rejects empty names, `.` and `..`, which a URL parser would remove, changing the path.
 fn reject_dots_and_empty(names: &str) -> Result<(), &'static str> {
     const EMPTY_REASON: &str = "an empty name: an extra slash, or a missing name";
-    // `last` is a sliding window over the last four bytes, enough for `..` and the slashes around it.
-    let mut last = u32::from(b'/');
-    let check = |last: u32| match last.to_be_bytes() {
-        [_, _, b'/', b'/'] => Err(EMPTY_REASON),
-        [_, b'/', b'.', b'/'] | [b'/', b'.', b'.', b'/'] => Err(DOTS_REASON),
+    names.as_bytes().split(|byte| *byte == b'/').try_for_each(|name| match name {
+        b"" => Err(EMPTY_REASON),
+        b"." | b".." => Err(DOTS_REASON),
         _ => Ok(()),
-    };
-    for byte in names.bytes() {
-        last = last << 8 | u32::from(byte);
-        if byte == b'/' {
-            check(last)?;
-        }
-    }
-    check(last << 8 | u32::from(b'/'))
+    })
 }
 
 /// Appends the first character of `text`, which may be raw or escaped, and returns the rest.

@@ -133,7 +133,9 @@ const KV2_ENDPOINTS: [&str; 7] = ["data", "metadata", "subkeys", "delete", "unde
 ///
 /// Both arguments are in wire form. A folder's path ends in a slash.
 pub(crate) fn is_ambiguous(mount: &str, path: &str) -> bool {
-    let below = mount.split_once('/').map_or("", |(_, below)| below);
-    let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
-    [below, folder].iter().any(|names| names.split('/').any(|name| KV2_ENDPOINTS.contains(&name)))
+    let is_slash = |byte: &u8| *byte == b'/';
+    let is_endpoint = |name: &[u8]| KV2_ENDPOINTS.iter().any(|endpoint| endpoint.as_bytes() == name);
+    // Neither the mount's first name nor the path's last one can be mistaken for an endpoint.
+    mount.as_bytes().split(is_slash).skip(1).any(is_endpoint)
+        || path.as_bytes().rsplit(is_slash).skip(1).any(is_endpoint)
 }
