@@ -5,12 +5,12 @@
 use std::time::Duration;
 
 use baokit_core::config::Credential;
-use baokit_core::http::Method;
+use baokit_core::http::{FailureKind, Method};
 use baokit_core::{Client, Code, ReadOptions};
 
 use crate::scenario::{
-    MISMATCH, Reply, SECOND, Seen, World, errors, health, json, nothing, permission_denied, retry_after, secret,
-    wrap_info,
+    MISMATCH, Reply, SECOND, Seen, World, errors, health, json, nothing, permission_denied, redirect, retry_after,
+    secret, wrap_info,
 };
 
 const URI: &str = "openbao+kv2://secret/app";
@@ -117,7 +117,8 @@ fn other_probe_follows_a_lookup_that_is_rejected_or_not_wrapped() {
 fn slow_probe_does_not_shorten_the_count() {
     let mut stale_responses = 0..6;
     let world = World::slow(move |seen| match seen.target.as_str() {
-        LOOKUP => (27 * SECOND, json(200, wrap_info("probe"))),
+        _ if seen.is_probe() && seen.at < 27 * SECOND => (Duration::ZERO, errors(503, "Vault is sealed")),
+        _ if seen.is_probe() => (Duration::ZERO, json(200, wrap_info("probe"))),
         UNWRAP => (Duration::ZERO, secret(1)),
         _ if !seen.is_wrapped() => (Duration::ZERO, serve(Node::Leader, seen)),
         _ if stale_responses.next().is_some() => (SECOND / 100, nothing()),
@@ -296,4 +297,40 @@ fn denial_that_no_other_node_can_confirm_is_not_final() {
     });
     let (world, client) = world.and_client(3);
     world.run(client.kv2_read("secret", "a..b", None, ReadOptions::new().strong())).unwrap();
+}
+
+#[test]
+fn other_probe_follows_a_lookup_that_a_gateway_fails() {
+    let replies: [fn() -> Reply; 5] = [
+        || errors(403, "permission denied"),
+        || redirect("/login"),
+        || errors(503, "blocked"),
+        || errors(429, "blocked"),
+        || Reply::Fail(FailureKind::AfterSend),
+    ];
+    for reply in replies {
+        let world = World::new(move |seen| if seen.target == LOOKUP { reply() } else { serve(Node::Leader, seen) });
+        assert_eq!(strong_read(&world, &client_of(&world, true)).0, Code::SecretNotFound);
+    }
+}
+
+#[test]
+fn count_ends_with_a_spent_quota() {
+    let mut quota = 0..4;
+    let world = World::new(move |seen| match seen.is_wrapped() && quota.next().is_none() {
+        true => errors(429, "rate limit quota exceeded"),
+        false => serve(Node::Leader, seen),
+    });
+    let world = world.with_health();
+    assert_eq!(strong_read(&world, &client_of(&world, true)).0, Code::SecretNotFound);
+}
+
+#[test]
+fn reconnecting_does_not_keep_probes_in_step_with_a_standby() {
+    for nodes in [&[Node::Leader, Node::Standby], &[Node::Standby, Node::Leader]] {
+        let world = World::of_closing_connections(round_robin(nodes)).with_health();
+        let read = world.run(client_of(&world, false).kv2_read("secret", "a..b", None, ReadOptions::new().strong()));
+        assert_eq!(read.unwrap_err().code(), Code::SecretNotFound);
+        assert!(world.seen().len() < 15, "{}", world.seen().len());
+    }
 }

@@ -157,6 +157,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
     /// Reads from the leader. Returns `None` if the only responses come from standbys that can't forward the request,
     /// as before OpenBao 2.6.2. Calling it again continues the read.
     pub async fn run(&mut self) -> Result<Option<CallResponse>> {
+        self.operation.acquire_slot().await?;
         if !self.operation.with_session(|session| session.rules.is_active(Rule::StrongReadsNeedLeader)) {
             return self.operation.send_request(self.spec.clone(), Routing::default()).await.map(Some);
         }
@@ -177,7 +178,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
     }
 
     async fn read_wrapped(&mut self) -> Result<Step> {
-        let result = self.send(self.spec.wrapped(WRAP_TTL_SECONDS)).await;
+        let result = self.send(self.spec.wrapped(WRAP_TTL_SECONDS), Duration::MAX).await;
         self.is_missing = matches!(&result, Ok((response, _)) if response.is_not_found());
         let (response, run) = match result {
             Ok(read) => read,
@@ -256,10 +257,15 @@ impl<'a, H: Host> StrongRead<'a, H> {
         Ok(Step::Read)
     }
 
-    /// Ends the read after a request has failed.
+    /// Ends the read after a request has failed, with the last 404 if no further one can be had.
     fn on_error(&mut self, error: Error) -> Result<Step> {
-        // The 404s may have spent the token's last use. Only the leader can count a use, so it has sent them.
-        let last_404 = self.not_found.pop_if(|_| error.code() == Code::AuthenticationFailed);
+        let settles = match error.code() {
+            // The 404s may have spent the token's last use. Only the leader can count a use, so it has sent them.
+            Code::AuthenticationFailed => true,
+            Code::RateLimited => self.probe.is_some_and(|probe| probe.settles_at.is_some()),
+            _ => false,
+        };
+        let last_404 = self.not_found.pop_if(|_| settles);
         last_404.map(Step::Done).ok_or_else(|| into_stale_read_error(self.spec, error))
     }
 
@@ -293,11 +299,12 @@ impl<'a, H: Host> StrongRead<'a, H> {
         self.has_failed && self.may_be_load_balancer() && self.can_wrap && !has_old_standbys
     }
 
-    /// Sends a wrapped read or a probe.
-    async fn send(&mut self, mut spec: RequestSpec) -> Result<CallResponse> {
+    /// Sends a wrapped read or a probe, and waits at most `limit` for its response.
+    async fn send(&mut self, mut spec: RequestSpec, limit: Duration) -> Result<CallResponse> {
         spec.closes = self.changes_connections();
-        let result = self.operation.send_request(Arc::new(spec), Routing::new(Route::Leader)).await;
-        if !matches!(result, Ok((_, run)) if !run.has_failed) {
+        let operation = self.operation.sub_operation(self.operation.node, limit);
+        let result = operation.send_request(Arc::new(spec), Routing::new(Route::Leader)).await;
+        if result.as_ref().map_or_else(|error| error.code() != Code::RateLimited, |(_, run)| run.has_failed) {
             self.record_failure();
         }
         result

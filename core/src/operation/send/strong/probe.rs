@@ -35,16 +35,24 @@ impl<'a, H: Host> StrongRead<'a, H> {
     pub(super) async fn send_probe(&mut self) -> Result<Step> {
         let mount = self.mount_to_look_up().filter(|_| self.failed_lookups < MAX_FAILED_LOOKUPS);
         let sent = self.operation.now();
-        let keeps_connection = !self.changes_connections();
+        // The request that closes a connection takes a turn at a round-robin proxy. Skip it now and then, or with two
+        // nodes it would always take the leader's.
+        let reconnects = !self.changes_connections() && self.retries % 4 != 3;
+        // A gateway may fail only the mount lookup, so leave time for the other endpoint.
+        let limit = if mount.is_some() { self.operation.deadline.saturating_sub(sent) / 2 } else { Duration::MAX };
         self.probe = None;
-        let (response, run) = match self.send(wrapping::leader_probe(mount, WRAP_TTL_SECONDS)?).await {
+        let (response, run) = match self.send(wrapping::leader_probe(mount, WRAP_TTL_SECONDS)?, limit).await {
             Ok(result) => result,
             Err(error) if is_failure_to_wrap(&error) => {
                 self.failed_lookups += u32::from(mount.is_some());
-                if keeps_connection {
+                if reconnects {
                     self.reconnect(sent).await;
                 }
                 return self.on_failed_probe(error).await;
+            }
+            Err(_) if mount.is_some() => {
+                self.failed_lookups = MAX_FAILED_LOOKUPS;
+                return Ok(Step::Probe);
             }
             Err(error) => return self.on_error(error),
         };
