@@ -9,7 +9,8 @@ use serde::{Deserialize, Deserializer};
 /// arbitrary server text out of errors and `Debug` output, which show timestamps.
 pub(super) fn deserialize_timestamp<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     let text = String::deserialize(deserializer)?;
-    let is_legal = text.len() <= 35 && text.bytes().all(|byte| byte.is_ascii_digit() || b"-:.+TZ".contains(&byte));
+    let is_legal = text.len() <= 35
+        && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'-' | b':' | b'.' | b'+' | b'T' | b'Z'));
     if is_legal { Ok(text) } else { Err(D::Error::custom("not a timestamp")) }
 }
 

@@ -27,10 +27,10 @@ impl NameError {
     }
 }
 
-/// The bytes that stay unescaped in canonical names: RFC 3986's unreserved characters, `:`, `@`, and the sub-delimiters
-/// that Go doesn't escape. Characters that Go does escape, such as `(`, must be escaped here too. A standby escapes the
-/// path in its redirects with Go's rules, and any difference would look like a redirect to another path. This is a
-/// lookup table because every byte of every path is checked.
+/// The bytes that stay unescaped in canonical paths: RFC 3986's unreserved characters, `:`, `@`, the `/` between names,
+/// and the sub-delimiters that Go doesn't escape. Characters that Go does escape, such as `(`, must be escaped here too.
+/// A standby escapes the path in its redirects with Go's rules, and any difference would look like a redirect to another
+/// path. This is a lookup table because every byte of every path is checked.
 const PLAIN_BYTES: [bool; 256] = {
     let mut table = [false; 256];
     let mut rest: &mut [bool] = &mut table;
@@ -39,7 +39,7 @@ const PLAIN_BYTES: [bool; 256] = {
         *is_plain = byte.is_ascii_alphanumeric()
             || matches!(byte, b'-' | b'.' | b'_' | b'~')
             || matches!(byte, b'$' | b'&' | b'+' | b',' | b';' | b'=')
-            || matches!(byte, b':' | b'@');
+            || matches!(byte, b':' | b'@' | b'/');
         rest = tail;
         byte = byte.wrapping_add(1);
     }
@@ -66,12 +66,17 @@ pub(super) enum Context {
 
 /// Validates one or more names, separated by single slashes, and appends their canonical form.
 pub(super) fn append_canonical(raw: &str, context: Context, out: &mut String) -> Result<()> {
+    let illegal = |reason| name_error(Code::IllegalSegment, context, raw).because(reason);
+    // Usually nothing needs escaping.
+    if raw.bytes().all(is_plain) {
+        out.push_str(raw);
+        return reject_dots_and_empty(raw).map_err(illegal);
+    }
     let start = out.len();
     let mut rest = raw;
     let mut has_backslash = false;
     loop {
-        // Fast path: usually nothing needs escaping, and the first iteration copies everything.
-        let run = rest.bytes().position(|byte| !is_plain(byte) && byte != b'/').unwrap_or(rest.len());
+        let run = rest.bytes().position(|byte| !is_plain(byte)).unwrap_or(rest.len());
         let (plain, other) = rest.split_at_checked(run).unwrap_or((rest, ""));
         out.push_str(plain);
         if other.is_empty() {
@@ -83,7 +88,7 @@ pub(super) fn append_canonical(raw: &str, context: Context, out: &mut String) ->
     let names = out.get(start..).unwrap_or_default();
     let checked = reject_dots_and_empty(names)
         .and_then(|()| if has_backslash { reject_backslash_traversal(names) } else { Ok(()) });
-    checked.map_err(|reason| name_error(Code::IllegalSegment, context, raw).because(reason))
+    checked.map_err(illegal)
 }
 
 const DOTS_REASON: &str = "a name may not be . or ..";
