@@ -106,11 +106,6 @@ impl Leader {
         self.version
     }
 
-    /// Returns whether standbys forward wrapped reads, as since OpenBao 2.6.2. `None` if the version is unknown.
-    pub fn forwards_wrapped_reads(&self) -> Option<bool> {
-        self.version.map(|version| version >= [2, 6, 2])
-    }
-
     pub(super) fn last_response_at(&self) -> Duration {
         self.last_response
     }

@@ -334,3 +334,23 @@ fn reconnecting_does_not_keep_probes_in_step_with_a_standby() {
         assert!(world.seen().len() < 15, "{}", world.seen().len());
     }
 }
+
+/// Found by the simulator's search with two faults.
+#[test]
+fn read_that_has_left_a_deposed_leader_keeps_its_new_connection() {
+    let mut is_at_deposed_leader = true;
+    let world = World::of_closing_connections(move |seen| {
+        let fails = is_at_deposed_leader;
+        is_at_deposed_leader ^= seen.closes;
+        match seen.target.as_str() {
+            _ if fails => errors(500, "internal error"),
+            UNWRAP => secret(2),
+            _ => json(200, wrap_info("token")),
+        }
+    });
+    let (world, client) = world.and_client(1);
+    world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap();
+    world.forget();
+    world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap();
+    assert_eq!(world.seen().len(), 2);
+}

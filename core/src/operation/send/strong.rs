@@ -121,6 +121,8 @@ pub(crate) struct StrongRead<'a, H> {
     not_found: Vec<CallResponse>,
     /// Whether any request has failed. A load balancer may then reach a stale node.
     has_failed: bool,
+    /// The number of times that the read has tried to change its connection.
+    reconnects: u32,
     /// The number of 500s that were retried.
     retries: u32,
     unwraps: Unwraps,
@@ -139,6 +141,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             failed_lookups: 0,
             not_found: Vec::new(),
             has_failed: false,
+            reconnects: 0,
             retries: 0,
             unwraps: Unwraps::default(),
         }
@@ -178,7 +181,9 @@ impl<'a, H: Host> StrongRead<'a, H> {
     }
 
     async fn read_wrapped(&mut self) -> Result<Step> {
-        let result = self.send(self.spec.wrapped(WRAP_TTL_SECONDS), Duration::MAX).await;
+        // Without the probe's connection, all 404s could come from one stale node. So use a new connection for each.
+        let closes = self.may_be_load_balancer() && self.probe.is_some_and(|probe| probe.has_lost_connection);
+        let result = self.send(RequestSpec { closes, ..self.spec.wrapped(WRAP_TTL_SECONDS) }, Duration::MAX).await;
         self.is_missing = matches!(&result, Ok((response, _)) if response.is_not_found());
         let (response, run) = match result {
             Ok(read) => read,
@@ -289,19 +294,8 @@ impl<'a, H: Host> StrongRead<'a, H> {
         self.may_be_load_balancer() && !only_leader_responds
     }
 
-    /// Returns `true` if each request should close its connection, so that a load balancer routes the next one to
-    /// another node. Standbys forward neither a plain read nor, before 2.6.2, a wrapped one. Such a read must instead
-    /// use the connection on which a probe has passed.
-    fn changes_connections(&self) -> bool {
-        let has_old_standbys = self.operation.with_session(|session| {
-            session.leader.standbys() == StandbyMode::Serve && session.leader.forwards_wrapped_reads() == Some(false)
-        });
-        self.has_failed && self.may_be_load_balancer() && self.can_wrap && !has_old_standbys
-    }
-
     /// Sends a wrapped read or a probe, and waits at most `limit` for its response.
-    async fn send(&mut self, mut spec: RequestSpec, limit: Duration) -> Result<CallResponse> {
-        spec.closes = self.changes_connections();
+    async fn send(&mut self, spec: RequestSpec, limit: Duration) -> Result<CallResponse> {
         let operation = self.operation.sub_operation(self.operation.node, limit);
         let result = operation.send_request(Arc::new(spec), Routing::new(Route::Leader)).await;
         if result.as_ref().map_or_else(|error| error.code() != Code::RateLimited, |(_, run)| run.has_failed) {
@@ -314,6 +308,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
         self.has_failed = true;
         if let Some(probe) = &mut self.probe {
             probe.settles_at = None;
+            probe.has_lost_connection = true;
         }
     }
 

@@ -33,7 +33,7 @@ fn wrapped_requests(world: &World) -> usize {
 
 #[test]
 fn strong_read_leaves_a_removed_standby_within_a_second() {
-    for (connections, expected_reads) in [(1, 1), (2, 2)] {
+    for (connections, expected_reads) in [(1, 1), (2, 1)] {
         let (world, client) = with_removed_standby(connections, |_| secret(2)).and_client(1);
         let secret = world.run(client.timeout(SECOND).read_with(URI, ReadOptions::new().strong())).unwrap();
         assert_eq!((secret.version(), wrapped_requests(&world)), (2, expected_reads));

@@ -27,6 +27,8 @@ pub(super) struct PassedProbe {
     /// From when any 404 is accepted, since a slow link or a rate limit may leave no time for more. `None` after a
     /// failure.
     pub settles_at: Option<Duration>,
+    /// Whether later requests may use another connection than the probe.
+    pub has_lost_connection: bool,
     pub failures_to_wrap: u32,
     pub rejections: u32,
 }
@@ -35,9 +37,6 @@ impl<'a, H: Host> StrongRead<'a, H> {
     pub(super) async fn send_probe(&mut self) -> Result<Step> {
         let mount = self.mount_to_look_up().filter(|_| self.failed_lookups < MAX_FAILED_LOOKUPS);
         let sent = self.operation.now();
-        // The request that closes a connection takes a turn at a round-robin proxy. Skip it now and then, or with two
-        // nodes it would always take the leader's.
-        let reconnects = !self.changes_connections() && self.retries % 4 != 3;
         // A gateway may fail only the mount lookup, so leave time for the other endpoint.
         let limit = if mount.is_some() { self.operation.deadline.saturating_sub(sent) / 2 } else { Duration::MAX };
         self.probe = None;
@@ -45,9 +44,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             Ok(result) => result,
             Err(error) if is_failure_to_wrap(&error) => {
                 self.failed_lookups += u32::from(mount.is_some());
-                if reconnects {
-                    self.reconnect(sent).await;
-                }
+                self.reconnect(sent).await;
                 return self.on_failed_probe(error).await;
             }
             Err(_) if mount.is_some() => {
@@ -100,8 +97,13 @@ impl<'a, H: Host> StrongRead<'a, H> {
         // Leave most of the time to a change that may follow this read.
         let now = operation.now();
         let settles_at = now.saturating_add(operation.deadline.saturating_sub(now) / 3);
-        self.probe =
-            Some(PassedProbe { node: run.node, settles_at: Some(settles_at), failures_to_wrap: 0, rejections: 0 });
+        self.probe = Some(PassedProbe {
+            node: run.node,
+            settles_at: Some(settles_at),
+            has_lost_connection: run.closed_connection,
+            failures_to_wrap: 0,
+            rejections: 0,
+        });
         self.next_read()
     }
 
@@ -158,10 +160,16 @@ impl<'a, H: Host> StrongRead<'a, H> {
         Ok(Step::Probe)
     }
 
-    /// Closes the connection after a probe has failed, so that a load balancer can route the next one to another node.
-    /// Does nothing if another read has reconnected since that probe was `sent`.
-    async fn reconnect(&self, sent: Duration) {
+    /// Closes the connection after a request has failed, so that a load balancer can route the next one to another
+    /// node. Does nothing if another read has reconnected since that request was `sent`.
+    pub(super) async fn reconnect(&mut self, sent: Duration) {
         let operation = self.operation;
+        // The request that closes the connection takes a turn at a round-robin proxy. Skip it now and then, or with two
+        // nodes it would always take the leader's.
+        self.reconnects += 1;
+        if self.reconnects.is_multiple_of(4) {
+            return;
+        }
         let now = operation.now();
         let can_reconnect = self.may_be_load_balancer() && operation.client.shared.platform.closes_connections;
         if can_reconnect && operation.with_session(|session| session.leader.begin_reconnect(sent, now)) {

@@ -45,12 +45,16 @@ impl<H: Host> StrongRead<'_, H> {
             _ => true,
         };
         let call = if in_body { wrapping::unwrap_with_client_token(&token) } else { wrapping::unwrap(&token) };
+        let sent = operation.now();
         let (response, run) = match self.send_unwrap(call?).await {
             Ok(read) => read,
             Err(error) if error.code() == Code::ClientClosed => return Err(error),
             // The unwrap may have consumed the token, so start again.
             Err(error) => {
                 self.record_failure();
+                if error.status() == Some(500) {
+                    self.reconnect(sent).await;
+                }
                 self.back_off(into_unwrap_error(self.spec, error)).await?;
                 return Ok(Step::Read);
             }
@@ -70,13 +74,13 @@ impl<H: Host> StrongRead<'_, H> {
             let blocked = leader_read_error(self.spec).with_reason(Reason::UnwrapBlocked);
             return Err(operation.annotate_error(&run, blocked));
         }
+        self.reconnect(sent).await;
         self.on_rejected_unwrap(token, &response, &run).await
     }
 
     /// Sends an unwrap. Unlike other requests that can't be retried, it may time out before the deadline, because the
     /// read can start again with a new wrapping token.
     async fn send_unwrap(&mut self, call: Call<SecretValue>) -> Result<CallResponse> {
-        let call = call.with(|spec| spec.closes = self.changes_connections());
         let operation = self.operation.with_attempt_limit(next_attempt_limit(self.unwraps.longest_failure));
         let sent = operation.now();
         let result = operation.send_request(call.spec, Routing::default()).await;
