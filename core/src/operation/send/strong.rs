@@ -181,8 +181,11 @@ impl<'a, H: Host> StrongRead<'a, H> {
     }
 
     async fn read_wrapped(&mut self) -> Result<Step> {
-        // Without the probe's connection, all 404s could come from one stale node. So use a new connection for each.
-        let closes = self.may_be_load_balancer() && self.probe.is_some_and(|probe| probe.has_lost_connection);
+        // Without the probe's connection, all 404s could come from one stale node, so use a new connection for each.
+        // While nodes fail, another call may have closed it too.
+        let has_lost_connection = self.probe.is_some_and(|probe| probe.has_lost_connection);
+        let may_be_at_stale_node = has_lost_connection || (self.has_failed && !self.not_found.is_empty());
+        let closes = self.may_be_load_balancer() && may_be_at_stale_node;
         let result = self.send(RequestSpec { closes, ..self.spec.wrapped(WRAP_TTL_SECONDS) }, Duration::MAX).await;
         self.is_missing = matches!(&result, Ok((response, _)) if response.is_not_found());
         let (response, run) = match result {

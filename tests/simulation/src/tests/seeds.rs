@@ -77,7 +77,7 @@ fn search_for_the_leader_uses_its_whole_deadline() {
 /// In these runs, a load balancer sends several requests of a strong read to a deposed leader.
 #[test]
 fn deposed_leader_does_not_decide_a_strong_read() {
-    for seed in [861_003_487, 861_004_405, 861_009_476, 861_013_575, 861_017_917, 861_045_309] {
+    for seed in [861_003_487, 861_004_405, 861_009_476, 861_013_575, 861_017_917, 861_045_309, 970_025_160] {
         assert_eq!(run(seed, &Plan::default()).violations, [], "seed {seed}");
     }
 }
