@@ -354,3 +354,15 @@ fn read_that_has_left_a_deposed_leader_keeps_its_new_connection() {
     world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap();
     assert_eq!(world.seen().len(), 2);
 }
+
+#[test]
+fn interrupted_count_does_not_overrule_a_wrapping_token() {
+    let mut replies = [json(200, wrap_info("token")), nothing(), nothing()].into_iter();
+    let world = World::new(move |seen| match seen.target.as_str() {
+        UNWRAP => errors(500, "internal error"),
+        _ if seen.is_probe() || !seen.is_wrapped() => serve(Node::Leader, seen),
+        _ => replies.next().unwrap_or_else(|| errors(403, "permission denied")),
+    });
+    let world = world.with_health();
+    assert_eq!(strong_read(&world, &client_of(&world, false)).0, Code::AuthenticationFailed);
+}

@@ -273,7 +273,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             Code::RateLimited => self.probe.is_some_and(|probe| probe.settles_at.is_some()),
             _ => false,
         };
-        let last_404 = self.not_found.pop_if(|_| settles);
+        let last_404 = self.not_found.pop_if(|_| settles && self.evidence != Evidence::Found);
         last_404.map(Step::Done).ok_or_else(|| into_stale_read_error(self.spec, error))
     }
 
