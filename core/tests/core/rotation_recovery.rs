@@ -213,3 +213,21 @@ fn target_that_returns_between_two_tests_keeps_a_repair() {
     assert_eq!(code(bao.run(client.rotate_applied(PASSWORD, &rotation, &target))), Code::CasConflict);
     assert_eq!(bao.password(), "repaired");
 }
+
+/// A restored snapshot can revert the record of a rotation whose version exists, just before another one stages.
+#[test]
+fn resume_finds_its_version_although_another_value_is_staged() {
+    let (bao, database, client) = Bao::with_database();
+    let rotation = client.rotation();
+    bao.kill_at(is_write, client.rotate_applied(PASSWORD, &rotation, &database));
+    let mut other = stage(&bao);
+    other["operation_id"] = json!("other");
+    other["value"] = json!("never applied");
+    other["base"] = json!("2");
+    bao.write(&json!({"password": database.password()}));
+    bao.request("POST", STAGE, &json!({"data": other}).to_string());
+
+    let resumed = client.resume_rotation(rotation.operation_id());
+    assert_eq!(bao.run(client.rotate_applied(PASSWORD, &resumed, &database)).unwrap().new_version, 2);
+    assert_eq!((bao.version(), bao.password()), (2, database.password()));
+}

@@ -82,6 +82,12 @@ fn deposed_leader_does_not_decide_a_strong_read() {
     }
 }
 
+/// In this run, a restored snapshot reverts a rotation's record to `begun`, and another rotation then stages its value.
+#[test]
+fn resumed_rotation_finds_its_version_beside_another_staged_value() {
+    assert_eq!(run(970_011_549, &Plan::default()).violations, []);
+}
+
 /// In this run, the token lookup before a new lease overtakes another call's renewal of the token.
 #[test]
 fn new_lease_accounts_for_concurrent_token_renewal() {

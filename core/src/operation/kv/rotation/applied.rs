@@ -160,8 +160,7 @@ impl<'r, 'a, H: Host, A: Apply> AppliedRun<'r, 'a, H, A> {
             }
             (Action::Apply, ..) => self.publish(&staged, Origin::Interrupted).await,
             (Action::Undo, _, Some(error)) => self.undo(&self.data_with(&staged)?, Origin::Interrupted, error).await,
-            // Without a published value, the target has only this one, so a later call must continue with it.
-            (Action::Fail, _, Some(error)) if facts.is_missing => Ok(Round::Failed(Phase::Begun, error)),
+            (Action::Suspend, _, Some(error)) => Ok(Round::Failed(Phase::Begun, error)),
             (Action::Fail, _, Some(error)) => Ok(Round::Failed(Phase::Unclear, error)),
             (Action::Supersede, ..) if !self.is_new && staged.belongs_to(&self.record) => Ok(self.give_up()),
             (Action::Supersede, ..) => self.supersede(stage, staged, facts).await,
@@ -178,7 +177,7 @@ impl<'r, 'a, H: Host, A: Apply> AppliedRun<'r, 'a, H, A> {
         } else if stage.own.len() >= MAX_CANDIDATES {
             return self.retry_staged(&staged, facts).await;
         }
-        self.start(stage).await
+        self.start_unless_written(stage).await
     }
 
     /// Applies the newest staged value again instead of adding another, since any of them may be the only working one.
@@ -203,10 +202,12 @@ impl<'r, 'a, H: Host, A: Apply> AppliedRun<'r, 'a, H, A> {
         })
     }
 
-    /// Handles a key without a staged value. An interrupted rotation has then staged nothing yet, or already purged it.
+    /// Stages a new value, unless an interrupted rotation has already written its version. If the stage lacks that
+    /// rotation's value, it has either staged nothing yet, or already purged it.
     async fn start_unless_written(&mut self, stage: Stage) -> Result<Round> {
         let is_resumed = !self.is_new || !self.is_own();
-        if !is_resumed || self.held.version() == self.record.base {
+        let is_staged = stage.own.iter().any(|staged| staged.belongs_to(&self.record));
+        if !is_resumed || is_staged || self.held.version() == self.record.base {
             return self.start(stage).await;
         }
         match self.run.identify_next_writer(&self.record, None).await {

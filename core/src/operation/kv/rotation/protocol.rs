@@ -300,7 +300,6 @@ impl<'a, H: Host, A: Apply> RotationRun<'a, H, A> {
     /// version in the response was stale.
     pub async fn metadata(&self) -> Result<MetadataSnapshot> {
         let metadata = match self.operation.read_metadata(self.at, Guarantee::Strong).await {
-            // A policy may allow the read, but forbid wrapping it.
             Err(error) if error.code() == Code::PermissionDenied => {
                 self.operation.read_metadata(self.at, Guarantee::Version).await?.0
             }

@@ -57,6 +57,8 @@ pub(super) enum Action {
     Undo,
     /// Fail without an undo, since the target seems to have S.
     Fail,
+    /// The same, but S stays interrupted: without a P, the target has only S, so a later call must continue with it.
+    Suspend,
     /// Give S up without undoing it, which could disable a user that an operator has repaired. A new rotation may start.
     Supersede,
     /// Change nothing: the target is down, or has a third value.
@@ -85,6 +87,7 @@ pub(super) fn decide(facts: Facts) -> Action {
     match facts.staged_passes {
         None if published_fails || may_continue => Action::TestStaged,
         Some(true) if published_fails => Action::Publish,
+        Some(true) if may_continue && facts.is_missing => Action::Suspend,
         Some(true) if may_continue => Action::Fail,
         Some(false) if may_continue => Action::Undo,
         _ if !published_fails || facts.is_undone => Action::Supersede,
