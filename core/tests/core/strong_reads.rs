@@ -146,6 +146,20 @@ fn slow_link_shortens_the_count_only_if_nothing_has_failed() {
 }
 
 #[test]
+fn slow_link_does_not_let_a_few_404s_overrule_a_wrapping_token() {
+    let mut has_wrapped = false;
+    let world = World::slow(move |seen| match seen.target.as_str() {
+        UNWRAP => (Duration::ZERO, errors(500, "internal error")),
+        _ if !seen.is_wrapped() => (Duration::ZERO, serve(Node::Leader, seen)),
+        _ if seen.is_probe() => (Duration::ZERO, json(200, wrap_info("probe"))),
+        _ if std::mem::replace(&mut has_wrapped, true) => (4 * SECOND, nothing()),
+        _ => (Duration::ZERO, json(200, wrap_info("token"))),
+    });
+    let world = world.with_health();
+    assert_eq!(strong_read(&world, &client_of(&world, true)).0, Code::StaleRead);
+}
+
+#[test]
 fn response_that_the_leader_cannot_wrap_is_read_plainly() {
     for (nodes, wrapped_reads) in [(1, 11), (3, 6)] {
         let world = World::new(|seen| match seen.target.as_str() {

@@ -217,7 +217,8 @@ impl<'a, H: Host> StrongRead<'a, H> {
             return self.probe_again(leader_read_error(self.spec)).await;
         }
         let is_out_of_time = probe.settles_at.is_some_and(|time| self.operation.now() >= time);
-        let required = if is_out_of_time { 1 } else { self.required_not_found() };
+        // A lack of time is no reason to believe one 404 over a wrapping token.
+        let required = if is_out_of_time && self.evidence != Evidence::Found { 1 } else { self.required_not_found() };
         Ok(self.count_not_found(read, required).map_or_else(|| self.next_read(), Step::Done))
     }
 
