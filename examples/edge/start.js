@@ -1,8 +1,9 @@
 // Runs a Worker locally: `node start.js secrets-api.js`. The Worker's `env` gets this process's environment variables.
+// With CLUSTER_CA, the path of a CA certificate, it also gets the binding CLUSTER, whose `fetch` trusts that CA.
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, parse } from "node:path";
 import { build } from "esbuild";
@@ -18,6 +19,14 @@ await build({
 const main = `${parse(worker).name}.js`;
 const modules = readdirSync(folder).filter((file) => file !== main).map((file) => `(name = "./${file}", wasm = embed "${file}")`);
 const names = Object.keys(process.env).filter((name) => /^\w+$/.test(name));
+const bindings = names.map((name) => `(name = "${name}", fromEnvironment = "${name}")`);
+const network = (name, tls) => `(name = "${name}", network = (allow = ["public", "private", "local"], tlsOptions = (${tls})))`;
+const networks = [network("internet", "trustBrowserCas = true")];
+if (process.env.CLUSTER_CA) {
+  copyFileSync(process.env.CLUSTER_CA, join(folder, "ca.pem"));
+  networks.push(network("cluster", 'trustedCertificates = [embed "ca.pem"]'));
+  bindings.push('(name = "CLUSTER", service = "cluster")');
+}
 writeFileSync(join(folder, "config.capnp"), `
 using Workerd = import "/workerd/workerd.capnp";
 const config :Workerd.Config = (
@@ -25,9 +34,9 @@ const config :Workerd.Config = (
     (name = "main", worker = (
       compatibilityDate = "2026-01-01",
       modules = [${[`(name = "${main}", esModule = embed "${main}")`, ...modules]}],
-      bindings = [${names.map((name) => `(name = "${name}", fromEnvironment = "${name}")`)}],
+      bindings = [${bindings}],
     )),
-    (name = "internet", network = (allow = ["public", "private", "local"], tlsOptions = (trustBrowserCas = true))),
+    ${networks},
   ],
   sockets = [(name = "http", address = "127.0.0.1:${process.env.PORT ?? 8787}", http = (), service = "main")],
 );`);
