@@ -3,11 +3,14 @@
 import { unwrap } from "./callback.js";
 import { monotonic } from "./clock.js";
 import { bodyFailure, classify, interruption, refusal, tooLarge, unrelatedException } from "./failure.js";
+import { preventResend } from "./resend.js";
 
 /**
  * A response's `headers` are `name:value` lines with lower-case names, and its body is `length` bytes in `chunks`.
  * @typedef {[name: string, value: string]} Header
- * @typedef {{ method: string, url: URL, headers: Header[], body?: Uint8Array<ArrayBuffer>, limit: number, connectTimeout?: number }} Request
+ * @typedef {{
+ *   method: string, url: URL, headers: Header[], body?: Uint8Array<ArrayBuffer>, limit: number, isChange?: boolean, connectTimeout?: number
+ * }} Request
  * @typedef {{ status: number, headers: string, chunks: Uint8Array[], length: number } | import("./failure.js").Failure} Outcome
  */
 /**
@@ -68,15 +71,18 @@ function spreadable(pairs) {
 }
 
 /** @param {Fetch | undefined} fetch @param {Request} request @param {AbortSignal} signal @returns {Promise<Outcome>} */
-export async function exchange(fetch, { method, url: { href: url }, headers, body, limit }, signal) {
+export async function exchange(fetch, { method, url: { href: url }, headers, body, limit, isChange }, signal) {
   if (!fetch) return { failure: "no-fetch", reason: "this environment has no global fetch: pass one as the option fetch" };
-  if (networked.has(fetch) && mustPollSockets()) {
+  // Deno's wait takes milliseconds, and it resends other requests by itself.
+  if ((isNode || isChange) && networked.has(fetch) && mustPollSockets()) {
     await pollSockets();
     if (signal.aborted) return { failure: "before-send", reason: "the call was cancelled" };
   }
+  const init = { ...INIT, method, headers, body, signal };
+  const client = isChange ? preventResend(init) : undefined;
   let response;
   try {
-    response = await fetch(url, { ...INIT, method, headers, body, signal });
+    response = await fetch(url, init);
   } catch (error) {
     const thrown = interruption(error) ?? refusal(error) ?? unrelatedException(error);
     if (thrown) return thrown;
@@ -84,6 +90,9 @@ export async function exchange(fetch, { method, url: { href: url }, headers, bod
       return { failure: "cors", reason: "the browser blocked the request or its response" };
     }
     return withProxyHint(classify(error));
+  } finally {
+    // The response keeps its connection until its body is read.
+    client?.close();
   }
   if (response?.url) networked.add(fetch);
   // Browsers hide the status and location of a redirect, so report one without a location.
@@ -131,8 +140,10 @@ async function read(response, limit) {
   return { status: response.status, headers, chunks, length };
 }
 
-/** Node's own `setImmediate`, which fake timers don't replace. */
-const nextTurn = isNode && /** @type {any} */ (globalThis).process.getBuiltinModule?.("node:timers").setImmediate;
+/** Node's own `setImmediate`, which fake timers don't replace. Deno polls its sockets only while it waits for a timer. */
+const nextTurn = isNode
+  ? /** @type {any} */ (globalThis).process.getBuiltinModule?.("node:timers").setImmediate
+  : "Deno" in globalThis && setTimeout;
 /** How long after `pollSockets` a request may be sent without calling it again, in milliseconds. */
 const MAX_UNPOLLED = 10;
 let polledAt = Number.NEGATIVE_INFINITY;
@@ -143,8 +154,8 @@ const networked = new WeakSet();
 export const mustPollSockets = () => Boolean(nextTurn) && monotonic() - polledAt > MAX_UNPOLLED;
 
 /**
- * Lets Node drop the idle connections that were closed while its event loop was blocked or the process was frozen. A
- * write on one of them would be `INDETERMINATE`. The first turn may end before the event loop polls its sockets.
+ * Lets Node or Deno drop the idle connections that were closed while its event loop was blocked or the process was
+ * frozen. A write on one of them would be `INDETERMINATE`. The first turn may end before the event loop polls its sockets.
  */
 export async function pollSockets() {
   await new Promise((resolve) => nextTurn(resolve));

@@ -7,6 +7,9 @@ const CONNECTING = new Set(["connect", "getaddrinfo"]);
 const NOT_CONNECTED = new Set(["UND_ERR_CONNECT_TIMEOUT", "ConnectionRefused", "FailedToOpenSocket"]);
 // Deno has no error codes, so match its HTTP library's message.
 const NOT_CONNECTED_TEXT = /client error \(Connect\)/;
+// Deno's messages for HTTP/2's REFUSED_STREAM, and for a request that a graceful GOAWAY excludes. Both guarantee that the
+// server didn't process it (RFC 9113, section 8.7).
+const UNPROCESSED_TEXT = /(stream error received: refused stream before processing any application logic|connection error received: not a result of an error)$/;
 const HANDSHAKE_TEXT = /client error \(Connect\): (invalid peer certificate|received fatal alert): (?:Other\(OtherError\()?(\w{1,64})/;
 // TLS handshake failures: certificates rejected locally (Node's codes, which are OpenSSL's names) or by a server alert,
 // and other errors that only occur in a handshake. Any other TLS error, such as a corrupt record or a plaintext
@@ -101,6 +104,7 @@ export function classify(error) {
   const unconnected = (/** @type {any} */ cause) =>
     CONNECTING.has(cause?.syscall) || NOT_CONNECTED.has(cause?.code) || NOT_CONNECTED_TEXT.test(cause?.message);
   if (chain.some(unconnected)) return { failure: "connect", reason };
+  if (chain.some((cause) => UNPROCESSED_TEXT.test(cause?.message))) return { failure: "connect", reason: "the server refused the HTTP/2 stream" };
   // The Fetch standard blocks the ports of some other protocols, such as 25 and 6000. Node gives no code for that.
   if (chain.some((cause) => cause?.message === "bad port")) return { failure: "connect", reason: "fetch blocks this port" };
   // Node's parser errors for a response that isn't HTTP. The newest Node gives no code.

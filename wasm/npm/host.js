@@ -185,7 +185,7 @@ export function send(transport, method, address, target, headers, body, limit, i
   return new Effect(isChange ? CHANGE : QUERY, (settle) => {
     const url = parseUnchanged(address, target);
     if (!url) return settle({ failure: "before-send", reason: "the runtime's URL parser changes this path" });
-    const request = { method, url, headers, body: content, limit, connectTimeout };
+    const request = { method, url, headers, body: content, limit, isChange, connectTimeout };
     if (simulation) {
       simulation.queue.push(() => settle(simulation.respond(request)));
       return () => {};

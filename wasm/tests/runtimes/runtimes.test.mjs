@@ -5,6 +5,7 @@ import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, request } from "node:http";
+import { createSecureServer } from "node:http2";
 import { createServer as createTlsServer } from "node:https";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
@@ -18,6 +19,7 @@ import * as vite8 from "vite";
 import * as vite6 from "vite6";
 import webpack from "webpack";
 import { BROWSERS } from "./browsers.mjs";
+import { failingStreams, lossyGateway } from "./gateway.mjs";
 import { issuer, thumbprint } from "./issuer.mjs";
 import { freePort, realServer, start } from "./servers.mjs";
 import { appRole } from "./smoke.mjs";
@@ -234,6 +236,16 @@ for (const [name, variable, ...flags] of [["Deno", "DENO_CERT", "--allow-env"], 
     return read(`${variable}=${ca}`);
   });
 }
+for (const name of [NODE, "Deno", "Bun"]) {
+  row(name, "changes are sent once", async () => run(...RUNTIMES[name], "sent-once.mjs", await serve(lossyGateway(url, api)), idp.token()));
+}
+row("Deno", "unprocessed HTTP/2 requests", async () => {
+  const { ca, key, cert } = await certificates("http2");
+  const server = createSecureServer({ key: readFileSync(key), cert: readFileSync(cert) }).on("stream", failingStreams());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  cleanups.push(() => server.close());
+  return run("env", `DENO_CERT=${ca}`, ...RUNTIMES.Deno, "unprocessed.mjs", `https://127.0.0.1:${server.address().port}`);
+});
 row(NODE, "the remedy for ulimit -v", () => {
   const limited = ["sh", "-c", 'ulimit -v 4000000 && exec "$@"', "sh", process.execPath];
   return run("env", ...VARIABLES, ...limited, "--disable-wasm-trap-handler", "read.mjs");
