@@ -335,6 +335,17 @@ fn later_writes_purge_expired_documents() {
     assert_eq!(prove(&bao, &store, "399").unwrap_err().code(), Code::ProofReplayed, "live entries are kept");
 }
 
+/// A WASI runtime starts an instance for each request.
+#[test]
+fn processes_that_write_once_purge_expired_documents() {
+    let bao = Bao::new();
+    for i in 0..200 {
+        prove(&bao, &bao.process(), &i.to_string()).unwrap();
+        bao.world.pass(60);
+    }
+    assert!((30..=60).contains(&bao.documents("used").len()), "{}", bao.documents("used").len());
+}
+
 #[test]
 fn failed_cleanup_is_retried_after_30_seconds() {
     let bao = Bao::new();

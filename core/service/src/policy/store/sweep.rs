@@ -35,55 +35,39 @@ struct Plan {
     done: Option<u64>,
     /// The monotonic time at which sweeping resumes after a failure or timeout.
     paused_until: Duration,
-    /// Whether the last listing started at a random position. If so, the next one starts at the beginning.
-    began_inside: bool,
 }
 
-enum Job {
-    Delete(Vec<String>),
-    Find { inside: bool },
+impl Plan {
+    fn is_due(&self, window: u64, clock: Duration) -> bool {
+        let is_done = self.paths.is_empty() && self.done.is_some_and(|done| done >= window);
+        !is_done && clock >= self.paused_until
+    }
 }
 
 impl Sweeper {
     /// Runs one sweep step in `folder`. `root` is its path with a trailing slash, and `now` is the current window.
     pub async fn sweep<H: Host>(&self, client: &Client<H>, mount: &str, root: &str, folder: &'static str, now: u64) {
         let host = client.host();
+        if !self.plan(folder, |plan| plan.is_due(now, host.now().monotonic)) {
+            return;
+        }
         let work = async {
-            match self.job(folder, now, host.now().monotonic) {
-                None => Ok(()),
-                Some(Job::Delete(paths)) => delete(client, mount, &paths).await,
-                Some(Job::Find { inside }) => {
-                    let found = find_expired(client, mount, root, now, inside).await?;
-                    let is_over = found.is_empty() && !inside;
-                    self.plan(folder, |plan| {
-                        plan.paths.extend(found);
-                        plan.done = is_over.then_some(now);
-                    });
-                    Ok(())
-                }
+            if self.plan(folder, |plan| plan.paths.is_empty()) {
+                let found = find_expired(client, mount, root, now).await?;
+                self.plan(folder, |plan| {
+                    plan.done = found.is_empty().then_some(now);
+                    plan.paths.extend(found);
+                });
             }
+            // Don't leave the deletions to the next write: a WASI instance serves only one request.
+            let paths =
+                self.plan(folder, |plan| plan.paths.split_off(plan.paths.len().saturating_sub(DELETES_PER_WRITE)));
+            delete(client, mount, &paths).await
         };
         // After an error or timeout, back off and leave the work to other processes.
         if !matches!(within(host, TIMEOUT, work).await, Some(Ok(()))) {
             self.plan(folder, |plan| plan.paused_until = host.now().monotonic.saturating_add(FAILURE_BACKOFF));
         }
-    }
-
-    fn job(&self, folder: &'static str, now: u64, clock: Duration) -> Option<Job> {
-        self.plan(folder, |plan| {
-            if clock < plan.paused_until {
-                return None;
-            }
-            if plan.paths.is_empty() {
-                if plan.done.is_some_and(|done| done >= now) {
-                    return None;
-                }
-                plan.began_inside = !plan.began_inside;
-                return Some(Job::Find { inside: plan.began_inside });
-            }
-            let keep = plan.paths.len().saturating_sub(DELETES_PER_WRITE);
-            Some(Job::Delete(plan.paths.split_off(keep)))
-        })
     }
 
     fn plan<T>(&self, folder: &'static str, change: impl FnOnce(&mut Plan) -> T) -> T {
@@ -103,27 +87,24 @@ async fn delete<H: Host>(client: &Client<H>, mount: &str, paths: &[String]) -> R
     Ok(())
 }
 
-/// Returns a page of document paths from the oldest expired window. If `inside` is set, the page starts at a random
-/// position, so that processes don't all delete the same documents.
-async fn find_expired<H: Host>(
-    client: &Client<H>,
-    mount: &str,
-    root: &str,
-    now: u64,
-    inside: bool,
-) -> Result<Vec<String>> {
+/// Returns a page of document paths from the oldest expired window.
+async fn find_expired<H: Host>(client: &Client<H>, mount: &str, root: &str, now: u64) -> Result<Vec<String>> {
     let windows = client.kv2_list(mount, root)?.limit(MAX_WINDOWS).next(client).await?.unwrap_or_default();
     let old = windows.iter().filter_map(|name| name.strip_suffix('/')?.parse::<u64>().ok());
     let Some(window) = old.filter(|window| window.saturating_add(EXPIRED_AFTER_WINDOWS) <= now).min() else {
         return Ok(Vec::new());
     };
     let folder = format!("{root}{window}/");
-    let mut pages = client.kv2_list(mount, &folder)?.limit(PAGE_SIZE);
-    if inside {
-        let mut byte = [0];
-        client.host().random(&mut byte);
-        pages = pages.after(lower::encode_string(&byte));
+    // Start at a random position, so that processes don't all delete the same documents.
+    let mut byte = [0];
+    client.host().random(&mut byte);
+    let list = || client.kv2_list(mount, &folder);
+    for pages in [list()?.after(lower::encode_string(&byte)), list()?] {
+        let mut names = pages.limit(PAGE_SIZE).next(client).await?.unwrap_or_default();
+        names.retain(|name| Key::from_hex(name).is_some());
+        if !names.is_empty() {
+            return Ok(names.into_iter().map(|name| format!("{folder}{name}")).collect());
+        }
     }
-    let names = pages.next(client).await?.unwrap_or_default();
-    Ok(names.into_iter().filter(|name| Key::from_hex(name).is_some()).map(|name| format!("{folder}{name}")).collect())
+    Ok(Vec::new())
 }
