@@ -461,6 +461,9 @@ pub enum FailureKind {
     Denied,
     /// The task has used up the requests that the runtime allows it, such as a Worker's subrequests. Nothing was sent.
     RequestLimit,
+    /// The TLS handshake failed, and the runtime reports an untrusted certificate like a closed connection. Unlike
+    /// [`Tls`](Self::Tls), this is retried until the deadline.
+    TlsUnclear,
 }
 
 /// The failure of a request that got no response.

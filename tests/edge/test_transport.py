@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from socketserver import BaseRequestHandler, ThreadingTCPServer
 
 import pytest
 from conftest import RUNTIMES
@@ -94,6 +95,18 @@ def test_write_with_a_lost_response_is_sent_once(runtime: Runtime) -> None:
 def test_refused_connection_is_unsent_only_if_the_runtime_says_so(runtime: Runtime) -> None:
     [result] = runtime.run(settings(f"http://127.0.0.1:{free_port()}", OPENBAO_TIMEOUT="2"), POST)
     assert result["code"] == ("INDETERMINATE" if runtime.name == "workers" else "SERVER_UNREACHABLE")
+
+
+def test_read_is_retried_if_a_balancer_closes_the_handshake(runtime: Runtime) -> None:
+    class Closer(BaseRequestHandler):
+        def handle(self) -> None:
+            self.request.recv(4096)
+
+    with ThreadingTCPServer(("127.0.0.1", 0), Closer) as server:
+        threading.Thread(target=server.serve_forever, args=[0.02], daemon=True).start()
+        [result] = runtime.run(settings(f"https://127.0.0.1:{server.server_address[1]}", OPENBAO_TIMEOUT="4"), GET)
+        server.shutdown()
+    assert result["attempts"] > 1, result
 
 
 @pytest.mark.parametrize("has_head", [False, True])

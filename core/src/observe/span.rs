@@ -227,7 +227,7 @@ impl Outcome<'_> {
 fn failure_name(kind: FailureKind) -> &'static str {
     match kind {
         FailureKind::Connect | FailureKind::ProxyDenied => "connect",
-        FailureKind::Tls | FailureKind::NotTls => "tls",
+        FailureKind::Tls | FailureKind::TlsUnclear | FailureKind::NotTls => "tls",
         FailureKind::AfterSend | FailureKind::Body => "connection_lost",
         FailureKind::Timeout => "timeout",
         FailureKind::TooLarge | FailureKind::NotHttp => "invalid_response",

@@ -127,10 +127,10 @@ impl RetryingRequest {
     /// outage if it is a TLS failure that is probably temporary.
     fn count_handshake_failure(&mut self, session: &Session, scope: FailureScope, mut error: Error) -> Error {
         let was_verified = self.attempt.node.is_some_and(|node| session.nodes.was_verified(node));
+        // A load balancer that restarts may serve its default certificate for a moment, or close the handshake.
+        let may_be_temporary = was_verified || error.failure_kind() == Some(FailureKind::TlsUnclear);
         let is_handshake_failure = match error.code() {
-            // This address has had a valid certificate before, so treat the failure as temporary. A load balancer that
-            // restarts may serve its default certificate for a moment.
-            Code::TlsFailed if scope == FailureScope::Node && was_verified => {
+            Code::TlsFailed if scope == FailureScope::Node && may_be_temporary => {
                 let reason = Reason::Outage(error.reason().unwrap_or_default().to_owned().into());
                 error = error.with_reason(reason);
                 false

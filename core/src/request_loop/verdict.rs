@@ -205,7 +205,7 @@ pub(super) fn classify_failure(spec: &RequestSpec, failure: Failure) -> AttemptE
         FailureKind::NotTls => (Code::TlsFailed, Executed::No, true),
         FailureKind::NotHttp => (Code::ConnectionLost, Executed::Maybe, true),
         FailureKind::Connect => (Code::ServerUnreachable, Executed::No, true),
-        FailureKind::Tls => (Code::TlsFailed, Executed::No, true),
+        FailureKind::Tls | FailureKind::TlsUnclear => (Code::TlsFailed, Executed::No, true),
         FailureKind::BeforeSend => (Code::Internal, Executed::No, false),
         FailureKind::NotSigned | FailureKind::Denied | FailureKind::RequestLimit => {
             (Code::LocalIo, Executed::No, false)

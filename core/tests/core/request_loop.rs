@@ -288,6 +288,19 @@ fn tls_failure_on_all_nodes_fails_immediately() {
 }
 
 #[test]
+fn unclear_tls_failure_is_retried_until_the_deadline() {
+    for (seconds, expected) in [(3, Ok(1)), (u32::MAX, Err(Code::TlsFailed))] {
+        let world =
+            World::new(
+                move |seen| if seen.at < seconds * SECOND { Reply::Fail(FailureKind::TlsUnclear) } else { secret(1) },
+            );
+        let result = world.run(world.client(World::settings(1)).read(URI));
+        assert_eq!(result.map(|secret| secret.version()).map_err(|error| error.code()), expected);
+        assert!(world.seen().len() < 60, "{}", world.seen().len());
+    }
+}
+
+#[test]
 fn client_waits_for_server_to_start_and_warns_once() {
     for (kind, code) in [(FailureKind::Connect, "SERVER_UNREACHABLE: "), (FailureKind::AfterSend, "CONNECTION_LOST: ")]
     {

@@ -87,7 +87,9 @@ impl Location {
     fn failed(&self, failure: &Failure) -> Error {
         let what = match failure.kind() {
             FailureKind::Connect => "can't be reached",
-            FailureKind::Tls => "failed the TLS handshake: check its certificate and the CA (REQUESTS_CA_BUNDLE)",
+            FailureKind::Tls | FailureKind::TlsUnclear => {
+                "failed the TLS handshake: check its certificate and the CA (REQUESTS_CA_BUNDLE)"
+            }
             FailureKind::TooLarge => "sent a response that is too large",
             FailureKind::Timeout => "did not respond in time",
             _ => "closed the connection",

@@ -238,7 +238,7 @@ async fn send<H: Host>(host: &H, request: Request, peer: &str) -> Result<Respons
     result.map_err(|failure| {
         let what = match failure.kind() {
             FailureKind::Connect => "can't be reached",
-            FailureKind::Tls => "failed the TLS handshake",
+            FailureKind::Tls | FailureKind::TlsUnclear => "failed the TLS handshake",
             FailureKind::TooLarge => "sent a response that is too large",
             FailureKind::Timeout => "did not respond in time",
             _ => "closed the connection",

@@ -33,10 +33,11 @@ pub(super) fn classify(code: &ErrorCode, request: &Request) -> Failure {
         ErrorCode::TlsCertificateError => {
             Failure::new(FailureKind::Tls, "the runtime rejected the certificate").with_advice(TLS_ADVICE)
         }
-        // wasmtime reports every failed handshake this way, but WASI also allows these codes after the request was sent.
-        // So a change counts as sent. Reads and logins may be repeated, and get the more useful error.
+        // wasmtime 48 reports every failed handshake this way, also one that a load balancer has closed. WASI allows
+        // these codes after the request was sent too, so a change counts as sent. Reads and logins may be repeated,
+        // and get the more useful error.
         ErrorCode::TlsProtocolError | ErrorCode::TlsAlertReceived(_) => {
-            let kind = if request.is_change() { FailureKind::AfterSend } else { FailureKind::Tls };
+            let kind = if request.is_change() { FailureKind::AfterSend } else { FailureKind::TlsUnclear };
             Failure::new(kind, "the runtime reported a TLS error").with_advice(TLS_ADVICE)
         }
 
