@@ -1,4 +1,6 @@
 //! A Cloudflare Worker that reads a secret. docs/guide/rust-edge.md has the commands that run it.
+//!
+//! Build it with `RUN_TO_COMPLETION=1`, or a visitor who leaves during the login makes the others wait.
 
 #![cfg(target_family = "wasm")]
 

@@ -7,11 +7,18 @@ use std::{env, fs};
 
 use wasm_bindgen_cli_support::Bindgen;
 
+/// Like `RUN_TO_COMPLETION=1 worker-build`, this keeps a handler running after its visitor has disconnected.
 const ENTRY_POINT: &str = r#"import { fetch, initSync } from "./glue.js";
 import module from "./glue_bg.wasm";
 
 initSync({ module });
-export default { fetch };
+export default {
+  fetch(request, env, context) {
+    const response = fetch(request, env, context);
+    context.waitUntil(response);
+    return response;
+  },
+};
 "#;
 
 fn main() -> Result<(), Box<dyn Error>> {
