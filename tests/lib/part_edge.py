@@ -12,9 +12,10 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import built
+import part_tenants
 import servers
 import tools
-from children import ROOT, server
+from children import ROOT, run, server
 from ports import free_port
 from report import Part
 
@@ -22,6 +23,7 @@ FOLDER = ROOT / "tests" / "edge"
 GUIDE = ROOT / "docs" / "guide" / "rust-edge.md"
 WORKERS, WASI = "wasm32-unknown-unknown", "wasm32-wasip2"
 EXAMPLES = {"rust-worker": WORKERS, "rust-wasi": WASI}
+SERVICE = "rust-secrets-api"
 # Cloudflare's limit for a Worker on the free plan, after gzip.
 MAX_GZIP_BYTES = 3_000_000
 
@@ -29,23 +31,25 @@ MAX_GZIP_BYTES = 3_000_000
 def edge_build(part: Part) -> None:
     """compiles the modules that edge needs, while other suites wait for servers"""
     for name, target in EXAMPLES.items():
-        _build(part, target, "-p", name)
+        _build(part, target, "-p", name, "-p", SERVICE)
 
 
 def edge(part: Part) -> None:
     """the Rust client on workerd and WASI 0.2: the shared flows, misbehaving servers and a real one"""
     with ExitStack() as running:
-        _test(part, _start_runtimes(part, running), "--ignore", FOLDER / "test_failover.py")
+        folder = Path(running.enter_context(tempfile.TemporaryDirectory()))
+        _test(part, _start_runtimes(part, running, folder), folder, "--ignore", FOLDER / "test_failover.py")
 
 
 def edge_long(part: Part) -> None:
     """like edge, and also on WASI 0.3 and during leader kills"""
     built.program("ha-cluster")
     with ExitStack() as running:
-        runtimes = _start_runtimes(part, running)
+        folder = Path(running.enter_context(tempfile.TemporaryDirectory()))
+        runtimes = _start_runtimes(part, running, folder)
         component = _build(part, WASI, "--features=baokit-edge/wasip3") / "baokit_edge.wasm"
         serve: list[str | Path] = [tools.wasmtime(), "serve", "-Scli", "-Sp3", "-Oopt-level=0", "--addr=127.0.0.1:0", component]
-        _test(part, runtimes | {"wasip3": running.enter_context(_serving(serve))})
+        _test(part, runtimes | {"wasip3": running.enter_context(_serving(serve))}, folder)
 
 
 def edge_examples(part: Part) -> None:
@@ -56,18 +60,23 @@ def edge_examples(part: Part) -> None:
         with _serving([ROOT / "examples" / name / "run"], {"PATH": path, "PORT": str(free_port())}) as url:
             response = servers.request(url)
         part.verdict(f"examples/{name}/run", "read version 1" not in response and response)
-        with tempfile.TemporaryDirectory() as folder:
+    with tempfile.TemporaryDirectory() as folder:
+        for name, target in EXAMPLES.items():
             _check_release(part, name, target, Path(folder))
+            module = _check_release(part, SERVICE, target, Path(folder))
+            with servers.real_server() as openbao:
+                _check_service(part, module, openbao)
 
 
-def _start_runtimes(part: Part, running: ExitStack) -> dict[str, str]:
+def _start_runtimes(part: Part, running: ExitStack, folder: Path) -> dict[str, str]:
     """Builds the runner and the examples, and returns the runner's URL on workerd and on WASI 0.2."""
-    folder = Path(running.enter_context(tempfile.TemporaryDirectory()))
-    _write_glue(part, _build(part, WORKERS, "-p", "rust-worker") / "baokit_edge.wasm", folder)
+    modules = _build(part, WORKERS, "-p", "rust-worker", "-p", SERVICE)
+    _write_glue(part, modules / "baokit_edge.wasm", folder)
+    _write_glue(part, modules / "rust_secrets_api.wasm", folder / SERVICE)
     (folder / "node_modules").symlink_to(tools.npm_packages("workerd", ROOT / "wasm"))
     start = shutil.copy(ROOT / "examples" / "edge" / "start.js", folder / "start.mjs")
     workerd = ["node", start, shutil.copy(FOLDER / "limits.js", folder)]
-    component = _build(part, WASI, "-p", "rust-wasi") / "baokit_edge.wasm"
+    component = _build(part, WASI, "-p", "rust-wasi", "-p", SERVICE) / "baokit_edge.wasm"
     return {
         "workers": running.enter_context(_serving(workerd, {"PORT": "0"})),
         "wasip2": running.enter_context(_serving([sys.executable, FOLDER / "wasi_server.py", component], _python_path())),
@@ -103,20 +112,28 @@ def _python_path() -> dict[str, str]:
     return {"PYTHONPATH": f"{packages}:{ROOT / 'tests' / 'lib'}:{ROOT / 'tests' / 'bench'}"}
 
 
-def _test(part: Part, runtimes: dict[str, str], *arguments: str | Path) -> None:
+def _test(part: Part, runtimes: dict[str, str], folder: Path, *arguments: str | Path) -> None:
     with servers.real_server() as openbao:
         env = {
             "EDGE_RUNTIMES": json.dumps(runtimes),
             "EDGE_OPENBAO": openbao,
+            "EDGE_EXAMPLE": json.dumps(["node", str(folder / "start.mjs"), str(folder / SERVICE / "worker.js")]),
             "EDGE_FLOW_SERVER": str(built.program("flow-server")),
             "EDGE_SECRETS_API": str(built.program("secrets-api")),
         }
         command = [sys.executable, "-B", "-m", "pytest", "-q", "-rfEP", "-p", "no:cacheprovider", FOLDER, *arguments]
         part.pytest("tests/edge", command, timeout=built.LIMIT, env=env | _python_path())
+    decisions = part_tenants.FOLDER / "test_edge.py"
+    part_tenants.run(part, "the table of decisions", [decisions], {"EDGE_RUNTIMES": json.dumps(runtimes)})
 
 
-def _check_release(part: Part, name: str, target: str, project: Path) -> None:
-    """Builds an example from the guide's manifest, with the last commit as a Git dependency, and checks its size."""
+def _check_release(part: Part, name: str, target: str, folder: Path) -> Path:
+    """Builds an example from the guide's manifest, with the last commit as a Git dependency, and checks its size.
+
+    Returns the file that its runtime loads.
+    """
+    project = folder / f"{name}-{target}"
+    project.mkdir()
     manifests = re.findall(r"```toml\n(.*?)```", GUIDE.read_text(), re.DOTALL)
     manifest = next(text for text in manifests if f'name = "{name}"' in text)
     (project / "Cargo.toml").write_text(re.sub(r'git = "[^"]*"', f'git = "{ROOT.as_uri()}"', manifest))
@@ -124,14 +141,32 @@ def _check_release(part: Part, name: str, target: str, project: Path) -> None:
     if target == WORKERS:
         # worker-glue works with only one version of wasm-bindgen.
         shutil.copy(ROOT / "Cargo.lock", project)
-    command = ["cargo", "build", "--release", "--target", target, "--target-dir=target"]
+    command = ["cargo", "build", "--release", "--target", target, f"--target-dir={folder}"]
     part.require(f"{name} in a new project", command, cwd=project, timeout=built.LIMIT, env={"TARGET_CC": "false"})
 
-    files = [project / "target" / target / "release" / f"{name.replace('-', '_')}.wasm"]
+    files = [folder / target / "release" / f"{name.replace('-', '_')}.wasm"]
     if target == WORKERS:
         _write_glue(part, files[0], project / "glue")
         files = sorted((project / "glue").glob("*.*"))
     content = b"".join(file.read_bytes() for file in files)
     compressed = len(gzip.compress(content))
-    print(f"{name}: {len(content):,} bytes, and {compressed:,} with gzip")
+    print(f"{name} for {target}: {len(content):,} bytes, and {compressed:,} with gzip")
     part.verdict(f"the size of {name}", compressed > MAX_GZIP_BYTES and f"{compressed:,} bytes with gzip")
+    return project / "glue" / "worker.js" if target == WORKERS else files[0]
+
+
+def _check_service(part: Part, module: Path, openbao: str) -> None:
+    """Rotates and reads a secret through the release build of the Secrets API."""
+    env = {"OPENBAO_URL": openbao, "OPENBAO_TOKEN": "root", "TENANT_ALLOWED_MOUNTS": "secret", "ENVIRONMENT": "dev"}
+    command: list[str | Path] = ["node", ROOT / "examples" / "edge" / "start.js", module]
+    if module.suffix == ".wasm":
+        command = [tools.wasmtime(), "serve", "-Scli", "--addr=127.0.0.1:0", *(f"--env={name}" for name in env), module]
+    uri = "openbao+kv2://secret/app#token"
+    with _serving(command, env | {"PORT": "0"}) as url:
+        curl = ["curl", "-sS", "--noproxy", "*", "--max-time", "60"]
+        rotate = [*curl, f"{url}/api/secrets/rotate", "--json", json.dumps({"uri": uri, "value": "rotated"})]
+        read = [*curl, "-G", f"{url}/api/secrets/value", "--data-urlencode", f"uri={uri}"]
+        foreign = [*read, "-H", "Host: public.example"]
+        for request, expected in [(rotate, '"new_version":1'), (read, '"value":"rotated"'), (foreign, "HOST_NOT_LOCAL")]:
+            _, response = run(request, timeout=90)
+            part.verdict(f"{module.name} responds with {expected}", expected not in response and (response or "no response"))

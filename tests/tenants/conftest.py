@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from entry_points import SECRET, USERS, Env
+from entry_points import SECRET, USERS, EntryPoints, Env
 from identity import IdentityServer
 
 from baokit import Client
@@ -24,7 +24,8 @@ def openbao() -> Iterator[str]:
             with Client(url=url, token="root") as root:
                 root.request("POST", f"sys/namespaces/{tenant}", {})
             with Client(url=url, token="root", namespace=tenant, allowed_mounts=["secret"]) as client:
-                client.request("POST", "sys/mounts/secret", {"type": "kv", "options": {"version": "2"}})
+                for mount in ("secret", "pep"):
+                    client.request("POST", f"sys/mounts/{mount}", {"type": "kv", "options": {"version": "2"}})
                 client.write(SECRET, tenant)
                 client.kv2("secret").patch_metadata("app", custom_metadata={"owner": user})
         yield url
@@ -34,6 +35,12 @@ def openbao() -> Iterator[str]:
 def identity() -> Iterator[IdentityServer]:
     with IdentityServer() as server:
         yield server
+
+
+@pytest.fixture
+def entry_points(identity: IdentityServer, tmp_path: Path, caplog: pytest.LogCaptureFixture) -> Iterator[EntryPoints]:
+    with EntryPoints(identity, tmp_path, caplog) as created:
+        yield created
 
 
 @pytest.fixture

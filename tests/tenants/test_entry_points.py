@@ -2,8 +2,7 @@
 
 import json
 import os
-from collections.abc import Iterator, Sequence
-from pathlib import Path
+from collections.abc import Sequence
 
 import pytest
 from entry_points import DENIED, PUBLIC_URL, USERS, Call, EntryPoint, EntryPoints, Env, in_fork
@@ -15,12 +14,6 @@ ENFORCING = ["binary", "javascript", "asgi", "classes", "strategies"]
 # With these, the application reads the secret itself.
 AUTHORIZING = ["wrapped_strategy", "policy_service"]
 ADMINS = json.dumps([{"role": "admin", "prefix": "openbao+kv2://secret/", "purposes": ["execute"]}])
-
-
-@pytest.fixture
-def entry_points(identity: IdentityServer, tmp_path: Path, caplog: pytest.LogCaptureFixture) -> Iterator[EntryPoints]:
-    with EntryPoints(identity, tmp_path, caplog) as created:
-        yield created
 
 
 @pytest.mark.parametrize("name", ENFORCING + AUTHORIZING)
@@ -100,23 +93,24 @@ def decisions(identity: IdentityServer) -> dict[str, tuple[Env, list[tuple[Call,
     }
 
 
+def observe(run: EntryPoint, call: Call, identity: IdentityServer) -> Sequence[object]:
+    """Returns a call's result, its questions to the PDP, and the fields of its audit event that are the same each time."""
+    identity.questions.clear()
+    result, (event,) = run(call)
+    stable = {name: value for name, value in event.items() if name not in ("ts", "kv_version")}
+    return result, list(identity.questions), stable
+
+
 @pytest.mark.parametrize("group", ["basics", "roles", "groups", "replay", "sender"])
 def test_result_question_and_event_are_the_same(
     group: str, entry_points: EntryPoints, clients: dict[str, Env], checks: Env, identity: IdentityServer
 ) -> None:
     settings, table = decisions(identity)[group]
-
-    def observe(run: EntryPoint, call: Call) -> Sequence[object]:
-        identity.questions.clear()
-        result, (event,) = run(call)
-        stable = {name: value for name, value in event.items() if name not in ("ts", "kv_version")}
-        return result, list(identity.questions), stable
-
     observed = {}
     for name in ENFORCING:
         # The entry points of one process share their used tokens.
         set_shared_client(None)
         run = getattr(entry_points, name)(clients["acme"] | checks | settings)
-        observed[name] = [observe(run, call) for call, _ in table]
+        observed[name] = [observe(run, call, identity) for call, _ in table]
         assert [result for result, *_ in observed[name]] == [result for _, result in table], name
         assert observed[name] == observed["binary"], name

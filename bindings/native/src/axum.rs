@@ -13,14 +13,14 @@ use std::time::Duration;
 use ::axum::Router;
 use ::axum::body::Body;
 use ::axum::extract::{ConnectInfo, Request, State};
+use ::axum::http::HeaderValue;
 use ::axum::http::header::{CONNECTION, CONTENT_LENGTH, ORIGIN};
 use ::axum::http::request::Parts;
-use ::axum::http::{HeaderName, HeaderValue, StatusCode};
 use ::axum::response::Response;
 use ::axum::routing::any;
 use baokit_core::Code as CoreCode;
 use baokit_service::audit::Subscription;
-use baokit_service::{Caller, Code, api};
+use baokit_service::{Code, api};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use tokio::runtime::Handle;
@@ -31,11 +31,10 @@ use zeroize::Zeroizing;
 
 use self::body::{Budget, Received};
 use crate::service::SecretsApi;
+use crate::service::convert::{self, KEEP_ALIVE};
 
 /// How long a read keeps running after its caller disconnects.
 const ABANDONED_READ_TIMEOUT: Duration = Duration::from_secs(5);
-/// Keep-alive interval of event streams. Proxies and browsers close idle ones.
-const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 /// A request extension with the DER-encoded client certificate, inserted by the server that terminates TLS.
 #[derive(Clone, Debug)]
@@ -66,6 +65,8 @@ pub struct ClientCertificate(pub Arc<[u8]>);
 /// # Ok(())
 /// # }
 /// ```
+///
+/// [`Caller`]: baokit_service::Caller
 pub fn router(api: SecretsApi) -> Router {
     routes(api, None, Duration::MAX)
 }
@@ -174,15 +175,10 @@ impl Drop for RunToCompletion {
 
 /// Converts a request for the API.
 fn from_axum(parts: &Parts, body: Zeroizing<Vec<u8>>) -> api::Request<'_> {
-    let mut request = api::Request::new(parts.method.as_str(), parts.uri.path(), parts.uri.query().unwrap_or_default());
-    // Skip headers with non-ASCII values: the API uses none.
-    let text = |(name, value)| Some((HeaderName::as_str(name), HeaderValue::to_str(value).ok()?));
-    request.headers = parts.headers.iter().filter_map(text).collect();
+    let mut request = convert::request(parts, body);
     request.peer = parts.extensions.get::<ConnectInfo<SocketAddr>>().map(|peer| peer.0.ip());
     let certificate = parts.extensions.get::<ClientCertificate>();
     request.certificate = certificate.map(|certificate| &*certificate.0);
-    request.caller = parts.extensions.get::<Caller>().cloned();
-    request.body = body;
     request
 }
 
@@ -198,40 +194,7 @@ fn close_with(reply: api::Response) -> Response {
 #[doc(hidden)]
 #[must_use]
 pub fn to_axum(reply: api::Response) -> Response {
-    match &reply.failure {
-        Some(error) if error.code().status() >= 500 => {
-            tracing::warn!(status = reply.status, error = error.without_path(), "request failed");
-            tracing::debug!(%error, "request failure details");
-        }
-        // These callers have a valid token, so anonymous clients can't flood the log.
-        Some(error) if matches!(error.code(), Code::AudienceMismatch | Code::ScopeMissing) => {
-            tracing::info!(status = reply.status, %error, "request refused");
-        }
-        Some(error) => tracing::debug!(status = reply.status, %error, "request refused"),
-        None => {}
-    }
-    let body = match reply.body {
-        api::Body::Bytes(bytes) => Body::from(Bytes::from_owner(WipedBytes(bytes))),
-        api::Body::Events(subscription) => event_stream(subscription),
-        _ => Body::empty(),
-    };
-    let mut response = Response::new(body);
-    *response.status_mut() = StatusCode::from_u16(reply.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    for (name, value) in reply.headers {
-        if let Ok(value) = HeaderValue::try_from(value) {
-            response.headers_mut().append(HeaderName::from_static(name), value);
-        }
-    }
-    response
-}
-
-/// A response body that is zeroized when the connection drops it.
-struct WipedBytes(Zeroizing<Vec<u8>>);
-
-impl AsRef<[u8]> for WipedBytes {
-    fn as_ref(&self) -> &[u8] {
-        &self.0
-    }
+    convert::response(reply, Body::from, event_stream)
 }
 
 /// Streams server-sent events. The stream ends when the caller is due for reauthorization, which forces a reconnect.

@@ -1,6 +1,6 @@
 //! The host for WebAssembly runtimes. It replaces the module `host` there.
 //!
-//! Each runtime has a module with the same items: [`runtime::send`], `sleep`, `now`, `random`, and two constants.
+//! Each runtime has a module with the same items: [`runtime::send`], `sleep`, `now`, `random`, and a few constants.
 
 pub(crate) mod keep;
 #[cfg(target_os = "wasi")]
@@ -20,6 +20,8 @@ use send_wrapper::SendWrapper;
 use self::wasi as runtime;
 #[cfg(not(target_os = "wasi"))]
 use self::workers as runtime;
+#[cfg(all(not(target_os = "wasi"), feature = "service"))]
+pub(crate) use self::workers::variable as worker_variable;
 use crate::body::BodyBuffer;
 use crate::logging;
 
@@ -28,6 +30,8 @@ use crate::logging;
 #[derive(Clone)]
 pub struct NativeHost {
     dpop_key: Option<DpopKey>,
+    #[cfg(not(target_os = "wasi"))]
+    fetcher: workers::SharedFetcher,
 }
 
 impl NativeHost {
@@ -37,9 +41,19 @@ impl NativeHost {
             return Err(Error::new(Code::InvalidSetting)
                 .about(setting.to_owned())
                 .because("the WebAssembly runtime opens the connections")
-                .with_advice("remove the setting, and configure the runtime instead"));
+                .with_advice(runtime::CONNECTION_ADVICE));
         }
-        Ok(Self { dpop_key: settings.dpop_key().cloned() })
+        Ok(Self {
+            dpop_key: settings.dpop_key().cloned(),
+            #[cfg(not(target_os = "wasi"))]
+            fetcher: workers::SharedFetcher::default(),
+        })
+    }
+
+    /// Returns the host unchanged: only a client's requests are logged here.
+    #[cfg(feature = "service")]
+    pub(crate) fn logging_sends(self) -> Self {
+        self
     }
 
     /// Does nothing, because the runtime owns the connections.
@@ -69,7 +83,7 @@ impl Host for NativeHost {
             let failure = Failure::new(FailureKind::Denied, "snapshots can't be transferred on WebAssembly");
             return Err(failure.with_advice("use a native build, or the command ha-cluster"));
         }
-        SendWrapper::new(runtime::send(&request)).await
+        SendWrapper::new(runtime::send(self, &request)).await
     }
 
     async fn sleep(&self, duration: Duration) {

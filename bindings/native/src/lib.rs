@@ -160,7 +160,8 @@
 //!
 //! The crate also builds for Cloudflare Workers (`wasm32-unknown-unknown`) and WASI (`wasm32-wasip2`), where it uses the
 //! runtime's HTTP client and needs neither tokio nor a C compiler. WASI 0.2 applications must run on wstd 0.6; the
-//! feature `wasip3` selects `wasi:http` 0.3 instead. `docs/guide/rust-edge.md` in the repository has the limits.
+//! feature `wasip3` selects `wasi:http` 0.3 instead. With the feature `service`, `service::Handler` serves the Secrets
+//! API there. `docs/guide/rust-edge.md` in the repository has the limits.
 //!
 //! # Logs
 //!
@@ -181,8 +182,8 @@
 
 #[cfg(not(any(feature = "ring", feature = "aws-lc-rs", target_family = "wasm")))]
 compile_error!("baokit needs a TLS crypto provider: enable the feature `aws-lc-rs` or `ring`");
-#[cfg(all(target_family = "wasm", any(feature = "aws", feature = "service")))]
-compile_error!("baokit's features `aws`, `axum`, `doctor` and `service` aren't available on WebAssembly: disable them");
+#[cfg(all(target_family = "wasm", any(feature = "aws", feature = "axum", feature = "doctor")))]
+compile_error!("baokit's features `aws`, `axum` and `doctor` aren't available on WebAssembly: disable them");
 #[cfg(all(target_family = "wasm", not(any(target_os = "unknown", target_env = "p2"))))]
 compile_error!(
     "baokit has no HTTP client for this target: build for wasm32-wasip2, or wasm32-unknown-unknown (Workers)"

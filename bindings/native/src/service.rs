@@ -1,36 +1,61 @@
 //! Native support for policy enforcement (`baokit-service`): audit sinks and file-based providers. Requires the
-//! `service` feature.
+//! `service` feature. WebAssembly has the HTTP `Handler` instead of the items that need files, threads or a server.
 
+#[cfg(any(feature = "axum", target_family = "wasm"))]
+pub(crate) mod convert;
+#[cfg(target_family = "wasm")]
+mod edge;
 mod errors;
+#[cfg(not(target_family = "wasm"))]
+mod file_io;
 #[cfg(unix)]
 mod files;
+#[cfg(target_family = "wasm")]
+mod handler;
 mod native;
+#[cfg(not(target_family = "wasm"))]
+mod platform;
+#[cfg(not(target_family = "wasm"))]
 mod queue;
+#[cfg(not(target_family = "wasm"))]
 mod server;
+#[cfg(not(target_family = "wasm"))]
 mod signatures;
 mod sinks;
+#[cfg(not(target_family = "wasm"))]
 mod validation;
+#[cfg(not(target_family = "wasm"))]
 mod yaml;
 
-use std::fs::File;
-use std::io;
 use std::ops::Deref;
 use std::sync::Arc;
 
 pub use baokit_service::*;
+#[cfg(not(target_family = "wasm"))]
 use tokio::sync::watch;
-use zeroize::Zeroizing;
 
+#[cfg(target_family = "wasm")]
+use edge as platform;
+#[cfg(all(target_family = "wasm", target_os = "unknown"))]
+pub use edge::Console;
 pub use errors::with_faults;
 #[cfg(unix)]
 pub use files::FileStrategy;
+#[cfg(target_family = "wasm")]
+pub use handler::{Handler, ResponseBody};
 pub use native::{Enforcer, EnforcerBuilder, variable_names};
+#[cfg(not(target_family = "wasm"))]
 pub use queue::AuditQueue;
+#[cfg(not(target_family = "wasm"))]
 pub use server::{ServerSettings, TlsFiles};
+#[cfg(not(target_family = "wasm"))]
 pub use signatures::NativeSignatures;
 pub use sinks::{JsonLines, TracingSink};
+#[cfg(not(target_family = "wasm"))]
 pub use validation::Validation;
+#[cfg(not(target_family = "wasm"))]
 pub use yaml::YamlStrategy;
+#[cfg(not(target_family = "wasm"))]
 #[doc(hidden)]
 pub use yaml::parse_yaml;
 
@@ -49,6 +74,7 @@ pub mod providers {
 pub struct SecretsApi {
     api: baokit_service::SecretsApi<NativeHost, policy::AnyStore<NativeHost>>,
     /// Tracks in-flight requests, each of which holds a receiver.
+    #[cfg(not(target_family = "wasm"))]
     in_progress: watch::Sender<()>,
     _token_upkeep: Vec<Arc<AbortOnDrop>>,
 }
@@ -59,7 +85,12 @@ impl SecretsApi {
     pub fn new(enforcer: Enforcer) -> Self {
         let Enforcer(enforcer, token_upkeep) = enforcer;
         let api = baokit_service::SecretsApi::new(enforcer);
-        Self { api, in_progress: watch::Sender::new(()), _token_upkeep: token_upkeep }
+        Self {
+            api,
+            #[cfg(not(target_family = "wasm"))]
+            in_progress: watch::Sender::new(()),
+            _token_upkeep: token_upkeep,
+        }
     }
 
     /// Rejects requests whose `Host` isn't local. See [`baokit_service::SecretsApi::only_local`].
@@ -86,6 +117,7 @@ impl SecretsApi {
     /// # Ok(())
     /// # }
     /// ```
+    #[cfg(not(target_family = "wasm"))]
     pub async fn finished(&self) {
         self.in_progress.closed().await;
     }
@@ -97,44 +129,4 @@ impl Deref for SecretsApi {
     fn deref(&self) -> &Self::Target {
         &self.api
     }
-}
-
-/// Size limit for a provider's file: 1 MiB, the same as in OpenBao's Raft storage.
-const MAX_FILE: usize = 1024 * 1024;
-
-/// Reads a UTF-8 file, without its byte-order mark.
-fn read_file(file: File) -> io::Result<Zeroizing<String>> {
-    let size = usize::try_from(file.metadata()?.len()).unwrap_or(usize::MAX);
-    if size > MAX_FILE {
-        return Err(io::Error::other("it is longer than 1 MiB"));
-    }
-    let mut text = baokit_os::read_text(file, size, || "it grew while it was read".to_owned())?;
-    if is_ascii_in_utf16(text.as_bytes()) {
-        return Err(io::Error::other("it is UTF-16; save it as UTF-8"));
-    }
-    if text.starts_with('\u{feff}') {
-        text.remove(0);
-    }
-    Ok(text)
-}
-
-/// Returns `true` if `bytes` is ASCII text encoded as UTF-16. Without a byte-order mark, such text is also valid UTF-8.
-fn is_ascii_in_utf16(bytes: &[u8]) -> bool {
-    let is_all = |is_unit: fn(&[u8]) -> bool| !bytes.is_empty() && bytes.chunks(2).all(is_unit);
-    is_all(|unit| matches!(unit, [1..=0x7F, 0])) || is_all(|unit| matches!(unit, [0, 1..=0x7F]))
-}
-
-/// Describes a file error. Omits the OS message, since Secrets API callers may see the result.
-fn reason(error: &io::Error) -> String {
-    if error.raw_os_error().is_some() { error.kind().to_string() } else { error.to_string() }
-}
-
-fn core_error(code: baokit_core::Code) -> Error {
-    baokit_core::Error::new(code).into()
-}
-
-/// Runs file I/O on another thread.
-async fn blocking<T: Send + 'static>(read: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
-    let failed = |error: io::Error| Error::new(Code::ProviderFailed).because(error.to_string());
-    crate::threads::run_or_inline(read).await.map_err(failed)?
 }

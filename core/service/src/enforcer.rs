@@ -235,6 +235,12 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         self
     }
 
+    /// Returns the host that calls the issuer and the PDP.
+    #[must_use]
+    pub fn host(&self) -> &H {
+        &self.host
+    }
+
     /// Returns the settings.
     #[must_use]
     pub fn settings(&self) -> &Settings {

@@ -6,12 +6,13 @@
 #[path = "../../../bindings/native/tests/vectors/calls.rs"]
 mod calls;
 mod entry;
+mod service;
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use baokit::{Client, Result};
+use baokit::{CacheConfig, Client, Provider, Result};
 use baokit_core::{Host, within};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
@@ -23,6 +24,9 @@ static CLIENTS: Mutex<BTreeMap<String, Result<Client>>> = Mutex::new(BTreeMap::n
 
 async fn run(job: &[u8]) -> String {
     let job: Value = serde_json::from_slice(job).unwrap();
+    if job["request"].is_object() {
+        return service::serve(&job).await.to_string();
+    }
     let client = match job["share"].as_str() {
         Some(name) => CLIENTS.lock().unwrap().entry(name.to_owned()).or_insert_with(|| client(&job)).clone(),
         None => client(&job),
@@ -46,6 +50,10 @@ fn client(job: &Value) -> Result<Client> {
     #[cfg(target_os = "unknown")]
     if job["worker_env"] == true {
         return Client::from_worker_env(&worker::js_sys::JSON::parse(&job["env"].to_string()).unwrap());
+    }
+    if let Some(seconds) = job["cache_ttl"].as_u64() {
+        let builder = baokit::Builder::from_lookup(Provider::OpenBao, |name| job["env"][name].as_str().map(Into::into));
+        return builder.cache(CacheConfig::new(Duration::from_secs(seconds))).build();
     }
     match job["secrets_api"].as_str() {
         Some(url) => Client::via_secrets_api(url, async || Ok::<_, String>("access-token")),

@@ -4,15 +4,13 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use baokit_core::{Host, within};
-use baokit_service::audit::{Delivery, Subscription};
+use baokit_core::Host;
+use baokit_service::audit::Subscription;
 use baokit_wasm_host::{FetchHost, Promise, start};
 use wasm_bindgen::prelude::*;
 
 /// The keep-alive interval. Proxies and browsers close an idle stream.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
-/// The polling interval in runtimes where one request can't wake another.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A stream of server-sent events.
 #[wasm_bindgen]
@@ -62,18 +60,6 @@ impl State {
             // The service was closed. End after its remaining events, so that the subscriber reconnects to its successor.
             return self.subscription.try_next().map(|event| event.to_server_sent_event());
         }
-        let event = within(&self.host, left.min(KEEP_ALIVE), event(&self.host, &mut self.subscription)).await;
-        // On timeout, send an SSE comment, which clients ignore.
-        Some(event.map_or_else(|| ":\n\n".to_owned(), |event| event.to_server_sent_event()))
+        Some(self.subscription.next_server_sent_event(&self.host, left.min(KEEP_ALIVE)).await)
     }
-}
-
-async fn event(host: &FetchHost, subscription: &mut Subscription) -> Delivery {
-    while !host.wakes_across_tasks() {
-        if let Some(event) = subscription.try_next() {
-            return event;
-        }
-        host.sleep(POLL_INTERVAL).await;
-    }
-    subscription.next().await
 }

@@ -2,7 +2,6 @@
 
 use std::cell::Cell;
 
-use baokit_core::config::parse;
 use baokit_core::{Code, Error};
 use baokit_service::Settings;
 use baokit_wasm_host::{Lookup, js_error};
@@ -13,9 +12,7 @@ use wasm_bindgen::JsValue;
 pub fn read(env: &Lookup) -> Result<Settings, JsValue> {
     let settings = with_lookup(env, |lookup| {
         let settings = Settings::from_lookup(lookup)?;
-        let is_open_on_purpose =
-            lookup("ENVIRONMENT").is_some_and(|text| parse::plain(&text).is_ok_and(|text| !text.is_empty()));
-        check(&settings, is_open_on_purpose).map(|()| settings)
+        check(&settings).map(|()| settings)
     })?;
     settings.map_err(js_error)
 }
@@ -41,16 +38,10 @@ pub fn rules(settings: &Settings) -> baokit_core::Result<Option<Value>> {
     })
 }
 
-fn check(settings: &Settings, is_open_on_purpose: bool) -> baokit_core::Result<()> {
+fn check(settings: &Settings) -> baokit_core::Result<()> {
     const FILES: &str = "files are not supported in JavaScript: remove this setting";
     let refuse = |code, key: &'static str, reason| Err(Error::new(code).about(key).because(reason));
-    let is_open = settings.is_development() && is_open_on_purpose;
-    if !(settings.require_auth || is_open) {
-        // Require authentication or an explicit dev mode: a Worker is public regardless of the address it listens on.
-        let reason = "without it, anyone who can reach this service could read and change all secrets: set it to \
-                      true, or set ENVIRONMENT=dev to serve requests to localhost";
-        return refuse(Code::MissingSetting, "SECRETS_API_REQUIRE_AUTH", reason);
-    }
+    settings.check_public()?;
     if settings.yaml_file.is_some() {
         return refuse(Code::InvalidSetting, "YAML_VAULT_PATH", FILES);
     }

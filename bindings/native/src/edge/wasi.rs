@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use baokit_core::Now;
 use baokit_core::config::Scheme;
-use baokit_core::http::{Failure, FailureKind, Method, Request};
+use baokit_core::http::{Failure, FailureKind, Method, Request, Response};
 use futures_util::future::{Either, select};
 use wasip2::clocks::{monotonic_clock, wall_clock};
 use zeroize::Zeroizing;
@@ -22,13 +22,19 @@ use self::p2 as version;
 #[cfg(feature = "wasip3")]
 use self::p3 as version;
 use self::version::{OutgoingRequest, types};
-pub(super) use self::version::{WAKES_ACROSS_TASKS, send, sleep};
-use super::{rejected, request_headers};
+pub(super) use self::version::{WAKES_ACROSS_TASKS, sleep};
+use super::{NativeHost, rejected, request_headers};
 
 pub(super) const LIMITS_CONNECTIONS: bool = false;
 
+pub(super) const CONNECTION_ADVICE: &str = "remove the setting, and configure the runtime instead";
+
 /// The most bytes that one call moves between the component and the runtime.
 const CHUNK_BYTES: usize = 16 * 1024;
+
+pub(super) async fn send(_: &NativeHost, request: &Request) -> Result<Response, Failure> {
+    version::send(request).await
+}
 
 pub(super) fn now() -> Now {
     let wall = wall_clock::now();

@@ -6,22 +6,31 @@ mod js;
 mod timer;
 
 use std::cell::Cell;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use baokit_core::http::{Failure, FailureKind};
 use baokit_core::uri::Provider;
 use baokit_core::{Code, Error, Now, Result};
 use js_sys::{Date, Reflect};
-use wasm_bindgen::JsValue;
+use send_wrapper::SendWrapper;
+use wasm_bindgen::{JsCast, JsValue};
 
 pub(super) use self::fetch::send;
 pub(super) use self::timer::sleep;
+use super::NativeHost;
 use crate::client::{Builder, Client};
 
 pub(super) const LIMITS_CONNECTIONS: bool = true;
 
 /// Each incoming request has its own I/O context.
 pub(super) const WAKES_ACROSS_TASKS: bool = false;
+
+pub(super) const CONNECTION_ADVICE: &str =
+    "remove the setting; to reach a server with a private CA, pass a service binding to with_fetcher";
+
+/// The binding that replaces the global `fetch`, once it is set.
+pub(super) type SharedFetcher = Arc<OnceLock<SendWrapper<js::Fetcher>>>;
 
 /// The most bytes that `getRandomValues` fills in one call.
 const MAX_RANDOM_BYTES: usize = 65_536;
@@ -40,10 +49,31 @@ impl Client {
     pub fn builder_from_worker_env(env: &JsValue) -> Builder {
         Builder::from_fallible_lookup(Provider::OpenBao, |name| variable(env, name))
     }
+
+    /// Sends the requests of this client and its clones through a binding instead of the global `fetch`, for example to
+    /// reach a cluster with a private CA. Pass a `worker::Fetcher`, such as `env.service("CLUSTER")?`.
+    ///
+    /// # Errors
+    /// [`Code::InvalidSetting`] if `fetcher` has no method `fetch`, or if the client already has a fetcher.
+    pub fn with_fetcher(self, fetcher: impl Into<JsValue>) -> Result<Self> {
+        self.host().set_fetcher(fetcher.into())?;
+        Ok(self)
+    }
+}
+
+impl NativeHost {
+    pub(crate) fn set_fetcher(&self, fetcher: JsValue) -> Result<()> {
+        let invalid = |reason| Error::new(Code::InvalidSetting).about("fetcher").because(reason);
+        if !Reflect::get(&fetcher, &"fetch".into()).is_ok_and(|fetch| fetch.is_function()) {
+            return Err(invalid("it has no method fetch").with_advice("pass a service binding"));
+        }
+        let fetcher = SendWrapper::new(fetcher.unchecked_into());
+        self.fetcher.set(fetcher).map_err(|_| invalid("it is already set").with_advice("create another client"))
+    }
 }
 
 /// Returns a variable as a string. `wrangler.toml` can also hold numbers and booleans.
-fn variable(env: &JsValue, name: &str) -> Result<Option<String>> {
+pub(crate) fn variable(env: &JsValue, name: &str) -> Result<Option<String>> {
     let invalid = |reason| Error::new(Code::InvalidSetting).about(name.to_owned()).because(reason);
     let value = Reflect::get(env, &name.into()).map_err(|_| invalid("the argument isn't a Worker's Env"))?;
     if value.is_undefined() || value.is_null() {

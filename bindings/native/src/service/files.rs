@@ -13,7 +13,7 @@ use baokit_service::{Code, Error, Result};
 use rustix::fs::{CWD, Mode, OFlags, openat};
 use rustix::io::Errno;
 
-use super::{blocking, core_error, read_file, reason};
+use super::file_io::{blocking, core_error, read_file, reason};
 
 /// The default store, for pointers that don't specify one.
 const PRIMARY: &str = "primary";

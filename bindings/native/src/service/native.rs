@@ -3,20 +3,19 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Deref;
-use std::path::Path;
 use std::sync::Arc;
 
-use baokit_core::config::{Credential, FromSettings, SettingsBuilder};
+use baokit_core::config::{Credential, SettingsBuilder};
 use baokit_core::uri::{Engine, Provider};
 use baokit_core::{SecretValue, Settings as ClientSettings};
 use baokit_service::audit::Sink;
 use baokit_service::policy::{AnyStore, MemoryStore};
-use baokit_service::providers::{Providers, Strategy};
+use baokit_service::providers::Strategy;
 use baokit_service::settings::misspelled;
 use baokit_service::{Caller, Operation, Outcome, Result, Settings, Who};
 use zeroize::Zeroize;
 
-use super::{NativeSignatures, yaml};
+use super::platform;
 use crate::client::Client;
 use crate::host::NativeHost;
 use crate::keep::{AbortOnDrop, keep_token_alive};
@@ -53,9 +52,12 @@ impl Enforcer {
     /// through `client`. See [`OpenBaoStore`](crate::service::policy::OpenBaoStore) for the required policy. The mount
     /// must not be accessible to callers. Without this setting, each process has its own store.
     ///
+    /// Cloudflare Workers have no process environment. There, use `Enforcer::builder_from_worker_env` instead.
+    ///
     /// # Errors
     /// [`Code::MissingSetting`](crate::Code::MissingSetting) or [`Code::InvalidSetting`](crate::Code::InvalidSetting),
     /// with the name of the variable.
+    #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
     pub fn from_env(client: Client) -> crate::Result<Self> {
         Self::builder_from_env(client)?.build()
     }
@@ -64,7 +66,10 @@ impl Enforcer {
     ///
     /// # Errors
     /// As [`Enforcer::from_env`].
+    #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
     pub fn builder_from_env(client: Client) -> crate::Result<EnforcerBuilder> {
+        use baokit_core::config::FromSettings;
+
         Ok(Self::builder_from_lookup(client, Client::variable)?.check_spelling(variable_names(), &[]))
     }
 
@@ -91,6 +96,8 @@ impl Enforcer {
             strategies: Vec::new(),
             sinks: Vec::new(),
             logs_warnings: true,
+            #[cfg(all(target_family = "wasm", target_os = "unknown"))]
+            fetcher: None,
         }
     }
 
@@ -100,7 +107,7 @@ impl Enforcer {
     /// [`Code::InvalidSetting`](crate::Code::InvalidSetting) if the file is unreadable or a rule is invalid.
     pub fn reload_rules(&self) -> crate::Result<()> {
         if let Some(policy) = &self.settings().policy {
-            self.replace_rules(rules(policy)?.expose())?;
+            self.replace_rules(platform::rules(policy)?.expose())?;
             log(self.rule_warnings());
         }
         Ok(())
@@ -150,6 +157,9 @@ pub struct EnforcerBuilder {
     strategies: Vec<(String, Arc<dyn Strategy>)>,
     sinks: Vec<Box<dyn Sink>>,
     logs_warnings: bool,
+    /// The binding that reaches the issuer and the PDP.
+    #[cfg(all(target_family = "wasm", target_os = "unknown"))]
+    pub(super) fetcher: Option<wasm_bindgen::JsValue>,
 }
 
 impl EnforcerBuilder {
@@ -277,19 +287,33 @@ impl EnforcerBuilder {
         let clients = self.other_clients.iter().chain([&self.client]);
         let token_upkeep = clients.filter_map(Client::token_upkeep).collect();
         let host = issuer_and_pdp(&self.settings, self.issuer_and_pdp)?;
-        let providers = providers(&self.settings, self.strategies)?;
+        #[cfg(all(target_family = "wasm", target_os = "unknown"))]
+        if let Some(fetcher) = self.fetcher {
+            host.set_fetcher(fetcher)?;
+        }
+        #[cfg(target_os = "wasi")]
+        platform::check_memory(&self.settings, &self.store, &self.sinks)?;
+        let has_own_files = self.strategies.iter().any(|(name, _)| name == "file");
+        let mut providers = platform::providers(&self.settings, has_own_files)?;
+        // The application's providers may replace the configured ones.
+        for (name, strategy) in self.strategies {
+            providers = providers.with(&name, strategy)?;
+        }
         let mut enforcer =
             baokit_service::Enforcer::try_with_store(self.client.core().clone(), host, self.settings, self.store)?;
         for client in self.other_clients {
             enforcer = enforcer.client(client.core().clone());
         }
-        enforcer = enforcer.providers(providers).signatures(NativeSignatures);
+        enforcer = enforcer.providers(providers);
+        #[cfg(not(target_family = "wasm"))]
+        let mut enforcer = enforcer.signatures(super::NativeSignatures);
         if let Some(policy) = enforcer.settings().policy.clone() {
-            enforcer = enforcer.rules(rules(&policy)?.expose())?;
+            enforcer = enforcer.rules(platform::rules(&policy)?.expose())?;
         }
         for sink in self.sinks {
             enforcer = enforcer.sink(sink);
         }
+        #[cfg_attr(target_family = "wasm", expect(clippy::arc_with_non_send_sync, reason = "there is one thread"))]
         Ok(Enforcer(Arc::new(enforcer), token_upkeep))
     }
 }
@@ -309,36 +333,6 @@ fn log(warnings: Vec<impl fmt::Display>) {
     for warning in warnings {
         tracing::warn!("{warning}");
     }
-}
-
-/// Builds the configured providers, then adds the application's `strategies`, which may replace them.
-fn providers(settings: &Settings, strategies: Vec<(String, Arc<dyn Strategy>)>) -> crate::Result<Providers> {
-    let mut providers = Providers::default();
-    #[cfg(unix)]
-    if !settings.allowed_files.is_empty() {
-        providers = providers.with("file", Arc::new(super::FileStrategy::new(settings)))?;
-    }
-    // Without `openat`, a link that is created during a read could leave the store's folder.
-    #[cfg(not(unix))]
-    if !settings.allowed_files.is_empty() && !strategies.iter().any(|(name, _)| name == "file") {
-        let reason = "file pointers need Unix, where a read can't be redirected out of the store's folder: remove \
-                      this setting, and keep the secrets in OpenBao";
-        return Err(crate::Error::new(crate::Code::InvalidSetting).about("FILE_ALLOWED_NAMES").because(reason));
-    }
-    if settings.yaml_file.is_some() {
-        providers = providers.with("yaml", Arc::new(super::YamlStrategy::new(settings)?))?;
-    }
-    for (name, strategy) in strategies {
-        providers = providers.with(&name, strategy)?;
-    }
-    Ok(providers)
-}
-
-/// Loads the rules from `SECRETS_POLICY`, which is either a JSON array or the path of a YAML file.
-fn rules(policy: &str) -> crate::Result<SecretValue> {
-    let rules = if policy.starts_with('[') { yaml::parse(policy) } else { yaml::read(Path::new(policy)) };
-    let invalid = |reason| crate::Error::new(crate::Code::InvalidSetting).about("SECRETS_POLICY").because(reason);
-    rules.map_err(|reason| invalid(format!("the policy {reason}")))
 }
 
 /// Creates a separate host for the issuer and the PDP, so that they never receive the OpenBao client certificate.

@@ -1,7 +1,7 @@
 //! Audit sinks for JSON lines and `tracing`.
 
 use std::fs::{File, OpenOptions};
-use std::io::{self, Stderr, Stdout, Write};
+use std::io::{self, Write};
 use std::path::{self, Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -129,7 +129,9 @@ fn open(path: &Path) -> io::Result<File> {
     options.open(path)
 }
 
-impl JsonLines<Stdout> {
+// On Workers, the standard streams discard everything.
+#[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
+impl JsonLines<io::Stdout> {
     /// Creates a sink that writes to standard output.
     #[must_use]
     pub fn stdout() -> Self {
@@ -137,7 +139,8 @@ impl JsonLines<Stdout> {
     }
 }
 
-impl JsonLines<Stderr> {
+#[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
+impl JsonLines<io::Stderr> {
     /// Creates a sink that writes to standard error.
     #[must_use]
     pub fn stderr() -> Self {

@@ -17,7 +17,7 @@ use serde_saphyr::with_deserializer_from_str_with_options;
 use zeroize::Zeroizing;
 
 use self::typed::RestoreLiterals;
-use super::{blocking, core_error, read_file, reason};
+use super::file_io::{blocking, core_error, read_file, reason};
 
 /// Limit on alias expansion, in parser events: about one for each key and value.
 const MAX_ALIASED: usize = 10_000;

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use baokit_core::{Host, within};
 use serde::{Serialize, Serializer};
 
 use super::event::Event;
@@ -11,6 +12,9 @@ use super::time::rfc3339;
 
 /// How many events are kept in memory.
 pub const RECENT_EVENTS: usize = 1000;
+
+/// How often a subscriber looks for events in runtimes where one request can't wake another.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// An event with its sequence number.
 #[derive(Debug, Serialize)]
@@ -191,6 +195,20 @@ impl Subscription {
             }
             changed.await;
         }
+    }
+
+    /// Returns the next server-sent event, or a comment that keeps the connection open if none arrives within `limit`.
+    pub async fn next_server_sent_event(&mut self, host: &impl Host, limit: Duration) -> String {
+        let next = async {
+            while !host.wakes_across_tasks() {
+                if let Some(delivery) = self.try_next() {
+                    return delivery;
+                }
+                host.sleep(POLL_INTERVAL).await;
+            }
+            self.next().await
+        };
+        within(host, limit, next).await.map_or_else(|| ":\n\n".to_owned(), |event| event.to_server_sent_event())
     }
 
     /// Returns the next event, if any, without waiting.

@@ -89,6 +89,7 @@ fn read_plain(keys: &Lookup<'_>, raw: &Lookup<'_>) -> Result<Settings> {
     let mut public_urls = keys.each("SECRETS_PUBLIC_URL", Endpoint::parse)?.into_iter();
     let settings = Settings {
         environment: keys.text("ENVIRONMENT").unwrap_or_else(|| "dev".to_owned()),
+        is_environment_set: keys.text("ENVIRONMENT").is_some(),
         tenant_id: keys.text("TENANT_ID").unwrap_or_else(|| "dev".to_owned()),
         salt: salt(raw)?,
         require_auth: keys.boolean("SECRETS_API_REQUIRE_AUTH")?,

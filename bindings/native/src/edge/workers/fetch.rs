@@ -7,13 +7,17 @@ use wasm_bindgen_futures::JsFuture;
 use zeroize::Zeroizing;
 
 use super::js;
-use crate::edge::{rejected, request_headers, response_head};
+use crate::edge::{NativeHost, rejected, request_headers, response_head};
 
-pub(in crate::edge) async fn send(request: &Request) -> Result<Response, Failure> {
+pub(in crate::edge) async fn send(host: &NativeHost, request: &Request) -> Result<Response, Failure> {
     let abort = AbortOnDrop(js::AbortController::new().map_err(|error| failure(&error, request))?);
     let body = request.body().map(|body| WipeOnDrop(Uint8Array::from(body.as_ref())));
     let outgoing = to_js(request, body.as_ref(), &abort.0)?;
-    let incoming: js::Response = settled(js::fetch(&outgoing)).await.map_err(|error| failure(&error, request))?;
+    let call = match host.fetcher.get() {
+        Some(fetcher) => fetcher.fetch_through(&outgoing),
+        None => js::fetch(&outgoing),
+    };
+    let incoming: js::Response = settled(call).await.map_err(|error| failure(&error, request))?;
 
     let (head, mut buffer) = response_head(incoming.status(), pairs(&incoming.headers()))?;
     if let Some(stream) = incoming.body() {

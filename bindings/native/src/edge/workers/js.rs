@@ -16,6 +16,10 @@ extern "C" {
     #[wasm_bindgen(catch, js_namespace = globalThis)]
     pub fn fetch(request: &Request) -> Result<Promise, JsValue>;
 
+    pub type Fetcher;
+    #[wasm_bindgen(catch, method, js_name = fetch)]
+    pub fn fetch_through(this: &Fetcher, request: &Request) -> Result<Promise, JsValue>;
+
     pub type AbortController;
     #[wasm_bindgen(catch, constructor)]
     pub fn new() -> Result<AbortController, JsValue>;

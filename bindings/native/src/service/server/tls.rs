@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 
 use super::invalid;
 use crate::Result;
-use crate::service::MAX_FILE;
+use crate::service::file_io::MAX_FILE;
 
 /// The files set in `TLS_CERT`, `TLS_KEY` and `TLS_CLIENT_CA`.
 #[derive(Clone, Debug)]

@@ -1,0 +1,85 @@
+"""The Rust service on Workers and WASI makes the decisions of `secrets-api`. The suites of tests/edge run this file."""
+
+import json
+import os
+from uuid import uuid4
+
+import httpx2
+import pytest
+from entry_points import DENIED, LIMIT, PUBLIC_URL, USERS, Call, EntryPoint, EntryPoints, Env, summary
+from identity import IdentityServer, Json
+from test_entry_points import decisions, observe
+
+RUNTIMES = json.loads(os.environ.get("EDGE_RUNTIMES", "{}"))
+WASI = [name for name in RUNTIMES if name != "workers"]
+
+
+def send(runtime: str, job: Json) -> Json:
+    return httpx2.post(RUNTIMES[runtime], json=job, timeout=LIMIT, trust_env=False).json()
+
+
+def entry_point(runtime: str, env: Env, identity: IdentityServer) -> EntryPoint:
+    name = str(uuid4())
+    store = {"SECRETS_STORE": f"openbao+kv2://pep/{name}"} if runtime in WASI else {}
+
+    def run(call: Call) -> tuple[object, list[Json]]:
+        outcome = send(runtime, {"share": name, "env": env | store, "request": call.request(identity)})
+        return summary(outcome["body"]), outcome["events"]
+
+    return run
+
+
+def start_error(runtime: str, env: Json, identity: IdentityServer) -> tuple[str, str] | None:
+    error = send(runtime, {"share": str(uuid4()), "env": env, "request": Call(None).request(identity)}).get("error")
+    return error and (error["code"], error["subject"])
+
+
+@pytest.mark.parametrize("group", ["basics", "roles", "groups", "replay", "sender"])
+def test_result_question_and_event_are_those_of_the_binary(
+    group: str, entry_points: EntryPoints, clients: dict[str, Env], checks: Env, identity: IdentityServer
+) -> None:
+    settings, table = decisions(identity)[group]
+    env = clients["acme"] | checks | settings
+    binary = entry_points.binary(env)
+    expected = [observe(binary, call, identity) for call, _ in table]
+    assert [result for result, *_ in expected] == [result for _, result in table]
+    for runtime in RUNTIMES:
+        run = entry_point(runtime, env, identity)
+        assert [observe(run, call, identity) for call, _ in table] == expected, runtime
+
+
+@pytest.mark.parametrize("runtime", RUNTIMES)
+def test_two_tenants_stay_apart(runtime: str, clients: dict[str, Env], checks: Env, identity: IdentityServer) -> None:
+    served = {tenant: entry_point(runtime, clients[tenant] | checks, identity) for tenant in USERS}
+    for user in USERS.values():
+        for tenant, owner in USERS.items():
+            result, (event,) = served[tenant](Call(identity.claims(user)))
+            assert (result, event["tenant_id"]) == (tenant if user == owner else DENIED, tenant)
+
+
+@pytest.mark.parametrize("runtime", RUNTIMES)
+def test_setting_that_cannot_work_fails_at_the_start(
+    runtime: str, clients: dict[str, Env], checks: Env, identity: IdentityServer
+) -> None:
+    env = clients["acme"] | checks
+    assert start_error(runtime, env, identity) is None
+    assert start_error(runtime, clients["acme"], identity) == ("MISSING_SETTING", "SECRETS_API_REQUIRE_AUTH")
+    for name, value in {"SECRETS_POLICY": "rules.yaml", "YAML_VAULT_PATH": "a.yaml", "FILE_ALLOWED_NAMES": "a"}.items():
+        assert start_error(runtime, env | {name: value}, identity) == ("INVALID_SETTING", name)
+
+
+@pytest.mark.parametrize("runtime", WASI)
+def test_check_that_needs_memory_fails_at_the_start_on_wasi(
+    runtime: str, clients: dict[str, Env], checks: Env, identity: IdentityServer
+) -> None:
+    env = clients["acme"] | checks
+    for check in ({"ANTI_REPLAY_TTL_S": "600"}, {"SECRETS_PUBLIC_URL": PUBLIC_URL}):
+        assert start_error(runtime, env | check, identity) == ("MISSING_SETTING", "SECRETS_STORE")
+    assert start_error(runtime, env | {"AUDIT_REQUIRED": "true"}, identity) == ("INVALID_SETTING", "AUDIT_REQUIRED")
+
+
+def test_worker_variable_of_another_type_does_not_disable_its_check(
+    clients: dict[str, Env], checks: Env, identity: IdentityServer
+) -> None:
+    env = {**clients["acme"], **checks, "SECRETS_POLICY": []}
+    assert start_error("workers", env, identity) == ("INVALID_SETTING", "SECRETS_POLICY")
