@@ -5,12 +5,14 @@ use std::fmt::Write;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use baokit::config::Pem;
 use baokit::sys::{AutopilotState, RaftServer};
 use baokit::{Client, Code, Origin};
 use semver::Version;
 
 use crate::change::{reject_downgrade, require_majority};
 use crate::cluster::PROBE_TIMEOUT;
+use crate::environment::quoted;
 use crate::remote::{default_url, host_in, node_at};
 use crate::wait::Poller;
 use crate::{Error, Result};
@@ -225,7 +227,8 @@ impl Members {
             self.address(),
             self.newest()
         );
-        self.start(&mut text, host, api.as_str());
+        let leader = self.members.iter().find(|member| member.leads);
+        self.start(&mut text, host, api.as_str(), leader);
         Ok(text)
     }
 
@@ -245,7 +248,7 @@ impl Members {
         let _ = writeln!(text, "# It joins as a new node, without the old data.");
         let _ = writeln!(text, "ssh {host} sudo mv /opt/openbao/data /opt/openbao/data.$(date +%s)");
         let _ = writeln!(text, "ssh {host} sudo install -d -o openbao -g openbao -m 700 /opt/openbao/data");
-        self.start(&mut text, host, &member.api());
+        self.start(&mut text, host, &member.api(), Some(other));
         Ok(text)
     }
 
@@ -280,7 +283,7 @@ impl Members {
             let _ = writeln!(text, "\n# {}", member.id);
             Self::stop(&mut text, member);
             let _ = writeln!(text, "ssh {} sudo apt-get install -y openbao={version}", member.host());
-            self.start(&mut text, member.host(), &member.api());
+            self.start(&mut text, member.host(), &member.api(), None);
             text.push_str("until ha-cluster autopilot --url $BAO_ADDR; do sleep 5; done\n");
         }
         Ok(text + ")\n")
@@ -295,8 +298,19 @@ impl Members {
         let _ = writeln!(text, "ssh {} sudo systemctl stop openbao", member.host());
     }
 
-    fn start(&self, text: &mut String, host: &str, url: &str) {
+    /// Appends the commands that start and unseal the node at `url`. A node without data first joins the cluster
+    /// through the member `join`, because its configuration may have no `retry_join`.
+    fn start(&self, text: &mut String, host: &str, url: &str, join: Option<&Member>) {
         let _ = writeln!(text, "ssh {host} sudo systemctl enable --now openbao");
+        if let Some(member) = join {
+            // The new node verifies that member's certificate, and doesn't use its listener's CA for that.
+            let ca = match self.client.settings().tls().ca() {
+                Some(Pem::File(path)) => format!(" -leader-ca-cert=@{}", quoted(path)),
+                _ => String::new(),
+            };
+            let _ = writeln!(text, "# Not needed if the node's configuration has retry_join:");
+            let _ = writeln!(text, "bao operator raft join -address={url}{ca} {}", member.api());
+        }
         let _ = writeln!(text, "# Run by {} key holders, each with their own key:", self.threshold);
         let _ = writeln!(text, "bao operator unseal -address={url}");
     }

@@ -442,6 +442,7 @@ fn check_remote_changes(dir: &TestDir) {
         (&["add", "openbao-6.internal"][..], ["node_id      = \"openbao-6\"", "openbao=2.7.2"]),
         (&["add", "127.0.0.6"], ["node_id      = \"127.0.0.6\"", "https://127.0.0.6:8201"]),
         (&["replace", "node-2"], ["remove-peer node-2", "bao operator unseal"]),
+        (&["replace", "node-2"], ["bao operator raft join -address=https://127.0.0.1:", " -leader-ca-cert=@'/"]),
         (&["upgrade", "--version", "2.8.0"], ["openbao=2.8.0", "step-down"]),
     ] {
         let output = on_hosts(arguments).ok().out;
