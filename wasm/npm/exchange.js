@@ -79,7 +79,7 @@ export async function exchange(fetch, { method, url: { href: url }, headers, bod
     if (signal.aborted) return { failure: "before-send", reason: "the call was cancelled" };
   }
   const init = { ...INIT, method, headers, body, signal };
-  const client = isChange ? preventResend(init) : undefined;
+  const client = isChange ? preventResend(init, fetch !== globalThis.fetch) : undefined;
   let response;
   try {
     response = await fetch(url, init);

@@ -9,7 +9,8 @@ const NOT_CONNECTED = new Set(["UND_ERR_CONNECT_TIMEOUT", "ConnectionRefused", "
 const NOT_CONNECTED_TEXT = /client error \(Connect\)/;
 // Deno's messages for HTTP/2's REFUSED_STREAM, and for a request that a graceful GOAWAY excludes. Both guarantee that the
 // server didn't process it (RFC 9113, section 8.7).
-const UNPROCESSED_TEXT = /(stream error received: refused stream before processing any application logic|connection error received: not a result of an error)$/;
+const UNPROCESSED_TEXT =
+  /stream error received: refused stream before processing any application logic$|connection error received: not a result of an error( \(b".*"\))?$/;
 const HANDSHAKE_TEXT = /client error \(Connect\): (invalid peer certificate|received fatal alert): (?:Other\(OtherError\()?(\w{1,64})/;
 // TLS handshake failures: certificates rejected locally (Node's codes, which are OpenSSL's names) or by a server alert,
 // and other errors that only occur in a handshake. Any other TLS error, such as a corrupt record or a plaintext

@@ -8,12 +8,13 @@ const { Deno, Bun } = /** @type {any} */ (globalThis);
 /**
  * Modifies `init` so that `fetch` sends the request at most once. Returns a resource to close after the response, if
  * it needs one.
- * @param {RequestInit} init @returns {{ close(): void } | undefined}
+ * @param {RequestInit} init @param {boolean} isOwnFetch @returns {{ close(): void } | undefined}
  */
-export function preventResend(init) {
+export function preventResend(init, isOwnFetch) {
   // Without `keepalive`, Bun opens a new connection.
   if (Bun && isResentByBun(init.method)) init.keepalive = false;
-  if (!Deno) return undefined;
+  // An application's own `fetch` may read the body's bytes, or set a client with its proxy and CA.
+  if (!Deno || isOwnFetch) return undefined;
 
   // Deno streams a blob, and can't resend a stream. Unlike a `ReadableStream`, a blob that isn't empty has a
   // Content-Length, so no gateway can reject or drop it as a chunked body.
@@ -23,8 +24,8 @@ export function preventResend(init) {
     return undefined;
   }
 
-  // A new client has no connection to reuse. The property isn't enumerable, so that `{ client, ...init }` in a wrapper
-  // keeps the application's client, with its CA and proxy.
+  // A new client has no connection to reuse. The property isn't enumerable, so that `{ client, ...init }` in a patched
+  // global `fetch` keeps the application's client.
   const client = createHttpClient();
   Object.defineProperty(init, "client", { value: client, writable: true, configurable: true });
   return client;

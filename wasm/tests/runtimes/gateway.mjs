@@ -37,7 +37,7 @@ export function lossyGateway(openbao, secretsApi) {
 /** The ways in which an HTTP/2 server ends a stream without a response. Only the first two guarantee that it wasn't processed. */
 const ENDINGS = {
   refused: (stream) => stream.close(constants.NGHTTP2_REFUSED_STREAM),
-  excluded: (stream) => stream.session.goaway(constants.NGHTTP2_NO_ERROR, stream.id - 2),
+  excluded: (stream) => stream.session.goaway(constants.NGHTTP2_NO_ERROR, stream.id - 2, Buffer.from("max_age")),
   included: (stream) => stream.session.destroy(),
   reset: (stream) => stream.close(constants.NGHTTP2_INTERNAL_ERROR),
 };

@@ -44,9 +44,6 @@ const cas = await newestVersion();
 await storesOnce("write with cas", `POST ${data}`, () => client.kv2("secret").write(path, { token: "fourth" }, { cas }));
 await storesOnce("write without cas", `POST ${data}`, () => client.kv2("secret").write(path, { token: "fifth" }));
 
-const wrapped = new Client({ ...options, fetch: (address, init) => fetch(new Request(address, { ...init }).clone()) });
-await storesOnce("write with the option fetch", `POST ${data}`, () => wrapped.write(uri, { token: "sixth" }));
-
 await sendsOnce("raw PUT", `PUT ${data}`, () => client.request("PUT", `secret/data/${path}`, { data: { token: "seventh" } }));
 await sendsOnce("empty POST", "POST /v1/auth/token/create", () => client.request("POST", "auth/token/create"));
 await sendsOnce("lease", "GET /v1/database/creds/app", () => client.lease("openbao+lease://database/app"));
@@ -63,15 +60,14 @@ await new Promise((resolve) => setTimeout(resolve, 5));
 Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1000);
 expect("POST after an idle connection closed", await outcomeOf(client.request("POST", `secret/data/${path}`, { data: {} })), "ok");
 
-if (globalThis.Deno) {
-  const own = Deno.createHttpClient({ poolMaxIdlePerHost: 0 });
-  const fetchWithClient = (address, init) => {
-    const merged = { client: own, ...init };
-    expect("the application's HttpClient is used", merged.client === own, true);
-    return fetch(address, merged);
-  };
-  const custom = new Client({ ...options, fetch: fetchWithClient });
-  await sendsOnce("lease with an HttpClient", "GET /v1/database/creds/app", () => custom.lease("openbao+lease://database/app"));
-}
+// On Deno, an application's own `fetch` gets the request unchanged, and prevents the resend with its client.
+const own = globalThis.Deno?.createHttpClient({ poolMaxIdlePerHost: 0 });
+const ownFetch = (address, init) => {
+  expect("the options of the application's fetch", [init.client, init.body instanceof Blob], [undefined, false]);
+  return fetch(address, { ...init, client: own });
+};
+const custom = new Client({ ...options, fetch: ownFetch });
+await storesOnce("write with the option fetch", `POST ${data}`, () => custom.write(uri, { token: "sixth" }));
+await sendsOnce("lease with the option fetch", "GET /v1/database/creds/app", () => custom.lease("openbao+lease://database/app"));
 
 console.log(failures.join("\n") || "ok");
