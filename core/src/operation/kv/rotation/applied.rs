@@ -206,8 +206,7 @@ impl<'r, 'a, H: Host, A: Apply> AppliedRun<'r, 'a, H, A> {
     /// rotation's value, it has either staged nothing yet, or already purged it.
     async fn start_unless_written(&mut self, stage: Stage) -> Result<Round> {
         let is_resumed = !self.is_new || !self.is_own();
-        let is_staged = stage.own.iter().any(|staged| staged.belongs_to(&self.record));
-        if !is_resumed || is_staged || self.held.version() == self.record.base {
+        if !is_resumed || stage.has_value_of(&self.record) || self.held.version() == self.record.base {
             return self.start(stage).await;
         }
         match self.run.identify_next_writer(&self.record, None).await {
@@ -229,8 +228,8 @@ impl<'r, 'a, H: Host, A: Apply> AppliedRun<'r, 'a, H, A> {
                 stage.own.retain(|staged| !staged.belongs_to(&record));
                 self.start(stage).await
             }
-            // Without a stage, only a `begun` record keeps the next call from rotating twice in this period.
-            Round::Failed(_, error) if stage.own.is_empty() => Ok(self.stop(error)),
+            // Without its staged value, only a `begun` record keeps the next call from rotating twice in this period.
+            Round::Failed(_, error) if !stage.has_value_of(&record) => Ok(self.stop(error)),
             Round::Outdated => Ok(Round::Outdated),
             round => {
                 self.record = record;

@@ -92,6 +92,13 @@ pub(super) struct Stage {
     version: Observation,
 }
 
+impl Stage {
+    /// Returns `true` if the rotation `record` has a value in this stage.
+    pub fn has_value_of(&self, record: &Record) -> bool {
+        self.own.iter().any(|staged| staged.belongs_to(record))
+    }
+}
+
 /// The location of a secret's stage.
 pub(super) struct StagingPath {
     mount: Mount,
@@ -164,7 +171,7 @@ impl StagingPath {
     pub async fn purge<H: Host>(&self, operation: &Operation<'_, H>, record: &Record) {
         // A deletion has no check-and-set, so make sure that no later rotation has staged its value.
         let purged = match self.read(operation, record.of, None).await {
-            Ok(stage) if stage.own.iter().any(|staged| staged.belongs_to(record)) => {
+            Ok(stage) if stage.has_value_of(record) => {
                 if record.is_expired(operation.client.host.now().wall) {
                     return;
                 }
