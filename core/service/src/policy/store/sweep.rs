@@ -19,7 +19,7 @@ const DELETES_PER_WRITE: usize = 2;
 const PAGE_SIZE: usize = 64;
 /// The maximum number of windows listed, oldest first.
 const MAX_WINDOWS: usize = 16;
-/// The maximum delay that a sweep adds to a request.
+/// The maximum delay that a sweep's listing adds to a request, and also its deletions.
 const TIMEOUT: Duration = Duration::from_secs(1);
 const FAILURE_BACKOFF: Duration = Duration::from_secs(30);
 
@@ -42,6 +42,10 @@ impl Plan {
         let is_done = self.paths.is_empty() && self.done.is_some_and(|done| done >= window);
         !is_done && clock >= self.paused_until
     }
+
+    fn take_paths(&mut self) -> Vec<String> {
+        self.paths.split_off(self.paths.len().saturating_sub(DELETES_PER_WRITE))
+    }
 }
 
 impl Sweeper {
@@ -51,7 +55,7 @@ impl Sweeper {
         if !self.plan(folder, |plan| plan.is_due(now, host.now().monotonic)) {
             return;
         }
-        let work = async {
+        let find = async {
             if self.plan(folder, |plan| plan.paths.is_empty()) {
                 let found = find_expired(client, mount, root, now).await?;
                 self.plan(folder, |plan| {
@@ -59,13 +63,12 @@ impl Sweeper {
                     plan.paths.extend(found);
                 });
             }
-            // Don't leave the deletions to the next write: a WASI instance serves only one request.
-            let paths =
-                self.plan(folder, |plan| plan.paths.split_off(plan.paths.len().saturating_sub(DELETES_PER_WRITE)));
-            delete(client, mount, &paths).await
+            Ok(())
         };
+        // Don't leave the deletions to the next write: a WASI instance may serve only one request.
+        let purge = async { delete(client, mount, &self.plan(folder, Plan::take_paths)).await };
         // After an error or timeout, back off and leave the work to other processes.
-        if !matches!(within(host, TIMEOUT, work).await, Some(Ok(()))) {
+        if !(succeeds_in_time(host, find).await && succeeds_in_time(host, purge).await) {
             self.plan(folder, |plan| plan.paused_until = host.now().monotonic.saturating_add(FAILURE_BACKOFF));
         }
     }
@@ -78,6 +81,10 @@ impl Sweeper {
         // Ignore poisoning: the queued paths are still valid after a panic.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+async fn succeeds_in_time(host: &impl Host, work: impl Future<Output = Result<()>>) -> bool {
+    matches!(within(host, TIMEOUT, work).await, Some(Ok(())))
 }
 
 async fn delete<H: Host>(client: &Client<H>, mount: &str, paths: &[String]) -> Result<()> {
