@@ -5,3 +5,5 @@ export { default } from "./worker.js";
 const unlimited = globalThis.fetch;
 globalThis.fetch = (request) =>
   request.url.endsWith("/over-the-limit") ? Promise.reject(new Error("Too many subrequests.")) : unlimited(request);
+
+globalThis.deadBinding = { fetch: () => Promise.reject(new Error("Network connection lost.")) };

@@ -3,10 +3,11 @@
 import http.client
 import json
 import os
+import select
 import socket
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from urllib.parse import quote, urlsplit
 
@@ -86,8 +87,9 @@ def test_fetcher_reaches_a_server_with_a_private_ca(tmp_path: Path) -> None:
 
 
 def test_example_limits_hosts_and_bodies_and_streams_events(openbao: str) -> None:
-    with example(settings(openbao)) as (address, _):
+    with example(settings(openbao, SECRETS_ENFORCE_SCOPE="true")) as (address, log):
         assert b"HOST_NOT_LOCAL" in call(address, "GET", VALUE, Host="public.example")[1]
+        assert "SECRETS_ENFORCE_SCOPE " in log.read_text()
         assert call(address, "HEAD", "/healthz") == (200, b"")
         assert call(address, "GET", "/other")[0] == 404
         assert call(address, "POST", "/api/secrets/rotate", iter([b" " * MIB, b" " * MIB, b" "]))[0] == 413
@@ -102,18 +104,18 @@ def test_example_limits_hosts_and_bodies_and_streams_events(openbao: str) -> Non
 def test_stalled_uploads_block_only_large_bodies_until_they_end(openbao: str) -> None:
     large = ROTATION + b" " * MIB
     head = f"POST /api/secrets/rotate HTTP/1.1\r\nHost: localhost\r\nContent-Length: {2 * MIB}\r\n\r\n".encode()
-
-    def wait_for_status(address: str, status: int) -> None:
+    with example(settings(openbao)) as (address, _):
+        with ExitStack() as stack:
+            # The budget has room for 16 of them.
+            port = urlsplit(f"//{address}").port
+            uploads = [stack.enter_context(socket.create_connection(("127.0.0.1", port), 60)) for _ in range(17)]
+            for upload in uploads:
+                with suppress(ConnectionError):
+                    upload.sendall(head + b" " * MIB)
+            [rejected], _, _ = select.select(uploads, [], [], 25)
+            assert rejected.recv(12) == b"HTTP/1.1 503"
+            assert call(address, "POST", "/api/secrets/rotate", ROTATION)[0] == 200
         deadline = time.monotonic() + 20
-        while call(address, "POST", "/api/secrets/rotate", large)[0] != status:
+        while call(address, "POST", "/api/secrets/rotate", large)[0] != 200:
             assert time.monotonic() < deadline
             time.sleep(0.1)
-
-    with example(settings(openbao)) as (address, _):
-        with ExitStack() as uploads:
-            for _ in range(16):
-                upload = uploads.enter_context(socket.create_connection(("127.0.0.1", urlsplit(f"//{address}").port), 60))
-                upload.sendall(head + b" " * MIB)
-            wait_for_status(address, 503)
-            assert call(address, "POST", "/api/secrets/rotate", ROTATION)[0] == 200
-        wait_for_status(address, 200)

@@ -113,18 +113,18 @@ def _python_path() -> dict[str, str]:
 
 
 def _test(part: Part, runtimes: dict[str, str], folder: Path, *arguments: str | Path) -> None:
+    example = ["node", str(folder / "start.mjs"), str(folder / SERVICE / "worker.js")]
+    common = {"EDGE_RUNTIMES": json.dumps(runtimes), "EDGE_EXAMPLE": json.dumps(example)}
     with servers.real_server() as openbao:
-        env = {
-            "EDGE_RUNTIMES": json.dumps(runtimes),
+        env = common | {
             "EDGE_OPENBAO": openbao,
-            "EDGE_EXAMPLE": json.dumps(["node", str(folder / "start.mjs"), str(folder / SERVICE / "worker.js")]),
             "EDGE_FLOW_SERVER": str(built.program("flow-server")),
             "EDGE_SECRETS_API": str(built.program("secrets-api")),
         }
         command = [sys.executable, "-B", "-m", "pytest", "-q", "-rfEP", "-p", "no:cacheprovider", FOLDER, *arguments]
         part.pytest("tests/edge", command, timeout=built.LIMIT, env=env | _python_path())
     decisions = part_tenants.FOLDER / "test_edge.py"
-    part_tenants.run(part, "the table of decisions", [decisions], {"EDGE_RUNTIMES": json.dumps(runtimes)})
+    part_tenants.run(part, "the table of decisions", [decisions], common)
 
 
 def _check_release(part: Part, name: str, target: str, folder: Path) -> Path:

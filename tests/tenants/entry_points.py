@@ -147,6 +147,25 @@ class EntryPoints(ExitStack):
 
         return run
 
+    def rust_worker(self, env: Env) -> EntryPoint:
+        log = self._folder / str(uuid4())
+        output = self.enter_context(log.open("w"))
+        child = self._start(json.loads(os.environ["EDGE_EXAMPLE"]), env | {"PORT": "0", "PATH": os.environ["PATH"]}, output)
+        # Unlike a kill, this also stops workerd.
+        self.callback(child.wait, LIMIT)
+        self.callback(child.terminate)
+        base = wait_for(lambda: log.read_text().rpartition("\n")[0].partition("listens on ")[2]).split()[0]
+
+        def events() -> list[Json]:
+            return [json.loads(line) for line in log.read_text().split("\n")[:-1] if line.startswith("{")]
+
+        def run(call: Call) -> tuple[object, list[Json]]:
+            known = len(events())
+            response = httpx2.request(**call.request(self._identity, base), timeout=LIMIT, trust_env=False)
+            return summary(response.json()), wait_for(lambda: events()[known:])
+
+        return run
+
     def javascript(self, env: Env) -> EntryPoint:
         if not self._node:
             shutil.copytree(os.environ.get("BAOKIT_NPM", TARGET / "npm"), self._folder / "node_modules" / "baokit")

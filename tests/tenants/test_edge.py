@@ -6,7 +6,7 @@ from uuid import uuid4
 
 import httpx2
 import pytest
-from entry_points import DENIED, LIMIT, PUBLIC_URL, USERS, Call, EntryPoint, EntryPoints, Env, summary
+from entry_points import DENIED, LIMIT, PUBLIC_URL, SECRET, USERS, Call, EntryPoint, EntryPoints, Env, summary
 from identity import IdentityServer, Json
 from test_entry_points import decisions, observe
 
@@ -46,6 +46,8 @@ def test_result_question_and_event_are_those_of_the_binary(
     for runtime in RUNTIMES:
         run = entry_point(runtime, env, identity)
         assert [observe(run, call, identity) for call, _ in table] == expected, runtime
+    example = entry_points.rust_worker(env)
+    assert [observe(example, call, identity) for call, _ in table] == expected
 
 
 @pytest.mark.parametrize("runtime", RUNTIMES)
@@ -83,3 +85,32 @@ def test_worker_variable_of_another_type_does_not_disable_its_check(
 ) -> None:
     env = {**clients["acme"], **checks, "SECRETS_POLICY": []}
     assert start_error("workers", env, identity) == ("INVALID_SETTING", "SECRETS_POLICY")
+
+
+def respond(runtime: str, env: Env, request: Json, **fields: str) -> object:
+    """Returns the result of a request to a new handler."""
+    return summary(send(runtime, {"share": str(uuid4()), "env": env, "request": request, **fields})["body"])
+
+
+@pytest.mark.parametrize("runtime", RUNTIMES)
+def test_own_endpoint_checks_scopes(runtime: str, clients: dict[str, Env], checks: Env, identity: IdentityServer) -> None:
+    for scope, expected in [("secrets.read", "acme"), ("openid", DENIED)]:
+        request = Call(identity.claims("ada", scope=scope)).request(identity) | {"url": f"{PUBLIC_URL}/own"}
+        assert respond(runtime, clients["acme"] | checks, request, read=SECRET) == expected
+
+
+def test_joined_credentials_are_rejected(clients: dict[str, Env], checks: Env, identity: IdentityServer) -> None:
+    request = Call(identity.claims("ada")).request(identity)
+    request["headers"]["Authorization"] += ", Bearer other"
+    assert str(respond("workers", clients["acme"] | checks, request)).startswith("TOKEN_")
+
+
+def test_handler_per_request_allows_no_replay_on_workers(clients: dict[str, Env], checks: Env, identity: IdentityServer) -> None:
+    env = clients["acme"] | checks | {"ANTI_REPLAY_TTL_S": "600"}
+    request = Call(identity.claims("ada", jti=str(uuid4()))).request(identity)
+    assert [respond("workers", env, request) for _ in range(2)] == ["acme", "TOKEN_REPLAYED"]
+
+
+def test_issuer_is_called_through_the_fetcher(clients: dict[str, Env], checks: Env, identity: IdentityServer) -> None:
+    request = Call(identity.claims("ada")).request(identity)
+    assert respond("workers", clients["acme"] | checks, request, fetcher="deadBinding") == "KEYS_UNREACHABLE"

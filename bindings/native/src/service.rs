@@ -43,7 +43,9 @@ pub use errors::with_faults;
 pub use files::FileStrategy;
 #[cfg(target_family = "wasm")]
 pub use handler::{Handler, ResponseBody};
-pub use native::{Enforcer, EnforcerBuilder, variable_names};
+#[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
+pub use native::variable_names;
+pub use native::{Enforcer, EnforcerBuilder};
 #[cfg(not(target_family = "wasm"))]
 pub use queue::AuditQueue;
 #[cfg(not(target_family = "wasm"))]
@@ -69,7 +71,7 @@ pub mod providers {
     pub use baokit_service::providers::*;
 }
 
-/// The Secrets API, backed by an [`Enforcer`] and served by [`crate::axum::router`]. Clones share their state.
+/// The Secrets API, backed by an [`Enforcer`] and served by `baokit::axum::router`. Clones share their state.
 #[derive(Clone)]
 pub struct SecretsApi {
     api: baokit_service::SecretsApi<NativeHost, policy::AnyStore<NativeHost>>,

@@ -6,7 +6,11 @@ use std::error::Error;
 use baokit::service::{Console, Handler, ResponseBody};
 use baokit::{Client, Enforcer};
 use http::Response;
-use worker::{Context, Env, HttpRequest, event};
+use worker::{Context, Env, HttpRequest, console_warn, event};
+
+use crate::Warnings;
+
+static WARNINGS: Warnings = Warnings(|line| console_warn!("{line}"));
 
 thread_local! {
     /// The requests of an isolate share one login, the issuer's keys and the stored permits.
@@ -23,6 +27,7 @@ fn create_handler(env: &Env) -> baokit::Result<Handler> {
 
 #[event(fetch)]
 async fn fetch(request: HttpRequest, env: Env, _: Context) -> Result<Response<ResponseBody>, Box<dyn Error>> {
+    WARNINGS.install();
     let handler = HANDLER.with(|handler| handler.get_or_init(|| create_handler(&env)).clone())?;
     Ok(handler.handle(request).await)
 }

@@ -3,8 +3,8 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use baokit::service::Handler;
 use baokit::service::audit::{Event, Sink, SinkFailed};
+use baokit::service::{Handler, Operation, Outcome};
 use baokit::{Client, Enforcer, Result};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
@@ -30,7 +30,7 @@ impl Sink for Recorder {
 /// Returns the response's body and the audit events, or the error of creating the handler.
 pub async fn serve(job: &Value) -> Value {
     let name = text(job, "share").to_owned();
-    let handler = HANDLERS.with_borrow_mut(|all| all.entry(name).or_insert_with(|| handler(&job["env"])).clone());
+    let handler = HANDLERS.with_borrow_mut(|all| all.entry(name).or_insert_with(|| handler(job)).clone());
     let handler = match handler {
         Ok(handler) => handler,
         Err(error) => return json!({"error": crate::describe(Err(error))}),
@@ -41,16 +41,31 @@ pub async fn serve(job: &Value) -> Value {
         request = request.header(name, value.as_str().unwrap());
     }
     let content = Bytes::from(given["content"].as_str().unwrap_or_default().to_owned());
-    let response = handler.handle(request.body(Full::new(content)).unwrap()).await;
-    let body: Value = serde_json::from_slice(&response.into_body().collect().await.unwrap().to_bytes()).unwrap();
+    let request = request.body(Full::new(content)).unwrap();
+    let body = if let Some(uri) = job["read"].as_str() {
+        match handler.run(&request.into_parts().0, uri, Operation::Read).await {
+            Ok(Outcome::Value(found)) => json!({"value": found.value.expose()}),
+            result => json!({"code": result.err().unwrap().code().as_str()}),
+        }
+    } else {
+        let response = handler.handle(request).await;
+        serde_json::from_slice(&response.into_body().collect().await.unwrap().to_bytes()).unwrap()
+    };
     json!({"body": body, "events": EVENTS.take()})
 }
 
-fn handler(env: &Value) -> Result<Handler> {
+fn handler(job: &Value) -> Result<Handler> {
+    let env = &job["env"];
     #[cfg(target_os = "unknown")]
     let builder = {
-        let env = worker::js_sys::JSON::parse(&env.to_string()).unwrap();
-        Enforcer::builder_from_worker_env(Client::from_worker_env(&env)?, &env)?
+        use worker::js_sys::{JSON, Reflect, global};
+
+        let env = JSON::parse(&env.to_string()).unwrap();
+        let builder = Enforcer::builder_from_worker_env(Client::from_worker_env(&env)?, &env)?;
+        match job["fetcher"].as_str() {
+            Some(name) => builder.fetcher(Reflect::get(&global(), &name.into()).unwrap()),
+            None => builder,
+        }
     };
     #[cfg(target_os = "wasi")]
     let builder = {

@@ -1,16 +1,25 @@
-//! What an enforcer can't do on WebAssembly. It replaces the module `platform` there.
+//! The parts of an enforcer that differ on WebAssembly. It replaces the module `platform` there.
 
 #[cfg(target_os = "unknown")]
 mod workers;
 
 use baokit_core::{Code, Error, Result, SecretValue};
 use baokit_service::Settings;
+use baokit_service::policy::MemoryStore;
 use baokit_service::providers::Providers;
 #[cfg(target_os = "wasi")]
 use baokit_service::{audit::Sink, policy::AnyStore};
 
 #[cfg(target_os = "unknown")]
 pub use self::workers::Console;
+
+/// Returns the store of an enforcer without `SECRETS_STORE`. All enforcers of an instance share their used tokens and
+/// proofs, so that creating one for each request allows no replay.
+pub(super) fn memory_store() -> MemoryStore {
+    thread_local!(static SHARED: MemoryStore = MemoryStore::new());
+
+    SHARED.with(MemoryStore::sharing_replay_records)
+}
 
 /// Rejects the settings of the file-based providers. `has_own_files` is `true` if the application has its own.
 pub(super) fn providers(settings: &Settings, has_own_files: bool) -> Result<Providers> {

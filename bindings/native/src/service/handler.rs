@@ -27,7 +27,7 @@ use crate::host::NativeHost;
 pub type ResponseBody = UnsyncBoxBody<Bytes, Infallible>;
 
 /// Serves the Secrets API with the types of the crate `http`, which `worker` (with its feature `http`), `wstd` and
-/// `wasip3` accept. Clones share their state.
+/// `wasip3` accept. Clones share their state. It isn't `Send`, so keep it in a `thread_local!`.
 ///
 /// It limits request bodies as [`api::Request`] describes. These runtimes hide the peer's address, so it trusts no
 /// proxy. If the application has already authenticated the caller, it can insert a [`Caller`](super::Caller) into the

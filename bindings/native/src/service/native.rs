@@ -13,7 +13,6 @@ use baokit_service::policy::{AnyStore, MemoryStore};
 use baokit_service::providers::Strategy;
 use baokit_service::settings::misspelled;
 use baokit_service::{Caller, Operation, Outcome, Result, Settings, Who};
-use zeroize::Zeroize;
 
 use super::platform;
 use crate::client::Client;
@@ -73,10 +72,11 @@ impl Enforcer {
         Ok(Self::builder_from_lookup(client, Client::variable)?.check_spelling(variable_names(), &[]))
     }
 
-    /// Like [`Enforcer::builder_from_env`], but reads each variable through `lookup`.
+    /// Returns a builder initialized from the variables that `lookup` returns.
     ///
     /// # Errors
-    /// As [`Enforcer::from_env`].
+    /// [`Code::MissingSetting`](crate::Code::MissingSetting) or [`Code::InvalidSetting`](crate::Code::InvalidSetting),
+    /// with the name of the variable.
     pub fn builder_from_lookup(
         client: Client,
         lookup: impl Fn(&str) -> Option<String>,
@@ -92,7 +92,7 @@ impl Enforcer {
             other_clients: Vec::new(),
             settings,
             issuer_and_pdp: ClientSettings::builder(Provider::OpenBao),
-            store: AnyStore::Memory(MemoryStore::new()),
+            store: AnyStore::Memory(platform::memory_store()),
             strategies: Vec::new(),
             sinks: Vec::new(),
             logs_warnings: true,
@@ -168,12 +168,14 @@ impl EnforcerBuilder {
         // Read only the CA bundle variables: all other client settings apply to OpenBao alone.
         let bundle = |key: &str| if CA_BUNDLE_VARIABLES.contains(&key) { lookup(key) } else { None };
         self.issuer_and_pdp = SettingsBuilder::from_lookup(Provider::OpenBao, bundle);
-        self.store = AnyStore::from_lookup(self.client.core(), lookup)?;
+        if let shared @ AnyStore::OpenBao(_) = AnyStore::from_lookup(self.client.core(), lookup)? {
+            self.store = shared;
+        }
         Ok(self)
     }
 
     /// Logs a warning for each name in `variables` that looks like a typo of a baokit setting or of a name in
-    /// `host_settings`. [`Enforcer::builder_from_env`] does this for the process's environment.
+    /// `host_settings`. `Enforcer::builder_from_env` does this for the process's environment.
     #[must_use]
     pub fn check_spelling(self, variables: impl IntoIterator<Item = impl AsRef<str>>, host_settings: &[&str]) -> Self {
         log(misspelled(variables, host_settings));
@@ -320,7 +322,10 @@ impl EnforcerBuilder {
 
 /// Returns the names of the process's environment variables.
 #[must_use]
+#[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
 pub fn variable_names() -> Vec<String> {
+    use zeroize::Zeroize;
+
     let names = std::env::vars_os().map(|(name, value)| {
         // Zeroize the copy that `vars_os` makes of each value, which may be a credential.
         value.into_encoded_bytes().zeroize();

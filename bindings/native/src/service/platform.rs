@@ -1,13 +1,19 @@
-//! The parts of an enforcer that come from files. On WebAssembly, the module `edge` replaces this one.
+//! The parts of an enforcer that depend on the platform. On WebAssembly, the module `edge` replaces this one.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use baokit_core::SecretValue;
 use baokit_service::Settings;
+use baokit_service::policy::MemoryStore;
 use baokit_service::providers::Providers;
 
 use super::yaml;
+
+/// Returns the store of an enforcer without `SECRETS_STORE`.
+pub(super) fn memory_store() -> MemoryStore {
+    MemoryStore::new()
+}
 
 /// Builds the configured providers. `has_own_files` is `true` if the application replaces the file provider.
 #[cfg_attr(unix, expect(unused_variables, reason = "the application's provider only has to exist elsewhere"))]

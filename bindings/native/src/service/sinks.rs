@@ -11,7 +11,7 @@ use tracing::Level;
 /// An audit sink that writes each event as one line of JSON. Each line is a single write, so several processes can
 /// append to the same file without interleaving.
 ///
-/// Requests block on the write unless the sink is wrapped in an [`AuditQueue`](super::AuditQueue). A line that fails to
+/// Requests block on the write unless the sink is wrapped in an `AuditQueue`. A line that fails to
 /// be written is dropped and counted, and can't corrupt the next one. Clones share the writer.
 ///
 /// ```
