@@ -34,7 +34,7 @@ pub(crate) fn find() -> Result<PathBuf> {
 /// A marker appended to the configuration until HAProxy is known to have loaded it.
 const NOT_LOADED: &str = "# Not loaded yet.\n";
 
-/// Ensures that HAProxy serves all nodes. Returns the action taken, if any.
+/// Ensures that HAProxy, if the cluster has one, serves all nodes. Returns the action taken, if any.
 pub(crate) async fn ensure(cluster: &Cluster) -> Result<Option<&'static str>> {
     apply_config(cluster, &config::balancer(cluster.folder(), cluster.state())).await
 }
@@ -47,6 +47,9 @@ pub(crate) async fn leave_out(cluster: &Cluster, id: NodeId) -> Result<()> {
 }
 
 async fn apply_config(cluster: &Cluster, text: &str) -> Result<Option<&'static str>> {
+    if cluster.state().no_balancer {
+        return Ok(None);
+    }
     let service = cluster.balancer();
     let config = cluster.folder().balancer_config();
     let mut done = match service.find().state() {

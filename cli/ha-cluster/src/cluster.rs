@@ -42,7 +42,7 @@ pub struct Cluster {
 /// How a client connects to the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reach {
-    /// Through the load balancer, as in production.
+    /// Through the load balancer, as in production. A cluster without one gives the nodes instead.
     Balancer,
     /// Directly to the nodes.
     Nodes,
@@ -189,8 +189,8 @@ impl Cluster {
     pub fn environment(&self, reach: Reach) -> Result<Environment> {
         let credentials = self.credentials()?;
         let url = match reach {
-            Reach::Balancer => self.balancer_url(),
-            Reach::Nodes => self.urls().join(","),
+            Reach::Balancer if !self.state.no_balancer => self.balancer_url(),
+            Reach::Balancer | Reach::Nodes => self.urls().join(","),
         };
         Ok(Environment::new([
             ("OPENBAO_URL", url),

@@ -62,6 +62,9 @@ enum Command {
         /// The load balancer's port; node N uses this port + 10*N and the next one [default: free ports]
         #[arg(long)]
         port_base: Option<u16>,
+        /// Create the cluster without HAProxy; clients get the nodes' addresses
+        #[arg(long)]
+        no_balancer: bool,
     },
     /// Show the status of the nodes and the load balancer; exits with 0 only if the cluster is healthy
     Status {
@@ -159,9 +162,9 @@ async fn run(location: &Location, command: Command) -> Result<ExitCode> {
     let folder = location.folder()?;
     let open = || Cluster::open(&folder);
     match command {
-        Command::Up { nodes, version, port_base } => {
+        Command::Up { nodes, version, port_base, no_balancer } => {
             let nodes = nodes.and_then(|nodes| nodes.parse().ok());
-            let options = Options { name: location.name_of_cluster(), nodes, version, port_base };
+            let options = Options { name: location.name_of_cluster(), nodes, version, port_base, no_balancer };
             let cluster = Cluster::up(&folder, &options, &print_step).await?;
             print(&cluster.environment(Reach::Balancer)?.to_shell())?;
         }

@@ -22,6 +22,9 @@ pub(crate) struct State {
     pub name: String,
     /// HAProxy's port.
     pub balancer_port: u16,
+    /// Whether the cluster runs without HAProxy. `balancer_port` is then only the base of the nodes' ports.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub no_balancer: bool,
     /// The nodes, sorted by ID.
     pub nodes: Vec<Node>,
     /// The cluster ID assigned by OpenBao, once initialised.
@@ -67,7 +70,7 @@ impl State {
             program: program.clone(),
         };
         let nodes = ports.nodes().map(node).collect();
-        Self { format: FORMAT, name, balancer_port: ports.base(), nodes, cluster_id: None }
+        Self { format: FORMAT, name, balancer_port: ports.base(), no_balancer: false, nodes, cluster_id: None }
     }
 
     /// Parses the output of [`State::to_text`] or an earlier format. The error is a short reason.
@@ -121,7 +124,7 @@ impl State {
     /// Returns all ports of the cluster.
     pub(crate) fn ports(&self) -> impl Iterator<Item = u16> {
         let nodes = self.nodes.iter().flat_map(|node| [node.port, node.cluster_port]);
-        std::iter::once(self.balancer_port).chain(nodes)
+        (!self.no_balancer).then_some(self.balancer_port).into_iter().chain(nodes)
     }
 
     pub(crate) fn node_ids(&self) -> impl Iterator<Item = NodeId> {

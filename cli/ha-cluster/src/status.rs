@@ -32,8 +32,8 @@ pub struct Status {
     pub folder: String,
     /// The nodes, sorted by ID.
     pub nodes: Vec<NodeStatus>,
-    /// The load balancer.
-    pub balancer: BalancerStatus,
+    /// The load balancer, or `None` if the cluster was created without one.
+    pub balancer: Option<BalancerStatus>,
     /// The problems found. Empty if the cluster is healthy.
     pub problems: Vec<String>,
 }
@@ -98,17 +98,19 @@ pub(crate) async fn look(cluster: &Cluster) -> Result<Status> {
         }
     }
     let process = cluster.balancer().find().state();
-    let balancer = BalancerStatus { url: cluster.balancer_url(), process, serves };
-    let mut problems = problems(&nodes, &balancer, &leader);
-    problems.extend(conflicts(cluster, &nodes, &balancer)?);
+    let has_balancer = !cluster.state().no_balancer;
+    let balancer = has_balancer.then(|| BalancerStatus { url: cluster.balancer_url(), process, serves });
+    let mut problems = problems(&nodes, &leader);
+    problems.extend(balancer.as_ref().and_then(BalancerStatus::problem));
+    problems.extend(conflicts(cluster, &nodes, balancer.as_ref())?);
     let (name, folder) = (cluster.name().to_owned(), cluster.path().display().to_string());
     Ok(Status { name, folder, nodes, balancer, problems })
 }
 
 /// Reports foreign processes on the ports of a service that is down, and processes whose folder was moved.
-fn conflicts(cluster: &Cluster, nodes: &[NodeStatus], balancer: &BalancerStatus) -> Result<Vec<String>> {
+fn conflicts(cluster: &Cluster, nodes: &[NodeStatus], balancer: Option<&BalancerStatus>) -> Result<Vec<String>> {
     let (mut free, mut services) = (Vec::new(), vec![cluster.balancer()]);
-    if balancer.process == ProcessState::Down {
+    if balancer.is_some_and(|balancer| balancer.process == ProcessState::Down) {
         free.push(cluster.state().balancer_port);
     }
     for node in nodes {
@@ -133,7 +135,8 @@ fn conflicts(cluster: &Cluster, nodes: &[NodeStatus], balancer: &BalancerStatus)
 async fn query_nodes(cluster: &Cluster, nodes: &[NodeStatus]) -> (BTreeMap<NodeId, Health>, bool) {
     let mut requests = JoinSet::new();
     let running = nodes.iter().filter(|node| node.process == ProcessState::Running);
-    let addresses = running.map(|node| (Some(node.id), node.url.clone())).chain([(None, cluster.balancer_url())]);
+    let balancer = (!cluster.state().no_balancer).then(|| (None, cluster.balancer_url()));
+    let addresses = running.map(|node| (Some(node.id), node.url.clone())).chain(balancer);
     for (id, url) in addresses {
         // Without certificates, no probe is possible, and every row shows as not responding.
         let Ok(client) = cluster.probe([url]) else { continue };
@@ -187,7 +190,7 @@ pub(crate) async fn members(
     Ok(sys.raft().configuration().await?.servers)
 }
 
-fn problems(nodes: &[NodeStatus], balancer: &BalancerStatus, leader: &Result<LeaderView, String>) -> Vec<String> {
+fn problems(nodes: &[NodeStatus], leader: &Result<LeaderView, String>) -> Vec<String> {
     let mut problems: Vec<String> = nodes.iter().filter_map(NodeStatus::problem).collect();
     match nodes.iter().filter(|node| node.leader == Some(true)).count() {
         0 => problems.push("no node leads".to_owned()),
@@ -213,11 +216,6 @@ fn problems(nodes: &[NodeStatus], balancer: &BalancerStatus, leader: &Result<Lea
                 problems.push("autopilot does not call the cluster healthy".to_owned());
             }
         }
-    }
-    match balancer.process {
-        ProcessState::Running if balancer.serves => {}
-        ProcessState::Running => problems.push("no node responds through haproxy".to_owned()),
-        state => problems.push(format!("haproxy is {}", state.as_str())),
     }
     problems
 }
@@ -254,6 +252,14 @@ impl NodeStatus {
 }
 
 impl BalancerStatus {
+    fn problem(&self) -> Option<String> {
+        match self.process {
+            ProcessState::Running if self.serves => None,
+            ProcessState::Running => Some("no node responds through haproxy".to_owned()),
+            state => Some(format!("haproxy is {}", state.as_str())),
+        }
+    }
+
     fn row(&self) -> [String; 7] {
         let serves = if self.serves { "serves" } else { "-" };
         let none = || "-".to_owned();
@@ -297,8 +303,9 @@ impl Status {
 impl fmt::Display for Status {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let head = ["NODE", "PROCESS", "SEAL", "ROLE", "VOTER", "VERSION", "URL"].map(str::to_owned);
-        let rows: Vec<[String; 7]> =
-            [head].into_iter().chain(self.nodes.iter().map(NodeStatus::row)).chain([self.balancer.row()]).collect();
+        let mut rows = vec![head];
+        rows.extend(self.nodes.iter().map(NodeStatus::row));
+        rows.extend(self.balancer.as_ref().map(BalancerStatus::row));
         writeln!(f, "cluster {} in {}", self.name, self.folder)?;
         for row in &rows {
             let cells = row.iter().enumerate().map(|(column, cell)| {

@@ -34,6 +34,8 @@ pub struct Options {
     pub version: Option<String>,
     /// The load balancer's port. Node N uses `port_base + 10 * N` and the next port. Defaults to free ports.
     pub port_base: Option<u16>,
+    /// Creates the cluster without HAProxy, for use with another load balancer or none.
+    pub no_balancer: bool,
 }
 
 /// The outcome of a step.
@@ -152,6 +154,9 @@ impl Options {
         if self.port_base.is_some_and(|wanted| wanted != state.balancer_port) {
             return differs(format!("uses port base {}", state.balancer_port), "a cluster keeps its ports");
         }
+        if self.no_balancer && !state.no_balancer {
+            return differs("has a load balancer".to_owned(), "a cluster keeps its load balancer");
+        }
         if self.name.as_ref().is_some_and(|wanted| *wanted != state.name) {
             return differs(format!("is called {}", state.name), "a cluster keeps its name");
         }
@@ -166,12 +171,14 @@ async fn create(
     progress: &(dyn Fn(&Step<'_>) + Send + Sync),
 ) -> Result<(State, Option<TcpListener>)> {
     let found = server::find(options.version.as_deref(), None).await?;
-    balancer::find()?;
+    if !options.no_balancer {
+        balancer::find()?;
+    }
     let nodes = options.nodes.unwrap_or(DEFAULT_NODES);
     let (ports, reserved) = match options.port_base {
         Some(base) => {
             let ports = Ports::at(base, nodes)?;
-            for (port, owner) in ports.all() {
+            for (port, owner) in ports.all().filter(|(port, _)| !options.no_balancer || *port != base) {
                 ports::check(port, &owner).await?;
             }
             (ports, None)
@@ -184,7 +191,8 @@ async fn create(
     let name = options.name.clone().unwrap_or_else(|| "default".to_owned());
     let text = format!("OpenBao {} from {}", found.version, found.program.display());
     progress(&Step::new("server", text, true));
-    let state = State::new(name, found.version, found.program, ports);
+    let mut state = State::new(name, found.version, found.program, ports);
+    state.no_balancer = options.no_balancer;
     folder.save(&state)?;
     Ok((state, reserved))
 }
@@ -286,6 +294,10 @@ impl Up<'_> {
             if self.cluster.process_state(node.id)? == ProcessState::Down {
                 node.check_ports().await?;
             }
+        }
+        if state.no_balancer {
+            self.report("ports", format!("the node ports follow {}", state.balancer_port), false);
+            return Ok(());
         }
         if self.cluster.balancer().find().state() == ProcessState::Down {
             balancer::find()?;
@@ -455,6 +467,9 @@ impl Up<'_> {
     }
 
     async fn balance(&self) -> Result<()> {
+        if self.cluster.state().no_balancer {
+            return Ok(());
+        }
         let done = balancer::ensure(&self.cluster).await?;
         let text = format!("HAProxy serves on {}", self.cluster.balancer_url());
         match done {
