@@ -44,6 +44,7 @@ import part_sizes
 import part_slow
 import part_spring
 import part_swift
+import part_system
 import part_tenants
 import part_uniffi
 import part_vault
@@ -173,6 +174,10 @@ NIGHTLY = {
     "hydra": Suite(part_api.hydra, "servers", "Go curl", API + "tests/service/identity"),
     "opa": Suite(part_service.opa, "servers", "OpenBao Go curl", API + "tests/service/pdp"),
     "proxies": Suite(part_deploy.proxies, "servers", "OpenBao HAProxy Go", CLUSTER + "tests/deployment/proxies"),
+    "system": Suite(
+        part_system.system, "system", "Linux OpenBao HAProxy Node conda",
+        CLUSTER + PYTHON + JS + "examples/crudservice examples/system tests/service/identity",
+    ),
     "kubernetes": Suite(
         part_kubernetes.kubernetes, "kubernetes", "Linux x86-64 OpenBao conda bubblewrap curl jq openssl",
         API + PYTHON + "docs/kubernetes.md examples/crudservice examples/deploy tests/deployment/kubernetes",
