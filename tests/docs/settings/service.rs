@@ -24,7 +24,7 @@ const ENFORCED: &[Row] = &[
     (
         "ENVIRONMENT",
         Words("`dev`"),
-        "The kind of deployment. Any value except `dev` and `test` disables `yaml://`, and requires `TENANT_SALT` and at least one of `SECRETS_API_REQUIRE_AUTH`, `SECRETS_ENFORCE_SCOPES` and `ENABLE_AUTHORIZATION`",
+        "The kind of deployment. Any value except `dev` and `test` disables `yaml://`, and requires `TENANT_SALT` and at least one of `SECRETS_ENFORCE_SCOPES`, `SECRETS_POLICY` and `ENABLE_AUTHORIZATION`. `secrets-api` then also requires `SECRETS_API_REQUIRE_AUTH`",
     ),
 ];
 
