@@ -1,6 +1,7 @@
 """Draws the benchmark's charts as SVG."""
 
 import math
+from collections.abc import Callable
 from statistics import mean
 from typing import Any
 
@@ -13,13 +14,13 @@ FAILOVER_COLUMNS = {
 }
 _STYLE = (
     "text{font:13px sans-serif;fill:#1f2328}.head{font-weight:bold}.small{font-size:11px}line{stroke:#6e7781}"
-    ".faster{fill:#2f81f7}.slower,.error{fill:#e16f24}.wait{fill:#8c959f}@media(prefers-color-scheme:dark){text{fill:#e6edf3}}"
+    ".faster{fill:#2f81f7}.slower,.error{fill:#e16f24}.wait,.equal{fill:#8c959f}@media(prefers-color-scheme:dark){text{fill:#e6edf3}}"
 )
 _ROW = 21
 
 
-def ratios(languages: dict[str, dict[str, dict[str, float]]]) -> str:
-    """Returns a chart with a row per peer and a column per workload."""
+def ratios(languages: dict[str, dict[str, dict[str, float]]], is_noise: Callable[[str, float], bool]) -> str:
+    """Returns a chart with a row per peer and a column per workload. `is_noise` takes a language and a ratio."""
     left, column = 180, 165
     shapes, y = [], 16
     for language, columns in languages.items():
@@ -29,7 +30,9 @@ def ratios(languages: dict[str, dict[str, dict[str, float]]]) -> str:
         for at, (title, cells) in enumerate(columns.items()):
             x = left + column * at + column // 2
             shapes.append(f'<text x="{x}" y="{y}" text-anchor="middle" class="small">{title}</text>')
-            shapes += [_ratio_bar(x, y + _ROW * row, cells[peer]) for row, peer in enumerate(peers, 1) if peer in cells]
+            for row, peer in enumerate(peers, 1):
+                if peer in cells:
+                    shapes.append(_ratio_bar(x, y + _ROW * row, cells[peer], is_noise=is_noise(language, cells[peer])))
             shapes.append(f'<line x1="{x}" y1="{y + 6}" x2="{x}" y2="{y + _ROW * len(peers) + 5}"/>')
         y += _ROW * len(peers) + 36
     return _svg(left + 5 * column, y - 24, shapes)
@@ -62,16 +65,20 @@ def failover(figures: dict[str, Any]) -> str:
                 shapes.append(f'<text x="{x + column // 2}" y="{y}" text-anchor="middle">{label}</text>')
         y += 25
     reads, writes = (round(mean(cell[kind] for cell in cells), -1) for kind in ("reads", "writes"))
-    notes = ("Three OpenBao nodes behind HAProxy.", f"Each client made about {reads:.0f} reads and {writes:.0f} writes.")
+    notes = (
+        "Three OpenBao nodes with performance_multiplier = 1, behind HAProxy.",
+        f"Each client made about {reads:.0f} reads and {writes:.0f} writes.",
+    )
     shapes += [f'<text x="0" y="{y + 15 * row}" class="small">{note}</text>' for row, note in enumerate(notes)]
     return _svg(left + len(FAILOVER_COLUMNS) * column, y + 20, shapes)
 
 
-def _ratio_bar(x: int, y: int, ratio: float) -> str:
+def _ratio_bar(x: int, y: int, ratio: float, *, is_noise: bool) -> str:
     """Draws a bar from `x` on a logarithmic scale, with the ratio on the other side."""
     width = min(round(abs(math.log2(ratio)) * 26), 78)
     start, kind, label, anchor = (x, "slower", x - 5, "end") if ratio > 1 else (x - width, "faster", x + 5, "start")
-    return f'{_bar(start, y, width, kind)}<text x="{label}" y="{y}" text-anchor="{anchor}">{ratio:.2f}</text>'
+    bar = _bar(start, y, width, "equal" if is_noise else kind)
+    return f'{bar}<text x="{label}" y="{y}" text-anchor="{anchor}">{ratio:.2f}</text>'
 
 
 def _bar(x: int, baseline: int, width: int, kind: str) -> str:

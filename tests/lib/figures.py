@@ -23,6 +23,8 @@ HEADLINE_PEERS = [
     ("Kotlin", "Spring Vault"),
     ("Kotlin", "vault-java-driver"),
 ]
+# How much a ratio varies between runs, by the language of a group. A smaller difference from 1 isn't a result.
+NOISE = {"Rust": 0.15, "Python": 0.15, "JavaScript": 0.4, "Kotlin": 0.4, "Secrets API": 0.15}
 UNPLOTTED = ["one write at a time", "`read_many` of 30"]
 SERVICE = "Secrets API"
 # The workloads that exist only to check how the cost grows.
@@ -77,6 +79,7 @@ def files() -> Iterator[tuple[str, str]]:
     blocks = {
         "headline": _headline(figures),
         "machine": f"Machine: {figures['machine']}.",
+        "noise": _noise(),
         "times": _times(groups),
         "start": _start_requests(groups),
         "service": _service(groups[SERVICE]["workloads"]),
@@ -86,7 +89,7 @@ def files() -> Iterator[tuple[str, str]]:
         "instructions": _instructions(baseline),
         "module": _module(figures),
     }
-    yield "docs/performance.svg", charts.ratios({language: _plotted(group) for language, group in groups.items()})
+    yield "docs/performance.svg", charts.ratios({language: _plotted(group) for language, group in groups.items()}, _is_noise)
     # The parts are published one by one, so these may be missing.
     if "failover" in figures:
         blocks["failover"] = failover_table(figures["failover"])
@@ -208,12 +211,27 @@ def _peer_ratios(cells: dict[str, Any]) -> dict[str, float]:
     return {client: cell["ratio"] for client, cell in cells.items() if "ratio" in cell and not client.startswith("baokit")}
 
 
+def _is_noise(group: str, ratio: float) -> bool:
+    """Returns `True` if the ratio is too close to 1 to say which client is faster."""
+    noise = next(limit for language, limit in NOISE.items() if group.startswith(language))
+    return round(abs(ratio - 1), 2) <= noise
+
+
+def _noise() -> str:
+    languages: dict[float, list[str]] = {}
+    for language, limit in NOISE.items():
+        if language != SERVICE:
+            languages.setdefault(limit, []).append(language)
+    limits = ", and ".join(f"up to {limit * 100:.0f} % for {' and '.join(names)}" for limit, names in languages.items())
+    return f"On a shared virtual machine, ratios vary between runs by {limits}. Clients that differ by less are about equal."
+
+
 def _faster_peers(groups: dict[str, Any]) -> str:
     slower: dict[str, list[str]] = {}
     for language, group in groups.items():
         for title, cells in group["workloads"].items():
             for peer, ratio in _peer_ratios(cells).items():
-                if round(ratio, 2) > 1:
+                if ratio > 1 and not _is_noise(language, ratio):
                     slower.setdefault(f"{peer} ({language})", []).append(f"{title} ({ratio:.2f})")
     return "\n".join(f"- **{peer}**: {'; '.join(titles)}." for peer, titles in slower.items()) or "No peer is faster."
 
@@ -235,7 +253,8 @@ def _module(figures: dict[str, Any]) -> str:
 def _headline(figures: dict[str, Any]) -> str:
     def row(language: str, peer: str) -> list[str]:
         workloads = figures["groups"][language]["workloads"]
-        return [language, peer, *(f"{workloads[title][peer]['ratio']:.2f}" for title in HEADLINE)]
+        ratios = (workloads[title][peer]["ratio"] for title in HEADLINE)
+        return [language, peer, *("about equal" if _is_noise(language, ratio) else f"{ratio:.2f}" for ratio in ratios)]
 
     table = _table([("baokit in", "compared with", *HEADLINE), *(row(*it) for it in HEADLINE_PEERS)])
     return f"{table}\n\n{_module(figures)} [Performance](docs/performance.md) has more figures, and the method."
