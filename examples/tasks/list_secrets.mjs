@@ -12,6 +12,13 @@ console.log((await client.list("openbao+kv2://secret/app/")).names); // prints [
 // List its subfolders too.
 console.log((await client.kv2("secret").scan("app/")).names); // prints [ 'api', 'db/main' ]
 
+// Read a listed name by its path: in a URI, "db#2" would be the key "2" of "db".
+const kv = client.kv2("secret");
+await kv.write("odd/db#2", { user: "app" });
+for (const name of (await kv.list("odd/")).names) {
+  console.log(name, (await kv.read(`odd/${name}`)).version); // prints db#2 1
+}
+
 // Search by name.
 for (const uri of (await client.search("openbao+kv2://secret/", "main")).uris) {
   console.log(uri); // prints openbao+kv2://secret/app/db/main

@@ -12,6 +12,12 @@ with Client.from_env(allowed_mounts=["secret"]) as client:
     # List its subfolders too.
     print(list(client.kv2("secret").scan("app/")))  # prints ['api', 'db/main']
 
+    # Read a listed name by its path: in a URI, "db#2" would be the key "2" of "db".
+    kv = client.kv2("secret")
+    kv.write("odd/db#2", {"user": "app"})
+    for name in kv.list("odd/"):
+        print(name, kv.read("odd/" + name).version)  # prints db#2 1
+
     # Search by name.
     for uri in client.search("openbao+kv2://secret/", "main").uris:
         print(uri)  # prints openbao+kv2://secret/app/db/main

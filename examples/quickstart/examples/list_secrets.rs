@@ -1,6 +1,7 @@
 //! Lists, searches and moves secrets.
 
 use baokit::Client;
+use serde_json::json;
 
 #[tokio::main]
 async fn main() -> baokit::Result<()> {
@@ -13,6 +14,13 @@ async fn main() -> baokit::Result<()> {
 
     // List its subfolders too.
     println!("{:?}", client.kv2("secret").scan("app/").await?.keys); // prints ["api", "db/main"]
+
+    // Read a listed name by its path: in a URI, "db#2" would be the key "2" of "db".
+    let kv = client.kv2("secret");
+    kv.write("odd/db#2", json!({"user": "app"})).await?;
+    for name in kv.list("odd/")?.all().await? {
+        println!("{name} {}", kv.read(format!("odd/{name}")).await?.version()); // prints db#2 1
+    }
 
     // Search by name.
     for uri in client.search("openbao+kv2://secret/", "main").await?.uris {

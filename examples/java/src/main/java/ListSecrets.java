@@ -1,6 +1,8 @@
+import java.util.Map;
 import org.baokit.BaokitException;
 import org.baokit.BlockingClient;
 import org.baokit.Client;
+import org.baokit.Secret;
 
 /** Lists, searches and moves secrets. */
 public final class ListSecrets {
@@ -15,6 +17,15 @@ public final class ListSecrets {
 
       // List its subfolders too.
       System.out.println(client.kv2("secret").scan("app/").getNames()); // prints [api, db/main]
+
+      // Read a listed name by its path: in a URI, "db#2" would be the key "2" of "db".
+      var kv = client.kv2("secret");
+      kv.write("odd/db#2", Map.of("user", "app"));
+      for (String name : kv.list("odd/").getNames()) {
+        try (Secret secret = kv.read("odd/" + name)) {
+          System.out.println(name + " " + secret.getVersion()); // prints db#2 1
+        }
+      }
 
       // Search by name.
       for (String uri : client.search("openbao+kv2://secret/", "main").getUris()) {
