@@ -2,6 +2,7 @@
 
 import hashlib
 import os
+import platform
 import re
 import shutil
 import subprocess
@@ -17,6 +18,10 @@ PYTHON_MODULE = TARGET / "debug" / ("lib_baokit.dylib" if sys.platform == "darwi
 NPM_PACKAGE = TARGET / "system" / "npm"
 PYTHON_PACKAGES = TARGET / "system" / "python"
 ISSUER_PACKAGES = TARGET / "system" / "issuer" / "node_modules"
+PDP_PACKAGES = TARGET / "system" / "pdp" / "node_modules"
+CERBOS = PDP_PACKAGES / "@cerbos" / "cerbos-linux-x64" / "cerbos-linux-x64"
+# The lock file pins Cerbos only for this platform.
+HAS_PDP = (platform.system(), platform.machine()) == ("Linux", "x86_64")
 NODE_TOOLS = ROOT / "wasm" / "node_modules"
 OPENBAO = ROOT / "tests" / "openbao" / ".servers" / "2.7.2" / "bao"
 
@@ -69,9 +74,11 @@ def build() -> None:
     _update("FastAPI and uvicorn", PYTHON_PACKAGES, [pins], install)
 
     npm = ["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--no-update-notifier", "--loglevel=error", "--prefix"]
-    issuer = ROOT / "tests" / "service" / "identity" / "oidc-provider"
-    shutil.copytree(issuer, ISSUER_PACKAGES.parent, dirs_exist_ok=True)
-    _update("oidc-provider", ISSUER_PACKAGES, [issuer], [*npm, ISSUER_PACKAGES.parent])
+    servers = {"identity/oidc-provider": ISSUER_PACKAGES} | ({"pdp/cerbos": PDP_PACKAGES} if HAS_PDP else {})
+    for name, packages_folder in servers.items():
+        project = ROOT / "tests" / "service" / name
+        shutil.copytree(project, packages_folder.parent, dirs_exist_ok=True)
+        _update(project.name, packages_folder, [project], [*npm, packages_folder.parent])
     _update("workerd and the bundlers", NODE_TOOLS, [ROOT / "wasm" / "package-lock.json"], [*npm, ROOT / "wasm"])
 
     # One unoptimised build compiles the shared dependencies once. `pip install ./python` would compile them again.

@@ -1,4 +1,4 @@
-"""Starts the cluster, the load balancer, the OIDC issuer, CRUDService and the Worker."""
+"""Starts the cluster, the load balancer, the OIDC issuer, the PDP, CRUDService and the Worker."""
 
 import json
 import re
@@ -119,6 +119,9 @@ def start(supervisor: Supervisor, uses_traefik: bool) -> System:
         "SECRETS_AUDIENCE": "crud.secrets",
         "OIDC_ISSUER": issuer.url,
     }
+    if build.HAS_PDP:
+        settings |= {"ENABLE_AUTHORIZATION": "true", "PDP_URL": _start_pdp(supervisor, cluster.http)}
+    _report("PDP", settings.get("PDP_URL", "none, because Cerbos is pinned only for Linux on x86-64"))
     _start_crudservice(supervisor, cluster, settings, crudservice_port, crudservice_url)
     _report("CRUDService", f"{crudservice_url}/api/secrets")
     worker_url = _start_worker(supervisor, cluster, settings)
@@ -164,6 +167,19 @@ def _start_issuer(supervisor: Supervisor, http: Http) -> Issuer:
     script = ROOT / "tests" / "service" / "identity" / "oidc-provider.mjs"
     supervisor.start("issuer", ["node", script, build.ISSUER_PACKAGES, str(port)], {}, lambda: http.is_ok(f"{url}/jwks"))
     return Issuer(url, http)
+
+
+def _start_pdp(supervisor: Supervisor, http: Http) -> str:
+    address = f"127.0.0.1:{free_port()}"
+    overrides = {
+        "server.httpListenAddr": address,
+        "server.grpcListenAddr": f"127.0.0.1:{free_port()}",
+        "storage.disk.directory": HERE / "policies",
+    }
+    command = [str(build.CERBOS), "server", f"--config={build.PDP_PACKAGES.parent / 'config.yaml'}", "--log-level=warn"]
+    command += [f"--set={name}={value}" for name, value in overrides.items()]
+    supervisor.start("Cerbos", command, {}, lambda: http.is_ok(f"http://{address}/_cerbos/health"))
+    return f"http://{address}"
 
 
 def _start_crudservice(supervisor: Supervisor, cluster: Cluster, settings: dict[str, str], port: int, url: str) -> None:

@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from api_clients import CLIENT_ID, Call, Response, SecretsApi
+from build import HAS_PDP
 from components import OTHER_TENANT, TENANT, System
 from supervisor import Failure
 
@@ -53,7 +54,7 @@ def worker_reads(system: System) -> str:
 def denials(system: System) -> str:
     token = system.issuer.token()
     # These secrets exist, so only a check can be the reason for a denial.
-    for path in (f"{OTHER_TENANT}/data/app/api", "secret/data/payroll/api"):
+    for path in (f"{OTHER_TENANT}/data/app/api", "secret/data/payroll/api", "secret/data/app/admin"):
         system.cluster.as_root(path, {"data": {"token": f"{MARKER}-forbidden"}})
     cases = {
         "a wrong scope": (system.issuer.token("secrets.read_metadata"), KEY, 403, "SECRET_AUTHZ_FAILED"),
@@ -61,6 +62,8 @@ def denials(system: System) -> str:
         "a path outside the rules": (token, "openbao+kv2://secret/payroll/api#token", 403, "SECRET_AUTHZ_FAILED"),
         "no token": (None, KEY, 401, "TOKEN_MISSING"),
     }
+    if HAS_PDP:
+        cases["a secret that the PDP forbids"] = (token, "openbao+kv2://secret/app/admin#token", 403, "SECRET_AUTHZ_FAILED")
     for case, (bearer, uri, status, code) in cases.items():
         for api in system.services:
             response = api.value(bearer, uri)
