@@ -9,6 +9,7 @@ import json
 import re
 from pathlib import Path
 
+import rust_version
 import tools
 from children import ROOT, CannotRun, run
 
@@ -23,7 +24,7 @@ CLIENT = [
 ]
 CLIENT_SCOPE = (*(word for name in CLIENT for word in ("-p", name)), "--features", "baokit/axum,baokit/ring", "--locked")
 KINDS = ["--lib", "--bins", "--tests"]  # The suite `docs` has the doc tests.
-LINTED = {"RUSTC_WORKSPACE_WRAPPER": "clippy-driver"}
+LINTED = {"RUSTC_WORKSPACE_WRAPPER": "clippy-driver", **rust_version.clippy_settings()}
 # Writes down what is public in each library, as JSON.
 RUSTDOC, PUBLIC_ITEMS = ROOT / "tests" / "lib" / "rustdoc", ROOT / "target" / "public-items"
 LIMIT = 1800
@@ -51,12 +52,12 @@ def lint(part, scope):
     """clippy has nothing to say of these packages."""
     messages, wrong = build(scope)
     findings = sum(one["reason"] == "compiler-message" for one in messages)
-    part.verdict("clippy", wrong or (findings and f"{findings} findings"))
+    part.verdict("clippy", wrong or (rust_version.is_strict() and findings and f"{findings} findings"))
 
 
 def findings(text):
     """What is wrong with the output of a build with LINTED."""
-    return re.search(r"generated \d+ warning", text) and "clippy has findings"
+    return rust_version.is_strict() and re.search(r"generated \d+ warning", text) and "clippy has findings"
 
 
 @functools.cache

@@ -8,7 +8,10 @@ from children import output, run
 from suites import SUITES
 
 # Many builds depend on these.
-SHARED = ("Cargo.toml", "Cargo.lock", ".cargo/config.toml", "tests/features/Cargo.toml", "release/builder/part_release.py")
+SHARED = (
+    "Cargo.toml", "Cargo.lock", ".cargo/config.toml", ".github/rust-version", "tests/features/Cargo.toml",
+    "release/builder/part_release.py",
+)
 
 
 def files(since: str | None) -> list[str]:

@@ -21,6 +21,9 @@ class CannotRun(Exception):
     """Something is missing. The text says what, and what to do."""
 
 
+# Held while writing to the terminal, and while a question waits for its answer.
+TERMINAL = threading.RLock()
+
 # A command that takes longer says how long it took.
 SLOW = 5
 # What cargo prints when it starts or finishes a unit. Each such line restarts the time limit.

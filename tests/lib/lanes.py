@@ -1,15 +1,12 @@
-"""Runs suites in parallel. Each suite's output is buffered until it finishes, so that outputs don't interleave."""
+"""Runs suites in parallel."""
 
-import io
 import os
-import sys
 import threading
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor, as_completed
 from contextlib import suppress
 from itertools import chain, takewhile
-from typing import TextIO
 
 from children import end_all
 
@@ -21,23 +18,6 @@ FILLER = "beside the last suites, since no other needs its results"
 LIGHT = "needs so little CPU time that it runs beside all others"
 BACKGROUND = "has its own build folder and measures no time, so it runs at the lowest priority"
 SERIAL = "alone at the end, since it shares folders with others or needs a quiet machine"
-
-
-class _Output(io.TextIOBase):
-    """A replacement for sys.stdout that lets each thread buffer its output."""
-
-    def __init__(self) -> None:
-        self.real, self.own = sys.stdout, threading.local()
-
-    def write(self, text: str) -> int:
-        output: TextIO = getattr(self.own, "buffer", self.real)
-        return output.write(text)
-
-    def flush(self) -> None:
-        self.real.flush()
-
-    def isatty(self) -> bool:
-        return self.real.isatty()
 
 
 def schedule(lanes: dict[str, str], run_part: Callable[[str], None]) -> None:
@@ -60,7 +40,7 @@ def _beside(stages: list[tuple[list[str], list[str]]], background: dict[int, lis
 
     When a stage's first lane runs out of suites, it takes more from the end of the second.
     """
-    output, stopped = _Output(), threading.Event()
+    stopped = threading.Event()
 
     def rest(take: Callable[[], str]) -> Iterator[str]:
         with suppress(IndexError):
@@ -71,10 +51,7 @@ def _beside(stages: list[tuple[list[str], list[str]]], background: dict[int, lis
         # Child processes inherit the thread's priority.
         os.nice(niceness)
         for name in takewhile(lambda _: not stopped.is_set(), names):
-            output.own.buffer = text = io.StringIO()
             run_part(name)
-            output.real.write(text.getvalue())
-            output.real.flush()
 
     def start(names: Iterable[str], niceness: int) -> Future[None]:
         # Each lane needs a new thread, because a thread can't raise its priority again.
@@ -83,7 +60,6 @@ def _beside(stages: list[tuple[list[str], list[str]]], background: dict[int, lis
         pool.shutdown(wait=False)
         return future
 
-    sys.stdout = output
     try:
         others = [start(names, niceness) for niceness, names in background.items()]
         for waiting, working in stages:
@@ -96,5 +72,3 @@ def _beside(stages: list[tuple[list[str], list[str]]], background: dict[int, lis
         stopped.set()
         end_all()
         raise
-    finally:
-        sys.stdout = output.real

@@ -1,10 +1,16 @@
-"""Tests the time limit of commands, the table of suites, and what `tests/run changed` selects from it."""
+"""Tests the runner: time limits, the display, the strictness of clippy, the table of suites, and `tests/run changed`."""
 
+import io
+import os
 import unittest
+from unittest import mock
 
+import display
 import needs
+import rust_version
 from changed import affected
 from children import ROOT, run
+from report import Part
 from suites import MORE, NIGHTLY, SUITES, USUAL
 
 
@@ -13,6 +19,29 @@ class TimeLimit(unittest.TestCase):
         for line, status in (("   Compiling baokit", 0), ("waiting", None)):
             script = f"for step in $(seq 35); do echo '{line}'; sleep 0.1; done"
             self.assertEqual(run(["sh", "-c", script], timeout=3, quiet=True)[0], status, line)
+
+
+class Display(unittest.TestCase):
+    def test_terminal_shows_only_the_output_of_a_failed_suite(self) -> None:
+        terminal = io.StringIO()
+        progress = display.Progress(terminal, 2)
+        with progress.installed():
+            for name, problem in (("good", None), ("bad", "a reason")):
+                part = Part(name)
+                with progress.suite(part):
+                    print(f"output of {name}")
+                    part.verdict("a test", problem)
+        lines = [line.rpartition(display.CLEAR_LINE)[2] for line in terminal.getvalue().split("\n")]
+        self.assertEqual(lines, ["ok good: 1 passed, 0 failed", "output of bad", "not ok: a test: a reason", ""])
+
+
+class Clippy(unittest.TestCase):
+    def test_findings_count_in_ci_and_with_its_version(self) -> None:
+        pinned = rust_version.PINNED
+        for ci, version, expected in (("true", "9.0.0", True), ("", pinned, True), ("", "9.0.0", False)):
+            installed = mock.patch("rust_version.run", return_value=(0, f"rustc {version} (hash date)"))
+            with mock.patch.dict(os.environ, CI=ci), installed:
+                self.assertEqual(rust_version.is_strict.__wrapped__(), expected, (ci, version))
 
 
 class Table(unittest.TestCase):

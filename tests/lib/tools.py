@@ -13,7 +13,7 @@ import threading
 from pathlib import Path
 
 import downloads
-from children import ROOT, CannotRun, output, run
+from children import ROOT, TERMINAL, CannotRun, output, run
 from downloads import CACHE, INSTALL_LIMIT, cached, retry
 
 FOLDER = ROOT / "tests" / ".tools"
@@ -172,7 +172,8 @@ def system_package(program, package, is_there=None):
     is_there = is_there or (lambda: shutil.which(program))
     with _ONE_AT_A_TIME:
         if not is_there():
-            _install_package(program, package, is_there)
+            with TERMINAL:
+                _install_package(program, package, is_there)
 
 
 def haproxy():
@@ -214,7 +215,7 @@ def _install_package(program, package, is_there):
 
 def _agreed(question):
     # What is printed may be kept for later.
-    print(f"{question} [y/N] ", end="", file=sys.stderr, flush=True)
+    print(f"\n{question} [y/N] ", end="", file=sys.stderr, flush=True)
     return input().strip().lower() in ("y", "yes")
 
 

@@ -1,10 +1,10 @@
 name: Install Rust
-description: Selects the Rust version of the benchmark's baseline. Clippy's findings and the instruction counts depend on it.
+description: Selects the Rust version in .github/rust-version. Clippy's findings and the instruction counts depend on it.
 runs:
   using: composite
   steps:
     - shell: bash
       run: |
-        version=$(jq -r '.rustc | split(" ")[1]' tests/bench/baseline.json | tr -d '\r')
+        version=$(tr -d '\r' < .github/rust-version)
         rustup toolchain install "$version" --profile minimal --component clippy,rustfmt --no-self-update
         rustup default "$version"
