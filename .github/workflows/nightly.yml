@@ -1,4 +1,4 @@
-# Runs every suite of `tests/run nightly`.
+# Runs every suite of `tests/run nightly`, and checks the dependencies for advisories.
 name: nightly
 on:
   schedule:
@@ -12,3 +12,7 @@ jobs:
   linux:
     uses: ./.github/workflows/group.yml
     with: { groups: nightly }
+
+  advisories:
+    uses: ./.github/workflows/suites.yml
+    with: { name: advisories, suites: advisories }

@@ -124,6 +124,14 @@ def deny(part: Part) -> None:
     part.verdict("ring alone needs no aws-lc", ", ".join(aws_lc))
 
 
+def advisories(part: Part) -> None:
+    """known vulnerabilities of the Rust dependencies; it downloads RustSec's database from GitHub"""
+    executable = tools.python_tools() / "bin" / "cargo-deny"
+    check = ["--workspace", "--locked", "check", "-A", "advisory-not-detected", "advisories"]
+    for name, manifest in {"the workspace": [], "tests/bench": [BENCH], "tests/fuzz": [FUZZ]}.items():
+        part.check(f"advisories of {name}", [executable, *manifest, *check])
+
+
 def wasm_core(part: Part) -> None:
     """core compiles to WebAssembly and imports nothing"""
     tools.rust_target(WASM_TARGET)

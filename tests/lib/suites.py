@@ -153,9 +153,7 @@ MORE = {
     "tenants": Suite(part_tenants.tenants, "javascript", "OpenBao Node", PYTHON + JS + "tests/tenants", LAST),
     "slow-links": Suite(part_slow.slow_links, "javascript", "OpenBao Node", PYTHON + JS + "tests/parity", LAST),
     "edge": Suite(part_edge.edge, "javascript", "OpenBao Node", EDGE, LAST),
-    "arm64": Suite(part_processors.arm64, "jvm", "Linux x86-64 Maven", FFI, LAST),
     "released": Suite(part_released.released, "all-languages", "OpenBao Maven Node", EVERY_LANGUAGE + "tests/released", FILLER),
-    "wasm-core": Suite(part_rust.wasm_core, "rust", "Node", CORE, FILLER),
     "others": Suite(
         part_rust.others, "rust", "", WORKSPACE + "examples tests/facts tests/inputs tests/fuzz tests/vectors", FILLER
     ),
@@ -166,6 +164,7 @@ MORE = {
 }
 NIGHTLY = {
     "msrv": Suite(part_rust.msrv, "compile", "", WORKSPACE),
+    "wasm-core": Suite(part_rust.wasm_core, "compile", "Node", CORE),
     "ring": Suite(part_rust.ring, "compile", "", PYTHON + FFI),
     "broken-rules": Suite(part_rust.broken_rules, "compile", "", CORE),
     "fuzz": Suite(part_rust.fuzz, "compile", "", CORE + "tests/fuzz tests/inputs"),
@@ -223,6 +222,7 @@ NIGHTLY = {
         part_windows.windows, "windows", "Linux x86-64 OpenBao Maven conda", PYTHON + FFI + "tests/platforms/windows"
     ),
     "macos": Suite(part_macos.macos, "compile", "", WORKSPACE),
+    "arm64": Suite(part_processors.arm64, "processors", "Linux x86-64 Maven", FFI),
     "armv7": Suite(part_processors.armv7, "processors", "Linux x86-64 Maven", FFI + "tests/platforms/processors"),
     "aarch64": Suite(part_processors.aarch64, "processors", "Linux x86-64 OpenBao Maven conda", PYTHON + FFI),
     "musl": Suite(part_processors.musl, "processors", "Linux x86-64 Maven conda", FFI + "tests/platforms/processors"),
@@ -245,7 +245,9 @@ RELEASE = {
     "sums": Suite(part_release.sums, "", "", ""),
     "registries": Suite(part_rehearsal.registries, "", REGISTRIES, ""),
 }
-SUITES = USUAL | MORE | NIGHTLY | RELEASE
+# nightly.yml names this one itself. It is in no group, because its result changes without a commit.
+ADVISORIES = {"advisories": Suite(part_rust.advisories, "", "", "")}
+SUITES = USUAL | MORE | NIGHTLY | RELEASE | ADVISORIES
 GROUPS = {
     "quick": {name: SUITES[name] for name in ("format", "lint", "lint-python", "core", "rust", "docs")},
     "usual": USUAL,
