@@ -1,11 +1,23 @@
-"""pydantic models as values: unset fields in a patch, and aliases."""
+"""pydantic models as values: unset and computed fields in a patch, and aliases."""
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
+from functools import cached_property
 
+import pydantic
 import pytest
-from pydantic import AliasChoices, BaseModel, Field, RootModel, SecretStr, SerializerFunctionWrapHandler, model_serializer
+from pydantic import (
+    AliasChoices,
+    BaseModel,
+    Field,
+    RootModel,
+    SecretStr,
+    SerializerFunctionWrapHandler,
+    computed_field,
+    model_serializer,
+)
 
 from baokit import Client
 
@@ -30,6 +42,14 @@ class Open(BaseModel, extra="allow"):
 @dataclass
 class Holder:
     db: Update
+
+
+class Computed(BaseModel):
+    user: str | None = None
+
+    @computed_field
+    def dsn(self) -> str | None:
+        return self.user and f"{self.user}@db"
 
 
 def test_patch_removes_only_keys_that_were_set_to_none(client: Client) -> None:
@@ -105,3 +125,83 @@ def test_patch_removes_only_keys_that_the_model_means_to_remove(client: Client) 
     client.patch(URI, Upper(user="new"))
     client.patch(URI, Drop())
     assert client.read(URI).expose() == {"app": {"USER": "new", "PASSWORD": "kept"}, "db": "dsn"}
+
+
+def test_patch_omits_a_computed_none(client: Client) -> None:
+    client.write(URI, {"user": "old", "dsn": "kept"})
+    client.patch(URI, Computed(user=None))
+    assert client.read(URI).expose() == {"dsn": "kept"}
+    client.patch(URI, Computed(user="app"))
+    assert client.read(URI).expose() == {"user": "app", "dsn": "app@db"}
+
+
+def test_write_stores_a_computed_none(client: Client) -> None:
+    client.write(URI, Computed())
+    assert client.read(URI).expose() == {"user": None, "dsn": None}
+
+
+@pytest.mark.parametrize("outer", [dict, Open, Holder, RootModel[dict[str, Computed]]])
+def test_patch_omits_a_computed_none_of_a_nested_model(client: Client, outer: type) -> None:
+    client.write(URI, {"db": {"user": "old", "dsn": "kept"}})
+    client.patch(URI, outer(db=Computed(user=None)))
+    assert client.read(URI).expose() == {"db": {"dsn": "kept"}}
+
+
+@pytest.mark.parametrize("result", [Update(password="new"), {"user": None, "password": "new", "tls": {"ca": None}}])
+def test_patch_omits_nones_inside_a_computed_value(client: Client, result: object) -> None:
+    class Derived(BaseModel):
+        @computed_field
+        @cached_property
+        def db(self) -> object:
+            return result
+
+        @computed_field
+        def replica(self) -> Update:
+            return Update()
+
+    client.write(URI, {"db": OLD, "replica": "dsn"})
+    client.patch(URI, Derived())
+    assert client.read(URI).expose() == {"db": NEW, "replica": "dsn"}
+
+
+@pytest.mark.parametrize("by_alias", [True, False])
+def test_patch_omits_a_computed_none_under_its_alias(client: Client, by_alias: bool) -> None:
+    class Aliased(Computed, alias_generator=str.upper, serialize_by_alias=by_alias):
+        @computed_field(alias="URL")
+        def url(self) -> str | None:
+            return None
+
+    key = str.upper if by_alias else str
+    kept = {key("dsn"): "kept", key("url"): "kept"}
+    client.write(URI, {key("user"): "old", **kept})
+    client.patch(URI, Aliased(USER=None))
+    assert client.read(URI).expose() == kept
+
+
+def test_patch_omits_a_computed_none_that_a_serializer_moved(client: Client) -> None:
+    class Upper(Computed):
+        replica: Computed
+
+        @model_serializer(mode="wrap")
+        def _upper(self, dump: SerializerFunctionWrapHandler) -> object:
+            return {"app": {key.upper(): value for key, value in dump(self).items()}}
+
+    client.write(URI, {"app": {"USER": "old", "DSN": "kept", "REPLICA": {"user": "old", "dsn": "kept"}}})
+    client.patch(URI, Upper(user=None, replica=Computed(user=None)))
+    assert client.read(URI).expose() == {"app": {"DSN": "kept", "REPLICA": {"dsn": "kept"}}}
+
+
+@pytest.mark.parametrize("decorator", [dataclass, pydantic.dataclasses.dataclass], ids=["standard", "pydantic"])
+def test_patch_omits_a_computed_none_of_a_dataclass_in_a_model(client: Client, decorator: Callable[[type], type]) -> None:
+    @decorator
+    class Login:
+        user: str | None = None
+
+        @computed_field
+        @property
+        def dsn(self) -> str | None:
+            return None
+
+    client.write(URI, {"db": {"user": "old", "dsn": "kept"}})
+    client.patch(URI, RootModel[dict[str, Login]]({"db": Login()}))
+    assert client.read(URI).expose() == {"db": {"dsn": "kept"}}

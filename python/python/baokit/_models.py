@@ -15,7 +15,7 @@ _warned: set[str] = set()
 
 
 def check_models(value: object, dumped: object, *, is_patch: bool) -> None:
-    """Warns of ignored aliases in the models of `value`. For a patch, also removes their unset `None`s from `dumped`.
+    """Warns of ignored aliases in the models of `value`. For a patch, also removes unset and computed `None`s from `dumped`.
 
     pydantic's `exclude_unset` would omit too much: other defaults, and changes inside a field's default.
     """
@@ -32,12 +32,22 @@ def check_models(value: object, dumped: object, *, is_patch: bool) -> None:
             for key, item in value.items():
                 check_models(item, dumped.get(key), is_patch=is_patch)
         elif is_dataclass(value):
-            for key, dumped_item in dumped.items():
-                check_models(getattr(value, key, None), dumped_item, is_patch=is_patch)
+            _check_dataclass(value, dumped, is_patch=is_patch)
 
 
 def _is_model(value: object) -> TypeGuard[BaseModel]:
     return hasattr(type(value), "model_fields_set")
+
+
+def _check_dataclass(value: object, dumped: dict[str, Any], *, is_patch: bool) -> None:
+    names = getattr(value, "__dataclass_fields__", {}).keys()
+    # pydantic doesn't record the computed fields of a standard dataclass, but they are attributes of the class.
+    attributes = {key for key in dumped if hasattr(type(value), key)}
+    computed = (attributes | _computed_keys(value)) - names
+    for key in dumped.keys() - computed:
+        check_models(getattr(value, key, None), dumped[key], is_patch=is_patch)
+    if is_patch:
+        _omit_all_nones(dumped, computed)
 
 
 def _check_model(model: BaseModel, dumped: dict[str, Any], *, is_patch: bool) -> None:
@@ -45,8 +55,10 @@ def _check_model(model: BaseModel, dumped: dict[str, Any], *, is_patch: bool) ->
     # An alias can be another field's name, so the dump is by alias only if names don't explain its keys.
     aliases = {field.serialization_alias for field in fields.values()} - fields.keys()
     is_by_alias = model.model_config.get("serialize_by_alias") or not aliases.isdisjoint(dumped)
+    computed = _computed_keys(model).difference(model.model_extra or ())
     for name, field in fields.items():
         key = (field.serialization_alias or name) if is_by_alias else name
+        computed.discard(key)
         if key not in dumped:
             continue
         # A field of the type `None` exists only to remove its key.
@@ -63,9 +75,53 @@ def _check_model(model: BaseModel, dumped: dict[str, Any], *, is_patch: bool) ->
         # An empty object would replace a stored value that isn't an object.
         if is_optional and _is_model(value) and dumped[key] == {}:
             del dumped[key]
+    if is_patch:
+        _omit_all_nones(dumped, computed)
     if is_patch and model.__pydantic_decorators__.model_serializers:
+        _omit_renamed_computed_nones(model, dumped)
         _omit_renamed_nones(model, dumped)
     check_models(model.model_extra, dumped, is_patch=is_patch)
+
+
+def _computed_keys(value: object) -> set[str]:
+    """Returns the names and aliases of the computed fields of a pydantic model or dataclass."""
+    decorators = getattr(type(value), "__pydantic_decorators__", None)
+    computed = decorators.computed_fields if decorators else {}
+    return {key for name, field in computed.items() for key in (name, field.info.alias or name)}
+
+
+def _omit_all_nones(dumped: dict[str, Any], keys: set[str]) -> None:
+    """Removes the `None`s at any depth of these keys. The caller can't set a computed field, so it removes no key."""
+    for key in keys & dumped.keys():
+        value = dumped[key]
+        if value is None:
+            del dumped[key]
+        elif isinstance(value, Mapping) and value:
+            # Copy the mapping, because pydantic dumps a type that it doesn't know as the application's own object.
+            dumped[key] = copy = dict(value)
+            _omit_all_nones(copy, set(copy))
+            # An empty object would replace a stored value that isn't an object.
+            if not copy:
+                del dumped[key]
+
+
+def _omit_renamed_computed_nones(model: BaseModel, dumped: dict[str, Any]) -> None:
+    """Removes the `None`s of computed fields that a `model_serializer` has renamed or moved."""
+    try:
+        # Unlike `exclude_computed_fields`, `round_trip` omits them in every version of pydantic 2.
+        declared = model.model_dump(round_trip=True)
+    except ValueError:
+        # The serializer needs the computed fields, so its full dump is the only one.
+        return
+    _omit_undeclared_nones(dumped, declared)
+
+
+def _omit_undeclared_nones(dumped: object, declared: object) -> None:
+    """Removes the `None`s in all parts of `dumped` that `declared` lacks."""
+    if isinstance(dumped, dict) and isinstance(declared, dict):
+        _omit_all_nones(dumped, dumped.keys() - declared.keys())
+        for key, value in dumped.items():
+            _omit_undeclared_nones(value, declared.get(key))
 
 
 def _omit_renamed_nones(model: BaseModel, dumped: dict[str, Any]) -> None:
