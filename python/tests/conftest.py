@@ -10,16 +10,32 @@ import threading
 import time
 from pathlib import Path
 
+import prerequisites
 import pytest
 
 from baokit import Client
 from baokit.testing import DevServer
 
 ROOT = Path(__file__).resolve().parents[2]
-SERVERS = ROOT / "tests" / "openbao" / ".servers"
-LAUNCHER = os.environ.get("BAOKIT_OPENBAO", ROOT / "target" / "debug" / "baokit-openbao")
 # A client queries this if a response is slow, as any can be on a busy machine.
 LIVENESS = "/v1/sys/leader"
+
+
+class Module(pytest.Module):
+    """A test file that is skipped if it imports a third-party package that isn't installed."""
+
+    def collect(self):
+        try:
+            return super().collect()
+        except self.CollectError as error:
+            cause = error.__cause__
+            if isinstance(cause, ModuleNotFoundError) and cause.name and not cause.name.startswith("baokit"):
+                prerequisites.missing_package(cause.name)
+            raise
+
+
+def pytest_pycollect_makemodule(module_path, parent):
+    return Module.from_parent(parent, path=module_path)
 
 
 @pytest.fixture(autouse=True)
@@ -58,7 +74,8 @@ def real_server(real):
 @contextlib.contextmanager
 def _started(version):
     """The address of a real OpenBao in development mode, with the root token `root`."""
-    with subprocess.Popen([LAUNCHER, version], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as child:
+    launcher = prerequisites.launcher(version)
+    with subprocess.Popen([launcher, version], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as child:
         line = child.stdout.readline()
         if not line:
             pytest.fail(f"OpenBao {version} did not start")

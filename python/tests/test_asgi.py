@@ -14,14 +14,14 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
+import fastapi
 import pytest
 from conftest import ROOT, free_port, serving
+from prerequisites import require_packages
 
 import baokit
 from baokit.asgi import SecretsApi
 from baokit.testing import DevServer
-
-fastapi = pytest.importorskip("fastapi", reason="the API is mounted in a FastAPI application")
 
 URI = "openbao+kv2://secret/app/api#token"
 
@@ -82,7 +82,7 @@ def test_oversized_body_is_rejected(api: SecretsApi) -> None:
 
 
 def test_api_can_be_mounted_in_fastapi(baokit_server: DevServer) -> None:
-    pytest.importorskip("httpx2", reason="FastAPI's test client needs it")
+    require_packages("httpx2")
     from fastapi.testclient import TestClient
 
     app = fastapi.FastAPI()
@@ -167,6 +167,7 @@ def test_api_is_ready_in_parent_and_child_after_fork(api: SecretsApi) -> None:
 @pytest.fixture
 def port(baokit_server: DevServer) -> Iterator[int]:
     """Serves the API directly with uvicorn, and yields its port."""
+    require_packages("uvicorn")
     port: int = free_port()
     program = f"import uvicorn; from baokit.asgi import SecretsApi; uvicorn.run(SecretsApi.from_env(), port={port})"
     with serving(port, [sys.executable, "-c", program], **baokit_server.env):
@@ -233,6 +234,7 @@ def test_add_to_rejects_a_router_whose_dependencies_would_be_skipped(api: Secret
 def test_guides_application_audits_and_stops_under_uvicorn(
     baokit_server: DevServer, tmp_path: Path, capfd: pytest.CaptureFixture[str], *, has_handler: bool
 ) -> None:
+    require_packages("uvicorn")
     guide = (ROOT / "docs" / "guide" / "crudservice.md").read_text()
     (source,) = [block for block in re.findall(r"```python\n(.*?)```", guide, re.DOTALL) if ".add_to(app)" in block]
     (tmp_path / "app.py").write_text(source if has_handler else re.sub(r".*addHandler.*", "", source))

@@ -15,11 +15,12 @@ from urllib.parse import urlencode, urljoin
 
 import pytest
 from conftest import ROOT, free_port, serving
+from prerequisites import require_packages
 
 from baokit.asgi import SecretsApi
 from baokit.testing import DevServer
 
-pytest.importorskip("fastapi", reason="the example is a FastAPI application")
+require_packages("fastapi", "uvicorn", "hvac")
 
 Send = Callable[..., tuple[int, dict[str, Any]]]
 
@@ -66,7 +67,7 @@ def test_openapi_docs_list_value_and_rotate_routes(send: Send) -> None:
 
 
 def test_readme_environment_is_valid(baokit_server: DevServer) -> None:
-    pytest.importorskip("httpx2", reason="FastAPI's test client needs it")
+    require_packages("httpx2")
     from fastapi.testclient import TestClient
 
     page = (ROOT / "examples" / "crudservice" / "README.md").read_text()

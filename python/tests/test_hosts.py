@@ -18,6 +18,7 @@ from typing import Any
 
 import pytest
 from conftest import Silent, app_role
+from prerequisites import require_packages
 
 import baokit
 from baokit import AsyncClient, BaokitError, Client
@@ -116,6 +117,7 @@ def test_prefork_workers_log_in_separately_and_read_correct_values(
     server: str, baokit_server: DevServer, role: dict[str, Any], tmp_path: Path
 ) -> None:
     """Each worker has its own connections and token, so responses aren't mixed up and no token is lost."""
+    require_packages("gunicorn", "gevent", "pyuwsgi")
     (tmp_path / "application.py").write_text(APPLICATION)
     ready = r"Listening at: http://([0-9.:]+).*[^$]*(?:Booting worker.*[^$]*){2}"
     if server == "uwsgi":
@@ -135,6 +137,7 @@ def test_slow_call_does_not_block_gevent_worker(
     baokit_server: DevServer, role: dict[str, Any], silent: Silent, tmp_path: Path
 ) -> None:
     """Other requests are served meanwhile, and gunicorn's worker timeout doesn't fire."""
+    require_packages("gunicorn", "gevent")
     (tmp_path / "application.py").write_text(APPLICATION)
     command = [*GUNICORN, "--worker-class=gevent", "--workers=1", "--timeout=3"]
     env = {**environment(role), "SILENT_URL": silent.url}
@@ -166,6 +169,7 @@ def application(environ, start_response):
 
 def test_first_requests_of_a_preloaded_gevent_worker_share_a_pool(role: dict[str, Any], tmp_path: Path) -> None:
     """The engine's lock is native, because gevent patches threading only after the fork."""
+    require_packages("gunicorn", "gevent", "sqlalchemy")
     with Client(**role) as client:
         client.write("openbao+kv2://secret/db", {"username": "app", "password": "static"})
     (tmp_path / "application.py").write_text(POOL_APPLICATION)
@@ -184,6 +188,7 @@ def test_bundlers_can_find_every_module_that_the_native_module_imports() -> None
 
 def test_gevent_timeout_cancels_request(silent: Silent) -> None:
     """Other threads log during the test, which must not disturb the calls."""
+    require_packages("gevent")
     program = f"""
 from gevent import monkey; monkey.patch_all()
 import gevent, logging
@@ -210,6 +215,7 @@ with Client(url={silent.url!r}, token="t") as client:
 
 def test_celery_workers_read_secrets(baokit_server: DevServer, role: dict[str, Any], tmp_path: Path) -> None:
     """Forking also covers Celery, whose prefork workers are forked processes."""
+    require_packages("celery")
     (tmp_path / "application.py").write_text(APPLICATION)
     (tmp_path / "tasks.py").write_text("""
 import os
@@ -307,7 +313,9 @@ def test_package_can_be_reloaded() -> None:
 
 
 def test_trio_calls_complete_and_can_be_cancelled(baokit_server: DevServer, role: dict[str, Any], silent: Silent) -> None:
-    trio = pytest.importorskip("trio")
+    require_packages("trio")
+    import trio
+
 
     async def read(client: AsyncClient, name: int, results: dict[int, str]) -> None:
         results[name] = (await client.read(f"{URI}/{name}")).expose()["a"]

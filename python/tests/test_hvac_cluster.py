@@ -15,7 +15,8 @@ from pathlib import Path
 import hvac
 import pytest
 import requests
-from conftest import LIVENESS, SERVERS, free_port, serving
+from conftest import LIVENESS, free_port, serving
+from prerequisites import openbao
 
 import baokit.hvac
 from baokit import BaokitError, Client
@@ -50,7 +51,7 @@ def nodes(tmp_path: Path) -> Iterator[list[str]]:
             }
             file = tmp_path / f"{name}.json"
             file.write_text(json.dumps(config))
-            running.enter_context(serving(port, [SERVERS / "2.7.2" / "bao", "server", "-config", file]))
+            running.enter_context(serving(port, [openbao("2.7.2"), "server", "-config", file]))
         yield urls
 
 

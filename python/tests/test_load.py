@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 from conftest import app_role
+from prerequisites import require_packages
 
 from baokit import AsyncClient, Client
 from baokit.testing import DevServer
@@ -151,7 +152,7 @@ def measure(kind, role):
 
 def test_the_import_is_quick():
     """At most half of hvac's, each the best of several fresh processes, without Python's own start."""
-    pytest.importorskip("hvac", reason="hvac is what it is compared with")
+    require_packages("hvac")
     program = "import sys, time; t = time.perf_counter(); import {}; print(time.perf_counter() - t)"
 
     def best(name):

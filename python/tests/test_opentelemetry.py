@@ -28,6 +28,7 @@ from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
 from opentelemetry.sdk.trace.sampling import ALWAYS_OFF, ALWAYS_ON, Sampler
 from opentelemetry.trace import NoOpTracerProvider, StatusCode
+from prerequisites import require_packages
 from test_observe import LIMIT, URI, run
 
 import baokit.hvac
@@ -376,6 +377,7 @@ print(found["baokit.operation.duration"][0].explicit_bounds[0])
 
 
 def test_global_sdk_can_be_set_later_and_greenlets_have_their_own_parents(baokit_server: DevServer) -> None:
+    require_packages("gevent")
     assert run(GEVENT, baokit_server) == ["True True", "database lease", "0.001"]
 
 

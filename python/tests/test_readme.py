@@ -9,6 +9,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from prerequisites import require_packages
 
 from baokit import Client
 from baokit.testing import DevServer
@@ -20,6 +21,7 @@ assert PROGRAMS, "pytest would skip a test without parameters"
 
 @pytest.mark.parametrize("program", PROGRAMS, ids=range(len(PROGRAMS)))
 def test_a_program(program: str, baokit_server: DevServer, tmp_path: Path) -> None:
+    require_packages(*(name for name in ("cryptography", "opentelemetry", "pydantic_settings") if name in program))
     with Client.from_env(baokit_server.env) as client:
         client.write("openbao+kv2://secret/app/api", {"token": "first-value"})
     is_test = "def test_" in program

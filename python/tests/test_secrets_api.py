@@ -24,6 +24,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature, encode_dss_signature
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
+from prerequisites import require_packages
 
 from baokit import ERROR_CODES, AsyncClient, BaokitError, Client, SecretsApiSettings, Settings
 
@@ -244,6 +245,7 @@ def test_exactly_the_typed_settings_apply(service: Service) -> None:
 
 
 def test_mypy_checks_the_signer(tmp_path: Path) -> None:
+    require_packages("mypy")
     program = """
 from baokit import AsyncClient
 class Signer:

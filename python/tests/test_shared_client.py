@@ -15,6 +15,7 @@ from types import SimpleNamespace
 
 import pytest
 from conftest import app_role
+from prerequisites import require_packages
 from test_asgi import call
 
 from baokit import AsyncClient, BaokitError, Client, Outcome, Span, crudservice
@@ -137,6 +138,7 @@ def test_invalid_variables_leave_no_secret_in_the_traceback(monkeypatch: pytest.
 
 
 def test_instrumented_client_reports_service_and_api(baokit_server: DevServer, monkeypatch: pytest.MonkeyPatch) -> None:
+    require_packages("opentelemetry.sdk")
     from opentelemetry.sdk.metrics import MeterProvider
     from opentelemetry.sdk.metrics.export import InMemoryMetricReader
     from opentelemetry.sdk.trace import TracerProvider

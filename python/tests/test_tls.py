@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from prerequisites import require_openssl
 
 from baokit import BaokitError, Client
 
@@ -41,6 +42,7 @@ class Server(http.server.ThreadingHTTPServer):
 
     def certify(self, name: str) -> str:
         """Generates a certificate, starts serving it, and returns it as PEM."""
+        require_openssl()
         files = key, certificate = [self.folder / f"{name}.{kind}" for kind in ("key", "crt")]
         subject = ["-subj", f"/CN={name}", "-addext", "subjectAltName=IP:127.0.0.1", "-days", "2"]
         curve = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]

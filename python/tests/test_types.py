@@ -6,6 +6,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from prerequisites import require_packages
 from test_readme import PROGRAMS as README_PROGRAMS
 
 import baokit
@@ -142,7 +143,7 @@ def test_the_package_says_that_it_is_typed():
 
 
 def test_mypy_takes_a_program(tmp_path):
-    pytest.importorskip("mypy", reason="mypy checks the types")
+    require_packages("mypy")
     (tmp_path / "good.py").write_text(PROGRAM)
     (tmp_path / "wrong.py").write_text(WRONG)
 
@@ -161,7 +162,7 @@ def test_mypy_takes_a_program(tmp_path):
 
 def test_stubtest_takes_the_stubs():
     """It compares names, arguments and defaults with those of the library."""
-    pytest.importorskip("mypy", reason="mypy brings stubtest")
+    require_packages("mypy")
     program = [sys.executable, "-m", "mypy.stubtest", "baokit._baokit", "baokit.sys"]
     done = subprocess.run(program, capture_output=True, text=True, timeout=120)
     assert done.returncode == 0, done.stdout

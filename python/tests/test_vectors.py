@@ -8,12 +8,12 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import prerequisites
 import pytest
 from vector_engines import MAX_THREADS, OPS, Engines
 
 import baokit
 
-ROOT = Path(__file__).resolve().parents[2]
 # What a face may lack and this one has.
 HAS = {"prefix", "ref", "provider", "expose_text", "files", "verify_tls", "tenant_code", "connect_errors", "token_calls"}
 KEEP_QUIET = 120
@@ -22,9 +22,7 @@ KEEP_QUIET = 120
 @pytest.fixture(params=["python", "python-asyncio"])
 def flow_server(request, tmp_path):
     """The flow server for this face: a function that posts to it. FLOW_SERVER names the program."""
-    program = os.environ.get("FLOW_SERVER", ROOT / "target" / "debug" / "flow-server")
-    if not Path(program).exists():
-        pytest.fail("no flow server: cargo build -p baokit-vectors --bin flow-server, or set FLOW_SERVER")
+    program = prerequisites.flow_server()
     reports = Path(os.environ.get("VECTORS_REPORTS", tmp_path))
     report = reports / f"{request.param}.json"
     child = subprocess.Popen(
