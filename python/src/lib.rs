@@ -46,7 +46,9 @@ mod values;
 mod watch;
 
 /// The names that `baokit/__init__.py` re-exports or that the package's other modules import.
-#[pyo3::pymodule]
+// `process` relies on the GIL to keep a fork or a garbage collection from running while a client is locked or cloned.
+// By default, pyo3 tells a free-threaded interpreter that a module is safe without it.
+#[pyo3::pymodule(gil_used = true)]
 mod _baokit {
     use pyo3::prelude::*;
 

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from conftest import Silent, app_role
+from conftest import ROOT, Silent, app_role
 from prerequisites import require_packages
 
 import baokit
@@ -303,6 +303,13 @@ for threshold in range(1, 8):
     clients = [Client(url="http://127.0.0.1:1", token="unused") for _ in range(200)]
 """
     subprocess.run([sys.executable, "-c", program], check=True, timeout=LIMIT)
+
+
+def test_module_keeps_the_gil_enabled() -> None:
+    """Forks and the garbage collector are only safe with the GIL; see process.rs."""
+    assert getattr(sys, "_is_gil_enabled", lambda: True)()
+    # Only a free-threaded interpreter acts on the declaration, and other builds omit it, so check the source too.
+    assert "#[pyo3::pymodule(gil_used = true)]" in (ROOT / "python" / "src" / "lib.rs").read_text()
 
 
 def test_package_can_be_reloaded() -> None:
