@@ -5,7 +5,6 @@ but that, and runs the tests there: in Node, and in workerd through a bundler as
 in other runtimes and bundlers.
 """
 
-import json
 import re
 import shutil
 import tempfile
@@ -15,7 +14,7 @@ from pathlib import Path
 import built
 import downloads
 import tools
-from children import ROOT, output, run
+from children import ROOT, run
 from report import says
 from runtimes import runtimes
 from servers import launcher, new_report
@@ -71,16 +70,8 @@ def wasm(part, every_runtime=False):
     _size(part, npm)
     with tempfile.TemporaryDirectory() as folder:
         project = Path(folder)
-        shutil.copytree(FACE / "tests", project, dirs_exist_ok=True)
-        for name in ("references.json", "resolvers.json"):
-            shutil.copy(ROOT / "tests" / "vectors" / name, project)
-        shutil.copy(ROOT / "tests" / "telemetry" / "expected.json", project / "telemetry.json")
-        shutil.copytree(ROOT / "examples" / "edge", project / "edge", ignore=shutil.ignore_patterns("node_modules"))
-        (project / "package.json").write_text(json.dumps({"private": True, "type": "module"}))
-        output(["npm", "pack", npm, "--pack-destination", project])
-        tarball = next(project.glob("*.tgz"))
-        add = ["npm", "install", "--offline", "--no-audit", "--no-fund", tarball]
-        if part.check("npm install of the tarball", add, cwd=project, timeout=INSTALL_LIMIT):
+        if part.check("npm install of the tarball", ["node", FACE / "tests" / "project.mjs", npm, project], timeout=INSTALL_LIMIT):
+            tarball = next(project.glob("*.tgz"))
             environment = {
                 "BAOKIT_TOOLS": str(FACE),
                 "BAOKIT_DEVSERVER": str(programs / "baokit-devserver"),

@@ -14,6 +14,7 @@ import { inspect } from "node:util";
 import { Client } from "baokit";
 import { SecretsApi } from "baokit/service";
 import { issuer } from "./issuer.mjs";
+import { missing } from "./missing.mjs";
 import { LIVENESS_QUERY, realServer } from "./servers.mjs";
 
 const URI = "openbao+kv2://secret/app#key";
@@ -172,7 +173,7 @@ test("an identity request follows no redirect, and limits the response", async (
   assert.equal(other.requests.length, 1);
 });
 
-test("an identity request verifies its server despite the client's and Node's TLS settings", async (t) => {
+test("an identity request verifies its server despite the client's and Node's TLS settings", { skip: missing.openssl }, async (t) => {
   const [keyFile, certificateFile] = [join(folder, "key"), join(folder, "crt")];
   execFileSync("openssl", ["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2", "-subj", "/CN=mock",
     "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", keyFile, "-out", certificateFile], { stdio: "ignore" });

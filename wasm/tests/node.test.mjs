@@ -14,6 +14,7 @@ import { after, before, test } from "node:test";
 import { format, inspect } from "node:util";
 import { BaokitError, Client, SecretPointer, SecretPrefix, SecretRef, SecretUri } from "baokit";
 import { DevServer } from "baokit/testing";
+import { missing } from "./missing.mjs";
 import { devServer, freePort, LIVENESS_QUERY, realServer, silentServer } from "./servers.mjs";
 import { appRole, smoke } from "./smoke.mjs";
 
@@ -48,7 +49,7 @@ async function code(work) {
 // ---- what users do first
 
 for (const [name, server] of [["dev", devServer], ["real", realServer]]) {
-  test(`the smoke test on the ${name} server`, async (t) => {
+  test(`the smoke test on the ${name} server`, { skip: name === "real" && missing.openbao }, async (t) => {
     const { url, stop } = await server();
     t.after(stop);
     assert.equal(await smoke({ Client, url, credential: await appRole({ Client, url }), name: "node" }), "smoke: ok");
@@ -739,7 +740,7 @@ test("a client revokes at its end the token that it obtained, and none that it w
   await fresh({ token: given }, server).client.lookupSelf();
 });
 
-test("a private CA and a client certificate work in Node, by files, folders and text", async (t) => {
+test("a private CA and a client certificate work in Node, by files, folders and text", { skip: missing.openssl }, async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "baokit-tls-"));
   t.after(() => rmSync(folder, { recursive: true }));
   const [certificate, key] = ["cert.pem", "key.pem"].map((name) => join(folder, name));

@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { test } from "node:test";
 import { Client } from "baokit";
+import { missing } from "./missing.mjs";
 import { realServer } from "./servers.mjs";
 import { appRole } from "./smoke.mjs";
 import { serveWorker } from "./worker-host.mjs";
@@ -22,7 +23,7 @@ test("a Worker can load baokit in a request", async (t) => {
   }
 });
 
-test("the warm-up compiles nearly all the code of a first read from a real server", async (t) => {
+test("the warm-up compiles nearly all the code of a first read from a real server", { skip: missing.openbao }, async (t) => {
   const { url, stop } = await realServer();
   t.after(stop);
   const { roleId, secretId } = await appRole({ Client, url });

@@ -6,6 +6,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { createServer as createTlsServer } from "node:https";
 import { test } from "node:test";
+import { missing } from "./missing.mjs";
 import { serveWorker } from "./worker-host.mjs";
 
 /** Returns the result of a new Worker's read from `server`. */
@@ -33,7 +34,7 @@ test("a 526 names the certificate", async (t) => {
   assert.match(await readFrom(t, "http", errorPages(526), { OPENBAO_TIMEOUT: "2" }), /returned 526.*certificate/);
 });
 
-test("an untrusted certificate is named as a possible cause", async (t) => {
+test("an untrusted certificate is named as a possible cause", { skip: missing.openssl }, async (t) => {
   const create = ["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2", "-keyout", "-"];
   const pem = execFileSync("openssl", [...create, "-subj", "/CN=bao", "-addext", "subjectAltName=IP:127.0.0.1"], { stdio: "pipe" });
   let failedHandshakes = 0;

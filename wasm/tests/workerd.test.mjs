@@ -6,6 +6,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { after, before, test } from "node:test";
 import { Client } from "baokit";
+import { missing } from "./missing.mjs";
 import { devServer, realServer, silentServer } from "./servers.mjs";
 import { appRole } from "./smoke.mjs";
 import { serveWorker } from "./worker-host.mjs";
@@ -25,7 +26,7 @@ test("the dev server without a socket", async () => {
 });
 
 for (const [name, server] of [["dev", devServer], ["real", realServer]]) {
-  test(`the ${name} server`, async (t) => {
+  test(`the ${name} server`, { skip: name === "real" && missing.openbao }, async (t) => {
     const { url, stop } = await server();
     t.after(stop);
     assert.equal(await ask("smoke", { url, name: "workerd" }), "smoke: ok");
