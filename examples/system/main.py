@@ -18,12 +18,12 @@ from supervisor import Failure, Supervisor, exit_on_signals, ignore_signals
 CALLS = """
 The system is running. Try these in another terminal; a token is valid for five minutes.
 
-  export CURL_CA_BUNDLE={ca}
+  export CURL_CA_BUNDLE={ca} no_proxy=127.0.0.1
   TOKEN=$(curl -sS -u {client} {issuer}/token -d grant_type=client_credentials -d 'scope={scopes}' | cut -d'"' -f4)
-  curl -sS {crudservice}/api/secrets/rotate -H "Authorization: Bearer $TOKEN" -H 'Content-Type: application/json' \\
+  curl -sSw '\\n' {crudservice}/api/secrets/rotate -H "Authorization: Bearer $TOKEN" -H 'Content-Type: application/json' \\
     -d '{{"uri": "{key}", "value": {{"token": "new-value"}}}}'
-  curl -sS -G {worker}/api/secrets/value -H "Authorization: Bearer $TOKEN" --data-urlencode 'uri={key}'
-  curl -sS -G {crudservice}/api/secrets/versions -H "Authorization: Bearer $TOKEN" --data-urlencode 'uri={secret}'
+  curl -sSw '\\n' -G {worker}/api/secrets/value -H "Authorization: Bearer $TOKEN" --data-urlencode 'uri={key}'
+  curl -sSw '\\n' -G {crudservice}/api/secrets/versions -H "Authorization: Bearer $TOKEN" --data-urlencode 'uri={secret}'
   {ha_cluster} kill leader
   {ha_cluster} up
   grep -h SECRET_DENY {folder}/*.log

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import IO, TypeVar
 
 ROOT = Path(__file__).resolve().parents[2]
-SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT)
 # Servers inherit only these, so that the user's own OPENBAO_… or proxy variables can't redirect them.
 BASE_ENV = {name: os.environ[name] for name in ("PATH", "HOME", "HAPROXY_BIN") if name in os.environ}
 START_TIMEOUT = 60
