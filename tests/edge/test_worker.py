@@ -5,6 +5,7 @@ import json
 import os
 import select
 import socket
+import struct
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
@@ -52,6 +53,8 @@ def leave_during(workers: Runtime, env: Json, step: Json, **fields: object) -> N
     with connect(urlsplit(workers.url).netloc) as connection:
         connection.request("POST", "/", json.dumps({"provider": "openbao+kv2", "env": env, "steps": [step], **fields}))
         time.sleep(0.4)
+        # workerd notices only a reset: after an ordinary close, the visitor might still read the response.
+        connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
 
 
 def test_visitor_who_leaves_during_the_login_does_not_fail_the_others(workers: Runtime, openbao: str) -> None:
@@ -59,6 +62,8 @@ def test_visitor_who_leaves_during_the_login_does_not_fail_the_others(workers: R
     servers.request(f"{openbao}/v1/auth/leaving/role/api", {"token_ttl": 600})
     with slow(openbao, 0.6) as url:
         env = role(openbao, "leaving") | {"OPENBAO_URL": url, "OPENBAO_TIMEOUT": "5"}
+        # Compile the code first, so that the login starts before the visitor leaves.
+        workers.run(env, {"op": "lookup_self"})
         leave_during(workers, env, {"op": "lookup_self"}, share="leaving")
         [token] = workers.run(env, {"op": "lookup_self"}, share="leaving")
     assert "accessor" in token, token
