@@ -243,6 +243,9 @@ def members(shell: Shell, leader: Node, other: Node, keys: list[str]) -> None:
     shell.run("bao operator raft autopilot set-config -server-stabilization-time=1s")
     join = "bao operator raft join -address={url} -leader-ca-cert=@CA_FILE LEADER_URL"
     shell.follow(join, url=other.url, ca_file="ca.crt", leader_url=leader.url)
+    # A plan of ha-cluster also joins a node that retry_join has already joined.
+    join = "bao operator raft join -address={url}{ca} {}"
+    shell.follow(join, url=other.url, ca=" -leader-ca-cert=@ca.crt", value=leader.url)
     for key in keys:
         shell.follow("bao operator unseal -address={url}", url=other.url, extra=key)
     _until("the new node is unsealed", lambda: not other.status()["sealed"])
