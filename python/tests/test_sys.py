@@ -146,6 +146,9 @@ def test_mounts_policies_and_wrapped_values_round_trip(any_server: str, operate:
     assert operate(any_server, lambda sys: sys.enable_mount("ours", "kv-v2", description="of the team")) is None
     mount = operate(any_server, lambda sys: sys.mounts())["ours/"]
     assert isinstance(mount, Mount) and (mount.kind, mount.description, mount.options) == ("kv", "of the team", {"version": "2"})
+    # A write waits until the server has set up the new mount in the background, so that the removal can't race with that.
+    with Client(url=any_server, token="root") as client:
+        client.kv2("ours").write("ready", {"key": "value"})
     operate(any_server, lambda sys: sys.disable_mount("ours"))
     assert "ours/" not in operate(any_server, lambda sys: sys.mounts())
     operate(any_server, lambda sys: sys.put_policy("app", POLICY))
