@@ -217,7 +217,7 @@ impl<'a, H: Host> StrongRead<'a, H> {
             return self.probe_again(leader_read_error(self.spec)).await;
         }
         let is_out_of_time = probe.settles_at.is_some_and(|time| self.operation.now() >= time);
-        // A lack of time is no reason to believe one 404 over a wrapping token.
+        // A wrapping token has shown that the secret existed, so a stale node's 404 must not settle the read early.
         let required = if is_out_of_time && self.evidence != Evidence::Found { 1 } else { self.required_not_found() };
         Ok(self.count_not_found(read, required).map_or_else(|| self.next_read(), Step::Done))
     }

@@ -19,7 +19,7 @@ const DELETES_PER_WRITE: usize = 2;
 const PAGE_SIZE: usize = 64;
 /// The maximum number of windows listed, oldest first.
 const MAX_WINDOWS: usize = 16;
-/// The maximum delay that a sweep's listing adds to a request, and also its deletions.
+/// The time limit for a sweep's listing, and again for its deletions. Both delay a request.
 const TIMEOUT: Duration = Duration::from_secs(1);
 const FAILURE_BACKOFF: Duration = Duration::from_secs(30);
 

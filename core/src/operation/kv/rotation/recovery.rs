@@ -57,7 +57,7 @@ pub(super) enum Action {
     Undo,
     /// Fail without an undo, since the target seems to have S.
     Fail,
-    /// The same, but S stays interrupted: without a P, the target has only S, so a later call must continue with it.
+    /// Fail, and leave S's rotation interrupted. Without a P, the target has only S, so a later call must continue it.
     Suspend,
     /// Give S up without undoing it, which could disable a user that an operator has repaired. A new rotation may start.
     Supersede,
