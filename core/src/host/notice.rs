@@ -141,10 +141,10 @@ notices! {
         /// The likely mistake.
         hint: &'a str,
     },
-    /// The cache has begun to serve expired values, as `stale_if_error` allows. It is reported again only after a
+    /// The cache has begun to serve expired values, as `cache_stale_if_error` allows. It is reported again only after a
     /// secret was read from the server, and at most once a minute.
     ///
-    /// Fix the cause that the message names before `stale_if_error` runs out.
+    /// Fix the cause that the message names before `cache_stale_if_error` runs out.
     StaleValues = "STALE_VALUES" {
         /// The code of the error that prevented the refresh.
         code: Code,
