@@ -92,6 +92,13 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
         Self { is_only_local: true, ..self }
     }
 
+    /// Applies [`only_local`](Self::only_local) unless authentication is required. Use it on a host that doesn't know
+    /// which addresses it listens on.
+    #[must_use]
+    pub fn only_local_without_auth(self) -> Self {
+        if self.enforcer.settings().require_auth { self } else { self.only_local() }
+    }
+
     /// Returns the underlying enforcer.
     #[must_use]
     pub fn enforcer(&self) -> &Enforcer<H, S> {

@@ -5,6 +5,7 @@
 //! include its value.
 
 mod checks;
+mod edge;
 mod endpoint;
 mod lookup;
 mod misspelled;
@@ -16,11 +17,12 @@ use std::time::Duration;
 use secrecy::SecretString;
 
 pub use self::checks::Checks;
+pub use self::edge::inline_rules;
 pub use self::endpoint::Endpoint;
 pub use self::misspelled::{misspelled, names};
 pub use self::network::Network;
+use baokit_core::Result;
 use baokit_core::config::{Origin, Scheme};
-use baokit_core::{Code, Error, Result};
 
 use crate::providers::AllowedFiles;
 
@@ -233,26 +235,6 @@ impl Settings {
             warnings.push("TENANT_SALT is not set: a secret's resource_ref in the audit log changes on each restart");
         }
         warnings
-    }
-
-    /// Checks that a service may run where it can't tell who reaches it, as in a Worker.
-    ///
-    /// # Errors
-    /// [`Code::MissingSetting`] without authentication, unless `ENVIRONMENT` is explicitly `dev` or `test`.
-    pub fn check_public(&self) -> Result<()> {
-        if self.require_auth || (self.is_development() && self.is_environment_set) {
-            return Ok(());
-        }
-        let reason = "without it, anyone who can reach this service could read and change all secrets: set it to \
-                      true, or set ENVIRONMENT=dev to serve requests to localhost";
-        Err(Error::new(Code::MissingSetting).about("SECRETS_API_REQUIRE_AUTH").because(reason))
-    }
-
-    /// Returns the name of a setting whose check must remember earlier requests: used tokens, or used DPoP proofs.
-    #[must_use]
-    pub fn replay_setting(&self) -> Option<&'static str> {
-        let tokens = (!self.anti_replay_ttl.is_zero()).then_some("ANTI_REPLAY_TTL_S");
-        tokens.or(self.public_url.as_ref().map(|_| "SECRETS_PUBLIC_URL"))
     }
 
     /// Returns `true` if `ENVIRONMENT` is `dev` or `test`.

@@ -3,7 +3,6 @@
 mod cloud;
 mod paths;
 
-use std::cell::RefCell;
 use std::fmt::Display;
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -13,6 +12,7 @@ use secrecy::SecretString;
 
 use super::LoginRequest;
 use super::draft::Draft;
+use super::parse::with_fallible_lookup;
 use super::{Consistency, Credential, DpopKey, Pem, Settings};
 use crate::error::Result;
 use crate::login::{JWT_FUNCTION_NAME, Loader, Login, TokenFunction};
@@ -91,14 +91,7 @@ impl<T> Builder<T> {
         provider: Provider,
         lookup: impl Fn(&str) -> Result<Option<String>, E>,
     ) -> Result<Self, E> {
-        let failure = RefCell::new(None);
-        let builder = Self::from_lookup(provider, |key| {
-            lookup(key).unwrap_or_else(|error| {
-                failure.borrow_mut().get_or_insert(error);
-                None
-            })
-        });
-        failure.into_inner().map_or(Ok(builder), Err)
+        with_fallible_lookup(lookup, |lookup| Self::from_lookup(provider, lookup))
     }
 
     /// Sets the address of a single node or load balancer: `https://host:port`, with a path prefix if OpenBao is behind

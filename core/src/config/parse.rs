@@ -127,20 +127,33 @@ pub fn with_plain_values<T>(
     lookup: &dyn Fn(&str) -> Option<String>,
     read: impl FnOnce(&dyn Fn(&str) -> Option<String>) -> crate::Result<T>,
 ) -> crate::Result<T> {
-    let first_error = RefCell::new(None);
-    let read = read(&|key| {
-        let value = Zeroizing::new(lookup(key).or_else(|| lookup(&format!("\u{feff}{key}")))?);
-        match plain(&value) {
-            Ok(value) => Some(value.to_owned()),
-            Err(reason) => {
-                let error = Error::new(Code::InvalidSetting).about(key.to_owned()).because(reason);
-                first_error.borrow_mut().get_or_insert(error);
-                None
-            }
+    let plain_value = |key: &str| {
+        let Some(value) = lookup(key).or_else(|| lookup(&format!("\u{feff}{key}"))) else { return Ok(None) };
+        match plain(&Zeroizing::new(value)) {
+            Ok(value) => Ok(Some(value.to_owned())),
+            Err(reason) => Err(Error::new(Code::InvalidSetting).about(key.to_owned()).because(reason)),
         }
+    };
+    with_fallible_lookup(plain_value, read)?
+}
+
+/// Calls `read` with a lookup that can't fail, and returns its result.
+///
+/// # Errors
+/// The first error of `lookup`. `read` saw that value as unset, so its own result would hide the real cause.
+#[doc(hidden)]
+pub fn with_fallible_lookup<T, E>(
+    lookup: impl Fn(&str) -> Result<Option<String>, E>,
+    read: impl FnOnce(&dyn Fn(&str) -> Option<String>) -> T,
+) -> Result<T, E> {
+    let first_error = RefCell::new(None);
+    let result = read(&|key| {
+        lookup(key).unwrap_or_else(|error| {
+            first_error.borrow_mut().get_or_insert(error);
+            None
+        })
     });
-    // `read` saw a malformed value as unset, and may have failed because of that. Report the real cause instead.
-    first_error.into_inner().map_or(read, Err)
+    first_error.into_inner().map_or(Ok(result), Err)
 }
 
 /// Splits a comma-separated list, stripping whitespace and quotes around each entry. Rejects empty entries.

@@ -14,7 +14,7 @@ use baokit_core::{Client, Host, Settings};
 use baokit_service::api::{self, Body};
 use baokit_service::audit::{Event, Sink, SinkFailed};
 use baokit_service::policy::AnyStore;
-use baokit_service::settings::misspelled;
+use baokit_service::settings::{inline_rules, misspelled};
 use baokit_service::{Code, Enforcer, Error, Operation, Outcome, SecretsApi};
 use baokit_wasm_host::{
     ErrorTemplate, FetchHost, Header, Lookup, Promise, Supplier, js_error, secret_value, start, warn,
@@ -84,19 +84,18 @@ impl Service {
             AnyStore::Memory(_) => AnyStore::Memory(records.store()),
             store => store,
         };
-        let is_open = !enforced.require_auth;
-        let rules = settings::rules(&enforced).map_err(js_error)?;
+        let rules = enforced.policy.as_deref().map(inline_rules).transpose().map_err(js_error)?;
         let mut enforcer = Enforcer::try_with_store(client.clone(), host.clone(), enforced, store).map_err(js_error)?;
         if let Some(rules) = rules {
             enforcer = enforcer.rules(&rules).map_err(js_error)?;
             enforcer.rule_warnings().iter().for_each(|warning| warn(warning));
         }
         let enforcer = enforcer.sink(Log(platform.clone())).signatures(WebCrypto(platform.clone()));
-        let api = SecretsApi::new(Arc::new(enforcer));
+        let api = SecretsApi::new(Arc::new(enforcer)).only_local_without_auth();
         if client.settings().keeps_token_alive() || (serves_leases(client.settings()) && host.wakes_across_tasks()) {
             baokit_wasm_host::keep_token_alive(client.clone())?;
         }
-        Ok(Self { api: if is_open { api.only_local() } else { api }, client, host, platform })
+        Ok(Self { api, client, host, platform })
     }
 
     /// Identifies whose secrets the service serves. Credentials and checks are not part of it.
@@ -138,7 +137,7 @@ impl Service {
         let work = async move {
             let headers: Vec<_> = headers.into_iter().map(Header::into_parts).collect();
             let mut request = api::Request::new(&method, &path, &query);
-            (request.headers, request.peer) = (split_headers(&headers), peer.and_then(|peer| peer.parse().ok()));
+            set_sender(&mut request, &headers, peer);
             request.body = body;
             Ok(to_js_response(&platform, api.handle(request).await, host))
         };
@@ -158,7 +157,7 @@ impl Service {
         let work = async move {
             let headers: Vec<_> = headers.into_iter().map(Header::into_parts).collect();
             let mut request = api::Request::new(&method, &path, "");
-            (request.headers, request.peer) = (split_headers(&headers), peer.and_then(|peer| peer.parse().ok()));
+            set_sender(&mut request, &headers, peer);
             match api.run(request, &uri, Operation::Read).await {
                 Ok(Outcome::Value(found)) => secret_value(Ok(found.value)),
                 Ok(_) => Ok(JsValue::UNDEFINED),
@@ -190,10 +189,10 @@ pub fn body_limits() -> Vec<usize> {
     vec![api::Request::MAX_BODY, api::Request::SMALL_BODY, api::Request::MAX_BODY_MEMORY, timeout]
 }
 
-/// Splits repeated headers, which the platform has joined. Drops non-ASCII headers, which the API doesn't need.
-fn split_headers(headers: &[(String, String)]) -> Vec<(&str, &str)> {
-    let headers = headers.iter().filter(|(_, value)| value.is_ascii());
-    headers.flat_map(|(name, values)| values.split(", ").map(move |value| (name.as_str(), value))).collect()
+/// Sets the headers and the remote address of a request.
+fn set_sender<'a>(request: &mut api::Request<'a>, headers: &'a [(String, String)], peer: Option<String>) {
+    request.set_joined_headers(headers.iter().map(|(name, values)| (name.as_str(), values.as_str())));
+    request.peer = peer.and_then(|peer| peer.parse().ok());
 }
 
 /// Converts a service error into a `BaokitError`. Enforcement errors have codes that aren't in core's table.

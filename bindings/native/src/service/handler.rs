@@ -3,6 +3,7 @@
 mod upload;
 
 use std::convert::Infallible;
+use std::mem;
 use std::time::Duration;
 
 use baokit_core::Host;
@@ -45,9 +46,8 @@ impl Handler {
     /// is set to `dev` or `test`.
     pub fn new(enforcer: Enforcer) -> crate::Result<Self> {
         enforcer.settings().check_public()?;
-        let is_open = !enforcer.settings().require_auth;
         let api = SecretsApi::new(enforcer);
-        Ok(Self { api: if is_open { api.only_local() } else { api } })
+        Ok(Self { api: SecretsApi { api: api.api.only_local_without_auth(), ..api } })
     }
 
     /// Responds to a request for one of the API's endpoints, or with 404.
@@ -83,9 +83,8 @@ impl Handler {
 
 fn to_api(parts: &Parts, body: Zeroizing<Vec<u8>>) -> api::Request<'_> {
     let mut request = convert::request(parts, body);
-    // Workers join repeated headers, and the API must see that a credential was sent twice.
-    let split = |(name, values)| str::split(values, ", ").map(move |value| (name, value));
-    request.headers = request.headers.into_iter().flat_map(split).collect();
+    let headers = mem::take(&mut request.headers);
+    request.set_joined_headers(headers);
     // WASI moves the `Host` header into the URI.
     if !parts.headers.contains_key(HOST) {
         request.headers.extend(parts.uri.authority().map(|authority| ("host", authority.as_str())));

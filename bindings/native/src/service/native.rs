@@ -294,7 +294,7 @@ impl EnforcerBuilder {
             host.set_fetcher(fetcher)?;
         }
         #[cfg(target_os = "wasi")]
-        platform::check_memory(&self.settings, &self.store, &self.sinks)?;
+        self.settings.check_stateless(&self.store, &self.sinks)?;
         let has_own_files = self.strategies.iter().any(|(name, _)| name == "file");
         let mut providers = platform::providers(&self.settings, has_own_files)?;
         // The application's providers may replace the configured ones.

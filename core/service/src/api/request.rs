@@ -49,6 +49,13 @@ impl<'a> Request<'a> {
         Self { method, path, query, ..Self::default() }
     }
 
+    /// Sets the headers of a runtime that joins repeated ones with `, `, as `fetch` does. They are split again, because
+    /// the API must see that a credential was sent twice. Values that aren't ASCII are omitted.
+    pub fn set_joined_headers(&mut self, headers: impl IntoIterator<Item = (&'a str, &'a str)>) {
+        let ascii = headers.into_iter().filter(|(_, values)| values.is_ascii());
+        self.headers = ascii.flat_map(|(name, values)| values.split(", ").map(move |value| (name, value))).collect();
+    }
+
     pub(crate) fn all(&self, name: &str) -> Vec<&'a str> {
         self.headers.iter().filter(|(candidate, _)| *candidate == name).map(|(_, value)| *value).collect()
     }

@@ -4,7 +4,7 @@ use crate::support::lookup;
 
 use baokit_core::Code;
 use baokit_service::Settings;
-use baokit_service::settings::misspelled;
+use baokit_service::settings::{inline_rules, misspelled};
 
 fn settings(pairs: &[(&str, &str)]) -> baokit_core::Result<Settings> {
     Settings::from_lookup(lookup(pairs))
@@ -166,4 +166,20 @@ fn spelling_check_knows_every_documented_setting() {
         assert_eq!(misspelled([name], &[]), [""; 0]);
         assert_eq!(misspelled([format!("{name}X")], &[]).len(), 1, "{name}");
     }
+}
+
+#[test]
+fn runtime_without_files_rejects_file_settings() {
+    let rejected = |pair, has_own_files| {
+        let error = settings(&[pair]).unwrap().check_without_files(has_own_files).err()?;
+        assert_eq!(error.code(), Code::InvalidSetting);
+        Some(error.to_string())
+    };
+    let (yaml, files) = (("YAML_VAULT_PATH", "secrets.yaml"), ("FILE_ALLOWED_NAMES", "token"));
+    assert!(rejected(yaml, true).unwrap().contains(yaml.0));
+    assert!(rejected(files, false).unwrap().contains(files.0));
+    assert_eq!(rejected(files, true), None);
+
+    assert!(inline_rules("rules.yaml").unwrap_err().to_string().contains("SECRETS_POLICY"));
+    assert!(inline_rules(r#"{"rules": []}"#).unwrap().is_object());
 }

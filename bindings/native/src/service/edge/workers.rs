@@ -1,7 +1,6 @@
 //! An enforcer's settings, fetcher and audit log on Cloudflare Workers.
 
-use std::cell::RefCell;
-
+use baokit_core::config::parse::with_fallible_lookup;
 use baokit_service::audit::{Event, Sink, SinkFailed};
 use js_sys::Object;
 use wasm_bindgen::prelude::*;
@@ -24,14 +23,8 @@ impl Enforcer {
     /// [`Code::MissingSetting`](crate::Code::MissingSetting) or [`Code::InvalidSetting`](crate::Code::InvalidSetting),
     /// with the name of the variable.
     pub fn builder_from_worker_env(client: Client, env: &JsValue) -> Result<EnforcerBuilder> {
-        let failure = RefCell::new(None);
-        let builder = Self::builder_from_lookup(client, |name| {
-            worker_variable(env, name).unwrap_or_else(|error| {
-                failure.borrow_mut().get_or_insert(error);
-                None
-            })
-        });
-        let builder = failure.into_inner().map_or(builder, Err)?;
+        let variable = |name: &str| worker_variable(env, name);
+        let builder = with_fallible_lookup(variable, |lookup| Self::builder_from_lookup(client, lookup))??;
         let names = Object::keys(env.unchecked_ref::<Object>());
         Ok(builder.check_spelling(names.iter().filter_map(|name| name.as_string()), &[]))
     }
