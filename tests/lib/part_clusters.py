@@ -26,8 +26,13 @@ def ha_cluster(part: Part) -> None:
 def chaos(part: Part) -> None:
     """clients on real clusters whose nodes are killed, paused or cut off"""
     part.check("the model that Porcupine checks histories against", ["go", "test", "./..."], cwd=tools.PORCUPINE)
-    cluster = {"HA_CLUSTER": str(built.programs("ha-cluster", "secrets-api") / "ha-cluster")}
+    built.programs("ha-cluster", "secrets-api")
     built.test(part, "chaos".__eq__, "--show-output")
+
+
+def chaos_python(part: Part) -> None:
+    """the blocking and the asyncio client beside hvac, on a real cluster whose leader is killed"""
+    cluster = {"HA_CLUSTER": str(built.program("ha-cluster"))}
     load = [sys.executable, "tests/openbao/chaos/load.py"]
     part.check("baokit for Python under load", load, env=part_flow.with_hvac_and_fastapi() | cluster)
 

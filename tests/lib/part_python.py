@@ -29,13 +29,13 @@ def all_pythons(part):
 
 
 def python(part, every_version=False):
-    """the wheel in a new environment of the oldest and the newest installed Python"""
+    """the wheel in a new environment of the newest installed Python"""
     new_report("python")
     new_report("python-asyncio")
     interpreters = _interpreters()
-    oldest, newest = min(interpreters, key=VERSIONS.index), max(interpreters, key=VERSIONS.index)
+    newest = max(interpreters, key=VERSIONS.index)
     if not every_version:
-        interpreters = {version: interpreters[version] for version in (oldest, newest)}
+        interpreters = {newest: interpreters[newest]}
     servers = {**launcher(), "FLOW_SERVER": str(built.program("flow-server")), "VECTORS_REPORTS": str(REPORTS)}
     wheel = _build(part)
     print(f"python: wheel {wheel.stat().st_size // 1024} KiB, {wheel.name}")

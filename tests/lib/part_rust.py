@@ -144,6 +144,13 @@ def wasm_core(part: Part) -> None:
 
 
 WORKLOADS = {"simulation": [], "kept credentials": ["--leases"], "slow links": ["--slow"]}
+SIMULATOR = ["cargo", "run", "--release", "--locked", "-p", "simulation", "--features", "broken-rules", "--"]
+# Full optimisation would take longer than it saves.
+SIMULATOR_PROFILE = {
+    "CARGO_PROFILE_RELEASE_LTO": "off",
+    "CARGO_PROFILE_RELEASE_CODEGEN_UNITS": "16",
+    "CARGO_PROFILE_RELEASE_OVERFLOW_CHECKS": "true",
+}
 
 
 def simulation_short(part: Part) -> None:
@@ -168,11 +175,8 @@ def simulation_long(part: Part) -> None:
 
 
 def simulation(part: Part) -> None:
-    """1,000 runs of clients on a simulated cluster that fails; clients without one of their rules must be noticed"""
-    command = ["cargo", "run", "--release", "--locked", "-p", "simulation", "--features", "broken-rules", "--", "--seeds"]
-    # Full optimisation would take longer than it saves.
-    env = {"CARGO_PROFILE_RELEASE_LTO": "off", "CARGO_PROFILE_RELEASE_CODEGEN_UNITS": "16"}
-    env["CARGO_PROFILE_RELEASE_OVERFLOW_CHECKS"] = "true"
+    """1,000 runs of clients on a simulated cluster that fails, recovery from stalls, and every placement of one fault"""
+    command, env = [*SIMULATOR, "--seeds"], SIMULATOR_PROFILE
     part.check("simulation", [*command, "1000"], expect=_campaign_problem, env=env, timeout=2 * built.LIMIT)
     part.check("kept credentials", [*command, "3000", "--leases"], expect=says("3000 seeds, 0 violations"), env=env)
     part.check("slow links", [*command, "1000", "--slow"], expect=says("1000 seeds, 0 violations"), env=env)
@@ -181,9 +185,6 @@ def simulation(part: Part) -> None:
     part.check("recovery from stalls", matrix, expect=says("324 cells, 32 uncured, 0 unexpected"), env=env)
     search = [*command[:-1], "--exhaustive=1"]
     part.check("every placement of one fault", search, env=env)
-    # Each rule stops at the first seed that notices it.
-    variants = [*command, "3000", "--variants", "--first-seed", "1"]
-    part.check("every rule that is left out is noticed", variants, env=env, timeout=built.LIMIT)
 
 
 def _campaign_problem(text: str) -> object:
@@ -195,7 +196,10 @@ def _campaign_problem(text: str) -> object:
 
 
 def broken_rules(part: Part) -> None:
-    """core's own tests notice a client without one of its rules"""
+    """the simulation and core's own tests notice a client without one of its rules"""
+    # Each rule stops at the first seed that notices it.
+    variants = [*SIMULATOR, "--seeds", "3000", "--variants", "--first-seed", "1"]
+    part.check("every rule that is left out is noticed", variants, env=SIMULATOR_PROFILE, timeout=built.LIMIT)
     command = ["cargo", "test", *built.WORKSPACE, "--features", "baokit-core/broken-rules", "--test", "core", "broken::"]
     part.libtest("core's own tests notice it too", command, env=built.LINTED)
 

@@ -104,7 +104,7 @@ USUAL = {
 }
 MORE = {
     "swift-toolchain": Suite(part_swift.swift_toolchain, "swift", "", FFI, IDLE),
-    "chaos": Suite(part_clusters.chaos, "clusters", "OpenBao HAProxy Go", CLUSTER + PYTHON, IDLE),
+    "chaos": Suite(part_clusters.chaos, "clusters", "OpenBao HAProxy Go", CLUSTER, IDLE),
     "overload-short": Suite(part_overload.overload_short, "clusters", "Linux OpenBao", PYTHON + "tests/overload", IDLE),
     "ha-cluster": Suite(part_clusters.ha_cluster, "clusters", "OpenBao HAProxy openssl", CLUSTER + "examples/quickstart", IDLE),
     "openbao": Suite(part_clusters.openbao, "clusters", "OpenBao OpenBao-2.6.1 HAProxy", RUST + "tests/vectors docs", IDLE),
@@ -115,7 +115,6 @@ MORE = {
         part_deploy.deploy, "services", "Linux OpenBao openssl systemd",
         API + "examples/deploy tests/deployment/proxies docs", IDLE,
     ),
-    "vault": Suite(part_vault.vault, "services", "Linux OpenBao conda slapd", CLI + "tests/vault tests/vectors", IDLE),
     "production": Suite(
         part_production.production, "clusters", "OpenBao HAProxy curl jq openssl",
         CLUSTER + EVERY_LANGUAGE + "docs/production.md examples/quickstart tests/deployment/production", LIGHT,
@@ -166,7 +165,7 @@ NIGHTLY = {
     "msrv": Suite(part_rust.msrv, "compile", "", WORKSPACE),
     "wasm-core": Suite(part_rust.wasm_core, "compile", "Node", CORE),
     "ring": Suite(part_rust.ring, "compile", "", PYTHON + FFI),
-    "broken-rules": Suite(part_rust.broken_rules, "compile", "", CORE),
+    "broken-rules": Suite(part_rust.broken_rules, "compile", "", CORE + "tests/simulation"),
     "fuzz": Suite(part_rust.fuzz, "compile", "", CORE + "tests/fuzz tests/inputs"),
     "coverage": Suite(part_coverage.coverage, "coverage", "conda", CORE + "tests/simulation"),
     "keycloak": Suite(part_api.keycloak, "servers", "OpenBao HAProxy Maven curl", API + "tests/service/identity"),
@@ -181,6 +180,7 @@ NIGHTLY = {
         part_kubernetes.kubernetes, "kubernetes", "Linux x86-64 OpenBao conda bubblewrap curl jq openssl",
         API + PYTHON + "docs/kubernetes.md examples/crudservice examples/deploy tests/deployment/kubernetes",
     ),
+    "vault": Suite(part_vault.vault, "servers", "Linux OpenBao conda slapd", CLI + "tests/vault tests/vectors"),
     "vault-aws": Suite(part_vault.vault_aws, "servers", "Linux Python-3.11 conda", CLI + "tests/vault tests/logins"),
     "vault-failover": Suite(part_vault.vault_failover, "servers", "Linux conda", PYTHON + "tests/vault"),
     "browser": Suite(
@@ -188,6 +188,7 @@ NIGHTLY = {
     ),
     "simulation-long": Suite(part_rust.simulation_long, "simulation", "", CORE + "tests/simulation"),
     "chaos-long": Suite(part_clusters.chaos_long, "chaos", "OpenBao HAProxy Go", CLUSTER),
+    "chaos-python": Suite(part_clusters.chaos_python, "chaos", "OpenBao HAProxy", CLUSTER + PYTHON),
     "rotation-long": Suite(part_rotation.rotation_long, "rotation", "OpenBao HAProxy PostgreSQL", ROTATION + CLUSTER),
     "rotation-histories": Suite(part_rotation.rotation_histories, "rotation", "", CORE),
     "facts": Suite(part_clusters.facts, "chaos", "Linux OpenBao OpenBao-2.6.1 HAProxy", PYTHON + "tests/facts tests/overload"),
