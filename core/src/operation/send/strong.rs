@@ -18,6 +18,14 @@
 //! ```
 //!
 //! The request loop handles elections, timeouts and rate limits for each of these requests.
+//!
+//! A write of one Raft entry before the read, such as `DELETE cubbyhole/NAME`, would be cheaper. But batch tokens have
+//! no cubbyhole, and each way to tie the read to that write has a hole:
+//!
+//! - **Requiring its index.** A deposed leader stamps its response after the read, and can catch up in between. In 62
+//!   pauses of a real leader, 9 of 175 stale responses had such an index.
+//! - **Two reads that agree.** Five nodes can have two deposed leaders, and a 404 has no index.
+//! - **Reading at the same address, without forwarding.** That address may be a load balancer.
 
 mod probe;
 mod unwrap;
