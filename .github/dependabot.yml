@@ -1,5 +1,5 @@
-# One pull request a month for each ecosystem. It covers what users get and what builds it. The versions of the servers and
-# peers that the tests use are deliberate, so those are updated by hand.
+# One pull request a month for each ecosystem, and one for each major version. They cover what users get and what builds it.
+# The versions of the servers and peers that the tests use are deliberate, so those are updated by hand.
 version: 2
 updates:
   - package-ecosystem: cargo
@@ -11,6 +11,17 @@ updates:
     groups:
       cargo:
         patterns: ["*"]
+        update-types: [minor, patch]
+    ignore:
+      # The benchmark's peers, and its harness, whose runner tests/lib/tools.py pins.
+      - dependency-name: vaultrs
+      - dependency-name: openbao
+      - dependency-name: gungraun
+      # The Kotlin binding edits the generated code.
+      - dependency-name: uniffi
+      # Version 2 needs a newer compiler than ours.
+      - dependency-name: serde-saphyr
+        update-types: [version-update:semver-major]
 
   - package-ecosystem: npm
     directories: [/wasm, /examples/edge]
@@ -21,6 +32,7 @@ updates:
     groups:
       npm:
         patterns: ["*"]
+        update-types: [minor, patch]
 
   - package-ecosystem: pip
     directories: [/python]
@@ -31,6 +43,10 @@ updates:
     groups:
       pip:
         patterns: ["*"]
+        update-types: [minor, patch]
+    ignore:
+      # A test needs the oldest supported version.
+      - dependency-name: pip
 
   - package-ecosystem: maven
     directories: [/bindings/spring-boot, /bindings/uniffi/android, /bindings/uniffi/kotlin]
@@ -41,6 +57,10 @@ updates:
     groups:
       maven:
         patterns: ["*"]
+    ignore:
+      # These files name the oldest versions that users may have.
+      - dependency-name: "*"
+        update-types: [version-update:semver-major, version-update:semver-minor]
 
   - package-ecosystem: github-actions
     directories: [/, /.github/actions/rust]
