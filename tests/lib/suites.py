@@ -115,6 +115,7 @@ MORE = {
         part_deploy.deploy, "services", "Linux OpenBao openssl systemd",
         API + "examples/deploy tests/deployment/proxies docs", IDLE,
     ),
+    "vault": Suite(part_vault.vault, "services", "Linux OpenBao conda slapd", CLI + "tests/vault tests/vectors", IDLE),
     "production": Suite(
         part_production.production, "clusters", "OpenBao HAProxy curl jq openssl",
         CLUSTER + EVERY_LANGUAGE + "docs/production.md examples/quickstart tests/deployment/production", LIGHT,
@@ -180,7 +181,6 @@ NIGHTLY = {
         part_kubernetes.kubernetes, "kubernetes", "Linux x86-64 OpenBao conda bubblewrap curl jq openssl",
         API + PYTHON + "docs/kubernetes.md examples/crudservice examples/deploy tests/deployment/kubernetes",
     ),
-    "vault": Suite(part_vault.vault, "servers", "Linux OpenBao conda slapd", CLI + "tests/vault tests/vectors"),
     "vault-aws": Suite(part_vault.vault_aws, "servers", "Linux Python-3.11 conda", CLI + "tests/vault tests/logins"),
     "vault-failover": Suite(part_vault.vault_failover, "servers", "Linux conda", PYTHON + "tests/vault"),
     "browser": Suite(
