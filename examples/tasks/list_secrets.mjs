@@ -16,6 +16,7 @@ console.log((await client.kv2("secret").scan("app/")).names); // prints [ 'api',
 const kv = client.kv2("secret");
 await kv.write("odd/db#2", { user: "app" });
 for (const name of (await kv.list("odd/")).names) {
+  if (name.endsWith("/")) continue;
   console.log(name, (await kv.read(`odd/${name}`)).version); // prints db#2 1
 }
 

@@ -16,7 +16,8 @@ with Client.from_env(allowed_mounts=["secret"]) as client:
     kv = client.kv2("secret")
     kv.write("odd/db#2", {"user": "app"})
     for name in kv.list("odd/"):
-        print(name, kv.read("odd/" + name).version)  # prints db#2 1
+        if not name.endswith("/"):
+            print(name, kv.read("odd/" + name).version)  # prints db#2 1
 
     # Search by name.
     for uri in client.search("openbao+kv2://secret/", "main").uris:

@@ -19,7 +19,9 @@ async fn main() -> baokit::Result<()> {
     let kv = client.kv2("secret");
     kv.write("odd/db#2", json!({"user": "app"})).await?;
     for name in kv.list("odd/")?.all().await? {
-        println!("{name} {}", kv.read(format!("odd/{name}")).await?.version()); // prints db#2 1
+        if !name.ends_with('/') {
+            println!("{name} {}", kv.read(format!("odd/{name}")).await?.version()); // prints db#2 1
+        }
     }
 
     // Search by name.

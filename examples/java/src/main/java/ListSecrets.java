@@ -22,6 +22,7 @@ public final class ListSecrets {
       var kv = client.kv2("secret");
       kv.write("odd/db#2", Map.of("user", "app"));
       for (String name : kv.list("odd/").getNames()) {
+        if (name.endsWith("/")) continue;
         try (Secret secret = kv.read("odd/" + name)) {
           System.out.println(name + " " + secret.getVersion()); // prints db#2 1
         }
