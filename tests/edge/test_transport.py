@@ -182,6 +182,7 @@ def test_denied_request_is_final(workers: Runtime) -> None:
     assert "used up its subrequests" in result["message"]
 
 
+@pytest.mark.skipif("wasip2" not in RUNTIMES, reason="needs WASI: run `tests/run edge-long`")
 def test_request_that_wasi_denies_is_final() -> None:
     [result] = Runtime("wasip2", f"{RUNTIMES['wasip2']}/deny").run(settings(f"http://127.0.0.1:{free_port()}"), POST)
     assert (result["code"], result["attempts"]) == ("LOCAL_IO", 1)

@@ -30,23 +30,22 @@ MAX_GZIP_BYTES = 3_000_000
 
 def edge_build(part: Part) -> None:
     """compiles the modules that edge needs, while other suites wait for servers"""
-    for name, target in EXAMPLES.items():
-        _build(part, target, "-p", name, "-p", SERVICE)
+    _build(part, WORKERS, "-p", "rust-worker", "-p", SERVICE)
 
 
 def edge(part: Part) -> None:
-    """the Rust client on workerd and WASI 0.2: the shared flows, misbehaving servers and a real one"""
+    """the Rust client on workerd: the shared flows, misbehaving servers and a real one"""
     with ExitStack() as running:
         folder = Path(running.enter_context(tempfile.TemporaryDirectory()))
-        _test(part, _start_runtimes(part, running, folder), folder, "--ignore", FOLDER / "test_failover.py")
+        _test(part, {"workers": _start_workerd(part, running, folder)}, folder, "--ignore", FOLDER / "test_failover.py")
 
 
 def edge_long(part: Part) -> None:
-    """like edge, and also on WASI 0.3 and during leader kills"""
+    """like edge, and also on WASI 0.2 and 0.3, and during leader kills"""
     built.program("ha-cluster")
     with ExitStack() as running:
         folder = Path(running.enter_context(tempfile.TemporaryDirectory()))
-        runtimes = _start_runtimes(part, running, folder)
+        runtimes = {"workers": _start_workerd(part, running, folder), "wasip2": _start_wasip2(part, running)}
         component = _build(part, WASI, "--features=baokit-edge/wasip3") / "baokit_edge.wasm"
         serve: list[str | Path] = [tools.wasmtime(), "serve", "-Scli", "-Sp3", "-Oopt-level=0", "--addr=127.0.0.1:0", component]
         _test(part, runtimes | {"wasip3": running.enter_context(_serving(serve))}, folder)
@@ -68,19 +67,21 @@ def edge_examples(part: Part) -> None:
                 _check_service(part, module, openbao)
 
 
-def _start_runtimes(part: Part, running: ExitStack, folder: Path) -> dict[str, str]:
-    """Builds the runner and the examples, and returns the runner's URL on workerd and on WASI 0.2."""
+def _start_workerd(part: Part, running: ExitStack, folder: Path) -> str:
+    """Builds the runner and the examples for Workers, and returns the runner's URL."""
     modules = _build(part, WORKERS, "-p", "rust-worker", "-p", SERVICE)
     _write_glue(part, modules / "baokit_edge.wasm", folder)
     _write_glue(part, modules / "rust_secrets_api.wasm", folder / SERVICE)
     (folder / "node_modules").symlink_to(tools.npm_packages("workerd", ROOT / "wasm"))
     start = shutil.copy(ROOT / "examples" / "edge" / "start.js", folder / "start.mjs")
     workerd = ["node", start, shutil.copy(FOLDER / "limits.js", folder)]
+    return running.enter_context(_serving(workerd, {"PORT": "0"}))
+
+
+def _start_wasip2(part: Part, running: ExitStack) -> str:
+    """Builds the runner and the examples for WASI 0.2, and returns the runner's URL."""
     component = _build(part, WASI, "-p", "rust-wasi", "-p", SERVICE) / "baokit_edge.wasm"
-    return {
-        "workers": running.enter_context(_serving(workerd, {"PORT": "0"})),
-        "wasip2": running.enter_context(_serving([sys.executable, FOLDER / "wasi_server.py", component], _python_path())),
-    }
+    return running.enter_context(_serving([sys.executable, FOLDER / "wasi_server.py", component], _python_path()))
 
 
 def _build(part: Part, target: str, *arguments: str) -> Path:

@@ -29,8 +29,8 @@ def postgres(part: Part) -> None:
         commands.follow(part, {"OPENBAO_URL": url, "OPENBAO_TOKEN": "root"})
 
 
-def pools(part: Part, form: str = "short") -> None:
-    """connection pools in four languages: on a lagging replica, in an outage, and while three leaders are killed"""
+def pools(part: Part, *, is_long: bool = False) -> None:
+    """connection pools in four languages: across replacements, on a lagging replica, and in an outage"""
     env = {"PROGRAMS": str(built.programs("ha-cluster", "baokit-openbao"))}
     python = _python()
     drivers = {
@@ -43,7 +43,7 @@ def pools(part: Part, form: str = "short") -> None:
         "HikariCP": [*_java(part, "hikari"), "tests/pools/hikari/Driver.java"],
     }
     migrations = {"alembic": [*python, "-m", "alembic", "-c", "tests/pools/migrations/alembic.ini", "upgrade", "head"]}
-    if form == "long":
+    if is_long:
         migrations["flyway"] = [*_java(part, "flyway"), str(POOLS / "flyway" / "Migrate.java"), str(POOLS / "flyway" / "sql")]
     scripts = {"lifecycle": [*python, "tests/pools/sqlalchemy_lifecycle.py"]}
     options = [*_options("--pool", drivers), *_options("--migration", migrations), *_options("--script", scripts)]
@@ -51,13 +51,14 @@ def pools(part: Part, form: str = "short") -> None:
     part.check("all pools behave as the guide says", scenario, expect=says("behaviour: ok"), env=env)
     ownership = [*_python(POOLS / "harness"), "tests/pools/sqlalchemy_ownership.py"]
     part.check("SQLAlchemy's create_all, and pool_pre_ping", ownership, expect=says("sqlalchemy: ok"), env=env)
-    harness = [sys.executable, "-B", "tests/pools/harness", form, *_options("--pool", drivers)]
-    part.check("no query fails, and no user is left", harness, expect=says("pools: ok"), env=env)
+    if is_long:
+        harness = [sys.executable, "-B", "tests/pools/harness", "long", *_options("--pool", drivers)]
+        part.check("no query fails, and no user is left", harness, expect=says("pools: ok"), env=env)
 
 
 def pools_long(part: Part) -> None:
-    """like pools, with Flyway, twelve kills, and a time limit for recovering from a revocation"""
-    pools(part, "long")
+    """like pools, with Flyway, and under load while twelve leaders are killed and leases are revoked"""
+    pools(part, is_long=True)
 
 
 def mariadb(part: Part) -> None:

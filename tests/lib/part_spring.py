@@ -29,18 +29,18 @@ CLOUD_VAULT = BOOT_3 | {
 
 
 def spring(part: Part) -> None:
-    """the Spring Boot starter on Boot 4, and the guide's example across three replacements of its database user"""
+    """the Spring Boot starter on Boot 4, and the build of the guide's example"""
     env = _prepare(part)
     sources = [*EXAMPLE.glob("src/**/*.java")]
     mentions = [file.name for file in sources if "baokit" in file.read_text().lower()]
     part.verdict("the example has no baokit code", ", ".join(mentions) if sources else "it has no sources")
     _test(part, env)
-    _load(part, "the example", [EXAMPLE / JAR], "example: ok", env)
 
 
 def spring_more(part: Part) -> None:
-    """like spring, on Boot 3.5; and the same application on Spring Cloud Vault"""
+    """like spring, on Boot 3.5; the example across three replacements of its database user, also on Spring Cloud Vault"""
     env = _prepare(part)
+    _load(part, "the example", [EXAMPLE / JAR], "example: ok", env)
     _test(part, env, "-Pboot3")
     with tempfile.TemporaryDirectory() as folder:
         jar = _variant(part, Path(folder) / "boot-3", BOOT_3)

@@ -134,8 +134,7 @@ MORE = {
     "python": Suite(part_python.python, "python", "OpenBao", PYTHON + "examples/crudservice tests/telemetry docs", BUSY),
     "swift": Suite(part_swift.swift_package, "swift", "Linux OpenBao openssl", FFI + "*.swift", BUSY),
     "wasm": Suite(part_wasm.wasm, "javascript", "OpenBao Node", JS + "tests/telemetry", BUSY),
-    # These two mostly wait, but for the npm package. The idle lane takes them over when it runs out of suites.
-    "changes": Suite(part_clusters.changes, "javascript", "OpenBao HAProxy Node", CLUSTER + PYTHON + JS, BUSY),
+    # It mostly waits, but for the npm package. The idle lane takes it over when it runs out of suites.
     "guide": Suite(
         part_guide.guide, "javascript", "OpenBao HAProxy Node jq", CLUSTER + PYTHON + JS + "*.md examples", BUSY
     ),
@@ -188,6 +187,7 @@ NIGHTLY = {
     ),
     "simulation-long": Suite(part_rust.simulation_long, "simulation", "", CORE + "tests/simulation"),
     "chaos-long": Suite(part_clusters.chaos_long, "chaos", "OpenBao HAProxy Go", CLUSTER),
+    "changes": Suite(part_clusters.changes, "javascript", "OpenBao HAProxy Node", CLUSTER + PYTHON + JS),
     "chaos-python": Suite(part_clusters.chaos_python, "chaos", "OpenBao HAProxy", CLUSTER + PYTHON),
     "rotation-long": Suite(part_rotation.rotation_long, "rotation", "OpenBao HAProxy PostgreSQL", ROTATION + CLUSTER),
     "rotation-histories": Suite(part_rotation.rotation_histories, "rotation", "", CORE),
