@@ -111,11 +111,6 @@ MORE = {
     "identity": Suite(part_api.identity, "services", "Node curl", API + "tests/service/identity", IDLE),
     "postgres": Suite(part_pools.postgres, "services", "OpenBao PostgreSQL", POOLS + "examples/rotate-postgres docs", IDLE),
     "cli-tools": Suite(part_cli.cli_tools, "services", "Linux OpenBao HAProxy Node openssl systemd", CLI, IDLE),
-    "deploy": Suite(
-        part_deploy.deploy, "services", "Linux OpenBao openssl systemd",
-        API + "examples/deploy tests/deployment/proxies docs", IDLE,
-    ),
-    "vault": Suite(part_vault.vault, "services", "Linux OpenBao conda slapd", CLI + "tests/vault tests/vectors", IDLE),
     "production": Suite(
         part_production.production, "clusters", "OpenBao HAProxy curl jq openssl",
         CLUSTER + EVERY_LANGUAGE + "docs/production.md examples/quickstart tests/deployment/production", LIGHT,
@@ -125,6 +120,11 @@ MORE = {
         part_service.service, "services", "Linux x86-64 OpenBao Node curl",
         API + PYTHON + "docs examples/crudservice examples/deploy tests/service/pdp tests/deployment/proxies", LIGHT,
     ),
+    "deploy": Suite(
+        part_deploy.deploy, "services", "Linux OpenBao openssl systemd",
+        API + "examples/deploy tests/deployment/proxies docs", LIGHT,
+    ),
+    "vault": Suite(part_vault.vault, "services", "Linux OpenBao conda slapd", CLI + "tests/vault tests/vectors", LIGHT),
     "lint-others": Suite(part_lint.others, "checks", "Maven Node Go", "*.js *.mjs *.ts *.kt *.java *.go tests/lint", BUSY),
     "build": Suite(part_rust.build, "rust", "", WORKSPACE, BUSY),
     "docs": Suite(part_rust.docs, "rust", "", "*", BUSY),
@@ -139,13 +139,10 @@ MORE = {
         part_guide.guide, "javascript", "OpenBao HAProxy Node jq", CLUSTER + PYTHON + JS + "*.md examples", BUSY
     ),
     "npm-build": Suite(part_wasm.npm_build, "javascript", "Node", JS, BACKGROUND),
-    "simulation": Suite(part_rust.simulation, "optimised", "", CORE + "tests/simulation", BACKGROUND),
     "edge-build": Suite(part_edge.edge_build, "javascript", "", EDGE, BACKGROUND),
+    "simulation": Suite(part_rust.simulation, "optimised", "", CORE + "tests/simulation", BACKGROUND),
     "generated": Suite(generate.check, "python", "", EVERY_LANGUAGE + "*.md tests/bench tests/docs tests/generate", LAST),
     "pools": Suite(part_pools.pools, "all-languages", "OpenBao HAProxy PostgreSQL Maven Node", POOLS + EVERY_LANGUAGE, LAST),
-    "django": Suite(part_django.django, "python", "OpenBao PostgreSQL", DJANGO, LAST),
-    "rotation": Suite(part_rotation.rotation, "python", "Linux OpenBao PostgreSQL jq", ROTATION, LAST),
-    "spring": Suite(part_spring.spring, "jvm", "OpenBao PostgreSQL Maven", SPRING, LAST),
     # No job of the matrix runs it, because it compares their reports.
     "vectors": Suite(part_vectors.vectors, "", "", CORE + "tests/vectors", LAST),
     "parity": Suite(part_parity.parity, "javascript", "OpenBao Node", PYTHON + JS + "tests/parity", LAST),
@@ -153,6 +150,9 @@ MORE = {
     "slow-links": Suite(part_slow.slow_links, "javascript", "OpenBao Node", PYTHON + JS + "tests/parity", LAST),
     "edge": Suite(part_edge.edge, "javascript", "OpenBao Node", EDGE, LAST),
     "released": Suite(part_released.released, "all-languages", "OpenBao Maven Node", EVERY_LANGUAGE + "tests/released", FILLER),
+    "spring": Suite(part_spring.spring, "jvm", "OpenBao PostgreSQL Maven", SPRING, FILLER),
+    "django": Suite(part_django.django, "python", "OpenBao PostgreSQL", DJANGO, FILLER),
+    "rotation": Suite(part_rotation.rotation, "python", "Linux OpenBao PostgreSQL jq", ROTATION, FILLER),
     "others": Suite(
         part_rust.others, "rust", "", WORKSPACE + "examples tests/facts tests/inputs tests/fuzz tests/vectors", FILLER
     ),
