@@ -3,6 +3,7 @@
 import hashlib
 import os
 import shutil
+import threading
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
@@ -23,11 +24,11 @@ def cached(name: str, pins: list[Path], install: Callable[[Path], object]) -> Pa
     digest = hashlib.sha256(b"".join(file.read_bytes() for file in pins)).hexdigest()[:12]
     folder = CACHE / f"{name}-{digest}"
     if not folder.exists():
-        work = CACHE / f"{folder.name}.{os.getpid()}"
+        work = CACHE / f"{folder.name}.{threading.get_native_id()}"
         work.mkdir(parents=True)
         try:
             install(work)
-            # Another run may have been faster.
+            # Another run or lane may have been faster.
             if not folder.exists():
                 work.rename(folder)
         finally:

@@ -6,6 +6,7 @@ The package is assembled from the source and the debug build. The `python` suite
 import functools
 import shutil
 import sys
+import threading
 from pathlib import Path
 
 import built
@@ -15,6 +16,7 @@ from report import Part, says
 from servers import launcher
 
 BINDING = ROOT / "python"
+_ASSEMBLING = threading.Lock()
 
 
 def flow(part: Part) -> None:
@@ -32,9 +34,15 @@ def with_hvac_and_fastapi() -> dict[str, str]:
     return {"PYTHONPATH": f"{debug_package()}:{tools.python_packages(BINDING / 'tests' / 'requirements-full.txt')}"}
 
 
-@functools.cache
 def debug_package() -> Path:
-    """Assembles the package, and returns the folder for PYTHONPATH. Cached, because cargo recompiles pyo3 after maturin."""
+    """Assembles the package once in a run, and returns the folder for PYTHONPATH."""
+    with _ASSEMBLING:
+        return _debug_package()
+
+
+@functools.cache
+def _debug_package() -> Path:
+    """Cached, because cargo recompiles pyo3 after maturin."""
     library = built.module()
     folder: Path = ROOT / "target" / "python"
     shutil.rmtree(folder, ignore_errors=True)
