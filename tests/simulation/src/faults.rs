@@ -124,8 +124,13 @@ async fn inject_one(world: &Rc<World>, random: &mut Random, fault: Fault) {
             let count = client_states.len();
             if let Some(state) = client_states.get_mut(random.index(count)) {
                 let jump = i64::try_from(random.between(1, 100_000)).unwrap_or(1);
-                state.clock += if random.chance(0.5) { jump } else { -jump };
+                let jump = if random.chance(0.5) { jump } else { -jump };
+                state.clock += jump;
+                if jump > 0 {
+                    state.clock_advanced_at = Some(world.now());
+                }
                 drop(client_states);
+                world.trace(|| format!("FAULT a client's wall clock jumps by {jump} s"));
                 world.fault(fault);
             }
         }

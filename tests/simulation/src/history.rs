@@ -321,6 +321,7 @@ pub(crate) enum Invariant {
     SlowToAdapt,
     OverloadFailure,
     AddedLoad,
+    SlowRecovery,
 }
 
 /// A violation of an invariant.

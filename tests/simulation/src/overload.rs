@@ -150,7 +150,10 @@ impl Fleet {
         let end = start.saturating_add(LOAD_DURATION);
         let backlog = world.cluster.borrow().nodes.iter().map(|node| node.queue.backlog(end)).max().unwrap_or_default();
         if backlog > MAX_FINAL_BACKLOG {
-            world.violate(Invariant::AddedLoad, format!("a node is {backlog:?} behind when the load ends"));
+            // Reads that fall back through a load balancer may reach the stalled node again, so its queue shrinks slowly.
+            let is_recovering = backlog < duration / 2;
+            let invariant = if is_recovering { Invariant::SlowRecovery } else { Invariant::AddedLoad };
+            world.violate(invariant, format!("a node is {backlog:?} behind when the load ends"));
         }
         // On a cluster, a read may also fall back to a standby.
         let requests = self.count_requests(|sent| sent.at >= start && sent.reads_secret());

@@ -34,6 +34,8 @@ pub(crate) struct ClientState {
     pub(crate) latency: Duration,
     /// The offset of the client's wall clock, in seconds.
     pub(crate) clock: i64,
+    /// When the client's wall clock was last set forward.
+    pub(crate) clock_advanced_at: Option<Duration>,
     /// Whether the client's tasks were killed and another client has taken over its work.
     pub(crate) is_replaced: bool,
     /// The number of tasks that still have work.

@@ -67,6 +67,7 @@ const TABLE: &[(Invariant, bool, &str, &str)] = &[
     (Invariant::MissedLeader, true, "missed-leader", "after healing, a probe reaches the leader in time (2.6)"),
     (Invariant::OverloadFailure, true, "overload-failure", "no read fails in a stall of up to 12 s, or a mass start"),
     (Invariant::AddedLoad, true, "added-load", "a slow server gets each request once, and a cluster recovers"),
+    (Invariant::SlowRecovery, true, "slow-recovery", "a minute after a stall began, no queue is longer than 2 s"),
     (Invariant::RotatedTwice, true, "rotated-twice", "an operation ID creates one version, even if resumed"),
     (Invariant::IntentLast, true, "intent-last", "a rotation records its intent before writing the version"),
     (Invariant::RotationLost, true, "rotation-lost", "a rotation wrote the version that it reports"),
@@ -97,8 +98,13 @@ const TABLE: &[(Invariant, bool, &str, &str)] = &[
 
 /// The invariants whose violation costs a fallback, requests or time. A campaign reports them as rates, and
 /// tolerates each in one of [`SEEDS_PER_INEFFICIENCY`] seeds. Below that, they get no special case in core.
-const INEFFICIENCIES: &[Invariant] =
-    &[Invariant::NeedlessFallback, Invariant::NeverSettles, Invariant::TooManyPolls, Invariant::MissedLeader];
+const INEFFICIENCIES: &[Invariant] = &[
+    Invariant::NeedlessFallback,
+    Invariant::NeverSettles,
+    Invariant::TooManyPolls,
+    Invariant::MissedLeader,
+    Invariant::SlowRecovery,
+];
 
 pub(crate) const SEEDS_PER_INEFFICIENCY: u64 = 1000;
 

@@ -13,7 +13,7 @@ use super::application::Application;
 use super::checks::{self, User};
 use super::process::Process;
 use crate::cluster::effect::Effect;
-use crate::history::Invariant;
+use crate::history::{ClientId, Invariant};
 use crate::tally::Event;
 
 const SIZE: usize = 4;
@@ -125,7 +125,10 @@ impl<'a> Pool<'a> {
         // The client may have missed a renewal, so only count on the first TTL. Its token may end sooner.
         let ttl = self.ttl.min(Duration::from_secs(self.app.scenario.token.ttl) / 3);
         let margin = ttl / 10 + 2 * SECOND;
-        let known_until = self.app.process.requested_at(name).map(|at| at + ttl.saturating_sub(margin));
+        // A wall clock that is set forward expires the user, because the client can't tell that from a paused machine.
+        let advanced_at = self.app.world.state_of(ClientId(0), |state| state.clock_advanced_at).flatten();
+        let requested_at = self.app.process.requested_at(name).filter(|at| Some(*at) > advanced_at);
+        let known_until = requested_at.map(|at| at + ttl.saturating_sub(margin));
         // If the request for the user was delayed, its token may have had less than a third of its TTL left.
         let outlasts_margin = checks::user(&cluster, name, now + margin) == User::Valid;
         // Without a login, nothing replaces the token, so even a new user may be about to expire with it.

@@ -305,7 +305,7 @@ fn checker_finds_expected_violations_in_sample_histories() {
     covered.extend(["expired-credential", "too-many-orphans", "no-credential", "lease-left"]);
     covered.extend(["dead-connection", "needless-wait", "needless-replacement"]);
     // So do the slow and overload workloads.
-    covered.extend(["slow-failure", "slow-to-adapt", "overload-failure", "added-load"]);
+    covered.extend(["slow-failure", "slow-to-adapt", "overload-failure", "added-load", "slow-recovery"]);
     assert_eq!(covered, checker::table().map(|(name, ..)| name).collect());
 }
 

@@ -75,3 +75,11 @@ fn campaign_covers_each_outcome_without_violations() {
         assert!(verdict.tally.of(*event) > 0, "no {}", event.as_str());
     }
 }
+
+/// In these runs, a jump of the wall clock expires a pool's user while its successor isn't replicated yet.
+#[test]
+fn pool_may_wait_after_the_clock_is_set_forward() {
+    for seed in [2_027_010_201_897, 2_027_010_210_986, 2_027_010_232_666, 2_027_010_235_183, 2_027_010_240_284] {
+        assert_eq!(run(seed, &Plan { leases: true, ..Plan::default() }).violations, [], "seed {seed}");
+    }
+}
