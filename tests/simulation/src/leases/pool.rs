@@ -14,7 +14,7 @@ use super::checks::{self, User};
 use super::process::Process;
 use crate::cluster::effect::Effect;
 use crate::history::{ClientId, Invariant};
-use crate::tally::Event;
+use crate::tally::{Event, Fault};
 
 const SIZE: usize = 4;
 const SECOND: Duration = Duration::from_secs(1);
@@ -136,7 +136,10 @@ impl<'a> Pool<'a> {
         let has_token = self.app.scenario.logs_in || now + self.ttl / 10 + 2 * SECOND < token_end;
         // A restore may have dropped the user, which the client then gave up, and another brought it back.
         let is_intact = checks::user(&cluster, name, now) == User::Valid && !checks::is_rolled_back(&cluster, name);
-        known_until.is_some_and(|until| now < until) && outlasts_margin && has_token && is_intact
+        // A deposed leader lacks the newer leases, and its "lease not found" looks like a revocation.
+        let is_misled = self.app.world.tally.borrow().of_fault(Fault::Deposed) > 0
+            && self.kept.current().is_ok_and(|current| current.reason == ChangeReason::Revoked);
+        known_until.is_some_and(|until| now < until) && outlasts_margin && has_token && is_intact && !is_misled
     }
 
     /// Checks that the pool didn't have a credential replaced whose only fault was the replica's lag.

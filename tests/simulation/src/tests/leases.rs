@@ -76,9 +76,10 @@ fn campaign_covers_each_outcome_without_violations() {
     }
 }
 
-/// In these runs, a jump of the wall clock expires a pool's user while its successor isn't replicated yet.
+/// In these runs, a pool gives up its user before the successor is replicated: after a jump of the wall clock, or in the
+/// last one because of a deposed leader.
 #[test]
-fn pool_may_wait_after_the_clock_is_set_forward() {
+fn pool_may_wait_if_its_user_seems_expired_or_revoked() {
     for seed in [2_027_010_201_897, 2_027_010_210_986, 2_027_010_232_666, 2_027_010_235_183, 2_027_010_240_284] {
         assert_eq!(run(seed, &Plan { leases: true, ..Plan::default() }).violations, [], "seed {seed}");
     }
