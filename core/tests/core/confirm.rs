@@ -497,10 +497,9 @@ fn deletions(behind: usize, before: bool) -> (Result<(), Code>, Vec<String>) {
 }
 
 #[test]
-fn deletion_ignored_by_lagging_node_is_resent_with_version() {
+fn deletion_ignored_by_lagging_node_is_resent_without_a_version() {
     assert_eq!(deletions(0, true), (Ok(()), vec!["DELETE ".to_owned()]));
-    let again = r#"POST {"versions":[4]}"#.to_owned();
-    assert_eq!(deletions(1, true), (Ok(()), vec!["DELETE ".to_owned(), again]));
+    assert_eq!(deletions(1, true), (Ok(()), vec!["DELETE ".to_owned(); 2]));
     let (result, sent) = deletions(usize::MAX, true);
     assert_eq!(result, Err(Code::Indeterminate));
     assert!(sent.len() > 2 && sent.len() < 50, "{sent:?}");

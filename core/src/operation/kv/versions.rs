@@ -100,9 +100,8 @@ impl<H: Host> Operation<'_, H> {
                     "a lagging node reported success, but nothing was changed",
                 ));
             }
-            // Retry by version number, so that a newer version is never deleted.
-            let newest = [version];
-            let call = kv2::change_versions(at, change, if versions.is_empty() { &newest } else { versions })?;
+            // Repeat the same request. Naming the version that was found would delete an older one if a writer has
+            // just replaced it, and would need another permission.
             run = self.send(&call, Route::Leader).await.map_err(Error::into_indeterminate)?.1;
         }
     }

@@ -123,7 +123,6 @@ const (
 	phaseStamp  phase = iota // creates the metadata
 	phaseRead                // reads the base of a conditional write
 	phaseCommit              // takes effect, and produces the result
-	phaseVerify              // chooses the version for a repeated deletion of the newest one
 	phaseRepeat              // applies a deletion, undeletion or destruction again
 	phaseEnd                 // follows every call; steps that are still open afterwards never happened
 )
@@ -200,10 +199,7 @@ func steps(calls []*call) []porcupine.Operation {
 		if c.changesStatus() && c.Resent && c.Version != 0 {
 			add(phaseRepeat, true)
 		} else if c.changesStatus() && c.Unindexed {
-			// baokit verifies the change, and repeats it if it finds no effect. It then names the version that it found.
-			if c.Version == 0 {
-				add(phaseVerify, c.Result.Error == indeterminate)
-			}
+			// baokit verifies the change, and repeats it if another process has already undone it.
 			add(phaseRepeat, c.Result.Error == indeterminate)
 		}
 	}

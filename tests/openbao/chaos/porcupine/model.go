@@ -73,15 +73,6 @@ func (s state) apply(next step) (state, bool) {
 		return s.with(s.versions), true
 	case next.phase == phaseRead:
 		return s.readBase(c)
-	case next.phase == phaseVerify:
-		s.bases = clone(s.bases)
-		s.bases[c] = base{version: len(s.versions)}
-		return s, true
-	case next.phase == phaseRepeat && c.Version == 0:
-		verified, isVerified := s.bases[c]
-		s.bases = clone(s.bases)
-		delete(s.bases, c)
-		return s.changeStatus(c, next.phase, verified.version), isVerified
 	case c.isQuery() && c.Stale:
 		return s, s.onceShowed(c, next.known)
 	case c.isQuery():
@@ -89,11 +80,7 @@ func (s state) apply(next step) (state, bool) {
 	case c.addsVersion():
 		return s.write(c)
 	}
-	number := c.Version
-	if number == 0 {
-		number = len(s.versions)
-	}
-	return s.changeStatus(c, next.phase, number), c.Result.Error == "" || c.Result.Error == indeterminate
+	return s.changeStatus(c, next.phase), c.Result.Error == "" || c.Result.Error == indeterminate
 }
 
 func (s state) with(versions secret) state {
@@ -155,8 +142,12 @@ func (s state) write(c *call) (state, bool) {
 }
 
 // changeStatus applies a deletion, undeletion or destruction, which ignore missing and destroyed versions.
-func (s state) changeStatus(c *call, phase phase, number int) state {
+func (s state) changeStatus(c *call, phase phase) state {
 	versions := append(secret(nil), s.versions...)
+	number := c.Version
+	if number == 0 {
+		number = len(versions)
+	}
 	if now := versions.status(number); now == missing || (now == destroyed && c.Op == opUndelete) {
 		return s
 	}

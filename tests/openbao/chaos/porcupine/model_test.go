@@ -175,11 +175,6 @@ var cases = []struct {
 	{"delete that is verified", created + "2 9 B delete ?\n3 4 A read -> SECRET_DELETED\n5 6 A undelete 1\n" +
 		"10 11 A read -> SECRET_DELETED",
 		[]string{"unindexed"}, []string{""}},
-	{"repeated delete of the version that was newest", "0 20 B delete ?\n2 3 A put a=1 -> 1\n4 5 A patch a=2 -> 2\n" +
-		"21 22 A metadata -> deleted live",
-		[]string{"unindexed"}, []string{""}},
-	{"repeated delete of an older version", created + "2 3 A put a=2 -> 2\n4 9 B delete unindexed\n10 11 A metadata -> ?",
-		[]string{"live deleted"}, []string{"deleted deleted", "deleted live"}},
 	{"no acknowledged change", "0 1 A put a=1 -> ?\n2 3 B read -> SECRET_NOT_FOUND",
 		nil, []string{"INDETERMINATE", "NO_LEADER"}},
 	{"only indeterminate changes", "0 1 A put a=1 -> INDETERMINATE\n2 3 B destroy 1 -> INDETERMINATE\n4 5 A read -> ?",
