@@ -82,7 +82,7 @@ kinds! {
         RefusedForIndex = "reads rejected for their index",
         StaleAtStandby = "stale responses from standbys",
         StaleAtDeposed = "stale responses from deposed leaders",
-        FalseMismatch = "CAS mismatches reported by deposed leaders",
+        FalseRejection = "CAS writes and renewals rejected by deposed leaders",
         ForwardedByDeposed = "writes forwarded by deposed leaders",
         RejectedWhileBehind = "requests rejected by lagging standbys",
         IgnoredDelete = "deletes that a lagging standby treated as no-ops",

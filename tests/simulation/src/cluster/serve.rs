@@ -245,7 +245,7 @@ fn at_deposed(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
     // A deposed leader validates the request against its stale state before trying to write.
     let refusal = cluster.dry_run(node_id, now, &inbound.request).filter(|response| response.status == 400);
     if let Some(response) = refusal {
-        world.note(Event::FalseMismatch);
+        world.note(Event::FalseRejection);
         return Decision::Respond(response);
     }
     drop(cluster);

@@ -14,7 +14,7 @@ use super::checks::{self, User};
 use super::process::Process;
 use crate::cluster::effect::Effect;
 use crate::history::{ClientId, Invariant};
-use crate::tally::{Event, Fault};
+use crate::tally::Event;
 
 const SIZE: usize = 4;
 const SECOND: Duration = Duration::from_secs(1);
@@ -137,7 +137,7 @@ impl<'a> Pool<'a> {
         // A restore may have dropped the user, which the client then gave up, and another brought it back.
         let is_intact = checks::user(&cluster, name, now) == User::Valid && !checks::is_rolled_back(&cluster, name);
         // A deposed leader lacks the newer leases, and its "lease not found" looks like a revocation.
-        let is_misled = self.app.world.tally.borrow().of_fault(Fault::Deposed) > 0
+        let is_misled = self.app.world.tally.borrow().of(Event::FalseRejection) > 0
             && self.kept.current().is_ok_and(|current| current.reason == ChangeReason::Revoked);
         known_until.is_some_and(|until| now < until) && outlasts_margin && has_token && is_intact && !is_misled
     }
