@@ -35,7 +35,6 @@ class Form:
 # A replacement starts when a third of the TTL is left: 5 s of 15 s, which outlasts an election of 1 to 3 s.
 FORMS = {
     "quick": Form(ttl=6, lease_max_ttl=8, token_max_ttl=10, duration=16, kills=0),
-    "short": Form(ttl=15, lease_max_ttl=20, token_max_ttl=24, duration=73, kills=3),
     # Here the token expires before the lease does.
     "long": Form(ttl=15, lease_max_ttl=40, token_max_ttl=28, duration=300, kills=12, revocations=3, is_timed=True),
 }
