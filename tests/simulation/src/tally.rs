@@ -148,7 +148,6 @@ impl Tally {
         self.faults.get(fault as usize).copied().unwrap_or_default()
     }
 
-    #[cfg(test)]
     pub(crate) fn of(&self, event: Event) -> u64 {
         self.events.get(event as usize).copied().unwrap_or_default()
     }
