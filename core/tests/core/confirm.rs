@@ -476,18 +476,20 @@ fn lost_response_without_cas_is_resolved_by_reading_not_rewriting() {
 }
 
 /// Deletes a secret at version 4 on a lagging server that acknowledges the first `behind` deletions without applying
-/// them. Version 3 is readable if `before` is set, and deleted otherwise. Returns the result and the changes sent.
-fn deletions(behind: usize, before: bool) -> (Result<(), Code>, Vec<String>) {
+/// them. Of the older versions, only `deleted` has no data. Returns the result and the changes sent.
+fn deletions(behind: usize, deleted: Option<u64>) -> (Result<(), Code>, Vec<String>) {
     let mut deletions = 0;
     let world = World::wrapping(move |seen| match seen.method {
         Method::Delete | Method::Post => {
             deletions += 1;
             json(204, "")
         }
-        _ if seen.target.contains("version=3") && !before => gone(3),
-        _ if seen.target.contains("version=3") => secret(3),
-        _ if deletions > behind => gone(4),
-        _ => secret(4),
+        _ => match seen.target.split_once("version=").map(|(_, number)| number.parse().unwrap()) {
+            Some(version) if deleted == Some(version) => gone(version),
+            Some(version) => secret(version),
+            None if deletions > behind => gone(4),
+            None => secret(4),
+        },
     });
     let client = world.client(World::settings(2).deadline(5 * SECOND));
     let result = world.run(client.delete("openbao+kv2://secret/app")).map_err(|error| error.code());
@@ -498,16 +500,18 @@ fn deletions(behind: usize, before: bool) -> (Result<(), Code>, Vec<String>) {
 
 #[test]
 fn deletion_ignored_by_lagging_node_is_resent_without_a_version() {
-    assert_eq!(deletions(0, true), (Ok(()), vec!["DELETE ".to_owned()]));
-    assert_eq!(deletions(1, true), (Ok(()), vec!["DELETE ".to_owned(); 2]));
-    let (result, sent) = deletions(usize::MAX, true);
+    assert_eq!(deletions(0, None), (Ok(()), vec!["DELETE ".to_owned()]));
+    assert_eq!(deletions(1, None), (Ok(()), vec!["DELETE ".to_owned(); 2]));
+    let (result, sent) = deletions(usize::MAX, None);
     assert_eq!(result, Err(Code::Indeterminate));
     assert!(sent.len() > 2 && sent.len() < 50, "{sent:?}");
 }
 
 #[test]
-fn deletion_that_may_have_hit_previous_version_is_not_resent() {
-    assert_eq!(deletions(1, false), (Err(Code::Indeterminate), vec!["DELETE ".to_owned()]));
+fn deletion_that_may_have_hit_an_earlier_version_is_not_resent() {
+    for deleted in 1..=3 {
+        assert_eq!(deletions(1, Some(deleted)), (Err(Code::Indeterminate), vec!["DELETE ".to_owned()]), "{deleted}");
+    }
 }
 
 #[test]

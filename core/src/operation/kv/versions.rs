@@ -86,8 +86,7 @@ impl<H: Host> Operation<'_, H> {
                 }
             }
             if versions.is_empty()
-                && version != before
-                && self.may_have_deleted_previous(at, version).await.map_err(Error::into_indeterminate)?
+                && self.may_have_deleted_earlier(at, before, version).await.map_err(Error::into_indeterminate)?
             {
                 let reason = format!("version {version} exists, and may have been written since");
                 return Err(self.unknown_outcome_error(&run, key, reason));
@@ -127,12 +126,17 @@ impl<H: Host> Operation<'_, H> {
         Ok(None)
     }
 
-    /// Returns `true` if the version before `version` has no data. A request to delete the newest version may then have
-    /// been applied to that earlier version, before `version` was written.
-    async fn may_have_deleted_previous(&self, at: SecretLocation<'_>, version: u64) -> Result<bool> {
-        let before = version.checked_sub(1).filter(|before| *before > 0);
-        let Some(before) = before else { return Ok(false) };
-        Ok(!matches!(self.read_version_strong(at, Some(before)).await?, VersionState::Data(_)))
+    /// Returns `true` if a request to delete the newest version may have been applied to one before `newest`, which
+    /// writers have since replaced. `seen` is the version that this client knew before it sent the request, or 0.
+    async fn may_have_deleted_earlier(&self, at: SecretLocation<'_>, seen: u64, newest: u64) -> Result<bool> {
+        let was_recreated = seen > newest;
+        let oldest = if was_recreated { 1 } else { seen.max(1) };
+        for version in (oldest..newest).rev() {
+            if !matches!(self.read_version_strong(at, Some(version)).await?, VersionState::Data(_)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 }
 

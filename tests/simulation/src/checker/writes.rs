@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::CheckedOp;
 use crate::cluster::Entry;
 use crate::cluster::effect::Effect;
-use crate::history::{Invariant, Kind, Operation, Outcome};
+use crate::history::{Ending, Invariant, Kind, Operation, Outcome};
 use crate::workload::copied;
 
 pub(super) fn check(it: &CheckedOp<'_, '_>) {
@@ -61,12 +61,23 @@ fn acknowledged(it: &CheckedOp<'_, '_>) {
 /// counts once. The limit is per epoch because check-and-set can't stop a request delayed until the key is recreated.
 fn once(it: &CheckedOp<'_, '_>, invariant: Invariant) {
     let mut requests: BTreeMap<usize, BTreeSet<usize>> = BTreeMap::new();
-    for (pos, send, _) in changes(it) {
+    for (pos, send, _) in changes(it).filter(|(pos, send, _)| !is_traceless_delete(it, *pos, *send)) {
         requests.entry(it.epoch(pos)).or_default().insert(send);
     }
     for sends in requests.values().filter(|sends| sends.len() > 1) {
         it.violate(invariant, format!("the sends {sends:?} were all executed"));
     }
+}
+
+/// Returns `true` if the entry at `pos` is an acknowledged delete that found no version, or that another client undid
+/// during the operation. Its verification can't tell it from a delete that a lagging node ignored, and repeats it.
+fn is_traceless_delete(it: &CheckedOp<'_, '_>, pos: usize, send: usize) -> bool {
+    let is_acknowledged = it.case.history.sent.get(send).is_some_and(|sent| sent.ending == Ending::Served);
+    let version = it.case.timeline.current(&it.op.key, pos);
+    let is_undone = it.case.log.iter().take(it.op.end_length).skip(pos).any(|entry| {
+        matches!(&entry.effect, Effect::Undeleted { key, versions } if *key == it.op.key && versions.contains(&version))
+    });
+    it.op.kind == Kind::Delete && is_acknowledged && (version == 0 || is_undone)
 }
 
 /// Checks that a delete of the latest version didn't execute after it was acknowledged, which would delete

@@ -115,6 +115,11 @@ const HISTORIES: &str = "
     x commits 1, a delete, a removes, a -> done, x commits 2, a removes | deleted-twice
     x commits 1, a delete -> done, x commits 2, a removes | late-delete
     x commits 1, a delete -> INDETERMINATE, x commits 2, a removes
+    // It is repeated only if it was acknowledged, and has left no version deleted.
+    a delete, a removes, x commits 1, a removes, a -> done
+    x commits 1, a delete, a removes, x undeletes 1, a removes, a -> done
+    a delete, a removes lost, x commits 1, a removes, a -> done | deleted-twice
+    x commits 1, a delete, a removes, x commits 2 3, a removes, a -> done | deleted-twice
     // A denial from one node must be confirmed, and an internal error is always a violation.
     a read, a sends*2 node=0, a -> PERMISSION_DENIED | false-refusal
     a read, a sends*2 node=1, a -> MOUNT_NOT_FOUND | false-refusal

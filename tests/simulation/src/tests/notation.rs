@@ -14,6 +14,7 @@
 //! | `a commits 1 2` | two requests create versions 1 and 2; `a repeats 2` is a network duplicate of the last request |
 //! | `a commits 1 name` | a write of this value instead of the default |
 //! | `a removes`, `a removes 1` | deletes the latest version, or version 1 |
+//! | `a removes lost`, `x undeletes 1` | a deletion whose response is lost, and an undeletion of version 1 |
 //! | `x wipes`, `x limits 1`, `x restores 2` | deletes the whole key, sets `max_versions`, restores a two-entry snapshot |
 //! | `a records begun=1`, `a records begun=1 other` | writes a rotation record with base version 1, or another ID's |
 //! | `a sends cas=0 node=1`, `a sends token`, `a refused` | a request with no effect, a token request, a denial of the last request |
@@ -330,7 +331,10 @@ impl TestHistory {
                 let sent = Sent { at: self.now, node: words.node(), ..Sent::default() };
                 self.enter(op, sent, Effect::Wrote { key, version: number.unwrap(), value });
             }
-            "removes" if number.is_none() => self.enter(op, Sent::default(), Effect::DeletedLatest { key }),
+            "removes" if number.is_none() => {
+                self.enter(op, Sent { ending: ending(words.name), ..Sent::default() }, Effect::DeletedLatest { key });
+            }
+            "undeletes" => self.enter(op, Sent::default(), Effect::Undeleted { key, versions: words.numbers.clone() }),
             "removes" => {
                 let request_line = format!("POST /v1/secret/delete/{key}");
                 let effect = Effect::Deleted { key, versions: words.numbers.clone() };
