@@ -12,9 +12,10 @@ use crate::workload::copied;
 pub(super) fn check(it: &CheckedOp<'_, '_>) {
     if it.op.kind.writes() {
         acknowledged(it);
-        once(it, Invariant::DuplicateVersion);
+        once(it, Invariant::DuplicateVersion, changes(it));
     } else if it.op.kind == Kind::Delete {
-        once(it, Invariant::DeletedTwice);
+        let effective = changes(it).filter(|(pos, send, _)| !is_traceless_delete(it, *pos, *send));
+        once(it, Invariant::DeletedTwice, effective);
         late(it);
     } else {
         return;
@@ -59,9 +60,9 @@ fn acknowledged(it: &CheckedOp<'_, '_>) {
 
 /// Checks that at most one of the operation's requests was applied per epoch. A request that the network duplicates
 /// counts once. The limit is per epoch because check-and-set can't stop a request delayed until the key is recreated.
-fn once(it: &CheckedOp<'_, '_>, invariant: Invariant) {
+fn once<'a>(it: &CheckedOp<'_, '_>, invariant: Invariant, applied: impl Iterator<Item = (usize, usize, &'a Entry)>) {
     let mut requests: BTreeMap<usize, BTreeSet<usize>> = BTreeMap::new();
-    for (pos, send, _) in changes(it).filter(|(pos, send, _)| !is_traceless_delete(it, *pos, *send)) {
+    for (pos, send, _) in applied {
         requests.entry(it.epoch(pos)).or_default().insert(send);
     }
     for sends in requests.values().filter(|sends| sends.len() > 1) {
@@ -77,7 +78,7 @@ fn is_traceless_delete(it: &CheckedOp<'_, '_>, pos: usize, send: usize) -> bool 
     let is_undone = it.case.log.iter().take(it.op.end_length).skip(pos).any(|entry| {
         matches!(&entry.effect, Effect::Undeleted { key, versions } if *key == it.op.key && versions.contains(&version))
     });
-    it.op.kind == Kind::Delete && is_acknowledged && (version == 0 || is_undone)
+    is_acknowledged && (version == 0 || is_undone)
 }
 
 /// Checks that a delete of the latest version didn't execute after it was acknowledged, which would delete
