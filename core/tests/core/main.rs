@@ -12,6 +12,7 @@ mod consistency;
 mod consistency_races;
 mod credentials;
 mod cut_off_standby;
+mod deletion;
 mod fresh_reads;
 mod growth;
 mod identity;

@@ -3,8 +3,8 @@
 use super::Operation;
 use super::cas::is_read_denied;
 use super::guarantee::Guarantee;
-use crate::call::Availability;
 use crate::call::kv2::{self, SecretLocation, VersionChange, VersionState};
+use crate::call::{Availability, Observation};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::operation::progress::Progress;
@@ -47,7 +47,6 @@ impl<H: Host> Operation<'_, H> {
         let key = &at.key();
         let _invalidation = self.invalidate_on_drop(at);
         let seen = self.with_session(|session| session.last_seen(key).0);
-        let before = seen.version;
         let call = match versions {
             [] => kv2::delete_latest(at),
             _ => kv2::change_versions(at, change, versions)?,
@@ -69,11 +68,13 @@ impl<H: Host> Operation<'_, H> {
         if run.is_current {
             return Ok(());
         }
+        let mut before = Observation { version: seen.version, created: seen.created, ..Observation::default() };
         loop {
             let Some(held) = assume_applied_if_denied(self.find_unapplied(at, change, versions).await)? else {
                 return Ok(());
             };
-            let version = held.version();
+            let found = held.observation();
+            let version = found.version;
             if created.is_some() {
                 let newest = match versions.last() {
                     Some(newest) if *newest != version => {
@@ -86,11 +87,12 @@ impl<H: Host> Operation<'_, H> {
                 }
             }
             if versions.is_empty()
-                && self.may_have_deleted_earlier(at, before, version).await.map_err(Error::into_indeterminate)?
+                && self.may_have_deleted_earlier(at, &before, found).await.map_err(Error::into_indeterminate)?
             {
                 let reason = format!("version {version} exists, and may have been written since");
                 return Err(self.unknown_outcome_error(&run, key, reason));
             }
+            before = found;
             self.mark_suspect(&run);
             if !self.wait_to_retry().await {
                 return Err(self.unknown_outcome_error(
@@ -127,12 +129,22 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Returns `true` if a request to delete the newest version may have been applied to one before `newest`, which
-    /// writers have since replaced. `seen` is the version that this client knew before it sent the request, or 0.
-    async fn may_have_deleted_earlier(&self, at: SecretLocation<'_>, seen: u64, newest: u64) -> Result<bool> {
-        let was_recreated = seen > newest;
-        let oldest = if was_recreated { 1 } else { seen.max(1) };
-        for version in (oldest..newest).rev() {
-            if !matches!(self.read_version_strong(at, Some(version)).await?, VersionState::Data(_)) {
+    /// writers have since replaced. The search ends at `before`, which existed before the request was sent.
+    async fn may_have_deleted_earlier(
+        &self,
+        at: SecretLocation<'_>,
+        before: &Observation,
+        newest: Observation,
+    ) -> Result<bool> {
+        let mut checked = newest;
+        for version in (1..newest.version).rev() {
+            // A recreated or restored secret reuses version numbers, so the creation time must match too.
+            if checked.version == before.version && checked.created == before.created {
+                break;
+            }
+            checked = self.read_version_strong(at, Some(version)).await?.observation();
+            // A pruned version counts too: with `max_versions=1`, the next write removes the deleted one.
+            if checked.availability != Some(Availability::Live) {
                 return Ok(true);
             }
         }
