@@ -71,11 +71,15 @@ fn once<'a>(it: &CheckedOp<'_, '_>, invariant: Invariant, applied: impl Iterator
 }
 
 /// Returns `true` if the entry at `pos` is an acknowledged delete that found no version, or that another client undid
-/// during the operation. Its verification can't tell it from a delete that a lagging node ignored, and repeats it.
+/// before it was repeated. The client can't tell it from a delete that a lagging node ignored, and the stored result is
+/// the same as if only the repetition had been sent.
 fn is_traceless_delete(it: &CheckedOp<'_, '_>, pos: usize, send: usize) -> bool {
+    let Some((repeated_at, ..)) = changes(it).find(|(later, other, _)| *later > pos && *other != send) else {
+        return false;
+    };
     let is_acknowledged = it.case.history.sent.get(send).is_some_and(|sent| sent.ending == Ending::Served);
     let version = it.case.timeline.current(&it.op.key, pos);
-    let is_undone = it.case.log.iter().take(it.op.end_length).skip(pos).any(|entry| {
+    let is_undone = it.case.log.iter().take(repeated_at).skip(pos).any(|entry| {
         matches!(&entry.effect, Effect::Undeleted { key, versions } if *key == it.op.key && versions.contains(&version))
     });
     is_acknowledged && (version == 0 || is_undone)
@@ -85,7 +89,9 @@ fn is_traceless_delete(it: &CheckedOp<'_, '_>, pos: usize, send: usize) -> bool 
 /// a newer write. Network duplicates aren't the client's fault and are ignored.
 fn late(it: &CheckedOp<'_, '_>) {
     let is_late = |pos: usize| it.op.outcome == Outcome::Done && pos >= it.op.end_length;
-    if let Some((pos, send, _)) = changes(it).next().filter(|(pos, ..)| is_late(*pos)) {
+    let mut sends = BTreeSet::new();
+    let mut originals = changes(it).filter(|(_, send, _)| sends.insert(*send));
+    if let Some((pos, send, _)) = originals.find(|(pos, ..)| is_late(*pos)) {
         let text = format!("send {send} was executed as entry {pos}, after the operation's end");
         it.violate(Invariant::LateDelete, text);
     }

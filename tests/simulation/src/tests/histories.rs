@@ -112,7 +112,7 @@ const HISTORIES: &str = "
     a write -> INDETERMINATE, a commits 1
     // A delete of the latest version isn't retried and doesn't execute late.
     x commits 1, a delete, a removes, a -> done, x commits 2
-    x commits 1, a delete, a removes, a -> done, x commits 2, a removes | deleted-twice
+    x commits 1, a delete, a removes, a -> done, x commits 2, a removes | deleted-twice late-delete
     x commits 1, a delete -> done, x commits 2, a removes | late-delete
     x commits 1, a delete -> INDETERMINATE, x commits 2, a removes
     // It is repeated only if it was acknowledged, and has left no version deleted.
@@ -120,6 +120,9 @@ const HISTORIES: &str = "
     x commits 1, a delete, a removes, x undeletes 1, a removes, a -> done
     a delete, a removes lost, x commits 1, a removes, a -> done | deleted-twice
     x commits 1, a delete, a removes, x commits 2 3, a removes, a -> done | deleted-twice
+    x commits 1, a delete, a removes, x commits 2, a removes, x undeletes 1, a -> done | deleted-twice
+    x commits 1, a delete, a removes, x commits 2, a removes, x undeletes 2, a -> done | deleted-twice
+    a delete, a removes, a -> done, x commits 1, a removes | late-delete
     // A denial from one node must be confirmed, and an internal error is always a violation.
     a read, a sends*2 node=0, a -> PERMISSION_DENIED | false-refusal
     a read, a sends*2 node=1, a -> MOUNT_NOT_FOUND | false-refusal
