@@ -2,16 +2,42 @@
 
 #![allow(clippy::unwrap_used)]
 
+use crate::fresh_reads::cluster::{Cluster, Server};
 use crate::kv2::served;
-use crate::scenario::{Reply, SECOND, Seen, World, gone, holding, json, nothing, secret};
+use crate::scenario::{Reply, SECOND, Seen, World, gone, holding, json, nothing, permission_denied, secret};
 
 use baokit_core::Code;
+use baokit_core::config::Consistency;
 use baokit_core::http::Method;
 
 const URI: &str = "openbao+kv2://secret/app#token";
 
 fn pinned_version(seen: &Seen) -> Option<u64> {
     seen.target.split_once("version=").map(|(_, number)| number.parse().unwrap())
+}
+
+#[test]
+fn change_without_read_permission_reaches_the_leader_through_a_lagging_standby() {
+    let uri = "openbao+kv2://secret/app";
+    for nodes in [1, 3] {
+        for change in ["delete", "delete by number", "destroy", "destroy_secret"] {
+            let cluster = Cluster::new(Server::V2_6);
+            cluster.write(serde_json::json!({"a": "1"}));
+            cluster.proxy(|seen, _| {
+                let is_read = seen.method == Method::Get && seen.target.starts_with("/v1/secret/");
+                is_read.then(permission_denied)
+            });
+            let client = cluster.client(nodes, Consistency::Leader);
+            let result = match change {
+                "delete" => cluster.world.run(client.delete(uri)),
+                "delete by number" => cluster.world.run(client.delete("openbao+kv2://secret/app?version=1")),
+                "destroy" => cluster.world.run(client.destroy(uri, &[1])),
+                _ => cluster.world.run(client.kv2_delete_key("secret", "app")),
+            };
+            result.unwrap();
+            assert!(cluster.stored().is_null(), "{change}, {nodes} nodes");
+        }
+    }
 }
 
 /// Deletes a secret at version 4 on a lagging server that acknowledges the first `behind` deletions without applying

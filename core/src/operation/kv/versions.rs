@@ -34,8 +34,9 @@ impl<H: Host> Operation<'_, H> {
     /// Deletes, undeletes or destroys `versions`, or deletes the newest version if the list is empty. `created` is the
     /// hash of the creation time of the last of `versions`, if known. It detects a secret that was recreated.
     ///
-    /// A lagging node acknowledges a change to a version that it doesn't have, without applying it. So unless the
-    /// response shows that the node was up to date, a strong read verifies the change.
+    /// A deposed leader, or a lagging standby before OpenBao 2.6.2, acknowledges a change to a secret that it doesn't
+    /// have, without applying it. So unless the response shows that the node was up to date, a strong read verifies
+    /// the change.
     pub(super) async fn change_versions(
         &self,
         at: SecretLocation<'_>,

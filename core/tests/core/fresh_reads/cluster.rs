@@ -181,8 +181,8 @@ impl State {
 
     /// Returns a standby's own reply, or `None` if it forwards the request.
     fn at_standby(&self, seen: &Seen) -> Option<Reply> {
-        // Since 2.6.2, a standby forwards a wrapped read even if it lacks the secret.
-        if seen.method == Method::Get && seen.is_wrapped() {
+        // Since 2.6.2, a standby forwards a wrapped request even if it lacks the secret.
+        if seen.is_wrapped() && !seen.target.starts_with("/v1/sys/wrapping/") {
             return None;
         }
         self.without_writing(seen)

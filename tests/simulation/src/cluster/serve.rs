@@ -31,7 +31,12 @@ pub(crate) struct Inbound {
 }
 
 impl Inbound {
-    pub(crate) fn new(request: Request, send: Option<SendId>) -> Self {
+    pub(crate) fn new(mut request: Request, send: Option<SendId>) -> Self {
+        // Since 2.6.2, this header makes a standby forward a deletion. Simulate the harder case of an older standby,
+        // which may acknowledge the deletion without applying it.
+        if request.method != "GET" && request.target.starts_with("/v1/secret/") {
+            request.headers.retain(|(name, _)| !name.eq_ignore_ascii_case("x-vault-wrap-ttl"));
+        }
         let header = |name: &str| request.headers.iter().find(|(n, _)| n.eq_ignore_ascii_case(name)).map(|(_, v)| v);
         let wrapped = header("x-vault-wrap-ttl").is_some();
         let index = header("x-vault-index").and_then(|text| parse_index(text));
