@@ -188,6 +188,9 @@ fn split_origin(text: &str) -> Result<(Origin, &str)> {
     if authority.contains('@') {
         return Err(invalid_url("a node URL must not contain a username or password"));
     }
+    if authority.contains(',') {
+        return Err(invalid_url("a URL must have one host; list several nodes in `urls`"));
+    }
     let (host, port) = match authority.strip_prefix('[') {
         Some(bracketed) => {
             let (address, port) =

@@ -588,6 +588,14 @@ fn ipv6_address_without_brackets_is_named_as_cause() {
 }
 
 #[test]
+fn list_of_nodes_in_url_is_named_as_cause() {
+    for url in ["http://a:1,http://b:2", "http://a,b"] {
+        let error = build_error(builder().url(url));
+        assert!(error.to_string().contains("list several nodes in `urls`"), "{url}: {error}");
+    }
+}
+
+#[test]
 fn missing_allowed_mounts_are_named_as_cause() {
     let message = |builder: SettingsBuilder| {
         builder.build().unwrap().admit_prefix("openbao+kv2://secret/").unwrap_err().to_string()
