@@ -220,7 +220,7 @@ fn versions(count: usize) -> Draft {
     let (target, body) = ("/v1/secret/delete/app", json!({"versions": numbers}));
     let mut exchanges = vec![
         get("/v1/secret/metadata/app".to_owned(), metadata(1..=count)),
-        json!({"method": "POST", "target": target, "body": body, "answer": {"status": 204}}),
+        json!({"method": "POST", "target": target, "wrap": true, "body": body, "answer": {"status": 204}}),
     ];
     exchanges.extend((1..=count).rev().flat_map(deletion_check));
     Draft { name: format!("{count} versions are listed and deleted"), steps, exchanges, ..Draft::default() }
