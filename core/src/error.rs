@@ -213,7 +213,7 @@ codes! {
     /// The wrapping token is no longer valid: it has expired or was already unwrapped.
     WrappingTokenSpent = "WRAPPING_TOKEN_SPENT", Policy, 502, final, "it has expired or was already unwrapped, perhaps by someone else: revoke its content, such as a secret ID, and issue a new one";
     /// The token is valid, but its policies don't allow the request.
-    PermissionDenied = "PERMISSION_DENIED", Policy, 403, final, "grant the capability on this path (for KVv2, such as mount/data/… or mount/metadata/…)";
+    PermissionDenied = "PERMISSION_DENIED", Policy, 403, final, "grant the capability on this path (for KVv2, a path such as mount/data/… or mount/metadata/…)";
 
     /// No engine is mounted at the path.
     MountNotFound = "MOUNT_NOT_FOUND", Server, 404, final, "check the mount's full name, such as team/kv, and its namespace, or enable it";

@@ -189,7 +189,7 @@ fn split_origin(text: &str) -> Result<(Origin, &str)> {
         return Err(invalid_url("a node URL must not contain a username or password"));
     }
     if authority.contains(',') {
-        return Err(invalid_url("a URL must have one host; list several nodes in `urls`"));
+        return Err(invalid_url("a URL must have one host; for several nodes, make each an entry of `urls`"));
     }
     let (host, port) = match authority.strip_prefix('[') {
         Some(bracketed) => {

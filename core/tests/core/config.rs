@@ -591,7 +591,7 @@ fn ipv6_address_without_brackets_is_named_as_cause() {
 fn list_of_nodes_in_url_is_named_as_cause() {
     for url in ["http://a:1,http://b:2", "http://a,b"] {
         let error = build_error(builder().url(url));
-        assert!(error.to_string().contains("list several nodes in `urls`"), "{url}: {error}");
+        assert!(error.to_string().contains("make each an entry of `urls`"), "{url}: {error}");
     }
 }
 
