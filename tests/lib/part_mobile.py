@@ -24,7 +24,7 @@ FORBIDDEN = re.compile(r"(reqwest|reqsign|hyper|tokio|rustls)(-.+)?|cc|cmake|bin
 LIBRARY = "libbaokit_uniffi.so"
 RELEASE_BUILD = ("cargo", "rustc", *MOBILE, "--lib", "--crate-type=cdylib", "--profile=mobile")
 PAGE_SIZE = ("--", "-Clink-arg=-Wl,-z,max-page-size=16384")
-# 5 % above the size in docs/install/android.md.
+# Catches growth beyond the size in docs/install/android.md.
 MAX_SIZE = 3_710_000
 
 
