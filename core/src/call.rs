@@ -93,8 +93,8 @@ pub(crate) struct RequestSpec {
     pub is_expensive: bool,
     /// The response wrapping TTL in seconds, or `None` for no wrapping.
     pub wrap_ttl: Option<u64>,
-    /// Whether a standby must forward the request; see [`Call::always_forwarded`].
-    pub must_be_forwarded: bool,
+    /// Whether the request tells standbys to forward it; see [`Call::with_forwarding_hint`].
+    pub has_forwarding_hint: bool,
     /// Whether to close the connection after the response.
     pub closes: bool,
     /// Whether the request must bypass the cache of a proxy, because it creates or renews a lease or a token.
@@ -118,7 +118,7 @@ impl RequestSpec {
             is_leader_probe: false,
             is_expensive: false,
             wrap_ttl: None,
-            must_be_forwarded: false,
+            has_forwarding_hint: false,
             closes: false,
             bypasses_cache: false,
             has_fallback: false,
@@ -301,10 +301,12 @@ impl<T> Call<T> {
         self.with(|spec| spec.wrap_ttl = Some(ceil_seconds(ttl)))
     }
 
-    /// Makes standbys forward a change that they would otherwise acknowledge and ignore if they lack the secret. Its
-    /// response must have no body, because the request may ask for response wrapping.
-    pub fn always_forwarded(self) -> Self {
-        self.with(|spec| spec.must_be_forwarded = true)
+    /// Tells standbys to forward a change that they would otherwise acknowledge and ignore if they lack the secret.
+    /// Standbys before OpenBao 2.6.2 disregard the hint, so the caller must still verify the change.
+    ///
+    /// The response must have no body, because the hint may be a request for response wrapping.
+    pub fn with_forwarding_hint(self) -> Self {
+        self.with(|spec| spec.has_forwarding_hint = true)
     }
 
     /// Omits the namespace, for calls about a node or the whole cluster.

@@ -334,7 +334,8 @@ fn parse_write(spec: &RequestSpec, response: ServerResponse) -> Result<WriteResp
 
 /// `DELETE mount/data/path`: deletes the latest version. Not retried, because a duplicate could delete a newer one.
 pub(crate) fn delete_latest(at: SecretLocation<'_>) -> Call<()> {
-    Call::new(Method::Delete, at.target("data"), RetrySafety::Unsafe, ServerResponse::discard_body).always_forwarded()
+    Call::new(Method::Delete, at.target("data"), RetrySafety::Unsafe, ServerResponse::discard_body)
+        .with_forwarding_hint()
 }
 
 /// An operation on specific versions.
@@ -378,7 +379,7 @@ pub(crate) fn change_versions(at: SecretLocation<'_>, change: VersionChange, ver
         &Fields(&[("versions", versions)]),
         ServerResponse::discard_body,
     )
-    .map(Call::always_forwarded)
+    .map(Call::with_forwarding_hint)
 }
 
 /// `POST sys/capabilities-self`: returns `true` if the token has the capability `patch` for the secret's data.

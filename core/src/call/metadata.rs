@@ -44,7 +44,7 @@ fn parse_update(spec: &RequestSpec, response: ServerResponse) -> Result<Metadata
 /// `DELETE mount/metadata/path`: removes all versions. Not retried: a duplicate could remove a recreated secret.
 pub(crate) fn delete(at: SecretLocation<'_>) -> Call<()> {
     Call::new(Method::Delete, at.target("metadata"), RetrySafety::Unsafe, ServerResponse::discard_body)
-        .always_forwarded()
+        .with_forwarding_hint()
 }
 
 /// A secret's metadata: its versions, its settings and its `custom_metadata`.

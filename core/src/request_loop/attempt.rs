@@ -121,7 +121,7 @@ impl RetryingRequest {
         }
         if let Some(seconds) = self.spec.wrap_ttl {
             headers.push(Header::plain("x-vault-wrap-ttl", format!("{seconds}s")));
-        } else if self.spec.must_be_forwarded && !self.attempt.routing.is_forwarded {
+        } else if self.spec.has_forwarding_hint && !self.attempt.routing.is_forwarded {
             // There is no index to force forwarding, but since OpenBao 2.6.2, a request for wrapping does that too. An
             // empty response isn't wrapped, so nothing is stored, and it doesn't prove that the leader responded.
             headers.push(Header::plain("x-vault-wrap-ttl", "60s"));
