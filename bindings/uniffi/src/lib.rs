@@ -6,7 +6,7 @@
 //! The desktop build includes the Rust transport. The mobile build, without default features, has no HTTP stack: the
 //! application supplies a [`Transport`]. Both export the same interface.
 //!
-//! The caller's coroutine or task polls the future of an async call. Only the Rust transport's requests run on tokio.
+//! The caller's coroutine or task polls the future of an async call. Only the desktop build's I/O and timers use tokio.
 
 #![allow(clippy::result_large_err, reason = "UniFFI passes records by value, and each error is only converted once")]
 
