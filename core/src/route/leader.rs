@@ -106,6 +106,12 @@ impl Leader {
         self.version
     }
 
+    /// Returns `true` if the server is known to be OpenBao 2.6.2 or later, whose standbys forward every request that
+    /// asks for response wrapping.
+    pub fn standbys_forward_wrapped(&self) -> bool {
+        self.version >= Some([2, 6, 2])
+    }
+
     pub(super) fn last_response_at(&self) -> Duration {
         self.last_response
     }

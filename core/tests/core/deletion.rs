@@ -2,19 +2,18 @@
 
 #![allow(clippy::unwrap_used)]
 
-use crate::fresh_reads::cluster::{Cluster, Server};
+use std::time::Duration;
+
+use crate::fresh_reads::cluster::{Cluster, Leader, ROOT, Server};
 use crate::kv2::served;
-use crate::scenario::{Reply, SECOND, Seen, World, gone, holding, json, nothing, permission_denied, secret};
+use crate::scenario::{Reply, SECOND, World, gone, json, permission_denied, secret};
 
 use baokit_core::Code;
-use baokit_core::config::Consistency;
+use baokit_core::config::{Consistency, Credential};
 use baokit_core::http::Method;
+use futures_util::future::join;
 
 const URI: &str = "openbao+kv2://secret/app#token";
-
-fn pinned_version(seen: &Seen) -> Option<u64> {
-    seen.target.split_once("version=").map(|(_, number)| number.parse().unwrap())
-}
 
 #[test]
 fn change_without_read_permission_reaches_the_leader_through_a_lagging_standby() {
@@ -40,83 +39,87 @@ fn change_without_read_permission_reaches_the_leader_through_a_lagging_standby()
     }
 }
 
-/// Deletes a secret at version 4 on a lagging server that acknowledges the first `behind` deletions without applying
-/// them. Of the older versions, only `deleted` has no data. Returns the result and the changes sent.
-fn deletions(behind: usize, deleted: Option<u64>) -> (Result<(), Code>, Vec<String>) {
+/// Deletes `uri` on a server that acknowledges the first `ignored` requests, but still returns version 4 after them.
+/// Returns the result and the number of deletions sent.
+fn delete_ignored(uri: &str, ignored: usize) -> (Result<(), Code>, usize) {
     let mut deletions = 0;
     let world = World::wrapping(move |seen| match seen.method {
         Method::Delete | Method::Post => {
             deletions += 1;
             json(204, "")
         }
-        _ => match pinned_version(seen) {
-            Some(version) if deleted == Some(version) => gone(version),
-            Some(version) => secret(version),
-            None if deletions > behind => gone(4),
-            None => secret(4),
-        },
-    });
-    let client = world.client(World::settings(2).deadline(5 * SECOND));
-    let result = world.run(client.delete("openbao+kv2://secret/app")).map_err(|error| error.code());
-    let changes =
-        world.seen().into_iter().filter(|seen| seen.target.contains("/secret/") && seen.method != Method::Get);
-    (result, changes.map(|seen| format!("{} {}", seen.method.as_str(), seen.body)).collect())
-}
-
-#[test]
-fn deletion_ignored_by_lagging_node_is_resent_without_a_version() {
-    assert_eq!(deletions(0, None), (Ok(()), vec!["DELETE ".to_owned()]));
-    assert_eq!(deletions(1, None), (Ok(()), vec!["DELETE ".to_owned(); 2]));
-    let (result, sent) = deletions(usize::MAX, None);
-    assert_eq!(result, Err(Code::Indeterminate));
-    assert!(sent.len() > 2 && sent.len() < 50, "{sent:?}");
-}
-
-#[test]
-fn deletion_that_may_have_hit_an_earlier_version_is_not_resent() {
-    for deleted in 1..=3 {
-        assert_eq!(deletions(1, Some(deleted)), (Err(Code::Indeterminate), vec!["DELETE ".to_owned()]), "{deleted}");
-    }
-}
-
-/// Reads version 3 and deletes the secret. By then, its newest version is 4, and `older` returns the others. The server
-/// ignores two deletions. Returns the result, and the older versions that were read.
-fn delete_after_read(older: fn(u64) -> Reply) -> (Result<(), Code>, Vec<u64>) {
-    let mut deletions = 0;
-    let world = World::wrapping(move |seen| {
-        if seen.method == Method::Delete {
-            deletions += 1;
-            return json(204, "");
-        }
-        match (pinned_version(seen), deletions) {
-            (Some(version), _) => older(version),
-            (None, 0) => secret(3),
-            (None, 1 | 2) => secret(4),
-            (None, _) => gone(4),
-        }
+        _ if deletions > ignored => gone(4),
+        _ => secret(4),
     });
     let client = world.client(World::settings(2).deadline(5 * SECOND));
     world.run(client.read(URI)).unwrap();
-    let result = world.run(client.delete("openbao+kv2://secret/app")).map_err(|error| error.code());
-    (result, world.seen().iter().filter_map(pinned_version).collect())
+    let result = world.run(client.delete(uri)).map_err(|error| error.code());
+    let sent =
+        world.seen().iter().filter(|seen| seen.target.contains("/secret/") && seen.method != Method::Get).count();
+    (result, sent)
 }
 
 #[test]
-fn deletion_checks_each_version_since_the_last_seen_one_once() {
-    let older = |version| if version == 3 { secret(3) } else { gone(version) };
-    assert_eq!(delete_after_read(older), (Ok(()), vec![3]));
-    assert_eq!(delete_after_read(gone), (Err(Code::Indeterminate), vec![3]));
+fn acknowledged_deletion_without_a_version_is_not_resent() {
+    let uri = "openbao+kv2://secret/app";
+    assert_eq!(delete_ignored(uri, 0), (Ok(()), 1));
+    assert_eq!(delete_ignored(uri, 1), (Err(Code::Indeterminate), 1));
 }
 
 #[test]
-fn deletion_of_a_recreated_secret_checks_versions_below_the_last_seen_number() {
-    let older = |version| if version == 3 { holding(3, "new", "2026-03-01T00:00:00Z") } else { gone(version) };
-    assert_eq!(delete_after_read(older), (Err(Code::Indeterminate), vec![3, 2]));
+fn ignored_deletion_by_number_is_resent_until_the_deadline() {
+    let uri = "openbao+kv2://secret/app?version=4";
+    assert_eq!(delete_ignored(uri, 1), (Ok(()), 2));
+    let (result, sent) = delete_ignored(uri, usize::MAX);
+    assert_eq!(result, Err(Code::Indeterminate));
+    assert!(sent > 2 && sent < 50, "{sent}");
 }
 
 #[test]
-fn deletion_that_may_have_hit_a_pruned_version_is_not_resent() {
-    assert_eq!(delete_after_read(|_| nothing()).0, Err(Code::Indeterminate));
+fn deletion_of_a_new_secret_waits_for_standbys_that_would_ignore_it() {
+    for nodes in [1, 3] {
+        let cluster = Cluster::new(Server::V2_5);
+        cluster.write(serde_json::json!({"a": "1"}));
+        let client = cluster.client(nodes, Consistency::Leader);
+        let deletion = client.delete("openbao+kv2://secret/app");
+        let replication = async {
+            // The standbys apply first the write, and then the deletion.
+            cluster.replicate_after(SECOND / 10).await;
+            cluster.replicate_after(SECOND / 6).await;
+        };
+        let (result, ()) = cluster.world.run(join(deletion, replication));
+        result.unwrap();
+        assert!(cluster.stored().is_null(), "{nodes} nodes");
+    }
+}
+
+/// Deletes the secret within `timeout`, and returns when the request was sent.
+fn deletion_sent_at(cluster: &Cluster, timeout: Duration) -> Duration {
+    let client = cluster.world.client(World::settings(1).credential(Credential::token(ROOT)).deadline(timeout));
+    cluster.world.run(client.delete("openbao+kv2://secret/app")).unwrap();
+    cluster.world.seen().iter().find(|seen| seen.method == Method::Delete).unwrap().at
+}
+
+#[test]
+fn deletion_does_not_wait_if_standbys_forward_it() {
+    for server in [Server::V2_4, Server::V2_6, Server::V2_7] {
+        assert!(deletion_sent_at(&Cluster::with_secret(server), 5 * SECOND) < SECOND / 100, "{server:?}");
+    }
+}
+
+#[test]
+fn wait_for_standbys_leaves_most_of_a_short_timeout() {
+    let timeout = SECOND / 10;
+    let cluster = Cluster::with_secret(Server::V2_5);
+    cluster.set_leader(Leader::At(1));
+    assert!((timeout / 5..timeout / 3).contains(&deletion_sent_at(&cluster, timeout)));
+}
+
+#[test]
+fn deletion_succeeds_if_the_health_endpoint_hangs() {
+    let cluster = Cluster::with_secret(Server::V2_6);
+    cluster.proxy(|seen, _| seen.target.starts_with("/v1/sys/health").then_some(Reply::Never));
+    assert!(deletion_sent_at(&cluster, SECOND) < SECOND / 3);
 }
 
 #[test]

@@ -133,7 +133,7 @@ impl<H: Host> Operation<'_, H> {
         // A strong read is a wrapped read, which standbys forward to the leader since OpenBao 2.6.2. On those versions,
         // a node that fails to wrap a read is deposed or has no leader, so wait for the next leader. On older versions,
         // the node may be a healthy standby, and waiting wouldn't help.
-        let standbys_wrap = self.with_session(|session| session.leader.version()) >= Some([2, 6, 2]);
+        let standbys_wrap = self.with_session(|session| session.leader.standbys_forward_wrapped());
         let needs_leader =
             plain.1.served_by == ServedBy::Leader || (standbys_wrap && has_data && strategy.confirms_keys);
         let accepts_standby = !needs_leader;

@@ -1,14 +1,19 @@
 //! Deletes, undeletes and destroys versions, and verifies the result if a lagging node may have ignored the request.
 
+use std::time::Duration;
+
 use super::Operation;
 use super::cas::is_read_denied;
 use super::guarantee::Guarantee;
+use crate::call::Availability;
 use crate::call::kv2::{self, SecretLocation, VersionChange, VersionState};
-use crate::call::{Availability, Observation};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::operation::progress::Progress;
-use crate::route::Route;
+use crate::route::{LeaderAccess, Route};
+
+/// The time within which a healthy standby applies a write. An idle leader announces a commit after 50 to 100 ms.
+const REPLICATION_DELAY: Duration = Duration::from_millis(150);
 
 impl<H: Host> Operation<'_, H> {
     /// Undeletes `versions`. If the response is lost, the call still succeeds if all the versions are now live and this
@@ -36,7 +41,7 @@ impl<H: Host> Operation<'_, H> {
     ///
     /// A deposed leader, or a lagging standby before OpenBao 2.6.2, acknowledges a change to a secret that it doesn't
     /// have, without applying it. So unless the response shows that the node was up to date, a strong read verifies
-    /// the change.
+    /// the change. An unapplied change is repeated only if it names its versions.
     pub(super) async fn change_versions(
         &self,
         at: SecretLocation<'_>,
@@ -45,6 +50,9 @@ impl<H: Host> Operation<'_, H> {
         created: Option<u64>,
     ) -> Result<()> {
         self.check_mount(at).await?;
+        if versions.is_empty() {
+            self.wait_for_old_standbys().await;
+        }
         let key = &at.key();
         let _invalidation = self.invalidate_on_drop(at);
         let seen = self.with_session(|session| session.last_seen(key).0);
@@ -69,13 +77,11 @@ impl<H: Host> Operation<'_, H> {
         if run.is_current {
             return Ok(());
         }
-        let mut before = Observation { version: seen.version, created: seen.created, ..Observation::default() };
         loop {
             let Some(held) = assume_applied_if_denied(self.find_unapplied(at, change, versions).await)? else {
                 return Ok(());
             };
-            let found = held.observation();
-            let version = found.version;
+            let version = held.observation().version;
             if created.is_some() {
                 let newest = match versions.last() {
                     Some(newest) if *newest != version => {
@@ -87,14 +93,15 @@ impl<H: Host> Operation<'_, H> {
                     return Err(self.unknown_outcome_error(&run, key, "the secret was recreated in the meantime"));
                 }
             }
-            if versions.is_empty()
-                && self.may_have_deleted_earlier(at, &before, found).await.map_err(Error::into_indeterminate)?
-            {
-                let reason = format!("version {version} exists, and may have been written since");
+            self.mark_suspect(&run);
+            if versions.is_empty() {
+                // An ignored request looks the same as an applied one that was followed by another client's write or
+                // undelete. A second request would delete what that client has just stored or restored.
+                let reason = format!(
+                    "version {version} is live: it was written or undeleted since, or a stale node ignored the request"
+                );
                 return Err(self.unknown_outcome_error(&run, key, reason));
             }
-            before = found;
-            self.mark_suspect(&run);
             if !self.wait_to_retry().await {
                 return Err(self.unknown_outcome_error(
                     &run,
@@ -102,9 +109,20 @@ impl<H: Host> Operation<'_, H> {
                     "a lagging node reported success, but nothing was changed",
                 ));
             }
-            // Repeat the same request. Naming the version that was found would delete an older one if a writer has
-            // just replaced it, and would need another permission.
             run = self.send(&call, Route::Leader).await.map_err(Error::into_indeterminate)?.1;
+        }
+    }
+
+    /// Gives standbys of OpenBao 2.5.0 to 2.6.1 time to apply recent writes. They can't be made to forward a deletion,
+    /// so they would ignore most of those that directly follow a secret's creation.
+    async fn wait_for_old_standbys(&self) {
+        // Keep most of the time for the deletion and its verification.
+        let limited = self.sub_operation(None, self.deadline.saturating_sub(self.now()) / 4);
+        let access = limited.discover_leader_access().await;
+        let may_reach_standby = matches!(access, Ok(LeaderAccess::Listed | LeaderAccess::WrappedOnly));
+        if may_reach_standby && !self.with_session(|session| session.leader.standbys_forward_wrapped()) {
+            let left = limited.deadline.saturating_sub(self.now());
+            self.client.host.sleep(REPLICATION_DELAY.min(left)).await;
         }
     }
 
@@ -127,29 +145,6 @@ impl<H: Host> Operation<'_, H> {
             }
         }
         Ok(None)
-    }
-
-    /// Returns `true` if a request to delete the newest version may have been applied to one before `newest`, which
-    /// writers have since replaced. The search ends at `before`, which existed before the request was sent.
-    async fn may_have_deleted_earlier(
-        &self,
-        at: SecretLocation<'_>,
-        before: &Observation,
-        newest: Observation,
-    ) -> Result<bool> {
-        let mut checked = newest;
-        for version in (1..newest.version).rev() {
-            // A recreated or restored secret reuses version numbers, so the creation time must match too.
-            if checked.version == before.version && checked.created == before.created {
-                break;
-            }
-            checked = self.read_version_strong(at, Some(version)).await?.observation();
-            // A pruned version counts too: with `max_versions=1`, the next write removes the deleted one.
-            if checked.availability != Some(Availability::Live) {
-                return Ok(true);
-            }
-        }
-        Ok(false)
     }
 }
 

@@ -20,6 +20,8 @@ pub const ROOT: &str = "root";
 pub enum Server {
     /// Standbys forward every request.
     V2_4,
+    /// Standbys serve reads, and response wrapping doesn't make them forward a request.
+    V2_5,
     /// Standbys serve reads.
     V2_6,
     /// Standbys serve reads, and forward those whose index they haven't reached.
@@ -161,6 +163,7 @@ impl State {
     fn health(&self, standby: bool) -> Reply {
         let (mode, version) = match self.server {
             Server::V2_4 => ("disabled", "2.4.4"),
+            Server::V2_5 => ("primary", "2.5.5"),
             Server::V2_6 => ("primary", "2.6.2"),
             Server::V2_7 => ("primary", "2.7.2"),
         };
@@ -181,6 +184,10 @@ impl State {
 
     /// Returns a standby's own reply, or `None` if it forwards the request.
     fn at_standby(&self, seen: &Seen) -> Option<Reply> {
+        if self.server == Server::V2_5 {
+            let fails_to_wrap = seen.method == Method::Get && seen.is_wrapped();
+            return self.without_writing(seen).or_else(|| fails_to_wrap.then(|| errors(500, "internal error")));
+        }
         // Since 2.6.2, a standby forwards a wrapped request even if it lacks the secret.
         if seen.is_wrapped() && !seen.target.starts_with("/v1/sys/wrapping/") {
             return None;
