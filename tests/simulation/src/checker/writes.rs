@@ -6,16 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::CheckedOp;
 use crate::cluster::Entry;
 use crate::cluster::effect::Effect;
-use crate::history::{Ending, Invariant, Kind, Operation, Outcome};
+use crate::history::{Invariant, Kind, Operation, Outcome};
 use crate::workload::copied;
 
 pub(super) fn check(it: &CheckedOp<'_, '_>) {
     if it.op.kind.writes() {
         acknowledged(it);
-        once(it, Invariant::DuplicateVersion, changes(it));
+        once(it, Invariant::DuplicateVersion);
     } else if it.op.kind == Kind::Delete {
-        let effective = changes(it).filter(|(pos, send, _)| !is_traceless_delete(it, *pos, *send));
-        once(it, Invariant::DeletedTwice, effective);
+        once(it, Invariant::DeletedTwice);
         late(it);
     } else {
         return;
@@ -60,29 +59,14 @@ fn acknowledged(it: &CheckedOp<'_, '_>) {
 
 /// Checks that at most one of the operation's requests was applied per epoch. A request that the network duplicates
 /// counts once. The limit is per epoch because check-and-set can't stop a request delayed until the key is recreated.
-fn once<'a>(it: &CheckedOp<'_, '_>, invariant: Invariant, applied: impl Iterator<Item = (usize, usize, &'a Entry)>) {
+fn once(it: &CheckedOp<'_, '_>, invariant: Invariant) {
     let mut requests: BTreeMap<usize, BTreeSet<usize>> = BTreeMap::new();
-    for (pos, send, _) in applied {
+    for (pos, send, _) in changes(it) {
         requests.entry(it.epoch(pos)).or_default().insert(send);
     }
     for sends in requests.values().filter(|sends| sends.len() > 1) {
         it.violate(invariant, format!("the sends {sends:?} were all executed"));
     }
-}
-
-/// Returns `true` if the entry at `pos` is an acknowledged delete that found no version, or that another client undid
-/// before it was repeated. The client can't tell it from a delete that a lagging node ignored, and the stored result is
-/// the same as if only the repetition had been sent.
-fn is_traceless_delete(it: &CheckedOp<'_, '_>, pos: usize, send: usize) -> bool {
-    let Some((repeated_at, ..)) = changes(it).find(|(later, other, _)| *later > pos && *other != send) else {
-        return false;
-    };
-    let is_acknowledged = it.case.history.sent.get(send).is_some_and(|sent| sent.ending == Ending::Served);
-    let version = it.case.timeline.current(&it.op.key, pos);
-    let is_undone = it.case.log.iter().take(repeated_at).skip(pos).any(|entry| {
-        matches!(&entry.effect, Effect::Undeleted { key, versions } if *key == it.op.key && versions.contains(&version))
-    });
-    is_acknowledged && (version == 0 || is_undone)
 }
 
 /// Checks that a delete of the latest version didn't execute after it was acknowledged, which would delete

@@ -115,14 +115,12 @@ const HISTORIES: &str = "
     x commits 1, a delete, a removes, a -> done, x commits 2, a removes | deleted-twice late-delete
     x commits 1, a delete -> done, x commits 2, a removes | late-delete
     x commits 1, a delete -> INDETERMINATE, x commits 2, a removes
-    // It is repeated only if it was acknowledged, and has left no version deleted.
-    a delete, a removes, x commits 1, a removes, a -> done
-    x commits 1, a delete, a removes, x undeletes 1, a removes, a -> done
+    // A second execution is a violation even if the first found no version, or was undone.
+    a delete, a removes, x commits 1, a removes, a -> done | deleted-twice
+    x commits 1, a delete, a removes, x undeletes 1, a removes, a -> done | deleted-twice
     a delete, a removes lost, x commits 1, a removes, a -> done | deleted-twice
     x commits 1, a delete, a removes, x commits 2 3, a removes, a -> done | deleted-twice
-    x commits 1, a delete, a removes, x commits 2, a removes, x undeletes 1, a -> done | deleted-twice
-    x commits 1, a delete, a removes, x commits 2, a removes, x undeletes 2, a -> done | deleted-twice
-    a delete, a removes, a -> done, x commits 1, a removes | late-delete
+    a delete, a removes, a -> done, x commits 1, a removes | deleted-twice late-delete
     // A denial from one node must be confirmed, and an internal error is always a violation.
     a read, a sends*2 node=0, a -> PERMISSION_DENIED | false-refusal
     a read, a sends*2 node=1, a -> MOUNT_NOT_FOUND | false-refusal
