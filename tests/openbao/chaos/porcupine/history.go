@@ -196,9 +196,12 @@ func steps(calls []*call) []porcupine.Operation {
 			add(phaseRead, false)
 		}
 		add(phaseCommit, c.Result.Error == indeterminate)
-		if c.changesStatus() && c.Resent && c.Version != 0 {
+		if !c.changesStatus() || c.Version == 0 {
+			continue
+		}
+		if c.Resent {
 			add(phaseRepeat, true)
-		} else if c.changesStatus() && c.Unindexed {
+		} else if c.Unindexed {
 			// baokit verifies the change, and repeats it if another process has already undone it.
 			add(phaseRepeat, c.Result.Error == indeterminate)
 		}

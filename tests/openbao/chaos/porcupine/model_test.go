@@ -174,7 +174,7 @@ var cases = []struct {
 		[]string{"1 resent"}, []string{"1", "1 unindexed", "resent"}},
 	{"delete that is verified", created + "2 9 B delete ?\n3 4 A read -> SECRET_DELETED\n5 6 A undelete 1\n" +
 		"10 11 A read -> SECRET_DELETED",
-		[]string{"unindexed"}, []string{""}},
+		[]string{"1 unindexed"}, []string{"", "1", "unindexed"}},
 	{"no acknowledged change", "0 1 A put a=1 -> ?\n2 3 B read -> SECRET_NOT_FOUND",
 		nil, []string{"INDETERMINATE", "NO_LEADER"}},
 	{"only indeterminate changes", "0 1 A put a=1 -> INDETERMINATE\n2 3 B destroy 1 -> INDETERMINATE\n4 5 A read -> ?",
