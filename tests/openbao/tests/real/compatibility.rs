@@ -202,6 +202,28 @@ async fn cluster(version: Version, settings: &Settings) -> (Server, Server, Stri
     (leader, standby, unsealing.root_token)
 }
 
+#[tokio::test]
+async fn standby_of_2_6_1_applies_deletions_of_new_secrets() {
+    const SECRETS: usize = 10;
+    let (leader, standby, token) = cluster(Version::V2_6_1, &Settings::new()).await;
+    let at_leader = client(&[leader.url()], &token);
+    let at_standby = client(&[standby.url()], &token);
+    let mut deleted = 0;
+    for number in 0..SECRETS {
+        let uri = format!("{URI}-{number}");
+        at_leader.write(&uri, json!({"token": "one"})).await.unwrap();
+        match at_standby.delete(&uri).await {
+            Ok(()) => {
+                assert_error(at_leader.read(&uri).await, Code::SecretDeleted, &[]);
+                deleted += 1;
+            }
+            // On a busy machine, the standby can lag for longer than the client waits.
+            Err(error) => assert_eq!(error.code(), Code::Indeterminate, "{error}"),
+        }
+    }
+    assert!(deleted >= SECRETS / 2, "only {deleted} of {SECRETS} were deleted");
+}
+
 /// Tests a client that knows both nodes, and one behind a load balancer that picks the standby first. `has_index` says
 /// whether responses must have an `X-Vault-Index` header.
 async fn with_a_standby(version: Version, settings: &Settings, has_index: bool) {
