@@ -116,10 +116,19 @@ fn wait_for_standbys_leaves_most_of_a_short_timeout() {
 }
 
 #[test]
-fn deletion_succeeds_if_the_health_endpoint_hangs() {
-    let cluster = Cluster::with_secret(Server::V2_6);
-    cluster.proxy(|seen, _| seen.target.starts_with("/v1/sys/health").then_some(Reply::Never));
-    assert!(deletion_sent_at(&cluster, SECOND) < SECOND / 3);
+fn hanging_health_endpoint_fails_neither_deletions_nor_reads() {
+    for timeout in [SECOND, 30 * SECOND] {
+        let cluster = Cluster::with_secret(Server::V2_6);
+        cluster.set_leader(Leader::At(1));
+        cluster.proxy(|seen, _| seen.target.starts_with("/v1/sys/health").then_some(Reply::Never));
+        let client = cluster.world.client(World::settings(1).credential(Credential::token(ROOT)).deadline(timeout));
+        for _ in 0..2 {
+            cluster.write(serde_json::json!({"a": "2"}));
+            cluster.world.run(client.delete("openbao+kv2://secret/app")).unwrap();
+            cluster.world.run(client.read("openbao+kv2://secret/app?version=1")).unwrap();
+            assert!(cluster.stored().is_null());
+        }
+    }
 }
 
 #[test]

@@ -211,7 +211,8 @@ impl<H: Host> Client<H> {
     ///
     /// # Errors
     /// [`FragmentNotAllowed`](crate::Code::FragmentNotAllowed);
-    /// [`Indeterminate`](crate::Code::Indeterminate) if the request to delete the newest version got no response.
+    /// [`Indeterminate`](crate::Code::Indeterminate) if the request to delete the newest version got no response, or
+    /// the secret is still readable afterwards.
     pub async fn delete(&self, uri: impl AsRef<str>) -> Result<()> {
         let uri = uri.as_ref();
         let work = async {

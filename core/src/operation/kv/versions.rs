@@ -93,14 +93,16 @@ impl<H: Host> Operation<'_, H> {
                     return Err(self.unknown_outcome_error(&run, key, "the secret was recreated in the meantime"));
                 }
             }
+            // The node may be stale, so send the next attempt elsewhere, even if that is the caller's own retry.
             self.mark_suspect(&run);
             if versions.is_empty() {
                 // An ignored request looks the same as an applied one that was followed by another client's write or
                 // undelete. A second request would delete what that client has just stored or restored.
                 let reason = format!(
-                    "version {version} is live: it was written or undeleted since, or a stale node ignored the request"
+                    "version {version} is still readable: it was just written or undeleted, or a node is stale"
                 );
-                return Err(self.unknown_outcome_error(&run, key, reason));
+                let advice = "read the secret, and delete it again if that version should be deleted";
+                return Err(self.unknown_outcome_error(&run, key, reason).with_advice(advice));
             }
             if !self.wait_to_retry().await {
                 return Err(self.unknown_outcome_error(
@@ -113,14 +115,15 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Gives standbys of OpenBao 2.5.0 to 2.6.1 time to apply recent writes. They can't be made to forward a deletion,
-    /// so they would ignore most of those that directly follow a secret's creation.
+    /// Gives standbys time to apply recent writes, unless they are known to forward every deletion. Those of OpenBao
+    /// 2.5.0 to 2.6.1 ignore the deletion of a secret that they don't have yet.
     async fn wait_for_old_standbys(&self) {
         // Keep most of the time for the deletion and its verification.
         let limited = self.sub_operation(None, self.deadline.saturating_sub(self.now()) / 4);
         let access = limited.discover_leader_access().await;
-        let may_reach_standby = matches!(access, Ok(LeaderAccess::Listed | LeaderAccess::WrappedOnly));
-        if may_reach_standby && !self.with_session(|session| session.leader.standbys_forward_wrapped()) {
+        let reaches_leader = matches!(access, Ok(LeaderAccess::Forwarded | LeaderAccess::AnyNode))
+            || self.with_session(|session| session.leader.standbys_forward_wrapped());
+        if !reaches_leader {
             let left = limited.deadline.saturating_sub(self.now());
             self.client.host.sleep(REPLICATION_DELAY.min(left)).await;
         }
