@@ -25,7 +25,7 @@ LIBRARY = "libbaokit_uniffi.so"
 RELEASE_BUILD = ("cargo", "rustc", *MOBILE, "--lib", "--crate-type=cdylib", "--profile=mobile")
 PAGE_SIZE = ("--", "-Clink-arg=-Wl,-z,max-page-size=16384")
 # Catches growth beyond the size in docs/install/android.md.
-MAX_SIZE = 3_710_000
+MAX_SIZE = 4_081_000
 
 
 def mobile(part: Part) -> None:

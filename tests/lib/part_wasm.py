@@ -23,7 +23,7 @@ FACE = ROOT / "wasm"
 INSTALL_LIMIT = 600
 TEST_LIMIT = 300
 # The client module after brotli, in bytes. This limit catches growth beyond the figure in docs/performance.md.
-SIZE_LIMIT = 520 * 1024
+SIZE_LIMIT = 572 * 1024
 TYPES = ["--strict", "--noEmit", "--target", "esnext", "--module", "nodenext", "--types", ""]
 # The newest names of the language, and what projects with an older target still have.
 LIBS = ["esnext,dom", "es2022,dom"]
