@@ -47,7 +47,7 @@ pub use change::{Change, Created};
 pub use list::{Pages, Scan};
 pub use options::ReadOptions;
 pub use read_many::MAX_READS;
-pub use rotation::{Apply, ApplyError, Generator, Rotated, Rotation, RotationStatus};
+pub use rotation::{Apply, ApplyError, Generator, Rotated, Rotation, RotationStatus, TestPlaceholder};
 pub use search::Search;
 pub use transfer::{Copied, CopyOptions};
 pub use watch::{Watch, Watched};

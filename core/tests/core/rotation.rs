@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
 pub mod bao;
+pub mod job;
 pub mod target;
 use crate::scenario;
 

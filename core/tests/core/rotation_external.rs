@@ -55,8 +55,19 @@ fn failed_resume_does_not_rule_out_the_write_of_the_interrupted_call() {
     assert_eq!(code(bao.run(client.rotate_applied(PASSWORD, &resumed, &database))), Code::Indeterminate);
 }
 
+/// Runs `work` on a server that stops responding at the deadline, so that the lease can't be renewed.
+fn run_without_renewal<T>(bao: &Bao, work: impl Future<Output = T>) -> T {
+    let world = bao.world.clone();
+    let now = move || baokit_core::Host::now(&world).monotonic;
+    let deadline = now() + 30 * SECOND;
+    bao.intercept(move |_| if now() < deadline { Action::Respond } else { Action::Hang });
+    let result = bao.run(work);
+    bao.intercept(|_| Action::Respond);
+    result
+}
+
 #[test]
-fn resume_that_runs_out_of_time_keeps_the_external_change() {
+fn slow_resume_without_a_renewal_keeps_the_external_change() {
     let (bao, database, client) = Bao::with_database();
     let rotation = client.rotation();
     database.fails(&["apply", "undo"]);
@@ -64,7 +75,9 @@ fn resume_that_runs_out_of_time_keeps_the_external_change() {
     database.fails(&[]);
     database.takes(31 * SECOND);
     let resumed = client.resume_rotation(rotation.operation_id());
-    assert_eq!(code(bao.run(client.rotate_applied(PASSWORD, &resumed, &database))), Code::DeadlineExceeded);
+    let error = run_without_renewal(&bao, client.rotate_applied(PASSWORD, &resumed, &database)).unwrap_err();
+    assert_eq!(error.code(), Code::DeadlineExceeded);
+    assert_eq!(error.reason(), Some("the timeout of 30s ran out in the step apply, and the stored value may not work"));
     assert_eq!((database.log().last(), bao.has_stage(), bao.phase().as_deref()), (Some(&"apply"), true, Some("begun")));
     database.takes(SECOND);
     bao.run(client.rotate_applied(PASSWORD, &resumed, &database)).unwrap();
@@ -146,11 +159,12 @@ fn denied_staging_abandons_rotation_before_external_change() {
 
 /// The simulator's seed 85053200 found that `test` still ran.
 #[test]
-fn apply_that_exceeds_deadline_is_undone_without_a_test() {
+fn slow_apply_without_a_renewal_is_undone_without_a_test() {
     let (bao, database, client) = Bao::with_database();
     database.takes(31 * SECOND);
-    let error = bao.run(client.rotate_applied(PASSWORD, &client.rotation(), &database)).unwrap_err();
+    let error = run_without_renewal(&bao, client.rotate_applied(PASSWORD, &client.rotation(), &database)).unwrap_err();
     assert_eq!((error.code(), database.log()), (Code::DeadlineExceeded, vec!["apply", "undo"]));
+    assert!(error.to_string().contains("in the step apply, but the stored value works as before"), "{error}");
     assert_eq!((database.password().as_str(), bao.version()), ("old", 1));
 }
 
@@ -389,7 +403,7 @@ fn rotation_whose_lease_expires_during_apply_stays_resumable() {
     let (bao, database, client) = Bao::with_database();
     database.takes(LEASE);
     let rotation = client.rotation();
-    let error = bao.run(client.rotate_applied(PASSWORD, &rotation, &database)).unwrap_err();
+    let error = run_without_renewal(&bao, client.rotate_applied(PASSWORD, &rotation, &database)).unwrap_err();
     assert_eq!(error.code(), Code::RotationInProgress);
     assert!(error.reason().unwrap().contains("overwritten") && error.advice().contains("rotate again"), "{error}");
     assert_eq!((bao.version(), database.log()), (1, vec!["apply"]));

@@ -273,7 +273,9 @@ fn failed_create_changes_nothing_and_is_skipped_for_a_key_or_a_value() {
 #[test]
 fn call_that_has_timed_out_is_not_reported_as_running() {
     let (bao, database, client) = Bao::with_database();
-    database.takes(31 * SECOND);
-    assert_eq!(code(bao.run(job(&bao, Some(&database)))), Code::DeadlineExceeded);
+    database.takes(HOUR);
+    let mut hanging = Box::pin(job(&bao, Some(&database)));
+    bao.suspend_when(&mut hanging, || database.password() != "old");
+    bao.wait(31 * SECOND);
     assert_eq!(bao.run(client.rotation_status("openbao+kv2://secret/")).unwrap()[0].state, "stuck");
 }

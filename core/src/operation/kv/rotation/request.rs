@@ -299,7 +299,8 @@ impl<H: Host> Client<H> {
     }
 
     /// Rotates a secret together with something outside OpenBao, such as a database's password; see [`Apply`]. All
-    /// steps share the client's deadline. If applying and testing take longer, they are undone.
+    /// steps share the client's deadline. If a step outlasts it, the call renews its lease and continues, so that the
+    /// target isn't left with an unpublished value. Each group of requests then takes up to 5 s more.
     ///
     /// A call publishes at most one version. If that finishes an earlier rotation, the result has that rotation's
     /// [`operation_id`](Rotated::operation_id), and a call with a value of its own fails with `CAS_CONFLICT`.
