@@ -108,10 +108,21 @@ pub(super) fn check(case: &Case<'_>) {
         let final_codes = ["CAS_CONFLICT", "INDETERMINATE", "ROTATION_UNKNOWN", "AUTHENTICATION_FAILED"];
         let is_over = matches!(it.op.outcome, Outcome::Rotated { .. })
             || it.op.code().is_some_and(|it| final_codes.contains(&it));
-        if it.op.fresh.is_some() && !is_over {
+        if it.op.fresh.is_some() && !is_over && !needs_repair_after_restore(&it) {
             it.violate(Invariant::NeverFinished, "the rotation failed after healing");
         }
     }
+}
+
+/// Returns `true` if the call's steps failed after a restore had discarded the last value that was staged or published.
+/// The external system may still have that value, so no stored one passes `test` until an operator repairs it.
+fn needs_repair_after_restore(it: &CheckedOp<'_, '_>) -> bool {
+    let stage = format!("{}.baokit-stage", it.op.key);
+    let stores_value = |pos: &usize| it.case.wrote(*pos).is_some_and(|(key, ..)| *key == it.op.key || *key == stage);
+    let Some(last) = (0..it.op.end_length).rfind(stores_value) else { return false };
+    let mut since = it.case.log.iter().take(it.op.end_length).skip(last);
+    let is_discarded = since.any(|entry| matches!(entry.effect, Effect::Restored { length } if length <= last));
+    is_discarded && it.op.code() == Some("ROTATION_FAILED")
 }
 
 /// Returns `true` if any of the operation's requests was denied.

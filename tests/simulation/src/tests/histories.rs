@@ -172,6 +172,12 @@ const HISTORIES: &str = "
     // After healing, a rotation finishes.
     x commits 1, a resume fresh=0 -> ROTATION_FAILED | never-finished
     x commits 1, a resume fresh=0 -> INDETERMINATE
+    // It needs a repair only if a restore has discarded the last value, which the external system may still have.
+    x commits 1 2, x restores 2, a resume fresh=0 -> ROTATION_FAILED
+    x commits 1, x commits 1 k0.baokit-stage, x restores 2, a resume fresh=0 -> ROTATION_FAILED
+    x commits 1 2, x restores 2, a resume fresh=0 -> NO_LEADER | never-finished
+    x commits 1, x commits 1 k1, x restores 2, a resume fresh=0 -> ROTATION_FAILED | never-finished
+    x commits 1 2, x restores 2, x commits 2, a resume fresh=0 -> ROTATION_FAILED | never-finished
 
     // A copy writes a value that its source held during the call. A pinned copy writes that version, however old.
     x commits k1 1 2, a copy, x commits k1 3, a commits 1 k1-2, a -> 2

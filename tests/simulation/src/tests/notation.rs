@@ -83,7 +83,7 @@ impl EventArgs {
                 words.options.insert(name, number.parse().unwrap());
             } else if let Ok(number) = word.parse() {
                 words.numbers.push(number);
-            } else if matches!(word, "k1" | "k2") {
+            } else if matches!(word, "k0.baokit-stage" | "k1" | "k2") {
                 words.key = word;
             } else {
                 words.name = Some(word);
