@@ -16,7 +16,7 @@ pub const UNAVAILABLE: u8 = 5;
 const INDETERMINATE: u8 = 6;
 /// The result of `diff --exit-code`. The usual 1 would be mistaken for a failure.
 pub const DIFFERENT: u8 = 7;
-/// The result of `rotations` if one has failed, or is stuck or overdue.
+/// The result of `rotations` if one has failed, or is stuck, overdue or missing.
 pub const NEEDS_ATTENTION: u8 = 7;
 pub const INTERRUPTED: u8 = 130;
 /// The status that shells report for SIGQUIT.

@@ -30,6 +30,7 @@ mod recovery;
 mod references;
 mod rollback;
 mod rotate;
+mod rotations;
 mod run;
 mod signals;
 mod streams;
