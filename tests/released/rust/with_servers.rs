@@ -1,5 +1,6 @@
 //! The programs that need the servers of `tests/run released`, in one binary because each takes seconds to link.
 
+mod released_31710796;
 mod released_71c713b8;
 mod released_74c0880d;
 mod released_9a56cf04;
