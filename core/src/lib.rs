@@ -82,6 +82,8 @@ pub use config::Settings;
 pub use error::{Code, Error, Family, Result};
 pub use host::{Host, Notice, Now, within};
 pub use observe::{OperationStats, Stats};
+#[doc(hidden)]
+pub use operation::TestPlaceholder;
 pub use operation::sys::{Reply, Sys};
 pub use operation::{
     Apply, ApplyError, Certificate, CertificateRequest, Change, Client, Copied, CopyOptions, Created, DataKey,

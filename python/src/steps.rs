@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use baokit::{Apply, ApplyError, Code, Result, Rotated, Rotation, Secret, SecretValue};
+use baokit_core::TestPlaceholder;
 use futures_util::future::{BoxFuture, Either, select};
 use pyo3::inspect::PyStaticExpr;
 use pyo3::prelude::*;
@@ -13,13 +14,13 @@ use tokio::sync::{Mutex, mpsc, oneshot};
 use crate::arguments::Data;
 use crate::results::{Blocking, Coroutine, IntoPython};
 use crate::run::ObjectResult;
-use crate::values::secret_value;
+use crate::values::{self, secret_value};
 
 /// The name of a method of the application's steps, and its arguments.
 struct Step {
     name: &'static str,
     old: Option<Secret>,
-    new: SecretValue,
+    new: values::SecretValue,
 }
 
 /// The result of a step. Only `create` returns a value.
@@ -31,13 +32,18 @@ type Reply = oneshot::Sender<Outcome>;
 struct Forward {
     sender: mpsc::UnboundedSender<(Step, Reply)>,
     can_create: bool,
+    placeholder: TestPlaceholder,
 }
 
 impl Forward {
     async fn run(&self, name: &'static str, old: Option<&Secret>, new: &SecretValue) -> Outcome {
+        self.send(Step { name, old: old.cloned(), new: new.clone().into() }).await
+    }
+
+    async fn send(&self, step: Step) -> Outcome {
         let (reply, outcome) = oneshot::channel();
         // If this fails, `reply` is dropped, which is reported below.
-        let _ = self.sender.send((Step { name, old: old.cloned(), new: new.clone() }, reply));
+        let _ = self.sender.send((step, reply));
         outcome.await.unwrap_or_else(|_| Err(ApplyError::new("it could not be called")))
     }
 }
@@ -48,7 +54,10 @@ impl Apply for Forward {
     }
 
     async fn test(&self, new: &SecretValue) -> Result<(), ApplyError> {
-        self.run("test", None, new).await.map(drop)
+        let new = values::SecretValue::with_placeholder(new.clone(), self.placeholder.clone());
+        let outcome = self.send(Step { name: "test", old: None, new }).await;
+        self.placeholder.finish_test(outcome.is_ok());
+        outcome.map(drop)
     }
 
     async fn undo(&self, old: Option<&Secret>, new: &SecretValue) -> Result<(), ApplyError> {
@@ -75,8 +84,8 @@ impl IntoPython for Progress {
 
     fn into_python(self, py: Python<'_>) -> ObjectResult {
         match self {
-            Self::Paused(Step { name: "test", new, .. }) => ("test", new.into_python(py)?).into_py_any(py),
-            Self::Paused(Step { name, old, new }) => (name, old.into_python(py)?, new.into_python(py)?).into_py_any(py),
+            Self::Paused(Step { name: "test", new, .. }) => ("test", new).into_py_any(py),
+            Self::Paused(Step { name, old, new }) => (name, old.into_python(py)?, new).into_py_any(py),
             Self::Done(rotated) => rotated.into_python(py),
         }
     }
@@ -97,8 +106,10 @@ pub struct RunningRotation(Arc<Mutex<Option<State>>>);
 impl RunningRotation {
     pub fn new(client: baokit::Client, uri: String, rotation: Rotation, can_create: bool) -> Self {
         let (sender, steps) = mpsc::unbounded_channel();
-        let forward = Forward { sender, can_create };
-        let rotation = Box::pin(async move { client.rotate_applied(uri, &rotation, &forward).await });
+        let forward = Forward { sender, can_create, placeholder: TestPlaceholder::new(client.host()) };
+        let rotation = Box::pin(async move {
+            client.rotate_applied(uri, &rotation, &forward).await.map_err(|error| forward.placeholder.explain(error))
+        });
         Self(Arc::new(Mutex::new(Some(State { rotation, steps, reply: None }))))
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use baokit::Code;
+use baokit_core::TestPlaceholder;
 use pyo3::exceptions::{PyRuntimeWarning, PyTypeError};
 use pyo3::inspect::PyStaticExpr;
 use pyo3::prelude::*;
@@ -95,7 +96,7 @@ fn leaf_to_json(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<O
         Value::Number(number.ok_or_else(|| wrong_value(py, label, "JSON can't hold NaN or infinity", code))?)
     } else if let Ok(secret) = value.cast::<SecretValue>() {
         // Lets callers copy a secret without exposing it.
-        secret.get().0.expose().clone()
+        secret.get().value.expose().clone()
     } else {
         return Ok(None);
     };
@@ -139,11 +140,21 @@ pub fn from_json<'py>(py: Python<'py>, value: &Value) -> PyResult<Bound<'py, PyA
 
 /// A secret JSON value. Only expose() and expose_str() return it; printing shows [redacted].
 #[pyclass(module = "baokit", frozen, subclass, mapping)]
-pub struct SecretValue(baokit::SecretValue);
+pub struct SecretValue {
+    value: baokit::SecretValue,
+    /// Set only for the argument of the rotation step `test`.
+    placeholder: Option<TestPlaceholder>,
+}
+
+impl SecretValue {
+    pub fn with_placeholder(value: baokit::SecretValue, placeholder: TestPlaceholder) -> Self {
+        Self { value, placeholder: Some(placeholder) }
+    }
+}
 
 impl From<baokit::SecretValue> for SecretValue {
     fn from(value: baokit::SecretValue) -> Self {
-        Self(value)
+        Self { value, placeholder: None }
     }
 }
 
@@ -151,16 +162,18 @@ impl From<baokit::SecretValue> for SecretValue {
 impl SecretValue {
     /// Returns the value: a str, int, float, bool, None, dict or list.
     fn expose<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
-        from_json(py, self.0.expose())
+        from_json(py, self.value.expose())
     }
 
     /// Returns the value if it is a str. Otherwise raises WRONG_TYPE.
     fn expose_str(&self, py: Python<'_>) -> PyResult<&str> {
-        self.0.expose_str().map_err(|error| raise(py, error))
+        self.value.expose_str().map_err(|error| raise(py, error))
     }
 
-    fn __repr__(&self) -> &'static str {
-        "SecretValue([redacted])"
+    fn __repr__(&self) -> String {
+        let Some(placeholder) = &self.placeholder else { return "SecretValue([redacted])".to_owned() };
+        placeholder.mark_formatted();
+        format!("SecretValue({})", placeholder.as_str())
     }
 
     fn __getitem__(&self, _key: NoKey) -> PyResult<()> {
@@ -249,7 +262,7 @@ impl Secret {
 pub fn secret(py: Python<'_>, it: baokit::Secret) -> ObjectResult {
     let (created_time, custom_metadata) = (it.created_time().to_owned(), it.custom_metadata().clone());
     let about = Secret { version: it.version(), created_time, custom_metadata };
-    let initializer = PyClassInitializer::from(SecretValue(it.into_value())).add_subclass(about);
+    let initializer = PyClassInitializer::from(SecretValue::from(it.into_value())).add_subclass(about);
     Py::new(py, initializer).map(Py::into_any)
 }
 

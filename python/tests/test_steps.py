@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import copy
+import json
+import re
 import threading
 from collections.abc import Callable
 from datetime import timedelta
@@ -67,6 +70,40 @@ def test_failed_undo_keeps_both_exceptions(rotate: Rotate) -> None:
 def test_step_that_returns_false_fails(rotate: Rotate) -> None:
     with pytest.raises(BaokitError, match="returned False"):
         rotate(mock.Mock(**{"test.return_value": False}))
+
+
+@pytest.mark.parametrize(
+    "show",
+    [str, repr, format, lambda it: str(copy.deepcopy([it])), lambda it: json.dumps(it, default=str)],
+    ids=["str", "repr", "format", "copy", "json"],
+)
+def test_steps_that_format_their_argument_fail(rotate: Rotate, show: Callable[[object], str], client: Client) -> None:
+    passwords, steps = [], mock.Mock()
+    steps.apply.side_effect = steps.undo.side_effect = lambda _, new: passwords.append(show(new))
+    steps.test.side_effect = lambda new: show(new) == passwords[-1]
+    with pytest.raises(BaokitError, match=r"ROTATION_FAILED.*may be the placeholder and must be reset") as raised:
+        rotate(steps)
+    assert "restored" not in str(raised.value)
+    assert ["SecretValue([redacted])" in it for it in passwords] == [True, True]
+    assert client.read(URI).expose() == "old"
+
+
+def test_steps_may_log_their_argument(rotate: Rotate, steps: mock.Mock) -> None:
+    lines = set()
+    steps.test.side_effect = lambda new: lines.add(f"{new}")
+    assert [rotate(steps).new_version for _ in range(2)] == [2, 3]
+    assert len(lines) == 2
+    assert all(re.fullmatch(r"SecretValue\(\[redacted\]-[0-9a-f]{32}\)", line) for line in lines)
+
+
+def test_placeholder_is_not_blamed_without_formatting_or_after_a_pass(rotate: Rotate, client: Client) -> None:
+    with pytest.raises(BaokitError, match="restored") as unformatted:
+        client.rotate_applied(URI, client.rotation("late"), mock.Mock(**{"test.return_value": False}))
+    steps = mock.Mock()
+    steps.test.side_effect = lambda new: "redacted" in str(new) and new.expose()["password"] == "late"
+    with pytest.raises(BaokitError, match="CAS_CONFLICT") as passed:
+        rotate(steps)
+    assert "placeholder" not in f"{unformatted.value} {passed.value}"
 
 
 def test_missing_step_is_rejected(rotate: Rotate) -> None:

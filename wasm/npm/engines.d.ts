@@ -105,7 +105,10 @@ export class Plaintext {
 
 /**
  * The steps of a rotation outside OpenBao. They get whole secrets, may be async, and fail by throwing. After a crash,
- * they may run again with the same values. Give each a timeout below the client's.
+ * they may run again with the same values. Give each a timeout below the client's: the rotation waits for a slower step, and
+ * then continues.
+ *
+ * Use `expose()`: formatting a secret gives a placeholder. In `test`, it has a random suffix, so that a login with it fails.
  */
 export interface RotationSteps {
   /** Applies the new value, for example with `ALTER ROLE … PASSWORD`. */

@@ -59,6 +59,10 @@ export const response = (content, fingerprint, status, headers, body) =>
 /** What a secret holds; only this file can ask. */
 let held;
 
+/** Maps an argument of the rotation step `test` to a function that returns what it prints as. */
+export const placeholders = new WeakMap();
+const placeholderOf = (secret) => placeholders.get(secret)?.() ?? REDACTED;
+
 /** A value that leaves only through `expose`. It is stored as bytes, which can be wiped. */
 export class SecretValue {
   #content;
@@ -96,15 +100,15 @@ export class SecretValue {
   }
 
   toJSON() {
-    return REDACTED;
+    return placeholderOf(this);
   }
 
   toString() {
-    return REDACTED;
+    return placeholderOf(this);
   }
 
   [INSPECT]() {
-    return `${this.constructor.name}(${REDACTED})`;
+    return `${this.constructor.name}(${placeholderOf(this)})`;
   }
 }
 

@@ -1,7 +1,7 @@
 // The application's steps of `rotateApplied`.
 
 import { BaokitError } from "./error.js";
-import { json, object, wrong } from "./shapes.js";
+import { json, object, placeholders, wrong } from "./shapes.js";
 
 /**
  * Runs `rotate` with the steps in the form that the module calls. Their exceptions become the `cause` of its error.
@@ -34,8 +34,17 @@ export async function withSteps(steps, rotate) {
       throw { name: exception?.constructor?.name };
     }
   };
+  let isFormatted = false;
+  /** @param {object} value @param {string} placeholder */
+  const prepareTest = (value, placeholder) => {
+    isFormatted = false;
+    placeholders.set(value, () => {
+      isFormatted = true;
+      return placeholder;
+    });
+  };
   try {
-    return await rotate({ bind, hasCreate: typeof steps.create === "function" });
+    return await rotate({ bind, prepareTest, wasFormatted: () => isFormatted, hasCreate: typeof steps.create === "function" });
   } catch (error) {
     if (!(error instanceof BaokitError) || exceptions.length === 0) throw error;
     // Recovery expects a value to fail its test. That only explains the error that no value passed.

@@ -5,7 +5,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use baokit_core::http::ApiRequest;
-use baokit_core::{Code, Error, Generator, Pages, Result, Rotation, Watch};
+use baokit_core::{Code, Error, Generator, Pages, Result, Rotation, TestPlaceholder, Watch};
 use baokit_wasm_host::{Promise, js_error, pairs, response, secret, secret_value};
 use wasm_bindgen::prelude::*;
 
@@ -16,7 +16,7 @@ use crate::shapes::{
     Numbers, Path, PinOptions, Prefix, ReadOptions, RotateOptions, RotationOptions, SubkeysOptions, Text, Uri, Uris,
     copy_options, flag, number, numbers, read_options, time, word,
 };
-use crate::steps::Steps;
+use crate::steps::{ForeignSteps, Steps};
 
 #[wasm_bindgen]
 impl Client {
@@ -84,7 +84,10 @@ impl Client {
         let uri = uri.text()?;
         self.run(options, |core| async move {
             js_result(match steps {
-                Some(steps) => core.rotate_applied(uri, &rotation, &steps).await,
+                Some(steps) => {
+                    let steps = ForeignSteps { steps, placeholder: TestPlaceholder::new(core.host()) };
+                    core.rotate_applied(uri, &rotation, &steps).await.map_err(|error| steps.placeholder.explain(error))
+                }
                 None => core.rotate_with(uri, &rotation).await,
             })
         })

@@ -199,13 +199,31 @@ test("a failed step of rotateApplied is undone, and its exception is only the ca
   const error = await rotate("newer").catch((error) => error);
   assert.deepEqual([error.code, error.cause, database.password], ["ROTATION_FAILED", exception, "new"]);
   assert.match(error.message, /RangeError/);
-  assert.doesNotMatch(error.message, /marker/);
+  assert.doesNotMatch(error.message, /marker|placeholder/);
 
   database.test = () => false;
   await assert.rejects(rotate("newer"), { code: "ROTATION_FAILED" });
   assert.equal((await client.read(SECRET)).version, 2);
   delete database.undo;
   await assert.rejects(rotate("newer"), /steps.undo must be a function/);
+});
+
+test("steps that format their argument fail, unless they only log it", async () => {
+  for (const show of [(it) => `${it}`, (it) => it.toLocaleString(), (it) => JSON.stringify({ it }), (it) => inspect([it])]) {
+    const { client } = inMemory();
+    await client.write(SECRET, { password: "old" });
+    const passwords = [];
+    const apply = (_old, next) => passwords.push(show(next));
+    const rotate = (test) => client.rotateApplied(`${SECRET}#password`, client.rotation(), { apply, test, undo: apply });
+    const error = await rotate((next) => show(next) === passwords.at(-1)).catch((error) => error);
+    assert.equal(error.code, "ROTATION_FAILED");
+    assert.match(error.message, /may be the placeholder and must be reset/);
+    assert.doesNotMatch(error.message, /restored/);
+    assert.deepEqual(passwords.map((it) => /\[redacted\](?!-)/.test(it)), [true, true]);
+
+    const logged = await rotate((next) => assert.match(show(next), /\[redacted\]-[0-9a-f]{32}/));
+    assert.equal(logged.newVersion, 2);
+  }
 });
 
 test("a shared options object with ttl or context still only warns in other calls", async (t) => {

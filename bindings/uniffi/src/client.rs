@@ -234,7 +234,7 @@ impl Client {
         timeout: Option<Seconds>,
     ) -> Result<SecretValue> {
         let body = body.map(Value::into_secret).transpose()?;
-        Ok(SecretValue(self.run(self.core(timeout).request(&method, &path, body.as_ref())).await?))
+        Ok(SecretValue::from(self.run(self.core(timeout).request(&method, &path, body.as_ref())).await?))
     }
 
     /// Sends any request, with the failover, retries, deadline and redaction of the other calls. Pass an empty `token`

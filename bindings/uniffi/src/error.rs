@@ -61,7 +61,7 @@ impl From<Error> for Failure {
             subject: error.subject().map(str::to_owned),
             node: error.node().map(str::to_owned),
             tries: error.tries(),
-            server_messages: Arc::new(SecretValue(error.server_messages())),
+            server_messages: Arc::new(SecretValue::from(error.server_messages())),
             message: error.to_string(),
             approval: error.approval().into_ffi(),
             is_not_found: error.is_not_found(),

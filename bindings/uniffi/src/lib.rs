@@ -69,7 +69,7 @@ pub use reference::read_reference;
 pub use results::*;
 pub use rotation::{Rotation, rotate_with_steps, rotation_status_of, scheduled_rotation};
 pub use rotation_steps::{CreateStep, RotationSteps, StepError};
-pub use secret::{ApiResponse, Hidden, Secret, SecretDetails, SecretValue};
+pub use secret::{ApiResponse, Hidden, Secret, SecretDetails, SecretValue, placeholder_of};
 pub use sender::{Reply, RequestSender, sender_transport};
 pub use settings::describe_settings;
 pub use sys::{AppRole, Raft, Sys};

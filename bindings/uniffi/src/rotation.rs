@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use baokit_core::Generator;
+use baokit_core::{Generator, TestPlaceholder};
 
 use crate::client::Client;
 use crate::error::Result;
@@ -97,8 +97,11 @@ pub async fn rotate_with_steps(
     create: Option<Arc<dyn CreateStep>>,
     timeout: Option<Seconds>,
 ) -> Result<Rotated> {
-    let steps = ForeignSteps { steps, create };
-    Ok(client.run(client.core(timeout).rotate_applied(uri, &rotation.0, &steps)).await?.into_ffi())
+    let steps = ForeignSteps { steps, create, placeholder: TestPlaceholder::new(client.core.host()) };
+    let core = client.core(timeout);
+    let rotate =
+        async { core.rotate_applied(uri, &rotation.0, &steps).await.map_err(|error| steps.placeholder.explain(error)) };
+    Ok(client.run(rotate).await?.into_ffi())
 }
 
 /// Lists the rotated secrets and keys under `prefix`, with their age and state. It reads no value.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use baokit_core::{Apply, ApplyError};
+use baokit_core::{Apply, ApplyError, TestPlaceholder};
 use uniffi::UnexpectedUniFFICallbackError;
 
 use crate::foreign;
@@ -54,6 +54,7 @@ impl From<UnexpectedUniFFICallbackError> for StepError {
 pub(crate) struct ForeignSteps {
     pub steps: Arc<dyn RotationSteps>,
     pub create: Option<Arc<dyn CreateStep>>,
+    pub placeholder: TestPlaceholder,
 }
 
 impl Apply for ForeignSteps {
@@ -62,7 +63,10 @@ impl Apply for ForeignSteps {
     }
 
     async fn test(&self, new: &baokit_core::SecretValue) -> Result<(), ApplyError> {
-        run(self.steps.test(value(new))).await
+        let new = SecretValue { value: new.clone(), placeholder: Some(self.placeholder.clone()) };
+        let outcome = run(self.steps.test(Arc::new(new))).await;
+        self.placeholder.finish_test(outcome.is_ok());
+        outcome
     }
 
     async fn undo(&self, old: Option<&baokit_core::Secret>, new: &baokit_core::SecretValue) -> Result<(), ApplyError> {
@@ -93,5 +97,5 @@ fn secret(secret: &baokit_core::Secret) -> Arc<Secret> {
 }
 
 fn value(value: &baokit_core::SecretValue) -> Arc<SecretValue> {
-    Arc::new(SecretValue(value.clone()))
+    Arc::new(SecretValue::from(value.clone()))
 }

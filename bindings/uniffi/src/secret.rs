@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use baokit_core::TestPlaceholder;
 use baokit_core::http::Response;
 
 use crate::error::Result;
@@ -91,24 +92,44 @@ impl ApiResponse {
 
 /// A secret JSON document, as `request` returns it.
 #[derive(Debug, uniffi::Object)]
-pub struct SecretValue(pub(crate) baokit_core::SecretValue);
+pub struct SecretValue {
+    pub(crate) value: baokit_core::SecretValue,
+    /// Set only for the argument of the rotation step `test`.
+    pub(crate) placeholder: Option<TestPlaceholder>,
+}
+
+impl From<baokit_core::SecretValue> for SecretValue {
+    fn from(value: baokit_core::SecretValue) -> Self {
+        Self { value, placeholder: None }
+    }
+}
 
 #[uniffi::export]
 impl SecretValue {
     /// Returns the value.
     pub fn expose_value(&self) -> Value {
-        self.0.expose().into()
+        self.value.expose().into()
     }
 
     /// Returns the value if it is a string. Otherwise fails with `WRONG_TYPE`.
     pub fn expose_string(&self) -> Result<String> {
-        Ok(self.0.expose_str()?.to_owned())
+        Ok(self.value.expose_str()?.to_owned())
     }
 
     /// Returns the value serialised as JSON.
     pub fn expose_json(&self) -> String {
-        self.0.expose().to_string()
+        self.value.expose().to_string()
     }
+}
+
+/// Returns what `value` prints as. For the argument of the rotation step `test`, it records that it was formatted.
+// This isn't a method, because applications may implement the generated interface of `SecretValue`.
+#[uniffi::export]
+#[must_use]
+pub fn placeholder_of(value: &SecretValue) -> String {
+    let Some(placeholder) = &value.placeholder else { return "[redacted]".to_owned() };
+    placeholder.mark_formatted();
+    placeholder.as_str().to_owned()
 }
 
 /// A secret inside another result. Kotlin maps it to its own `SecretValue` class.
@@ -122,6 +143,6 @@ uniffi::custom_type!(Hidden, Arc<SecretValue>, {
 
 impl From<baokit_core::SecretValue> for Hidden {
     fn from(value: baokit_core::SecretValue) -> Self {
-        Self(Arc::new(SecretValue(value)))
+        Self(Arc::new(value.into()))
     }
 }

@@ -21,6 +21,9 @@ class RotationSteps(Protocol):
 
     Each step may be plain or async, and fails by raising an exception. It must be idempotent, because recovery may
     repeat it, and needs its own timeout. `old` and `new` are whole secrets, even if the URI has a fragment.
+    The call's timeout doesn't interrupt a step, and the rotation continues after a slow one.
+
+    Use `expose()`: formatting a secret gives a placeholder. In `test`, it has a random suffix, so that a login with it fails.
 
     An optional step `create(old: Secret | None, generated: SecretValue)` returns the whole new secret, for example with the
     other of two users. It runs under the lease, and only if the URI has no fragment and the rotation has no value.

@@ -40,7 +40,11 @@ extension Secret: CustomStringConvertible {
 }
 
 extension SecretValue: CustomStringConvertible {
-    public var description: String { "SecretValue([redacted])" }
+    public var description: String {
+        // A subclass is a test double, which has no handle to pass to Rust.
+        let placeholder = type(of: self) == SecretValue.self ? placeholderOf(value: self) : "[redacted]"
+        return "SecretValue(\(placeholder))"
+    }
 }
 
 extension Plaintext: CustomStringConvertible {

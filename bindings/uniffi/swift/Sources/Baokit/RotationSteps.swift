@@ -5,7 +5,10 @@ import BaokitGenerated
 /// A change outside OpenBao that is part of a rotation, such as a new database password.
 ///
 /// `old` is the whole previous secret, if any, and `new` is the whole new secret. A step may run more than once with the
-/// same values. Give each a timeout below the client's, because the rotation waits for it.
+/// same values. Give each a timeout below the client's, because the rotation waits for it, and then continues.
+///
+/// Use the `expose` methods: formatting a secret gives a placeholder. In `test`, it has a random suffix, so that a
+/// login with it fails.
 ///
 /// If a step throws, the rotation's error names only the thrown type. To give a reason, throw `StepError.Failed`.
 public protocol RotationSteps: Sendable {

@@ -5,7 +5,8 @@ use crate::secret::{Secret, SecretValue};
 /// A change outside OpenBao that is part of a rotation, such as a new database password. Each step may run more than
 /// once with the same values: after a failure, the next call may `apply` again, or test the stored and the new value.
 ///
-/// A step that hangs blocks the operation forever, so give each step a timeout below the client's deadline.
+/// A step that hangs blocks the operation forever, so give each step a timeout below the client's deadline. After a
+/// slower step, the rotation renews its lease and continues, so the call can outlast that deadline.
 ///
 /// A step's error message becomes part of the rotation's error, so it must not contain a secret.
 ///

@@ -13,6 +13,7 @@ import org.baokit.Client
 import org.baokit.HttpRequest
 import org.baokit.OkHttpTransport
 import org.baokit.RotationSteps
+import org.baokit.Secret
 import org.baokit.SecretValue
 import org.baokit.Transport
 import org.junit.jupiter.api.Assertions.assertEquals
@@ -145,6 +146,42 @@ class KeptTest {
         assertEquals("ROTATION_FAILED", error.code)
         assertTrue("IllegalStateException" in "$error" && "hunter2" !in "$error") { "$error" }
         assertEquals("""test failed for {"password":"hunter2"}""", error.cause?.message)
+    }
+
+    @Test
+    fun `steps that format their argument fail`() = withClient { client, _ ->
+        var password = ""
+        val steps = object : RotationSteps by RecordedSteps(emptyList()) {
+            override suspend fun apply(old: Secret?, new: SecretValue) {
+                password = "$new"
+            }
+
+            override suspend fun test(new: SecretValue) = check("$new" == password)
+        }
+        val failure = runCatching { client.rotateApplied(URI, client.rotation("new"), steps) }
+        val error = assertInstanceOf(BaokitException::class.java, failure.exceptionOrNull())
+        assertTrue("may be the placeholder and must be reset" in "$error") { "$error" }
+        assertEquals("SecretValue([redacted])", password)
+    }
+
+    @Test
+    fun `test may log its argument even after closing it`() = withClient { client, _ ->
+        val steps = object : RotationSteps by RecordedSteps(emptyList()) {
+            override suspend fun test(new: SecretValue) {
+                new.use { check("[redacted]-" in "$it") }
+                check("[redacted]-" in "$new")
+            }
+        }
+        client.rotateApplied(URI, client.rotation("new"), steps)
+        assertEquals("new", client.read(URI).exposeString())
+    }
+
+    @Test
+    fun `closed rotation is rejected`() = withClient { client, _ ->
+        val rotation = client.rotation("new")
+        rotation.close()
+        val failure = runCatching { client.rotateApplied(URI, rotation, RecordedSteps(emptyList())) }
+        assertInstanceOf(IllegalStateException::class.java, failure.exceptionOrNull())
     }
 
     @Test

@@ -87,6 +87,25 @@ final class CredentialTests: XCTestCase {
         }
     }
 
+    func testStepsThatFormatTheirArgumentFailUnlessTheyOnlyLogIt() async throws {
+        let (client, uri) = (try Client.fromEnv(), "\(uniqueUri())#password")
+        let logging = ClosureSteps { name, _, new in
+            XCTAssertEqual(String(reflecting: new).contains("[redacted]-"), name == "test")
+        }
+        try await client.rotateApplied(uri: uri, rotation: client.rotation(), steps: logging)
+
+        let passwords = Log<String>()
+        let formatting = ClosureSteps { name, _, new in
+            if name == "apply" { passwords.append("\(new)") }
+            if name == "test" && !passwords.items.contains("\(new)") { throw LeakyError() }
+        }
+        let error = try await assertFails("ROTATION_FAILED") {
+            try await client.rotateApplied(uri: uri, rotation: client.rotation(), steps: formatting)
+        }
+        XCTAssertTrue(error.localizedDescription.contains("may be the placeholder and must be reset"), "\(error)")
+        XCTAssertEqual(passwords.items, ["SecretValue([redacted])"])
+    }
+
     func testBadPeriodAndBadResultOfCreateAreRejected() async throws {
         let client = try Client.fromEnv()
         for period in [-1, Double.nan] {

@@ -5,6 +5,7 @@ package org.baokit
 import kotlinx.coroutines.runInterruptible
 import org.baokit.ffi.CreateStep
 import org.baokit.ffi.StepException
+import org.baokit.ffi.placeholderOf
 import org.baokit.ffi.RotationSteps as NativeSteps
 import org.baokit.ffi.Secret as NativeSecret
 import org.baokit.ffi.SecretValue as NativeSecretValue
@@ -14,7 +15,10 @@ import org.baokit.ffi.SecretValue as NativeSecretValue
  * secret, if any, and `new` is the whole new secret.
  *
  * Each step may run more than once with the same values, because recovery may repeat it. Give each step a timeout:
- * one that hangs blocks the rotation.
+ * one that hangs blocks the rotation. After a slow one, the rotation continues beyond the call's timeout.
+ *
+ * Use the `expose` functions: formatting a secret gives a placeholder. In [test], it has a random suffix, so that a login with
+ * it fails.
  */
 public interface RotationSteps {
     /** Applies the new value to the external system, for example with `ALTER ROLE … PASSWORD`. */
@@ -77,10 +81,19 @@ internal fun nativeSteps(steps: RotationSteps): NativeSteps = object : NativeSte
     override suspend fun apply(old: NativeSecret?, new: NativeSecretValue) =
         step { steps.apply(old?.let(::Secret), SecretValue(new)) }
 
-    override suspend fun test(new: NativeSecretValue) = step { steps.test(SecretValue(new)) }
+    override suspend fun test(new: NativeSecretValue) = step { steps.test(testArgument(new)) }
 
     override suspend fun undo(old: NativeSecret?, new: NativeSecretValue) =
         step { steps.undo(old?.let(::Secret), SecretValue(new)) }
+}
+
+private fun testArgument(native: NativeSecretValue): SecretValue = SecretValue(native) {
+    try {
+        placeholderOf(native)
+    } catch (_: IllegalStateException) {
+        // The step has closed its argument, and may still log it.
+        "[redacted]-closed"
+    }
 }
 
 internal fun nativeCreate(steps: RotationSteps): CreateStep? {

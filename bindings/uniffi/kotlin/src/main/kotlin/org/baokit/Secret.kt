@@ -49,7 +49,12 @@ public class Secret internal constructor(private val native: NativeSecret, detai
 }
 
 /** A secret JSON document, as [Client.request] returns it, or a secret text in another answer. */
-public class SecretValue internal constructor(internal val native: NativeSecretValue) : AutoCloseable {
+public class SecretValue internal constructor(
+    internal val native: NativeSecretValue,
+    private val placeholder: (() -> String)?,
+) : AutoCloseable {
+    internal constructor(native: NativeSecretValue) : this(native, null)
+
     /** The value as plain Kotlin. */
     public fun expose(): Any? = toPlain(native.exposeValue())
 
@@ -69,7 +74,7 @@ public class SecretValue internal constructor(internal val native: NativeSecretV
 
     override fun hashCode(): Int = System.identityHashCode(this)
 
-    override fun toString(): String = "SecretValue([redacted])"
+    override fun toString(): String = "SecretValue(${placeholder?.invoke() ?: "[redacted]"})"
 }
 
 /** An answer of OpenBao, as [Client.send] returns it. Only the `expose` functions return its content. */
