@@ -59,6 +59,27 @@ pub fn names(keys: &[&String]) -> String {
     named.join(", ") + if keys.len() > MAX_NAMED { ", …" } else { "" }
 }
 
+/// Counts and lists keys for a message: `2 keys (a, b)`. Returns `None` if there are none.
+pub fn counted_names(keys: &[&String]) -> Option<String> {
+    match keys.len() {
+        0 => None,
+        1 => Some(format!("1 key ({})", names(keys))),
+        count => Some(format!("{count} keys ({})", names(keys))),
+    }
+}
+
+/// Returns `true` if `new` is or contains a null that `old` doesn't have in the same place.
+pub fn has_new_null(old: Option<&Value>, new: &Value) -> bool {
+    match new {
+        Value::Null => !old.is_some_and(Value::is_null),
+        Value::Array(items) => {
+            items.iter().enumerate().any(|(at, new)| has_new_null(old.and_then(|it| it.get(at)), new))
+        }
+        Value::Object(keys) => keys.iter().any(|(key, new)| has_new_null(old.and_then(|it| it.get(key)), new)),
+        _ => false,
+    }
+}
+
 fn is_same(a: &Value, b: &Value) -> bool {
     match (a, b) {
         (Value::Number(a), Value::Number(b)) => is_same_number(a, b),

@@ -83,14 +83,10 @@ async fn describe_removed(
     let replaced = client.timeout(NOTE_TIMEOUT).read_uri(&replaced, ReadOptions::new()).await.ok()?;
     let removed: Vec<_> =
         members(replaced.expose()).map(|(key, _)| key).filter(|key| !written.contains(*key)).collect();
-    let count = match removed.len() {
-        0 => return None,
-        1 => "1 key".to_owned(),
-        count => format!("{count} keys"),
-    };
+    let removed = difference::counted_names(&removed)?;
     let mut undo = "baokit rollback ".to_owned();
     shell::quote(&mut undo, uri.as_str());
-    Some(format!("removed {count} ({}); to undo the write: {undo} {version}", difference::names(&removed)))
+    Some(format!("removed {removed}; to undo the write: {undo} {version}"))
 }
 
 pub async fn patch(client: &Client, Arguments { uri, input, format }: &Arguments) -> Result<()> {

@@ -85,6 +85,22 @@ fn issue_supplies_the_whole_secret() {
 }
 
 #[test]
+fn issue_warns_of_dropped_keys_and_new_nulls_on_a_real_server() {
+    let real = Real::new();
+    real.write("secret/api", json!({"key": "canary", "url": "canary", "user": "canary"}));
+    let issue = |secret: Value| {
+        real.run(&["rotate", "secret/api", "--apply", "true", "--test", "true", "--issue", &format!("echo '{secret}'")])
+    };
+    let outcome = issue(json!({"key": null}));
+    assert!(outcome.stderr.contains("warning: --issue removed 2 keys (url, user)"), "{outcome:?}");
+    assert!(!outcome.stderr.contains("canary") && !outcome.stderr.contains("rollback"), "{outcome:?}");
+    assert_eq!(outcome.warning("new null in 1 key (key)"), "Wrote version 2.\n");
+
+    issue(json!({"key": null, "nested": [{"id": null}]})).warning("new null in 1 key (nested)");
+    issue(json!({"key": null, "nested": [{"id": null}], "added": "a"})).quiet();
+}
+
+#[test]
 fn failure_is_undone_and_shows_no_output() {
     let fixture = with_secret();
     let outcome = rotate(&fixture, "tee apply >&2; exit 9", "true", &["--undo", "cat > undo"]);
@@ -110,9 +126,11 @@ fn failure_without_undo_is_finished_by_the_next_call() {
 #[test]
 fn deadline_stops_the_group_and_leaves_time_to_undo() {
     let fixture = with_secret();
-    rotate(&fixture, HANG, "true", &["--timeout", "4s", "--undo", "cat > undo"]).failure(1, "stopped at the deadline");
+    let outcome = rotate(&fixture, HANG, "true", &["--timeout", "4s", "--undo", "cat > undo"]);
+    assert!(outcome.failure(1, "stopped at the deadline").contains("the timeout of 4s ran out in the step apply"));
     wait_until_stopped(&fixture);
     assert_eq!(input(&fixture, "undo")["old"], old());
+    fixture.run(&["rotations", "secret/"]).failure(7, "didn't finish");
 }
 
 #[test]

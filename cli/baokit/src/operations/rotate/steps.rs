@@ -13,10 +13,11 @@ use tokio::time::{Instant, timeout_at};
 use zeroize::Zeroizing;
 
 use super::group::{Group, shell};
+use crate::difference::{self, Difference};
 use crate::environment::Environment;
 use crate::operations::input;
 use crate::run::credentials;
-use crate::transfer::require_exact_integers;
+use crate::transfer::{members, require_exact_integers};
 
 /// How long a step may outlast the rotation's deadline. If a slow test were stopped before it, the rotation would
 /// continue as if the target had rejected the value.
@@ -49,7 +50,11 @@ pub struct Commands {
 
 /// Rejects the result of `--test "$UNSET"`, which would always succeed.
 fn script(text: &str) -> Result<String, &'static str> {
-    if text.trim().is_empty() { Err("the command is empty") } else { Ok(text.to_owned()) }
+    if text.trim().is_empty() {
+        Err("the command is empty; for a step that does nothing, use `true`")
+    } else {
+        Ok(text.to_owned())
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -142,6 +147,20 @@ fn parse_issued(output: &[u8]) -> Result<SecretValue, ApplyError> {
     if secret.expose().as_object().is_some_and(|keys| !keys.is_empty()) { Ok(secret) } else { Err(invalid()) }
 }
 
+/// Warns of the usual results of a broken `--issue`. Unlike `write`, it doesn't suggest a rollback, because the target
+/// may no longer accept the old value.
+fn warn_of_losses(old: &Value, issued: &Value) {
+    let keys = difference::between(old, issued);
+    if let Some(removed) = difference::counted_names(&Difference::Removed.select(&keys)) {
+        log::warn!("--issue removed {removed}: its output replaces the whole secret, so print the other keys too");
+    }
+    let nulls = members(issued).filter(|(key, value)| difference::has_new_null(old.get(key), value));
+    let nulls: Vec<_> = nulls.map(|(key, _)| key).collect();
+    if let Some(nulls) = difference::counted_names(&nulls) {
+        log::warn!("--issue printed a new null in {nulls}: make it fail when its request fails, as `curl -f` does");
+    }
+}
+
 impl Apply for Steps<'_> {
     async fn apply(&self, old: Option<&Secret>, new: &SecretValue) -> Result<(), ApplyError> {
         self.run(Step::Apply, json!({"old": old.map(Secret::expose), "new": new.expose()})).await.map(drop)
@@ -161,6 +180,8 @@ impl Apply for Steps<'_> {
 
     async fn create(&self, old: Option<&Secret>, generated: &SecretValue) -> Result<SecretValue, ApplyError> {
         let input = json!({"old": old.map(Secret::expose), "generated": generated.expose()});
-        parse_issued(&self.run(Step::Issue, input).await?)
+        let issued = parse_issued(&self.run(Step::Issue, input).await?)?;
+        warn_of_losses(old.map_or(&Value::Null, Secret::expose), issued.expose());
+        Ok(issued)
     }
 }
