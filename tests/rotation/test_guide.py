@@ -1,5 +1,6 @@
 """Runs the job of docs/guide/rotate.md, in Python and with the command, with only the permissions that the page names."""
 
+import json
 import os
 import re
 import shlex
@@ -21,17 +22,19 @@ PYTHON = shlex.join([sys.executable, "-c", (EXAMPLE / "rotate_db.py").read_text(
 JOB_POLICY = (EXAMPLE / "policy.hcl").read_text()
 MONITOR_POLICY = 'path "secret/metadata/app/*" { capabilities = ["list", "read"] }'
 
-pytestmark = pytest.mark.parametrize("job", [PYTHON, COMMAND], ids=["Python", "command"])
+each_job = pytest.mark.parametrize("job", [PYTHON, COMMAND], ids=["Python", "command"])
 Succeeds = Callable[..., bool]
 
 
 @pytest.fixture
-def succeeds(openbao: OpenBao) -> Succeeds:
+def succeeds(openbao: OpenBao, tmp_path: Path) -> Succeeds:
     path = os.pathsep.join([str(PROGRAMS), str(Path(find_program("psql")).parent), os.environ["PATH"]])
 
     def run(script: str, policy: str = JOB_POLICY) -> bool:
+        for documented, actual in {"/usr/local/bin": PROGRAMS, "/opt/rotate": EXAMPLE, "/var/log/rotate": tmp_path}.items():
+            script = script.replace(documented, str(actual))
         env = os.environ | token_environment(openbao, policy) | {"PATH": path}
-        return subprocess.call(["sh", "-ec", script], cwd=EXAMPLE, env=env, stdin=subprocess.DEVNULL, timeout=120) == 0
+        return subprocess.call(["sh", "-ec", script], cwd=tmp_path, env=env, stdin=subprocess.DEVNULL, timeout=120) == 0
 
     return run
 
@@ -41,8 +44,9 @@ def logins(client: Client) -> list[dict[str, str]]:
     return [client.read(f"{URI}?version={number + 1}").expose() for number in range(client.read(URI).version)]
 
 
+@each_job
 def test_users_alternate_once_per_period(
-    client: Client, postgres: Postgres, succeeds: Succeeds, job: str, capfd: pytest.CaptureFixture[str]
+    client: Client, postgres: Postgres, succeeds: Succeeds, job: str, capfd: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
     assert succeeds(job)
     assert succeeds(job)
@@ -60,10 +64,14 @@ def test_users_alternate_once_per_period(
     assert list(client.list("openbao+kv2://secret/app/")) == ["db"]
 
     logs = (postgres.folder / "log").read_text() + "".join(capfd.readouterr())
+    if job == COMMAND:
+        logs += (tmp_path / "db.log").read_text()
+        assert "Wrote version 3." in logs
     assert "PASSWORD 'SCRAM-SHA-256" in logs
     assert not any(login["password"] in logs for login in logins(client))
 
 
+@each_job
 def test_outage_alerts_and_next_run_recovers(client: Client, postgres: Postgres, succeeds: Succeeds, job: str) -> None:
     with outage(postgres):
         assert not succeeds(job)
@@ -74,19 +82,38 @@ def test_outage_alerts_and_next_run_recovers(client: Client, postgres: Postgres,
     assert succeeds(MONITOR, MONITOR_POLICY)
 
 
+@each_job
 def test_failed_login_publishes_nothing(client: Client, postgres: Postgres, succeeds: Succeeds, job: str) -> None:
     postgres.sql("ALTER ROLE app_b NOLOGIN")
     has_succeeded = succeeds(job)
     postgres.sql("ALTER ROLE app_b LOGIN")
     assert not has_succeeded
+    assert postgres.sql("SELECT rolpassword IS NULL FROM pg_authid WHERE rolname = 'app_b'") == ["t"]
     assert [can_log_in(login) for login in logins(client)] == [True]
     expire_lease(client)
     assert succeeds(job)
     assert [can_log_in(login) for login in logins(client)] == [True, True]
 
 
+@each_job
 def test_two_runs_without_period_retire_leaked_password(client: Client, succeeds: Succeeds, job: str) -> None:
     forced = job.replace("if_older_than=timedelta(days=30), ", "").replace("--if-older-than 30d ", "")
     assert succeeds(forced)
     assert succeeds(forced)
     assert [can_log_in(login) for login in logins(client)] == [False, True, True]
+
+
+def test_step_rejects_wrong_password(client: Client, succeeds: Succeeds, tmp_path: Path) -> None:
+    [login] = logins(client)
+    for password, is_accepted in [(login["password"], True), ("wrong", False)]:
+        (tmp_path / "input").write_text(json.dumps({"new": login | {"password": password}}))
+        assert succeeds("/opt/rotate/step test <input") == is_accepted
+
+
+def test_monitor_alerts_if_job_never_ran(client: Client, openbao: OpenBao, succeeds: Succeeds) -> None:
+    client.rotate_with("openbao+kv2://secret/app/neighbour#token", client.rotation())
+    try:
+        assert succeeds(MONITOR.replace("--secret db", ""), MONITOR_POLICY)
+        assert not succeeds(MONITOR, MONITOR_POLICY)
+    finally:
+        openbao.request("DELETE", "secret/metadata/app/neighbour")
