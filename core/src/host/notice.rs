@@ -186,6 +186,18 @@ notices! {
         /// The version that was replaced.
         version: u64,
     },
+    /// A secret has changed since its last rotation, and a scheduled call couldn't test the new version. If that doesn't
+    /// work, neither the job nor the status shows it.
+    ///
+    /// Check that the stored value works, and fix the cause that the message names.
+    VersionNotTested = "VERSION_NOT_TESTED" {
+        /// The rotated URI; see [`Client::hide_names`](crate::Client::hide_names).
+        uri: &'a str,
+        /// The untested version.
+        version: u64,
+        /// The cause, and how to fix it.
+        reason: &'a str,
+    },
 }
 
 impl fmt::Display for Notice<'_> {
@@ -211,6 +223,9 @@ impl fmt::Display for Notice<'_> {
                 "{uri}: the staged value replaced version {version}, which the target rejects; check whether that \
                  version had changes that you need"
             ),
+            Self::VersionNotTested { uri, version, reason } => {
+                write!(f, "{uri}: version {version} was written after the last rotation, but can't be tested: {reason}")
+            }
             Self::KeysDropped { uri, version } => write!(
                 f,
                 "{uri}: version {version} is deleted or expired, so the new version has only the written key; to \

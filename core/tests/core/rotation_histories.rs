@@ -12,6 +12,7 @@ use baokit_core::{Result, Rotated, Rotation};
 use serde_json::{Value, json};
 
 use crate::rotation::bao::{Bao, LEASE, PASSWORD, SECRET};
+use crate::rotation::job::MONTH;
 use crate::rotation::target::{Failure, Kind, Target};
 
 #[derive(Clone, Copy, Debug)]
@@ -53,6 +54,8 @@ enum Recovery {
     OwnValue,
     /// A new call while the target is down, and then another.
     AfterOutage,
+    /// A new call with a period that hasn't passed.
+    Scheduled,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,6 +75,8 @@ enum Harm {
     WrongValue,
     /// The published password doesn't work after a new call, although a working one was staged.
     NotRecovered,
+    /// A scheduled call succeeded, although the published password fails its test.
+    FalseSuccess,
     /// Rotations still fail after a repair.
     Stuck,
 }
@@ -268,9 +273,15 @@ fn harms_of(history: &History) -> BTreeSet<Harm> {
     let value = (history.recovery == Recovery::OwnValue).then_some("own-password");
     let call = match history.recovery {
         Recovery::Resume => run.call(run.bao.client().resume_rotation(run.rotation.operation_id()), None),
+        Recovery::Scheduled => {
+            run.bao.wait(LEASE);
+            run.call(run.bao.client().rotation().if_older_than(MONTH), None)
+        }
         _ => run.new_call(value),
     };
     let result = run.check(call, &mut harms);
+    let must_notice = history.recovery == Recovery::Scheduled && history.kind != Kind::Untested;
+    harms.extend((must_notice && result.is_ok() && !run.works()).then_some(Harm::FalseSuccess));
     harms.extend(value.filter(|value| result.is_ok() && run.bao.password() != *value).map(|_| Harm::WrongValue));
     harms
         .extend((is_recoverable && history.recovery != Recovery::Resume && !run.works()).then_some(Harm::NotRecovered));
@@ -328,7 +339,13 @@ fn histories() -> Vec<History> {
             // An overlap counts as one of the two interventions.
             let most = if matches!(fault, Fault::Pause(_)) { 1 } else { 2 };
             for interventions in sequences.iter().filter(|sequence| sequence.len() <= most) {
-                for recovery in [Recovery::Resume, Recovery::NewCall, Recovery::OwnValue, Recovery::AfterOutage] {
+                for recovery in [
+                    Recovery::Resume,
+                    Recovery::NewCall,
+                    Recovery::OwnValue,
+                    Recovery::AfterOutage,
+                    Recovery::Scheduled,
+                ] {
                     histories.push(History { kind, fault, interventions: interventions.clone(), recovery });
                 }
             }

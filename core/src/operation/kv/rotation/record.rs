@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -181,9 +182,7 @@ impl Record {
     ///
     /// A value that doesn't parse belongs to another application, so it is an error and is never overwritten.
     pub fn parse(text: &str, secret: &str) -> Result<Self> {
-        let document = from_json(text.as_bytes()).ok();
-        let read = document.and_then(Object::from_document).and_then(|record| record.parse::<Self>());
-        read.filter(|record| is_valid_id(&record.op)).ok_or_else(|| {
+        from_metadata_value::<Self>(text).filter(|record| is_valid_id(&record.op)).ok_or_else(|| {
             let reason =
                 format!("{RECORD_KEY} in its custom_metadata isn't a rotation record; remove it if it is unused");
             Error::new(Code::RotationInProgress).about(secret.to_owned()).because(reason)
@@ -200,11 +199,6 @@ impl Record {
         stored.by != self.by || stored.phase != Phase::Begun
     }
 
-    pub fn to_json_string(&self) -> Result<String> {
-        String::from_utf8(std::mem::take(&mut *to_json(self)?))
-            .map_err(|_| Error::new(Code::Internal).because("the rotation record isn't valid JSON"))
-    }
-
     /// Records the mark (a 16-bit hash) of a value that is about to be written. Drops the oldest mark if the list is
     /// full.
     pub fn add_mark(&mut self, value: &Value) {
@@ -218,6 +212,17 @@ impl Record {
     pub fn matches_mark(&self, value: &Value) -> bool {
         self.marks.contains(&compute_mark(value))
     }
+}
+
+/// Parses the JSON object in a value of `custom_metadata`.
+pub(super) fn from_metadata_value<T: DeserializeOwned>(text: &str) -> Option<T> {
+    Object::from_document(from_json(text.as_bytes()).ok()?)?.parse()
+}
+
+/// Serializes `record` as a value of `custom_metadata`.
+pub(super) fn to_metadata_value(record: &impl Serialize) -> Result<String> {
+    String::from_utf8(std::mem::take(&mut *to_json(record)?))
+        .map_err(|_| Error::new(Code::Internal).because("the rotation record isn't valid JSON"))
 }
 
 /// Returns a 16-bit hash of a generated value, which reveals at most 16 bits of it. Caller-supplied values may be
@@ -345,7 +350,7 @@ mod tests {
             failures: u8::MAX,
             stopped: true,
         };
-        let text = record.to_json_string().unwrap();
+        let text = to_metadata_value(&record).unwrap();
         assert!(text.len() < 450, "{text}");
         assert_eq!(Record::parse(&text, "secret/app").unwrap(), record);
         for wrong in ["", "{}", "canary"] {

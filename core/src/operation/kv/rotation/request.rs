@@ -137,6 +137,9 @@ impl Rotation {
     /// exist. Any number of processes may call it from a timer. If it isn't due, the call takes one read, and its result
     /// has `old_version == new_version`.
     ///
+    /// If the secret has changed since that rotation, one call of [`Client::rotate_applied`] tests the new version. All
+    /// such calls fail while it is deleted or doesn't pass.
+    ///
     /// Choose a period slightly below the timer's, such as 23 hours for a daily job. A rotation that can't be recorded
     /// fails, and a resumed one is always due.
     ///

@@ -14,6 +14,9 @@ use crate::error::{Code, Error, Result};
 /// The stamp of a whole secret. That of a key continues with `#NAME`, or with `:HASH` if the name isn't short ASCII.
 pub(super) const STAMP_KEY: &str = "baokit_rotated";
 
+/// The [test](super::outside_write) of a whole secret. That of a key continues like its stamp.
+const TEST_KEY: &str = "baokit_tested";
+
 /// The most stamps that rotations without a period add, so that they leave room for the application's own metadata.
 const MAX_OPTIONAL_STAMPS: usize = 16;
 
@@ -77,6 +80,11 @@ impl Schedule {
             || others().filter(|key| key.starts_with(STAMP_KEY)).count() < MAX_OPTIONAL_STAMPS;
         is_wanted && others().count() + 2 <= MAX_KEYS
     }
+}
+
+/// Returns the metadata key for the test of an outside write, given that of the stamp.
+pub(super) fn test_key(stamp_key: &str) -> String {
+    [TEST_KEY, stamp_key.strip_prefix(STAMP_KEY).unwrap_or_default()].concat()
 }
 
 /// Returns the Unix time before which scheduled calls run no step, or 0.
