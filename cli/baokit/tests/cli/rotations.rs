@@ -56,11 +56,19 @@ fn first_rotation_counts_only_once_it_has_published() {
     let steps = ["--apply", apply, "--test", "false", "--undo", "true", "--timeout", "60s"];
     let mut process = fixture.command(&["rotate", "secret/db#key"]).args(steps).start();
     wait_until("the step runs", || fixture.home().join("started").exists());
-    let check = || fixture.run(&["rotations", "secret/", "--secret", "db"]);
+    let check = || fixture.run(&["rotations", "secret/", "--secret", "db#key"]);
     check().failure(7, "still running");
     fixture.file("stop", "");
     process.wait().failure(1, "--test");
     assert_eq!(check().failure(7, "didn't finish").lines().count(), 1);
+}
+
+#[test]
+fn key_is_found_if_its_stamp_holds_only_a_hash() {
+    let fixture = Fixture::new();
+    fixture.run(&["rotate", "secret/café#clé", "--generate", "--create"]).success();
+    fixture.run(&["rotations", "secret/", "--secret", "café#clé"]).quiet();
+    fixture.run(&["rotations", "secret/", "--secret", "café#clè"]).failure(7, "never rotated");
 }
 
 #[test]

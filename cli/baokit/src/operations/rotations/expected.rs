@@ -33,7 +33,7 @@ impl Expected {
 
     /// A rotation of the whole secret doesn't match a key, because it may leave that key unchanged.
     pub fn matches(&self, status: &RotationStatus) -> bool {
-        self.is_same_secret(status) && self.uri.fragment().is_none_or(|key| status.key.as_deref() == Some(&key))
+        self.is_same_secret(status) && self.uri.fragment().is_none_or(|key| status.is_for_key(&key))
     }
 
     /// Explains why none of `statuses` matches.
