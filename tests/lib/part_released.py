@@ -56,13 +56,9 @@ def _baseline() -> Path:
     """Returns the folder with the released commit's rustdoc JSON. Cached per compiler, since the format varies."""
 
     def document(folder: Path) -> None:
-        if run(["git", "cat-file", "-e", f"{COMMIT}^{{commit}}"], timeout=60, quiet=True)[0] != 0:
-            raise CannotRun(f"commit {COMMIT} is not in this clone: git fetch --unshallow")
         # In the workspace's build folder, it would hold the lock that the suites in the other lane need.
         target = tools.target_folder() / "tools"
-        with tempfile.TemporaryDirectory() as name:
-            output(["git", "archive", "--output", f"{name}/released.tar", COMMIT])
-            shutil.unpack_archive(f"{name}/released.tar", name)
+        with repository.unpacked(COMMIT) as name:
             environment = {"RUSTDOC": str(built.RUSTDOC), "CARGO_TARGET_DIR": str(target)}
             scope = [word for crate in CRATES for word in ("-p", crate.replace("_", "-"))]
             command = ["cargo", "doc", "--no-deps", "--lib", *scope, "--features", FEATURES]

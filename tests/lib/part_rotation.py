@@ -1,21 +1,27 @@
 """The `rotation` suites. See tests/rotation."""
 
 import os
+import shutil
 import sys
+from pathlib import Path
 
 import built
+import downloads
+import repository
 import tools
-from children import ROOT
+from children import ROOT, CannotRun, run
 from part_flow import BINDING, debug_package
 from report import Part, says
 
 TESTS = ROOT / "tests" / "rotation"
+PYTEST = [sys.executable, "-B", "-m", "pytest", "-q", "-p", "no:cacheprovider"]
+# Version 0.7, the first with scheduled rotations.
+OLD_COMMIT = "31710796"
 
 
 def rotation(part: Part) -> None:
     """rotations on PostgreSQL recover after outages, crashes and edits; the guide's job, in Python and with the command"""
-    pytest = [sys.executable, "-B", "-m", "pytest", "-q", "-p", "no:cacheprovider", TESTS]
-    part.pytest("recovery and the guide", pytest, env=_environment("baokit", "baokit-openbao"))
+    part.pytest("recovery and the guide", [*PYTEST, TESTS], env=_environment("baokit", "baokit-openbao"))
 
 
 def rotation_long(part: Part) -> None:
@@ -25,10 +31,25 @@ def rotation_long(part: Part) -> None:
     part.check(title, scenario, expect=says("rotation-long: ok"), env=_environment("ha-cluster"), timeout=1800)
 
 
+def rotation_mixed(part: Part) -> None:
+    """jobs of 0.7 and of this version share a PostgreSQL password; the old command is compiled first"""
+    old = downloads.cached(f"command-{OLD_COMMIT}", [], _build_old_command)
+    env = _environment("baokit", "baokit-openbao") | {"OLD_PROGRAMS": str(old)}
+    part.pytest("jobs of two versions", [*PYTEST, TESTS / "mixed_versions.py"], env=env)
+
+
 def rotation_histories(part: Part) -> None:
     """every history of a failed rotation, interventions and a recovery, on core's fake cluster"""
     test = "all_histories_have_only_accepted_losses"
     built.test(part, "baokit-core".__eq__, "--ignored", test, scope=built.CLIENT_SCOPE, timeout=3600)
+
+
+def _build_old_command(folder: Path) -> None:
+    with repository.unpacked(OLD_COMMIT) as source:
+        command = ["cargo", "build", "--locked", "-p", "baokit-cli", "--target-dir", "target"]
+        if run(command, timeout=built.LIMIT, cwd=source)[0] != 0:
+            raise CannotRun(f"the command of commit {OLD_COMMIT} could not be built")
+        shutil.copy(Path(source) / "target" / "debug" / "baokit", folder)
 
 
 def _environment(*programs: str) -> dict[str, str]:
