@@ -15,6 +15,8 @@ TEST = f"PGPASSWORD=$(jq -r .new.password) {PSQL} -U app_a -c 'SELECT 1'"
 MONTHLY = ("--if-older-than", "30d")
 
 
-def rotate(*options: str, apply: str = APPLY, test: str = TEST, programs: Path = PROGRAMS) -> subprocess.CompletedProcess[str]:
-    command = [str(programs / "baokit"), "rotate", KEY, "--apply", apply, "--test", test, "--undo", UNDO, *options]
+def rotate(
+    *options: str, apply: str = APPLY, test: str = TEST, undo: str = UNDO, programs: Path = PROGRAMS
+) -> subprocess.CompletedProcess[str]:
+    command = [str(programs / "baokit"), "rotate", KEY, "--apply", apply, "--test", test, "--undo", undo, *options]
     return subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=120)

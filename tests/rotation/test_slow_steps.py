@@ -18,11 +18,18 @@ def test_command_restores_the_stored_password_in_each_run(client: Client, tmp_pa
     for run in range(1, 7):
         job = rotate(*MONTHLY, "--timeout", f"{TIMEOUT}s", apply=f"{APPLY} && echo >> {applied} && sleep 60")
         assert job.returncode != 0
-        assert f"the timeout of {TIMEOUT}s ran out in the step apply, but the stored value works" in job.stderr
+        assert f"the timeout of {TIMEOUT}s ran out in the step apply, but the stored value should still work" in job.stderr
         assert applied.read_text().count("\n") == run
         assert can_log_in(client.read(URI).expose())
         expire_lease(client)
     assert rotate(*MONTHLY).returncode == 0
+    assert (client.read(URI).version, can_log_in(client.read(URI).expose())) == (2, True)
+
+
+def test_recovery_tests_both_values_after_a_stopped_apply(client: Client) -> None:
+    assert rotate(apply=f"{APPLY} && false", undo="false").returncode != 0
+    expire_lease(client)
+    assert rotate("--timeout", f"{TIMEOUT}s", apply="sleep 60").returncode == 0
     assert (client.read(URI).version, can_log_in(client.read(URI).expose())) == (2, True)
 
 

@@ -113,7 +113,7 @@ export class Plaintext {
 export interface RotationSteps {
   /** Applies the new value, for example with `ALTER ROLE … PASSWORD`. */
   apply(old: Secret | null, next: SecretValue): unknown;
-  /** Checks that a value works, for example by logging in. Recovery also tests the stored value. Returning `false` also fails. */
+  /** Checks that a value works, for example by logging in. It may also get the stored value. Returning `false` also fails. */
   test(next: SecretValue): unknown;
   /** Restores the old value after a failure. It must succeed if `apply` changed nothing. */
   undo(old: Secret | null, next: SecretValue): unknown;

@@ -164,7 +164,7 @@ fn slow_apply_without_a_renewal_is_undone_without_a_test() {
     database.takes(31 * SECOND);
     let error = run_without_renewal(&bao, client.rotate_applied(PASSWORD, &client.rotation(), &database)).unwrap_err();
     assert_eq!((error.code(), database.log()), (Code::DeadlineExceeded, vec!["apply", "undo"]));
-    assert!(error.to_string().contains("in the step apply, but the stored value works as before"), "{error}");
+    assert!(error.to_string().contains("in the step apply, but the stored value should still work"), "{error}");
     assert_eq!((database.password().as_str(), bao.version()), ("old", 1));
 }
 

@@ -76,6 +76,14 @@ fn harmless_edit_is_tested_once() {
 }
 
 #[test]
+fn rotation_without_steps_counts_as_an_outside_write() {
+    let job = rotated(Kind::Admin);
+    let client = job.bao.client();
+    job.bao.run(client.rotate_with(PASSWORD, &client.rotation())).unwrap();
+    assert_eq!((code(job.run()), job.state().as_str()), (Code::RotationFailed, "stuck"));
+}
+
+#[test]
 fn false_alarm_ends_after_the_outage_of_the_target() {
     let job = rotated(Kind::Admin);
     job.edit("note", "edited");

@@ -23,9 +23,9 @@ const SLOW_LIBRARIES: [Pace; 5] = [
 ];
 const SLOW_COMMANDS: [Pace; 2] = [Pace { apply: 35, ..COMMAND }, Pace { test: 35, ..COMMAND }];
 
-/// Returns two jobs for each kind of target: a new one, and one that has crashed just before its write.
+/// Returns two jobs for each kind of target whose `test` can fail: a new one, and one that has crashed before its write.
 fn jobs() -> impl Iterator<Item = Job> {
-    Kind::ALL.into_iter().flat_map(|kind| {
+    Kind::ALL.into_iter().filter(|kind| *kind != Kind::Untested).flat_map(|kind| {
         let crashed = Job::new(kind);
         crashed.bao.kill_at(is_write, crashed.scheduled(LIBRARY));
         crashed.bao.wait(HOUR);
@@ -49,28 +49,32 @@ fn stopped_step_leaves_a_working_value_after_each_run() {
     for (pace, step) in SLOW_COMMANDS.into_iter().zip(["apply", "test"]) {
         for job in jobs() {
             for _ in 0..6 {
-                let error = job.bao.run(job.scheduled(pace)).unwrap_err();
+                // A recovery publishes the staged value if only that one passes.
+                let Err(error) = job.bao.run(job.scheduled(pace)) else {
+                    assert!(job.stored_value_works());
+                    break;
+                };
                 assert!(matches!(error.code(), Code::RotationFailed | Code::DeadlineExceeded), "{error}");
                 assert!(error.to_string().contains(&format!("30s ran out in the step {step}")), "{error}");
                 assert!(job.stored_value_works(), "{error}");
                 assert_ne!(job.state(), "ok");
                 job.bao.wait(HOUR);
             }
-            assert!(job.run().unwrap() && job.stored_value_works());
+            job.run().unwrap();
+            assert_eq!((job.bao.version(), job.stored_value_works()), (2, true));
         }
     }
 }
 
 #[test]
-fn stopped_undo_reports_that_the_stored_value_may_not_work() {
-    for job in jobs() {
-        for _ in 0..6 {
-            let error = job.bao.run(job.scheduled(Pace { apply: 35, undo: 35, ..COMMAND })).unwrap_err();
-            assert!(error.to_string().contains("in the step apply, and the stored value may not work"), "{error}");
-            assert_eq!(job.state(), "stuck");
-            job.bao.wait(HOUR);
-        }
-        assert!(job.run().unwrap() && job.stored_value_works());
+fn stopped_undo_is_reported_and_recovered_by_the_next_run() {
+    let pace = Pace { apply: 35, undo: 35, ..COMMAND };
+    for job in [Kind::Admin, Kind::SelfChanging].map(Job::new) {
+        let error = job.bao.run(job.scheduled(pace)).unwrap_err();
+        assert!(error.to_string().contains("in the step apply, and the stored value may not work"), "{error}");
+        assert_eq!(job.state(), "stuck");
+        job.bao.wait(HOUR);
+        assert!(job.bao.run(job.scheduled(pace)).unwrap() && job.stored_value_works());
     }
 }
 

@@ -33,7 +33,7 @@ class RotationSteps(Protocol):
         """Applies the new value to the external system."""
 
     def test(self, new: SecretValue, /) -> object:
-        """Checks that a value works: the new one, or in recovery the stored one. Returning False is a failure too."""
+        """Checks that a value works: the new one, or the stored one. Returning False is a failure too."""
 
     def undo(self, old: Secret | None, new: SecretValue, /) -> object:
         """Restores the old value. It may be called when `apply` changed nothing, and should then succeed."""

@@ -89,6 +89,7 @@ struct Steps<'a> {
 }
 
 const STEP_MARGIN: Duration = Duration::from_millis(250);
+const MIN_TEST_TIME: Duration = Duration::from_secs(2);
 const UNDO_MARGIN: Duration = Duration::from_secs(20);
 
 impl Steps<'_> {
@@ -113,7 +114,8 @@ impl Apply for Steps<'_> {
     }
 
     async fn test(&self, new: &SecretValue) -> Result<(), ApplyError> {
-        self.spend(self.pace.test, STEP_MARGIN).await?;
+        let earliest_stop = self.job.bao.world.now().monotonic + MIN_TEST_TIME;
+        self.spend(self.pace.test, STEP_MARGIN.max(earliest_stop.saturating_sub(self.deadline))).await?;
         self.job.logins.set(self.job.logins.get() + 1);
         self.job.target.test(new).await
     }

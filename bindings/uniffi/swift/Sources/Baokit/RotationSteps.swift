@@ -15,7 +15,7 @@ public protocol RotationSteps: Sendable {
     /// Applies the new value to the external system, for example with `ALTER ROLE … PASSWORD`.
     func apply(old: Secret?, new: SecretValue) async throws
 
-    /// Checks that a value works, for example by logging in with it. Recovery also tests the stored value.
+    /// Checks that a value works, for example by logging in with it. It may also get the stored value.
     func test(new: SecretValue) async throws
 
     /// Restores the old value after a failure. It must also succeed if `apply` changed nothing.

@@ -22,6 +22,9 @@ use crate::transfer::{members, require_exact_integers};
 /// How long a step may outlast the rotation's deadline. If a slow test were stopped before it, the rotation would
 /// continue as if the target had rejected the value.
 const STEP_MARGIN: Duration = Duration::from_millis(250);
+/// The time that `test` gets even after the deadline. If a recovery's `apply` was stopped, it tests the stored and the
+/// staged value before any undo, which could revoke the only working one. Both tests must fit into core's extra 5 s.
+const MIN_TEST_TIME: Duration = Duration::from_secs(2);
 /// How long `undo` may outlast the deadline. It must have stopped when the lease expires, 30 s after the deadline.
 const UNDO_MARGIN: Duration = Duration::from_secs(20);
 
@@ -94,7 +97,10 @@ impl<'a> Steps<'a> {
         };
         // Doing nothing must not count as undone.
         let script = script.as_deref().ok_or_else(|| ApplyError::new(format!("there is no {flag} command")))?;
-        let deadline = self.deadline + margin;
+        let mut deadline = self.deadline + margin;
+        if step == Step::Test {
+            deadline = deadline.max(Instant::now() + MIN_TEST_TIME);
+        }
         if Instant::now() >= deadline {
             return Err(ApplyError::new(format!("no time was left for {flag} (see --timeout)")));
         }

@@ -42,8 +42,8 @@ pub trait Apply {
     /// previous secret, if any, and `new` is the whole new secret.
     fn apply(&self, old: Option<&Secret>, new: &SecretValue) -> impl Future<Output = Result<(), ApplyError>>;
 
-    /// Checks that a value works, for example by logging in with it. Recovery also tests the stored value, and relies on
-    /// this to fail for one that doesn't work.
+    /// Checks that a value works, for example by logging in with it. Recovery and scheduled calls also test the stored
+    /// value, and rely on this to fail for one that doesn't work.
     fn test(&self, new: &SecretValue) -> impl Future<Output = Result<(), ApplyError>>;
 
     /// Restores the old value after a failed `apply` or `test`, or a failure to write the secret.

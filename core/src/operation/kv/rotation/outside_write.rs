@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::apply::{Apply, ApplyError};
 use super::protocol::{MAX_ROUNDS, MetadataSnapshot, RotationRun};
-use super::record::{Phase, RECORD_KEY, from_metadata_value, hash_fragment, to_metadata_value};
+use super::record::{Phase, RECORD_KEY, Record, from_metadata_value, hash_fragment, to_metadata_value};
 use super::schedule::test_key;
 use super::steps::secret_data;
 use crate::call::kv2::Version;
@@ -114,7 +114,7 @@ impl<H: Host, A: Apply> RotationRun<'_, H, A> {
         Err(self.error(Code::RotationInProgress, "other processes kept changing the metadata"))
     }
 
-    /// Returns the newest version, unless this key's rotation has published it, or a rotation is unfinished.
+    /// Returns the newest version, unless this key's rotation has tested and published it, or a rotation is unfinished.
     fn outside_version<'m>(&self, found: &'m MetadataSnapshot) -> Result<Option<&'m Version>> {
         let is_rotating = self.parse_record(found)?.is_some_and(|record| record.phase == Phase::Begun);
         let Some(newest) = found.newest.as_ref().filter(|_| !is_rotating) else { return Ok(None) };
@@ -122,7 +122,16 @@ impl<H: Host, A: Apply> RotationRun<'_, H, A> {
             return Err(self.deleted_error(found));
         }
         let stamp = found.custom.get(&self.schedule.stamp_key);
-        Ok(stamp.is_some_and(|stamp| stamp != newest.created_time()).then_some(newest))
+        let is_edited = stamp.is_some_and(|stamp| stamp != newest.created_time());
+        // A rotation without steps stamps a value that the target never got.
+        let had_no_steps = self.finished_rotation(found).is_some_and(|record| !record.applied);
+        Ok((is_edited || had_no_steps).then_some(newest))
+    }
+
+    /// Returns the record of this key's last rotation, if that has finished and no other key was rotated since.
+    fn finished_rotation(&self, found: &MetadataSnapshot) -> Option<Record> {
+        let of = hash_fragment(self.uri.fragment().as_deref());
+        self.parse_record(found).ok()?.filter(|record| record.of == of && record.phase == Phase::Finished)
     }
 
     async fn claim_test(&self, found: &MetadataSnapshot, claim: &TestRecord) -> Result<Claim> {
@@ -193,12 +202,11 @@ impl<H: Host, A: Apply> RotationRun<'_, H, A> {
     }
 
     fn failed_test_error(&self, found: &MetadataSnapshot, failure: &str) -> Error {
-        let of = hash_fragment(self.uri.fragment().as_deref());
-        let rotation = match self.parse_record(found) {
-            Ok(Some(record)) if record.of == of && record.phase == Phase::Finished => {
+        let rotation = match self.finished_rotation(found) {
+            Some(record) if record.applied => {
                 format!("the rotation to version {}", record.base.saturating_add(1))
             }
-            _ => "the last rotation".to_owned(),
+            _ => "the last rotation with steps".to_owned(),
         };
         let reason = format!("version {} was written after {rotation}, and {failure}", found.current);
         let advice = "store a working value, such as that rotation's; if the target was the cause, wait for the next \

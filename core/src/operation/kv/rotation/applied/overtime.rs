@@ -56,12 +56,14 @@ impl<H: Host, A: Apply> AppliedRun<'_, '_, H, A> {
         let outcome = if self.may_have_changed_target {
             "and the stored value may not work"
         } else {
-            "but the stored value works as before"
+            "but the stored value should still work"
         };
         let effect = format!("the timeout of {timeout:?} ran out in the step {step}, {outcome}");
-        // The reasons of these errors would blame the server for a request that had no time.
-        if matches!(error.code(), Code::StaleRead | Code::DeadlineExceeded) {
-            let advice = "speed up that step, or raise the timeout above the time of all steps, and rotate again";
+        // The reasons of these errors would blame the server for a request that had no time. After an undo that has
+        // outlasted the lease, the error has more urgent advice.
+        let was_undone_late = self.record.undone && self.may_have_changed_target;
+        if matches!(error.code(), Code::StaleRead | Code::DeadlineExceeded) && !was_undone_late {
+            let advice = "speed up that step or raise the timeout, check that OpenBao responds, and rotate again";
             return self.run.error(Code::DeadlineExceeded, effect).with_advice(advice);
         }
         let reason = error.as_cause_of(&effect);

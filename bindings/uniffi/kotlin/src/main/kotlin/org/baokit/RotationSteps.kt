@@ -24,7 +24,7 @@ public interface RotationSteps {
     /** Applies the new value to the external system, for example with `ALTER ROLE … PASSWORD`. */
     public suspend fun apply(old: Secret?, new: SecretValue)
 
-    /** Checks that a value works, for example by logging in with it. Recovery also tests the stored value. */
+    /** Checks that a value works, for example by logging in with it. It may also get the stored value. */
     public suspend fun test(new: SecretValue)
 
     /** Restores the old value after a failure. It must also succeed if [apply] changed nothing. */
@@ -46,7 +46,7 @@ public interface BlockingRotationSteps {
     @Throws(Exception::class)
     public fun apply(oldSecret: Secret?, newSecret: SecretValue)
 
-    /** Checks that a value works. Recovery also tests the stored value. */
+    /** Checks that a value works. It may also get the stored value. */
     @Throws(Exception::class)
     public fun test(newSecret: SecretValue)
 
