@@ -11,7 +11,8 @@ from baokit import Client, Secret, SecretValue
 class AlternatingUsers:
     def create(self, old: Secret | None, generated: SecretValue) -> dict[str, str]:
         current = old.expose() if old else {}
-        user = "app_b" if current.get("user") == "app_a" else "app_a"
+        # Fail for a mistyped user: a guess could replace the password that is in use.
+        user = {"app_a": "app_b", "app_b": "app_a"}[current["user"]]
         return {**current, "user": user, "password": generated.expose_str()}
 
     def apply(self, old: Secret | None, new: SecretValue) -> None:

@@ -103,6 +103,19 @@ def test_two_runs_without_period_retire_leaked_password(client: Client, succeeds
     assert [can_log_in(login) for login in logins(client)] == [False, True, True]
 
 
+@each_job
+def test_mistyped_user_keeps_the_login_in_use(client: Client, succeeds: Succeeds, job: str) -> None:
+    client.write(f"{URI}#user", "app_aa")
+    assert not succeeds(job)
+    assert [can_log_in(login) for login in logins(client)] == [True, False]
+
+
+def test_step_does_not_apply_null_as_text(client: Client, succeeds: Succeeds, tmp_path: Path) -> None:
+    (tmp_path / "input").write_text(json.dumps({"new": {"user": "app_b", "password": None}}))
+    assert not succeeds("/opt/rotate/step apply <input")
+    assert not any(can_log_in({"user": "app_b", "password": password}) for password in ("null", ""))
+
+
 def test_step_rejects_wrong_password(client: Client, succeeds: Succeeds, tmp_path: Path) -> None:
     [login] = logins(client)
     for password, is_accepted in [(login["password"], True), ("wrong", False)]:

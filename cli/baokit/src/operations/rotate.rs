@@ -160,7 +160,9 @@ async fn run_steps(
     tokio::select! {
         biased;
         code = interruption::wait() => {
-            Err(Error::new(code, "interrupted: to finish the rotation, run this again once its lease has expired"))
+            let message = "interrupted: to finish a rotation, run this again once its lease has expired; the test of \
+                           an edited secret is repeated after 50 minutes or more";
+            Err(Error::new(code, message))
         }
         rotated = Box::pin(client.rotate_applied(&arguments.target.uri, rotation, &steps)) => Ok(rotated?),
     }
