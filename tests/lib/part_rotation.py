@@ -14,6 +14,7 @@ from part_flow import BINDING, debug_package
 from report import Part, says
 
 TESTS = ROOT / "tests" / "rotation"
+MIXED_VERSIONS = TESTS / "test_mixed_versions.py"
 PYTEST = [sys.executable, "-B", "-m", "pytest", "-q", "-p", "no:cacheprovider"]
 # Version 0.7, the first with scheduled rotations.
 OLD_COMMIT = "31710796"
@@ -21,7 +22,8 @@ OLD_COMMIT = "31710796"
 
 def rotation(part: Part) -> None:
     """rotations on PostgreSQL recover after outages, crashes and edits; the guide's job, in Python and with the command"""
-    part.pytest("recovery and the guide", [*PYTEST, TESTS], env=_environment("baokit", "baokit-openbao"))
+    pytest = [*PYTEST, TESTS, "--ignore", MIXED_VERSIONS]
+    part.pytest("recovery and the guide", pytest, env=_environment("baokit", "baokit-openbao"))
 
 
 def rotation_long(part: Part) -> None:
@@ -35,7 +37,7 @@ def rotation_mixed(part: Part) -> None:
     """jobs of 0.7 and of this version share a PostgreSQL password; the old command is compiled first"""
     old = downloads.cached(f"command-{OLD_COMMIT}", [], _build_old_command)
     env = _environment("baokit", "baokit-openbao") | {"OLD_PROGRAMS": str(old)}
-    part.pytest("jobs of two versions", [*PYTEST, TESTS / "mixed_versions.py"], env=env)
+    part.pytest("jobs of two versions", [*PYTEST, MIXED_VERSIONS], env=env)
 
 
 def rotation_histories(part: Part) -> None:
