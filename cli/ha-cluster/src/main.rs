@@ -9,11 +9,14 @@ use std::str::FromStr;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use ha_cluster::{Cluster, Error, NodeId, Options, Outcome, Reach, Result, Step};
 
+use crate::cli::login::Login;
+
 mod cli {
     pub mod address;
     pub mod backup;
     pub mod certificates;
     pub mod doctor;
+    pub mod login;
     pub mod members;
 }
 
@@ -149,7 +152,10 @@ impl FromStr for NodeArg {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
     let Cli { location, command } = Cli::parse();
-    match run(&location, command).await {
+    let login = Login::default();
+    let result = run(&location, &login, command).await;
+    login.log_out().await;
+    match result {
         Ok(status) => status,
         Err(error) => {
             eprint_line(&format!("ha-cluster: {error}"));
@@ -158,7 +164,7 @@ async fn main() -> ExitCode {
     }
 }
 
-async fn run(location: &Location, command: Command) -> Result<ExitCode> {
+async fn run(location: &Location, login: &Login, command: Command) -> Result<ExitCode> {
     let folder = location.folder()?;
     let open = || Cluster::open(&folder);
     match command {
@@ -215,10 +221,10 @@ async fn run(location: &Location, command: Command) -> Result<ExitCode> {
                 print(&format!("kept a file that doesn't belong to the cluster: {}\n", path.display()))?;
             }
         }
-        Command::Members(command) => return command.run(location).await,
-        Command::Certificates(command) => return command.run(location).await,
-        Command::Backup(command) => return command.run(location).await,
-        Command::Doctor(command) => return command.run(location).await,
+        Command::Members(command) => return command.run(location, login).await,
+        Command::Certificates(command) => return command.run(location, login).await,
+        Command::Backup(command) => return command.run(location, login).await,
+        Command::Doctor(command) => return command.run(location, login).await,
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -65,7 +65,12 @@ async fn discover(settings: Builder, finds_standbys: bool) -> Result<Client> {
         // The load balancer reaches the leader at least some of the time.
         nodes = confirmed(&client, &settings, Vec::from_iter(Origin::parse(&status.leader_address))).await;
     }
-    if nodes.is_empty() { Ok(client) } else { Ok(settings.urls(nodes.iter().map(Origin::as_str)).build()?) }
+    if nodes.is_empty() {
+        return Ok(client);
+    }
+    // Listing the standbys may have needed a login. Failing to revoke its token must not block a restore.
+    drop(client.timeout(PROBE_TIMEOUT).log_out().await);
+    Ok(settings.urls(nodes.iter().map(Origin::as_str)).build()?)
 }
 
 /// Removes the setting `headers`, which is a credential for the addresses that the user has given.

@@ -192,6 +192,11 @@ impl fmt::Display for Restore {
             f,
             "  warning: leases created after the snapshot are dropped without being revoked. Their database users and \
              other credentials stay valid: remove them where they were created"
+        )?;
+        writeln!(
+            f,
+            "  warning: secret IDs and tokens that were revoked after the snapshot work again, and newer ones are \
+             lost. Revoke the old ones again, and issue new ones to the applications that lost theirs"
         )
     }
 }

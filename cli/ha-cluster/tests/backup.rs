@@ -9,6 +9,7 @@
     reason = "test helpers fail by panicking"
 )]
 
+mod logins;
 mod restores;
 mod support;
 
@@ -178,6 +179,9 @@ fn check_failure_tolerance(dir: &TestDir, balancer: &str, root: &str) {
 /// The part of a restore plan that warns about leases.
 const LEASE_WARNING: &str = "leases created after the snapshot are dropped without being revoked";
 
+/// The part of a restore plan that warns about credentials.
+const CREDENTIAL_WARNING: &str = "secret IDs and tokens that were revoked after the snapshot work again";
+
 /// Checks that no dry run changes a file, a process or the membership of a running cluster.
 fn check_dry_runs(dir: &TestDir, backup: &BackupDir, balancer: &str, root: &str) {
     let state = || {
@@ -215,7 +219,7 @@ fn check_dry_runs(dir: &TestDir, backup: &BackupDir, balancer: &str, root: &str)
         remote(&["restore", &foreign, "--force"]),
     ] {
         let plan = plan.ok().err;
-        assert!(plan.contains(LEASE_WARNING), "{plan}");
+        assert!(plan.contains(LEASE_WARNING) && plan.contains(CREDENTIAL_WARNING), "{plan}");
     }
     // Not `assert_eq!`, which would print the keys.
     assert!(state() == before, "a dry run changed something");

@@ -12,6 +12,7 @@ use ha_cluster::{
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep_until};
 
+use crate::cli::login::Login;
 use crate::{Location, StatusFormat, eprint_line, print, print_step};
 
 /// The delay before a failed snapshot is retried.
@@ -85,7 +86,7 @@ impl Hosts {
 }
 
 impl Command {
-    pub async fn run(self, location: &Location) -> Result<ExitCode> {
+    pub async fn run(self, location: &Location, login: &Login) -> Result<ExitCode> {
         let (Self::Snapshot { hosts, .. } | Self::Restore { hosts, .. } | Self::Autopilot { hosts, .. }) = &self;
         location.announce_unless_remote(&hosts.url);
         match self {
@@ -103,11 +104,16 @@ impl Command {
                 let stopped = shutdown_signal()?;
                 let work = async {
                     let Some(every) = every else {
-                        return delete_older(&save(&hosts, location, &path).await?, keep);
+                        return delete_older(&save(&hosts, location, login, &path).await?, keep);
                     };
                     // Fail immediately on invalid settings instead of retrying.
                     hosts.leader_client(location).await?;
-                    repeat(every, async || save(&hosts, location, &path).await, keep).await
+                    let save_and_log_out = async || {
+                        let saved = save(&hosts, location, login, &path).await;
+                        login.log_out().await;
+                        saved
+                    };
+                    repeat(every, save_and_log_out, keep).await
                 };
                 tokio::select! {
                     done = work => done?,
@@ -125,7 +131,7 @@ impl Command {
                 let restore = if hosts.url.is_empty() {
                     Restore::prepare(location.folder()?, file, &options).await?
                 } else {
-                    Restore::over_api(connect(&hosts.url).await?, file, &options).await?
+                    Restore::over_api(login.track(connect(&hosts.url).await?), file, &options).await?
                 };
                 eprint_line(restore.to_string().trim_end());
                 if !dry_run {
@@ -133,7 +139,7 @@ impl Command {
                 }
             }
             Self::Autopilot { format, hosts } => {
-                let autopilot = Autopilot::look(&hosts.client(location).await?).await?;
+                let autopilot = Autopilot::look(&login.track(hosts.client(location).await?)).await?;
                 print(&match format {
                     StatusFormat::Table => autopilot.to_string(),
                     StatusFormat::Json => autopilot.to_json()?,
@@ -151,8 +157,8 @@ fn usage_error(what: &str) -> ExitCode {
     ExitCode::from(2)
 }
 
-async fn save(hosts: &Hosts, location: &Location, path: &Path) -> Result<Snapshot> {
-    let snapshot = Snapshot::save(&hosts.leader_client(location).await?, path).await?;
+async fn save(hosts: &Hosts, location: &Location, login: &Login, path: &Path) -> Result<Snapshot> {
+    let snapshot = Snapshot::save(&login.track(hosts.leader_client(location).await?), path).await?;
     print(&format!("{}\n", snapshot.path.display()))?;
     Ok(snapshot)
 }

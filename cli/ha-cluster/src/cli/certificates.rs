@@ -6,6 +6,7 @@ use baokit::Client;
 use clap::Subcommand;
 use ha_cluster::{Cluster, HostCertificates, Result, connect};
 
+use crate::cli::login::Login;
 use crate::{Location, eprint_line, print, print_step};
 
 #[derive(Subcommand)]
@@ -30,12 +31,12 @@ pub enum Command {
 }
 
 impl Command {
-    pub async fn run(self, location: &Location) -> Result<ExitCode> {
+    pub async fn run(self, location: &Location, login: &Login) -> Result<ExitCode> {
         let Self::RotateCerts { prepare, dry_run, url, check } = self;
         location.announce_unless_remote(&url);
         if !url.is_empty() {
             let given = Client::builder_from_env().urls(&url).build()?;
-            let certificates = HostCertificates::look_through(&connect(&url).await?, &given).await?;
+            let certificates = HostCertificates::look_through(&login.track(connect(&url).await?), &given).await?;
             print(&certificates.to_string())?;
             if !check {
                 print(&certificates.next_step())?;

@@ -8,6 +8,7 @@ use baokit::doctor::Facts;
 use clap::Subcommand;
 use ha_cluster::{Cluster, Error, Result};
 
+use crate::cli::login::Login;
 use crate::{Location, eprint_line, print};
 
 #[derive(Subcommand)]
@@ -35,15 +36,15 @@ With --url, the CA and the credential come from OPENBAO_CACERT, OPENBAO_TOKEN an
 }
 
 impl Command {
-    pub async fn run(self, location: &Location) -> Result<ExitCode> {
+    pub async fn run(self, location: &Location, login: &Login) -> Result<ExitCode> {
         // Exit with status 2 if the checks can't run, because status 1 is reserved for findings.
-        self.examine(location).await.or_else(|error| {
+        self.examine(location, login).await.or_else(|error| {
             eprint_line(&format!("ha-cluster: {error}"));
             Ok(ExitCode::from(2))
         })
     }
 
-    async fn examine(self, location: &Location) -> Result<ExitCode> {
+    async fn examine(self, location: &Location, login: &Login) -> Result<ExitCode> {
         let Self::Doctor { url, env_file, snapshots, json } = self;
         location.announce_unless_remote(&url);
         let mut facts = Facts::new();
@@ -57,7 +58,7 @@ impl Command {
             let cluster = Cluster::open(location.folder()?)?;
             (cluster.operator()?, snapshots.or_else(|| Some(cluster.snapshots())))
         } else {
-            (ha_cluster::connect(url).await?, snapshots)
+            (login.track(ha_cluster::connect(url).await?), snapshots)
         };
         if let Some(path) = &snapshots {
             facts.add_snapshots(path).map_err(|error| unreadable(path, &error))?;

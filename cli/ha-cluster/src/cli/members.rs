@@ -6,6 +6,7 @@ use std::str::FromStr;
 use clap::{Args, CommandFactory, Subcommand, error::ErrorKind};
 use ha_cluster::{Change, Cluster, Members, NodeId, Result, connect};
 
+use crate::cli::login::Login;
 use crate::{Cli, Location, NodeArg, eprint_line, print, print_step};
 
 #[derive(Subcommand)]
@@ -57,12 +58,12 @@ pub struct ChangeArgs {
 }
 
 impl Command {
-    pub async fn run(self, location: &Location) -> Result<ExitCode> {
+    pub async fn run(self, location: &Location, login: &Login) -> Result<ExitCode> {
         let (Self::Add { how, .. } | Self::Replace { how, .. } | Self::Remove { how, .. } | Self::Upgrade { how, .. }) =
             &self;
         location.announce_unless_remote(&how.url);
         if !how.url.is_empty() {
-            print(&self.on_hosts(how).await?)?;
+            print(&self.on_hosts(how, login).await?)?;
             return Ok(ExitCode::SUCCESS);
         }
         let mut cluster = Cluster::open(location.folder()?)?;
@@ -85,8 +86,8 @@ impl Command {
         Ok(ExitCode::SUCCESS)
     }
 
-    async fn on_hosts(&self, how: &ChangeArgs) -> Result<String> {
-        let members = Members::look(connect(&how.url).await?).await?;
+    async fn on_hosts(&self, how: &ChangeArgs, login: &Login) -> Result<String> {
+        let members = Members::look(login.track(connect(&how.url).await?)).await?;
         match self {
             Self::Add { host: Some(host), .. } if how.check => members.check(Some(Members::id_on(host)), None),
             Self::Add { host: Some(host), .. } => members.to_add(host),

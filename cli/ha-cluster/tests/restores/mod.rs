@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::run_remote;
 use crate::support::{RunOutput, TestDir};
 
-async fn post(client: &Client, path: &str, body: Value) -> Value {
+pub async fn post(client: &Client, path: &str, body: Value) -> Value {
     client.request("POST", path, Some(body.into())).await.unwrap().expose().clone()
 }
 

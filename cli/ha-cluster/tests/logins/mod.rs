@@ -1,0 +1,63 @@
+//! Commands with `--url` revoke the tokens that they logged in for, and no others.
+
+use std::fs::{self, File};
+use std::process::Command;
+
+use baokit::Client;
+use baokit_openbao::{Server, Version};
+use serde_json::json;
+
+use crate::restores::post;
+use crate::run_remote;
+use crate::support::{RunOutput, until};
+
+async fn count_tokens(root: &Client) -> usize {
+    let accessors = root.request("LIST", "auth/token/accessors", None).await.unwrap();
+    accessors.expose()["data"]["keys"].as_array().unwrap().len()
+}
+
+#[tokio::test]
+async fn commands_revoke_only_their_own_tokens() {
+    let server = Server::start_uninitialized(Version::V2_7_2).unwrap();
+    let unsealing = server.initialize().unwrap();
+    server.unseal(&unsealing).unwrap();
+    let root = Client::builder().url(server.url()).token(unsealing.root_token.as_str()).build().unwrap();
+    root.sys().put_policy("operator", r#"path "sys/*" { capabilities = ["read", "sudo"] }"#).await.unwrap();
+    post(&root, "sys/auth/approle", json!({"type": "approle"})).await;
+    post(&root, "auth/approle/role/operator", json!({"role_id": "operator", "token_policies": "operator"})).await;
+    let issued = post(&root, "auth/approle/role/operator/secret-id", json!({})).await;
+
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("a.snap").display().to_string();
+    // The server advertises another address, so discovery creates a second client.
+    let url = server.url().replace("127.0.0.1", "localhost");
+    let command = |arguments: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_ha-cluster"));
+        command.args(arguments).args(["--url", &url]).env("OPENBAO_ROLE_ID", "operator");
+        command.env("OPENBAO_SECRET_ID", issued["data"]["secret_id"].as_str().unwrap());
+        command
+    };
+    let run = |arguments: &[&str]| RunOutput::new(command(arguments).output().unwrap());
+
+    run_remote(&url, &unsealing.root_token, None, &["snapshot", &file]).ok();
+    assert_eq!(count_tokens(&root).await, 1, "the supplied token still works");
+
+    assert_eq!(run(&["snapshot", &file]).ok().err, "");
+    assert_eq!(count_tokens(&root).await, 1);
+    for arguments in [&["autopilot"][..], &["doctor"], &["remove", "missing"], &["restore", &file, "--dry-run"]] {
+        let output = run(arguments);
+        assert_eq!(count_tokens(&root).await, 1, "{arguments:?}: {output:?}");
+    }
+
+    let log = folder.path().join("out");
+    let mut periodic = command(&["snapshot", &file, "--every", "1h"]);
+    let mut running = periodic.stdout(File::create(&log).unwrap()).spawn().unwrap();
+    until("a snapshot is saved", async || !fs::read(&log).unwrap().is_empty()).await;
+    until("its token is revoked before the next one", async || count_tokens(&root).await == 1).await;
+    running.kill().unwrap();
+    running.wait().unwrap();
+
+    root.sys().put_policy("operator", "# none").await.unwrap();
+    run(&["snapshot", &file]).fails_with(&[]);
+    assert_eq!(count_tokens(&root).await, 1, "a denied snapshot leaves no token");
+}
