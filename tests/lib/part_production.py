@@ -28,12 +28,19 @@ LIMIT = 900
 BEFORE = {
     # Promote new nodes to voters sooner.
     "Engine, policy and AppRole": "bao operator raft autopilot set-config -server-stabilization-time=2s\n",
+    "Add, replace and remove nodes": "check_policy\n",
     # Simulate the disaster.
     "After a disaster": "for n in 1 3 4; do ssh openbao-$n.internal 'systemctl stop openbao; rm -r /opt/openbao/data'; done\n",
     # Check that the first root token was revoked.
     "Generate a new root token": "BAO_TOKEN=$(jq -r .root_token init.json) bao token lookup 2>&1 | grep 'permission denied'\n",
     # Simulate the lockout: only the unseal keys are left.
     "Recover from a lockout": "unset BAO_TOKEN\nbao operator generate-root -init 2>&1 | grep 'permission denied'\n",
+}
+# Commands that run before one line of a block.
+BEFORE_LINE = {
+    "ha-cluster snapshot --url": "issue_credentials\n",
+    "ha-cluster restore --url": "replace_credentials\n",
+    "ha-cluster rotate-certs --url": "check_restored_credentials\n",
 }
 # At the end: every node has been upgraded, the recovered root token reads the first secret, and the recovery listener is gone.
 AFTER = f"""
@@ -65,7 +72,11 @@ def production(part: Part) -> None:
             "PROGRAMS": f"{SERVERS / VERSIONS[1]}:{found}:{os.environ['PATH']}",
         }
         script = folder / "page.sh"
-        script.write_text(f"set -eu\n{''.join(_blocks(PAGE.read_text()))}echo '== the end'\n{AFTER}")
+        blocks = "".join(_blocks(PAGE.read_text()))
+        for line, command in BEFORE_LINE.items():
+            start = blocks.index(line)
+            blocks = blocks[:start] + command + blocks[start:]
+        script.write_text(f"set -eu\n. '{HOSTS}/checks'\n{blocks}echo '== the end'\n{AFTER}")
         status, text = run(["bash", script], timeout=LIMIT, env=environment)
         reached = re.findall(r"^== (.+)$", text, re.MULTILINE)
         section = reached[-1] if reached else "nothing"
@@ -91,7 +102,7 @@ def _ports() -> Iterator[str]:
     for name in NAMES:
         for port in ("8200", "8201", "9101"):
             yield f"s,{name}.internal:{port},127.0.0.1:{next(free)},g\n"
-    for port in ("8000", "8300", "8301"):
+    for port in ("8000", "8001", "8300", "8301"):
         yield f"s,127.0.0.1:{port},127.0.0.1:{next(free)},g\n"
 
 

@@ -1,0 +1,23 @@
+# The policy of an application or a Secrets API whose secrets are below app/ in the KVv2 mount `secret`.
+# KVv2 adds data/, metadata/ and so on after the mount, so a rule for `secret/app/*` grants nothing.
+
+# Read, write, and delete the newest version.
+path "secret/data/app/*" { capabilities = ["create", "read", "update", "patch", "delete"] }
+
+# List secrets and versions, and set the owner and other metadata.
+path "secret/metadata/app/*" { capabilities = ["create", "read", "update", "patch", "list"] }
+
+# List the keys of a secret.
+path "secret/subkeys/app/*" { capabilities = ["read"] }
+
+# Delete and undelete versions by number. Moving a secret deletes its source this way.
+path "secret/delete/app/*"   { capabilities = ["update"] }
+path "secret/undelete/app/*" { capabilities = ["update"] }
+
+# Only a snapshot can undo the following deletions. Uncomment a rule if the application needs it.
+
+# Destroy versions, such as one whose value has leaked.
+# path "secret/destroy/app/*" { capabilities = ["update"] }
+
+# Destroy a secret with all its versions and metadata. OpenBao merges this with the rule for the same path above.
+# path "secret/metadata/app/*" { capabilities = ["delete"] }
