@@ -83,6 +83,8 @@ services:
       OPENBAO_CACERT: /etc/openbao-ca.crt
       OPENBAO_ROLE_ID: ${OPENBAO_ROLE_ID-}
       OPENBAO_SECRET_ID: ${OPENBAO_SECRET_ID-}
+      # Log in at startup and in the background, so that a bad credential fails /readyz and fires an alert.
+      OPENBAO_KEEP_TOKEN_ALIVE: "true"
       TENANT_SALT: ${TENANT_SALT-}
       TENANT_ID: acme # change
       TENANT_ALLOWED_MOUNTS: secret # change

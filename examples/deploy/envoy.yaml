@@ -37,11 +37,19 @@ static_resources:
                             # Retry only requests that never reached a node.
                             retry_policy: { retry_on: connect-failure, num_retries: 2 }
   clusters:
+    # Routes to the nodes that respond quickly, which soon excludes a frozen one. If none does, routes to the slow ones.
     - name: openbao
+      lb_policy: CLUSTER_PROVIDED
+      cluster_type:
+        name: envoy.clusters.aggregate
+        typed_config:
+          "@type": type.googleapis.com/envoy.extensions.clusters.aggregate.v3.ClusterConfig
+          clusters: [openbao-quick, openbao-slow]
+    - name: openbao-quick
       type: STRICT_DNS
       dns_lookup_family: V4_PREFERRED
       connect_timeout: 2s
-      common_lb_config:
+      common_lb_config: &no-panic
         # Disable panic mode, which would route to sealed nodes when more than half of the nodes are down.
         healthy_panic_threshold: { value: 0 }
       # Route to every unsealed node: standbys forward requests that need the leader.
@@ -52,7 +60,7 @@ static_resources:
           timeout: 1s
           unhealthy_threshold: 2
           healthy_threshold: 1
-      transport_socket:
+      transport_socket: &tls
         name: tls
         typed_config:
           "@type": type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext
@@ -61,10 +69,26 @@ static_resources:
           auto_sni_san_validation: true
           common_tls_context:
             validation_context: { trusted_ca: { filename: /etc/envoy/openbao-ca.crt } } # change
-      load_assignment:
+      load_assignment: &nodes
         cluster_name: openbao
+        # In percent. One quick node is enough to take all requests.
+        policy: { overprovisioning_factor: 1000 }
         endpoints:
           - lb_endpoints:
               - endpoint: { address: { socket_address: { address: openbao-1.internal, port_value: 8200 } } } # change
               - endpoint: { address: { socket_address: { address: openbao-2.internal, port_value: 8200 } } } # change
               - endpoint: { address: { socket_address: { address: openbao-3.internal, port_value: 8200 } } } # change
+    - name: openbao-slow
+      type: STRICT_DNS
+      dns_lookup_family: V4_PREFERRED
+      connect_timeout: 2s
+      common_lb_config: *no-panic
+      health_checks:
+        - http_health_check: { path: "/v1/sys/health?standbyok=true" }
+          interval: 0.5s
+          no_traffic_interval: 0.5s
+          timeout: 5s
+          unhealthy_threshold: 2
+          healthy_threshold: 1
+      transport_socket: *tls
+      load_assignment: *nodes

@@ -28,6 +28,12 @@ server:
   ingress:
     enabled: true
     ingressClassName: traefik # change
+    annotations:
+      # Without these, Traefik also serves the Ingress over plain HTTP.
+      traefik.ingress.kubernetes.io/router.entrypoints: websecure # change
+      # Warning: this replaces the entry point's `tls`. If that has `options`, such as for client certificates, repeat
+      # them in the annotation router.tls.options.
+      traefik.ingress.kubernetes.io/router.tls: "true"
     hosts: [{ host: openbao.internal }] # change
     tls: [{ secretName: openbao-tls, hosts: [openbao.internal] }] # change
   service:
