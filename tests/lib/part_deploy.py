@@ -9,15 +9,16 @@ import textwrap
 from pathlib import Path
 
 import alerts
+import balancer_cases
 import built
 import pages
 import tools
+from balancers import DEPLOY, Programs
 from children import ROOT, CannotRun, run, server
 from ports import free_port
 from report import Part
 from servers import BAO, request
 
-DEPLOY = ROOT / "examples" / "deploy"
 PINNED = ROOT / "tests" / "deployment" / "proxies"
 
 
@@ -107,7 +108,15 @@ def _check_node(part: Part, name: str, config: str, work: Path) -> str:
 
 
 def proxies(part: Part) -> None:
-    """Traefik, HAProxy and Envoy from examples/deploy, as shipped and with round robin, on a cluster that loses its quorum"""
+    """Traefik, HAProxy and Envoy from examples/deploy, as shipped and with round robin, with slow nodes and without a quorum"""
     folder = tools.python_packages(PINNED / "requirements.txt")
-    env = {"TRAEFIK": str(folder / "bin" / "traefik"), "ENVOY": str(folder / "envoy" / "_bin" / "envoy")}
-    part.check("proxies", [built.programs("chaos", "secrets-api") / "chaos", "proxies", "--writes=60"], env=env)
+    binaries = built.programs("chaos", "ha-cluster", "secrets-api")
+    programs = Programs(
+        ha_cluster=binaries / "ha-cluster",
+        secrets_api=binaries / "secrets-api",
+        traefik=folder / "bin" / "traefik",
+        envoy=folder / "envoy" / "_bin" / "envoy",
+    )
+    env = {"TRAEFIK": str(programs.traefik), "ENVOY": str(programs.envoy)}
+    part.check("proxies", [binaries / "chaos", "proxies", "--writes=60"], env=env)
+    balancer_cases.check(part, programs)
