@@ -11,6 +11,10 @@ use tokio::net::TcpListener;
 use crate::reload::Audit;
 use crate::{IN_MEMORY_MOUNT, enforcer, is_missing_url, print_line, settings};
 
+/// A token can look up a mount if its policy has any path below it, even one that matches no secret.
+const NOT_TESTED: &str = "not tested: whether OpenBao's policy lets this service read or write secrets; run `baokit \
+                          doctor` with a token that can read policies";
+
 /// Prints the mode, what it exposes, and all failures. Servers are queried only if the settings are valid.
 pub fn check() -> ExitCode {
     let Validation { server, enforced, errors, misspelled, rule_warnings, .. } = validate();
@@ -73,12 +77,16 @@ async fn probe(settings: ServerSettings) -> Vec<String> {
     }
     match enforcer(&settings, None).await {
         Ok((enforcer, _server)) => {
+            if let Some(warning) = enforcer.store_warning() {
+                print_line(&format!("  {warning}"));
+            }
             for (name, result) in enforcer.check().await {
                 match result {
                     Ok(()) => print_line(&format!("works: {name}")),
                     Err(error) => note(&format!("{name}: {error}")),
                 }
             }
+            print_line(NOT_TESTED);
             enforcer.verify_rules().await.iter().for_each(|warning| note(warning));
         }
         Err(error) => note(&error),

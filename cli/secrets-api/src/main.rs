@@ -52,7 +52,8 @@ seconds, or have a unit, as in 5s or 2m.
   REQUEST_TIMEOUT          request timeout in seconds, 1 to 3600; on timeout a read fails, but a write still
                            completes; set it below the proxy's timeout; 55 by default
   CACHE_STALE_IF_ERROR     seconds to serve a cached secret to callers who have read it before, while OpenBao is
-                           unreachable, sealed or has no leader; 0 to 86400; each read is still authorized;
+                           unreachable, sealed or has no leader; 0 to 86400; each read is still authorized,
+                           so it fails if that needs SECRETS_STORE, as it does with a PDP;
                            0 by default, which disables the cache
   IDLE_TIMEOUT             seconds before an idle connection is closed, 1 to 3600; set it above the proxy's idle
                            timeout; 95 by default

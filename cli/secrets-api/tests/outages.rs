@@ -15,9 +15,9 @@ use std::time::Duration;
 use baokit_devserver::DevServer;
 use rustix::process::Signal;
 use serde_json::json;
-use support::issuer::Issuer;
+use support::issuer::{Issuer, axum_json};
 use support::pdp::Pdp;
-use support::{Service, TempDir, VALUE, code, json, shell, wait};
+use support::{HttpServer, Service, TempDir, VALUE, code, json, shell, wait};
 
 const URI: &str = "openbao+kv2://secret/app/api#token";
 
@@ -211,6 +211,42 @@ fn authorized_callers_get_cached_secrets_during_openbao_outage() {
     assert!(line.contains("SERVER_UNREACHABLE") && !line.contains("secret/app"), "{line}");
 }
 
+#[test]
+fn service_becomes_ready_although_openbao_is_slow() {
+    let server = HttpServer::serve(axum::Router::new().fallback(|| async {
+        tokio::time::sleep(Duration::from_millis(1300)).await;
+        axum_json(&json!({
+            "initialized": true, "sealed": false, "standby": false, "version": "2.7.2", "server_time_utc": 1,
+        }))
+    }));
+    let url = server.url();
+    let service =
+        Service::start(&[("OPENBAO_URL", &url), ("OPENBAO_TOKEN", "token"), ("TENANT_ALLOWED_MOUNTS", "secret")]);
+    wait_for_readiness(&service, 200);
+    drop(server);
+    wait_for_readiness(&service, 503);
+}
+
+#[test]
+fn stale_reads_that_need_the_shared_store_cause_a_warning() {
+    const WARNING: &str = "CACHE_STALE_IF_ERROR can't cover an outage";
+    let pdp = Pdp::permitting();
+    let url = pdp.url();
+    let environment = [
+        ("PDP_URL", url.as_str()),
+        ("ENABLE_AUTHORIZATION", "true"),
+        ("SECRETS_STORE", "openbao+kv2://pep/state"),
+        ("CACHE_STALE_IF_ERROR", "600"),
+    ];
+    Service::start(&environment).log_with(WARNING);
+    assert!(check(&environment).0.contains(WARNING));
+    for unset in ["ENABLE_AUTHORIZATION", "SECRETS_STORE", "CACHE_STALE_IF_ERROR"] {
+        let rest: Vec<_> = environment.into_iter().filter(|(name, _)| *name != unset).collect();
+        let log = Service::start(&rest).log_with("OPENBAO_URL is not set");
+        assert!(!log.contains(WARNING), "{unset}: {log}");
+    }
+}
+
 /// Returns the output and exit status of `--check`.
 fn check(environment: &[(&str, &str)]) -> (String, Option<i32>) {
     let output = support::program(environment).arg("--check").output().unwrap();
@@ -269,6 +305,7 @@ fn check_flag_reports_each_failing_dependency() {
     for name in ["openbao+kv2, mount secret", &format!("issuer {issuer_url}"), "PDP"] {
         assert!(text.contains(&format!("works: {name}\n")), "{name}: {text}");
     }
+    assert!(text.contains("not tested: whether OpenBao's policy"), "{text}");
     assert_eq!(pdp.questions().len(), 1);
     // An address that no longer has a listener.
     let gone = Pdp::permitting().url();

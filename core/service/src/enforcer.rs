@@ -17,6 +17,7 @@ mod readiness;
 mod record;
 mod rules;
 mod transfer;
+mod warnings;
 mod who;
 
 use std::collections::BTreeMap;
@@ -76,6 +77,7 @@ pub struct Enforcer<H, S = MemoryStore> {
     grants: Grants,
     store: S,
     last_attributes: outage::LastAttributes,
+    denial_limiter: warnings::DenialLimiter,
     audit: Audit,
 }
 
@@ -165,6 +167,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
             grants: Grants::new(&settings),
             store,
             last_attributes: Default::default(),
+            denial_limiter: Default::default(),
             audit,
             host,
             settings,

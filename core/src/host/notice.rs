@@ -198,6 +198,23 @@ notices! {
         /// The cause, and how to fix it.
         reason: &'a str,
     },
+    /// OpenBao denied a request of the Secrets API or an enforcer: the service's own policy lacks the path. It is
+    /// reported at most once a minute.
+    ///
+    /// If callers should reach that path, run `baokit doctor` with a token that can read policies. A KVv2 policy needs
+    /// paths such as `secret/data/app/*` and `secret/metadata/app/*`, not `secret/app/*`.
+    ServiceDenied = "SERVICE_DENIED" {
+        /// What was denied, without its path, and how to fix it.
+        message: &'a str,
+    },
+    /// The Secrets API can't refresh an issuer's keys. It uses the last ones until they are `AUTH_JWKS_TTL_S` old, and
+    /// then rejects that issuer's tokens. Only the first of consecutive failures is reported.
+    ///
+    /// Fix the cause that the message names before the keys expire.
+    KeysNotRefreshed = "KEYS_NOT_REFRESHED" {
+        /// The cause, and when the keys expire.
+        message: &'a str,
+    },
 }
 
 impl fmt::Display for Notice<'_> {
@@ -255,6 +272,7 @@ impl fmt::Display for Notice<'_> {
                 "the leader doesn't respond, so standbys serve reads until it does; they may miss recent changes by \
                  other clients",
             ),
+            Self::ServiceDenied { message } | Self::KeysNotRefreshed { message } => f.write_str(message),
             Self::LeaderAvailable => f.write_str("the leader serves reads again"),
             Self::WrappingUnavailable => f.write_str(
                 "changes may start from an outdated copy of a secret, and bring back a destroyed value, because a \

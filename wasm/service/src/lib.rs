@@ -86,6 +86,9 @@ impl Service {
         };
         let rules = enforced.policy.as_deref().map(inline_rules).transpose().map_err(js_error)?;
         let mut enforcer = Enforcer::try_with_store(client.clone(), host.clone(), enforced, store).map_err(js_error)?;
+        if let Some(warning) = enforcer.store_warning() {
+            warn(warning);
+        }
         if let Some(rules) = rules {
             enforcer = enforcer.rules(&rules).map_err(js_error)?;
             enforcer.rule_warnings().iter().for_each(|warning| warn(warning));

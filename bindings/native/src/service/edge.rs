@@ -3,6 +3,8 @@
 #[cfg(target_os = "unknown")]
 mod workers;
 
+use std::sync::Arc;
+
 use baokit_core::{Result, SecretValue};
 use baokit_service::policy::MemoryStore;
 use baokit_service::providers::Providers;
@@ -10,6 +12,13 @@ use baokit_service::settings::{Settings, inline_rules};
 
 #[cfg(target_os = "unknown")]
 pub use self::workers::Console;
+use super::native::CoreEnforcer;
+
+/// Shares the enforcer. It gets no background probe, since a task can't outlive its request here.
+#[expect(clippy::arc_with_non_send_sync, reason = "there is one thread")]
+pub(super) fn share(enforcer: CoreEnforcer) -> Arc<CoreEnforcer> {
+    Arc::new(enforcer)
+}
 
 /// Returns the store of an enforcer without `SECRETS_STORE`. All enforcers of an instance share their used tokens and
 /// proofs, so that creating one for each request allows no replay.

@@ -22,6 +22,8 @@ use crate::keep::{AbortOnDrop, keep_token_alive};
 /// The variables that set the CA bundle for the issuer and the PDP.
 const CA_BUNDLE_VARIABLES: [&str; 2] = ["REQUESTS_CA_BUNDLE", "SSL_CERT_FILE"];
 
+pub(super) type CoreEnforcer = baokit_service::Enforcer<NativeHost, AnyStore<NativeHost>>;
+
 /// Checks tenant, token, scope and policy on every secret access, and records each decision in the audit log. Clones
 /// share their state.
 ///
@@ -39,7 +41,7 @@ const CA_BUNDLE_VARIABLES: [&str; 2] = ["REQUESTS_CA_BUNDLE", "SSL_CERT_FILE"];
 /// ```
 #[derive(Clone)]
 pub struct Enforcer(
-    pub(crate) Arc<baokit_service::Enforcer<NativeHost, AnyStore<NativeHost>>>,
+    pub(crate) Arc<CoreEnforcer>,
     /// The tasks that keep the clients' tokens alive.
     pub(crate) Vec<Arc<AbortOnDrop>>,
 );
@@ -274,6 +276,7 @@ impl EnforcerBuilder {
         let enforcer = self.assemble()?;
         if logs_warnings {
             log(enforcer.rule_warnings());
+            log(enforcer.store_warning());
         }
         Ok(enforcer)
     }
@@ -315,8 +318,7 @@ impl EnforcerBuilder {
         for sink in self.sinks {
             enforcer = enforcer.sink(sink);
         }
-        #[cfg_attr(target_family = "wasm", expect(clippy::arc_with_non_send_sync, reason = "there is one thread"))]
-        Ok(Enforcer(Arc::new(enforcer), token_upkeep))
+        Ok(Enforcer(platform::share(enforcer), token_upkeep))
     }
 }
 
@@ -334,7 +336,7 @@ pub fn variable_names() -> Vec<String> {
     names.collect()
 }
 
-fn log(warnings: Vec<impl fmt::Display>) {
+fn log(warnings: impl IntoIterator<Item = impl fmt::Display>) {
     for warning in warnings {
         tracing::warn!("{warning}");
     }

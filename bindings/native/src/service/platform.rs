@@ -1,14 +1,35 @@
 //! The parts of an enforcer that depend on the platform. On WebAssembly, the module `edge` replaces this one.
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use baokit_core::SecretValue;
 use baokit_service::Settings;
 use baokit_service::policy::MemoryStore;
 use baokit_service::providers::Providers;
+use tokio::runtime::Handle;
 
+use super::native::CoreEnforcer;
 use super::yaml;
+
+/// Shares the enforcer, and lets it probe a slow cluster in the background. The task runs on the runtime of the check
+/// that timed out, since there may be none yet. Its reference is weak, so that it ends with the enforcer.
+pub(super) fn share(enforcer: CoreEnforcer) -> Arc<CoreEnforcer> {
+    Arc::new_cyclic(|shared: &Weak<CoreEnforcer>| {
+        let shared = shared.clone();
+        enforcer.patient_probes(move |probe| {
+            let Ok(runtime) = Handle::try_current() else { return };
+            let shared = shared.clone();
+            runtime.spawn(async move {
+                while let Some(enforcer) = shared.upgrade() {
+                    if !enforcer.probe_patiently(&probe).await {
+                        break;
+                    }
+                }
+            });
+        })
+    })
+}
 
 /// Returns the store of an enforcer without `SECRETS_STORE`.
 pub(super) fn memory_store() -> MemoryStore {

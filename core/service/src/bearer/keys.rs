@@ -20,7 +20,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use baokit_core::{Host, LEASE, Now, Requester, SharedRequest, Waiter, within};
+use baokit_core::{Host, LEASE, Notice, Now, Requester, SharedRequest, Waiter, within};
 
 use super::issuer::Source;
 use super::jwk::{Algorithm, Key};
@@ -135,9 +135,23 @@ impl Keys {
                     // Boxed to keep the future small for requests that use cached keys.
                     let fetched = Box::pin(within(host, FETCH_TIMEOUT, self.source.fetch(host))).await;
                     let late = || Err(keys_error("the issuer did not respond within 5 s"));
-                    self.lock().end(&requester, host.now().monotonic, self.outage, fetched.unwrap_or_else(late));
+                    self.end_fetch(host, &requester, fetched.unwrap_or_else(late));
                 }
             }
+        }
+    }
+
+    /// Stores the result of a fetch, and warns if refreshes begin to fail, which the cached keys would hide.
+    fn end_fetch<H: Host>(&self, host: &H, requester: &Requester, fetched: crate::Result<Vec<KeyEntry>>) {
+        let now = host.now().monotonic;
+        let mut state = self.lock();
+        let was_failing = state.failed.is_some();
+        state.end(requester, now, self.outage, fetched);
+        if !was_failing && let (Some(set), Some((_, error))) = (&state.set, &state.failed) {
+            let left = set.latest.saturating_add(KEYS_MAX_AGE).saturating_sub(now).as_secs();
+            let message = format!("the issuer's keys expire in {left} s, after which its tokens get 503: {error}");
+            drop(state);
+            host.notice(&Notice::KeysNotRefreshed { message: &message });
         }
     }
 

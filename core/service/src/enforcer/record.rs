@@ -129,6 +129,9 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         caller: &Caller,
         denial: Option<&Basis>,
     ) {
+        if let Some(resource) = resource {
+            self.warn_if_denied(code, purpose, resource);
+        }
         let mut event = self.count_refusal(code, purpose, resource.map(Resource::as_str), caller);
         if let Some(Basis { decision_id, policy_version, .. }) = denial {
             event.decision_id.clone_from(decision_id);
@@ -172,6 +175,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         event.code = name;
         if let Some(code) = code {
             self.audit.metrics().error_of(code);
+            self.warn_if_denied(code, *purpose, resource);
         } else if completion.is_cancelled {
             self.audit.metrics().error(CANCELLED_CODE);
         }
