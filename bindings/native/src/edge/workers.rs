@@ -26,8 +26,8 @@ pub(super) const LIMITS_CONNECTIONS: bool = true;
 /// Each incoming request has its own I/O context.
 pub(super) const WAKES_ACROSS_TASKS: bool = false;
 
-pub(super) const CONNECTION_ADVICE: &str =
-    "remove the setting; to reach a server with a private CA, pass a service binding to with_fetcher";
+pub(super) const CONNECTION_ADVICE: &str = "remove the setting; give the server a certificate from a public CA, or from \
+     Cloudflare's Origin CA behind Workers VPC";
 
 /// The binding that replaces the global `fetch`, once it is set.
 pub(super) type SharedFetcher = Arc<OnceLock<SendWrapper<js::Fetcher>>>;
@@ -51,7 +51,7 @@ impl Client {
     }
 
     /// Sends the requests of this client and its clones through a binding instead of the global `fetch`, for example to
-    /// reach a cluster with a private CA. Pass a `worker::Fetcher`, such as `env.service("CLUSTER")?`.
+    /// reach a private network. Pass a `worker::Fetcher`, such as `env.service("CLUSTER")?`.
     ///
     /// # Errors
     /// [`Code::InvalidSetting`] if `fetcher` has no method `fetch`, or if the client already has a fetcher.
