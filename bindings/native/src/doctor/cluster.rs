@@ -333,7 +333,9 @@ fn audit(facts: &Facts) -> Vec<Finding> {
     };
     let is_lost = |path: String| path.eq_ignore_ascii_case("discard") || path == "/dev/null";
     let working = || devices.iter().filter(|(_, device)| !is_lost(path_of(device)));
-    let stanza = "add to the configuration of each node, and reload them (SIGHUP):\n\
+    let stanza = "create a folder that OpenBao can write to (under systemd, add it to ReadWritePaths and restart), \
+                  since a node that can't open an audit file can't become the leader. Then add to the configuration \
+                  of each node, reload them (SIGHUP), and check that the device is enabled:\n\
                   audit \"file\" \"second\" {\n  options {\n    file_path = \"/another/disk/openbao-audit.log\"\n  }\n}";
     let mut found = Vec::new();
     match working().count() {

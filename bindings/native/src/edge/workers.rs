@@ -26,8 +26,8 @@ pub(super) const LIMITS_CONNECTIONS: bool = true;
 /// Each incoming request has its own I/O context.
 pub(super) const WAKES_ACROSS_TASKS: bool = false;
 
-pub(super) const CONNECTION_ADVICE: &str = "remove the setting; give the server a certificate from a public CA, or from \
-     Cloudflare's Origin CA behind Workers VPC";
+pub(super) const CONNECTION_ADVICE: &str = "remove the setting; use a certificate from a public CA, or pass a \
+     binding to with_fetcher: Workers VPC also trusts Cloudflare's Origin CA, and your own workerd can trust any CA";
 
 /// The binding that replaces the global `fetch`, once it is set.
 pub(super) type SharedFetcher = Arc<OnceLock<SendWrapper<js::Fetcher>>>;

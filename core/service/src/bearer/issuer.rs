@@ -58,6 +58,12 @@ impl Source {
         settings.issuers().filter_map(of).collect()
     }
 
+    /// Returns the configured server, for messages.
+    pub fn origin(&self) -> &Origin {
+        let (Self::Url(location) | Self::Discovery { document: location, .. }) = self;
+        &location.origin
+    }
+
     /// Fetches the keys. The discovery document is refetched too, since an issuer can withdraw keys by changing its
     /// `jwks_uri`.
     pub async fn fetch<H: Host>(&self, host: &H) -> Result<Vec<KeyEntry>> {

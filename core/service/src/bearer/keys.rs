@@ -149,7 +149,11 @@ impl Keys {
         state.end(requester, now, self.outage, fetched);
         if !was_failing && let (Some(set), Some((_, error))) = (&state.set, &state.failed) {
             let left = set.latest.saturating_add(KEYS_MAX_AGE).saturating_sub(now).as_secs();
-            let message = format!("the issuer's keys expire in {left} s, after which its tokens get 503: {error}");
+            let origin = self.source.origin();
+            let message = match left {
+                0 => format!("the keys from {origin} have expired, so their tokens get 503: {error}"),
+                _ => format!("the keys from {origin} expire in {left} s, after which their tokens get 503: {error}"),
+            };
             drop(state);
             host.notice(&Notice::KeysNotRefreshed { message: &message });
         }
