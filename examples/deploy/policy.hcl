@@ -1,10 +1,12 @@
 # The policy of an application or a Secrets API whose secrets are below app/ in the KVv2 mount `secret`.
 # KVv2 adds data/, metadata/ and so on after the mount, so a rule for `secret/app/*` grants nothing.
+# The role also needs the `default` policy, to renew its token (OPENBAO_KEEP_TOKEN_ALIVE) and to revoke it.
 
 # Read, write, and delete the newest version.
 path "secret/data/app/*" { capabilities = ["create", "read", "update", "patch", "delete"] }
 
-# List secrets and versions, and set the owner and other metadata.
+# List secrets and versions, and set the owner and other metadata. That includes `max_versions`: lowering it makes the
+# next write remove older versions permanently.
 path "secret/metadata/app/*" { capabilities = ["create", "read", "update", "patch", "list"] }
 
 # List the keys of a secret.

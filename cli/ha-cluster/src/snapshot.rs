@@ -42,6 +42,9 @@ const ATTEMPT_PAUSE: Duration = Duration::from_millis(200);
 /// The maximum number of status requests to reach the leader through a load balancer.
 const MAX_QUERIES: u8 = 100;
 
+/// The start of the message for a failed download.
+const NOT_SAVED: &str = "no snapshot was saved";
+
 /// A snapshot file whose SHA-256 checksums have been verified.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -165,23 +168,29 @@ async fn save(client: &Client, to: &Path, reason: &str) -> Result<Snapshot> {
     }
     reject_other_file(to)?;
     let folder = if to.is_dir() { to } else { folder_of(to) };
+    if matches!(folder.try_exists(), Ok(false)) {
+        let what = format!("the folder {} doesn't exist", folder.display());
+        return Err(Error::new(what, "create it, or choose another path"));
+    }
     let (url, before) = leader(client).await?;
     for attempt in 0..MAX_ATTEMPTS {
         if attempt > 0 {
             sleep(ATTEMPT_PAUSE).await;
         }
         let file = tempfile::Builder::new().prefix(".openbao-").suffix(".part").tempfile_in(folder);
-        let file = file.map_err(|error| Error::file("write to", folder, &error))?;
+        // Keep only the kind, because the message names the temporary file.
+        let file = file.map_err(|error| Error::file("write to", folder, &error.kind().into()))?;
         let copy = file.reopen().map_err(|error| Error::file("write", file.path(), &error))?;
         let (copy, moved) = CountingFile::new(copy);
         let patient = client.timeout(TRANSFER_TIMEOUT);
-        let done = match unless_stalled(patient.sys().at(&url)?.raft().snapshot(copy), &moved).await? {
+        let download = unless_stalled(patient.sys().at(&url)?.raft().snapshot(copy), &moved).await;
+        let done = match download.map_err(|error| error.during(NOT_SAVED))? {
             // The load balancer chose a standby that serves no reads.
             Err(error) if error.code() == Code::RedirectRefused => continue,
-            done => done?,
+            done => done.map_err(download_failed)?,
         };
         done.0.sync_all().map_err(|error| Error::file("write", file.path(), &error))?;
-        let snapshot = Snapshot::open(file.path()).await?;
+        let snapshot = Snapshot::open(file.path()).await.map_err(|error| download_damaged(&error, file.path()))?;
         if snapshot.index >= before.raft_applied_index {
             return persist_snapshot(file, snapshot, to, &cluster_id(client, &url).await?, reason);
         }
@@ -190,6 +199,21 @@ async fn save(client: &Client, to: &Path, reason: &str) -> Result<Snapshot> {
         format!("none of {MAX_ATTEMPTS} requests to {url} returned a snapshot with the latest writes"),
         "pass the nodes' own addresses to --url",
     ))
+}
+
+fn download_failed(mut error: baokit::Error) -> Error {
+    if error.code() == Code::PermissionDenied {
+        error = error.with_advice(
+            r#"use a valid token whose policy has: path "sys/storage/raft/snapshot" { capabilities = ["read"] }"#,
+        );
+    }
+    Error::from(error).during(NOT_SAVED)
+}
+
+/// Rewords a failed verification of the `temporary` file, which is deleted before the user sees the error.
+fn download_damaged(error: &Error, temporary: &Path) -> Error {
+    let what = error.what().replace(&temporary.display().to_string(), "the download");
+    Error::new(what, "run the command again").during(NOT_SAVED)
 }
 
 /// Renames a verified temporary file to its final path.

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use baokit::Client;
+use baokit::{Client, Code};
 
 use crate::eprint_line;
 
@@ -24,7 +24,10 @@ impl Login {
     /// Revokes the client's token, unless the user supplied it. A failure doesn't change the command's result.
     pub async fn log_out(&self) {
         let Some(client) = self.0.take() else { return };
-        if let Err(error) = client.timeout(LOGOUT_TIMEOUT).log_out().await {
+        if let Err(mut error) = client.timeout(LOGOUT_TIMEOUT).log_out().await {
+            if error.code() == Code::PermissionDenied {
+                error = error.with_advice("give the role the `default` policy, which allows auth/token/revoke-self");
+            }
             eprint_line(&format!("warning: could not revoke this login's token, so it may stay valid: {error}"));
         }
     }

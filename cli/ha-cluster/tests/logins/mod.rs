@@ -58,6 +58,13 @@ async fn commands_revoke_only_their_own_tokens() {
     running.wait().unwrap();
 
     root.sys().put_policy("operator", "# none").await.unwrap();
-    run(&["snapshot", &file]).fails_with(&[]);
+    run(&["snapshot", &file]).fails_with(&["no snapshot was saved", r#"path "sys/storage/raft/snapshot""#]);
     assert_eq!(count_tokens(&root).await, 1, "a denied snapshot leaves no token");
+
+    let missing = folder.path().join("missing/a.snap").display().to_string();
+    run(&["snapshot", &missing]).fails_with(&["missing doesn't exist"]);
+
+    root.sys().put_policy("operator", r#"path "sys/*" { capabilities = ["read"] }"#).await.unwrap();
+    post(&root, "auth/approle/role/operator", json!({"token_no_default_policy": true})).await;
+    assert!(run(&["snapshot", &file]).ok().err.contains("the `default` policy"));
 }
