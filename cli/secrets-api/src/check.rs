@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use std::process::ExitCode;
 
 use baokit::Enforcer;
-use baokit::service::{ServerSettings, Validation, variable_names};
+use baokit::service::{Code, Error, ServerSettings, Validation, variable_names};
 use tokio::net::TcpListener;
 
 use crate::reload::Audit;
@@ -83,7 +83,7 @@ async fn probe(settings: ServerSettings) -> Vec<String> {
             for (name, result) in enforcer.check().await {
                 match result {
                     Ok(()) => print_line(&format!("works: {name}")),
-                    Err(error) => note(&format!("{name}: {error}")),
+                    Err(error) => note(&format!("{name}: {}", for_operator(&error))),
                 }
             }
             print_line(NOT_TESTED);
@@ -92,4 +92,19 @@ async fn probe(settings: ServerSettings) -> Vec<String> {
         Err(error) => note(&error),
     }
     failures
+}
+
+/// Formats `error` with advice for the operator. The code's own advice tells callers to retry, which fixes no setting.
+fn for_operator(error: &Error) -> String {
+    let advice = match error.code() {
+        Code::KeysUnreachable => {
+            "check that the issuer is up, and that OIDC_ISSUER matches its tokens' iss, even in a trailing slash"
+        }
+        Code::StoreUnreachable => {
+            "check that OpenBao is up, and that its policy grants this service the KVv2 path in SECRETS_STORE"
+        }
+        Code::PdpUnreachable => "check that the PDP is up, and that PDP_URL and its credential are correct",
+        _ => return error.to_string(),
+    };
+    error.to_string().replace(error.code().advice(), advice)
 }

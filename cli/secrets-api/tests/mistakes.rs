@@ -100,3 +100,34 @@ fn tls_files_may_start_with_byte_order_mark() {
     let (text, status) = check(&[("TLS_CERT", &certificate), ("TLS_KEY", &key), ("TLS_CLIENT_CA", &certificate)]);
     assert_eq!(status, Some(0), "{text}");
 }
+
+#[test]
+fn mistyped_issuer_is_logged_once_and_explained_by_check_flag() {
+    let issuer = Issuer::start();
+    let mistyped = format!("{}/", issuer.url());
+    let environment = [("OIDC_ISSUER", mistyped.as_str()), ("SECRETS_API_REQUIRE_AUTH", "true")];
+    let (text, status) = check(&environment);
+    assert_eq!(status, Some(1), "{text}");
+    assert!(text.contains("trailing slash") && !text.contains("try again"), "{text}");
+
+    let service = Service::start(&environment);
+    for _ in 0..3 {
+        assert_eq!(service.value(&[("Authorization", &issuer.bearer(json!({})))]).status, 401);
+    }
+    let reason = "is not exactly OIDC_ISSUER";
+    assert_eq!(service.log_with(reason).matches(reason).count(), 1);
+}
+
+#[test]
+fn check_flag_gives_advice_for_an_unusable_store() {
+    let server = DevServer::start_blocking().unwrap();
+    let (text, status) = check(&[
+        ("OPENBAO_URL", server.url()),
+        ("OPENBAO_TOKEN", "denied"),
+        ("TENANT_ALLOWED_MOUNTS", "secret"),
+        ("TENANT_SALT", "0123456789abcdef0123456789abcdef"),
+        ("SECRETS_STORE", "openbao+kv2://pep/state"),
+    ]);
+    assert_eq!(status, Some(1), "{text}");
+    assert!(text.contains("KVv2 path in SECRETS_STORE") && !text.contains("try again later"), "{text}");
+}

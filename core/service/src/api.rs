@@ -34,7 +34,7 @@ use zeroize::Zeroizing;
 use self::input::{Input, Target};
 use self::query::Query;
 pub use self::request::Request;
-pub use self::response::{Body, Response};
+pub use self::response::{Body, LogHint, Response};
 use self::route::{Action, Guarded, Open, Route};
 use crate::bearer::{Presented, certificate};
 use crate::caller::{Context, SenderKey};
@@ -136,17 +136,24 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
             // Boxed to stay within the compiler's recursion limit, as in `Enforcer::run`.
             Action::Guarded(action) => Box::pin(self.guarded(route, action, &mut request)).await,
         };
-        result.unwrap_or_else(|error| Response::error(&error, self.enforcer.settings().public_url.is_some()))
+        result.unwrap_or_else(|error| {
+            let response = Response::error(&error, self.enforcer.settings().public_url.is_some());
+            Response { log_hint: self.enforcer.error_log_hint(&error), ..response }
+        })
     }
 
     async fn open(&self, route: &Route, action: &Open, request: &Request<'_>) -> Result<Response> {
         Query::parse(request.query, route.query)?;
         Ok(match action {
             Open::Health => Response::json(200, &json!({"status": "ok"})),
-            Open::Ready => match self.enforcer.ready().await {
-                Ok(()) => Response::json(200, &json!({"status": "ready"})),
-                Err(error) => Response { status: 503, ..Response::error(&error, false) },
-            },
+            Open::Ready => {
+                let response = match self.enforcer.ready().await {
+                    Ok(()) => Response::json(200, &json!({"status": "ready"})),
+                    Err(error) => Response { status: 503, ..Response::error(&error, false) },
+                };
+                let code = response.failure.as_ref().map(Error::code);
+                Response { log_hint: self.enforcer.readiness_log_hint(code), ..response }
+            }
             Open::Description => {
                 let settings = self.enforcer.settings();
                 let mut description = openapi::document(settings.public_url.as_ref());

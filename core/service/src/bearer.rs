@@ -264,7 +264,9 @@ impl Bearer {
         let keys = self.issuers.iter().find(|(issuer, _)| is_of(issuer)).map(|(_, keys)| keys);
         let keys = keys.ok_or_else(|| {
             let issuer = displayable(claims.caller.issuer.as_deref().unwrap_or_default(), b":/");
-            invalid(format!("the token's iss{issuer} is not exactly OIDC_ISSUER"))
+            let mut error = invalid(format!("the token's iss{issuer} is not exactly OIDC_ISSUER"));
+            error.is_unknown_issuer = true;
+            error
         })?;
         let fetch_count = keys.fetch_count();
         let mut set = keys.get(host, 0).await?;

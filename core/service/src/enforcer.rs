@@ -77,7 +77,7 @@ pub struct Enforcer<H, S = MemoryStore> {
     grants: Grants,
     store: S,
     last_attributes: outage::LastAttributes,
-    denial_limiter: warnings::DenialLimiter,
+    log_limits: warnings::LogLimits,
     audit: Audit,
 }
 
@@ -167,7 +167,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
             grants: Grants::new(&settings),
             store,
             last_attributes: Default::default(),
-            denial_limiter: Default::default(),
+            log_limits: Default::default(),
             audit,
             host,
             settings,

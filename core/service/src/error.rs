@@ -11,6 +11,10 @@ use baokit_core::Family;
 /// A `Result` whose error type defaults to [`Error`].
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
+/// The advice for a readiness probe that timed out. No setting extends its timeout.
+pub(crate) const PROBE_ADVICE: &str =
+    "check that OpenBao and its load balancer are reachable, and not hung or overloaded";
+
 macro_rules! codes {
     ($( $(#[doc = $doc:literal])+ $name:ident = $text:literal, $status:literal, $kind:literal, $advice:literal; )+) => {
         /// A stable error code that identifies why a request was rejected or failed.
@@ -141,6 +145,8 @@ pub struct Error {
     inner: Box<Inner>,
     /// Whether the public message is limited to the code and its advice.
     hides_details: bool,
+    /// Whether a token was rejected because its issuer isn't configured.
+    pub(crate) is_unknown_issuer: bool,
 }
 
 #[derive(Clone)]
@@ -151,7 +157,7 @@ enum Inner {
 
 impl Error {
     fn of(inner: Inner) -> Self {
-        Self { inner: Box::new(inner), hides_details: false }
+        Self { inner: Box::new(inner), hides_details: false, is_unknown_issuer: false }
     }
 
     /// Hides the details from a caller that is not authorised yet.
@@ -172,6 +178,8 @@ impl Error {
                 (None, None)
             }
             Inner::Own { .. } => return self.to_string(),
+            // The probe's own timeout names no node, and its code's advice wouldn't help.
+            Inner::Core(error) if error.advice() == PROBE_ADVICE => return self.to_string(),
             Inner::Core(error) => match (error.code().family(), error.code()) {
                 (Family::Server | Family::Transport, _) => (None, None),
                 // The wrapping token is the service's, so the caller can't finish the request.

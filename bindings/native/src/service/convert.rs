@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use baokit_service::api::LogHint;
 use baokit_service::audit::Subscription;
 use baokit_service::{Caller, Code, api};
 use bytes::Bytes;
@@ -33,6 +34,12 @@ pub(crate) fn response<B>(
     stream: impl FnOnce(Subscription) -> B,
 ) -> Response<B> {
     match &reply.failure {
+        Some(error) if reply.log_hint == Some(LogHint::StillUnready) => {
+            tracing::debug!(target: TARGET, %error, "still not ready");
+        }
+        Some(error) if reply.log_hint == Some(LogHint::UnknownIssuer) => {
+            tracing::info!(target: TARGET, status = reply.status, %error, "request refused (logged once a minute)");
+        }
         Some(error) if error.code().status() >= 500 => {
             tracing::warn!(target: TARGET, status = reply.status, error = error.without_path(), "request failed");
             tracing::debug!(target: TARGET, %error, "request failure details");
@@ -42,6 +49,7 @@ pub(crate) fn response<B>(
             tracing::info!(target: TARGET, status = reply.status, %error, "request refused");
         }
         Some(error) => tracing::debug!(target: TARGET, status = reply.status, %error, "request refused"),
+        None if reply.log_hint == Some(LogHint::ReadyAgain) => tracing::info!(target: TARGET, "ready again"),
         None => {}
     }
     let body = match reply.body {

@@ -27,6 +27,22 @@ pub struct Response {
     pub body: Body,
     /// The full error, for the host's log. The body contains fewer details.
     pub failure: Option<Error>,
+    /// Overrides how the host logs this response.
+    #[doc(hidden)]
+    pub log_hint: Option<LogHint>,
+}
+
+/// A reason to log a response differently than its status suggests.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum LogHint {
+    /// The token's issuer isn't configured, which may be the operator's mistake.
+    UnknownIssuer,
+    /// `/readyz` failed with an error that was logged within the last minute.
+    StillUnready,
+    /// `/readyz` succeeded after a failure.
+    ReadyAgain,
 }
 
 /// A response body.
@@ -51,7 +67,7 @@ impl std::fmt::Debug for Body {
 impl Response {
     pub(crate) fn new(status: u16, kind: &str, body: Zeroizing<Vec<u8>>) -> Self {
         let headers = vec![("content-type", kind.to_owned()), ("cache-control", "no-store".to_owned())];
-        Self { status, headers, body: Body::Bytes(body), failure: None }
+        Self { status, headers, body: Body::Bytes(body), failure: None, log_hint: None }
     }
 
     pub(crate) fn json(status: u16, value: &impl Serialize) -> Self {

@@ -2,6 +2,7 @@
 
 use crate::support;
 
+use baokit_service::api::{LogHint, Request};
 use serde_json::json;
 use support::{APP, Service, TestRequest, Upstream};
 
@@ -21,6 +22,7 @@ fn openbao_denials_are_logged_once_a_minute_without_the_path() {
         }
         let warning = &warnings(&service, "SERVICE_DENIED")[0];
         assert!(warning.contains("baokit doctor") && !warning.contains("/app"), "{warning}");
+        assert!(warning.contains("audit event"), "{warning}");
     }
 }
 
@@ -51,4 +53,34 @@ fn each_issuer_outage_is_logged_once() {
     }
     let warning = &warnings(&service, "KEYS_NOT_REFRESHED")[0];
     assert!(warning.contains("expire in 3559 s") && warning.contains("issuer.example"), "{warning}");
+}
+
+#[test]
+fn readiness_logs_changes_and_one_reminder_a_minute() {
+    let service = Service::open();
+    let poll_after = |seconds| {
+        service.pass(seconds);
+        let response = service.world.run(service.api.handle(Request::new("GET", "/readyz", "")));
+        (response.status, response.log_hint)
+    };
+    assert_eq!(poll_after(0), (200, None));
+    service.down(Upstream::Bao);
+    assert_eq!(poll_after(2), (503, None));
+    assert_eq!(poll_after(2), (503, Some(LogHint::StillUnready)));
+    assert_eq!(poll_after(60), (503, None));
+    service.state.borrow_mut().down.clear();
+    assert_eq!(poll_after(2), (200, Some(LogHint::ReadyAgain)));
+    service.down(Upstream::Bao);
+    assert_eq!(poll_after(2), (503, None));
+}
+
+#[test]
+fn readiness_timeout_names_the_health_check() {
+    let service = Service::open();
+    service.state.borrow_mut().hung.push(Upstream::Bao);
+    let body = service
+        .alice(&TestRequest { method: "GET", path: "/readyz".into(), ..TestRequest::default() })
+        .body
+        .to_string();
+    assert!(body.contains("health check within 900 ms") && !body.contains("OPENBAO_TIMEOUT"), "{body}");
 }
