@@ -10,6 +10,7 @@ sys.path.extend(str(Path(__file__).resolve().parents[2] / name / "builder") for 
 
 import generate
 import needs
+import part_alerts
 import part_android
 import part_api
 import part_apps
@@ -172,6 +173,7 @@ NIGHTLY = {
     "hydra": Suite(part_api.hydra, "servers", "Go curl", API + "tests/service/identity"),
     "opa": Suite(part_service.opa, "servers", "OpenBao Go curl", API + "tests/service/pdp"),
     "proxies": Suite(part_deploy.proxies, "servers", "OpenBao HAProxy Go", CLUSTER + "tests/deployment/proxies"),
+    "alerts": Suite(part_alerts.alerts, "system", "Linux x86-64 OpenBao conda", API + "examples/deploy tests/deployment/alerts"),
     "system": Suite(
         part_system.system, "system", "Linux OpenBao HAProxy Node conda",
         CLUSTER + PYTHON + JS + "examples/crudservice examples/system tests/service/identity",
