@@ -7,7 +7,9 @@ use baokit::service::policy::Decision;
 use baokit::service::providers::{BoxFuture, Found, Strategy};
 use baokit::service::purpose::Purpose;
 use baokit::service::{Caller, Code, Error, Operation, Outcome, Result, Who};
+use baokit_core::config::parse;
 use baokit_core::uri::Engine;
+use baokit_core::uri::tenant::TenantGuard;
 use pyo3::exceptions::PyBaseException;
 use pyo3::inspect::PyStaticExpr;
 use pyo3::prelude::*;
@@ -44,6 +46,7 @@ impl Drop for Enforcer {
 #[pymethods]
 impl Enforcer {
     /// `providers` names the providers whose secrets are read in Python and only need an authorization decision.
+    /// With `limits_mounts`, a URI must also pass `TENANT_ALLOWED_MOUNTS`, if `env` has it.
     #[new]
     fn new(
         py: Python<'_>,
@@ -52,6 +55,7 @@ impl Enforcer {
         providers: Vec<String>,
         used_tokens: &UsedTokens,
         logs_warnings: bool,
+        limits_mounts: bool,
     ) -> PyResult<Self> {
         let (env, failure) = (settings::environment(py, env)?, Cell::new(None));
         let lookup = |key: &str| {
@@ -65,7 +69,9 @@ impl Enforcer {
         let mounts = client.settings().tenant().mounts();
         let serves_leases = mounts.iter().any(|mount| mount.wire().starts_with(Engine::Database.scheme()));
         let _runtime = serves_leases.then(|| runtime(py).map(Handle::enter)).transpose()?;
+        let limit = if limits_mounts { mount_limit(client.settings().tenant().tenant(), &lookup) } else { Ok(None) };
         let builder = baokit::Enforcer::builder_from_lookup(client, lookup);
+        let builder = builder.and_then(|builder| Ok(builder.limit_mounts(limit?)));
         if let Some(error) = failure.take() {
             return Err(error);
         }
@@ -90,16 +96,18 @@ impl Enforcer {
         !client.0.any().settings().is_via_secrets_api()
     }
 
-    /// Reads a secret or one key of it.
+    /// Reads a secret or one key of it. With `shares_cache`, all permitted callers share the client's cache entries.
     fn read(
         &self,
         py: Python<'_>,
         uri: Uri,
         state: &Bound<'_, PyAny>,
+        shares_cache: bool,
     ) -> PyResult<Coroutine<ServiceResult<baokit::SecretValue>>> {
         let caller = caller::read(state, self.enforcer.settings())?;
-        Coroutine::run(py, self.enforcer.clone(), |enforcer| async move {
-            Ok(ServiceResult(enforcer.get_credentials(uri.0, &caller).await))
+        Coroutine::run(py, self.enforcer.clone(), move |enforcer| async move {
+            let who = if shares_cache { Who::known(caller).sharing_cache() } else { Who::known(caller) };
+            Ok(ServiceResult(enforcer.read_value(&uri.0, who).await))
         })
     }
 
@@ -143,6 +151,16 @@ impl Enforcer {
     fn denial(py: Python<'_>) -> Py<PyBaseException> {
         raise(py, &Error::new(Code::PolicyDenied)).into_value(py)
     }
+}
+
+/// Returns a guard for the mounts that the variables allow, or `None` if they have no such list.
+fn mount_limit(tenant: &str, lookup: &dyn Fn(&str) -> Option<String>) -> baokit::Result<Option<TenantGuard>> {
+    const VARIABLE: &str = "TENANT_ALLOWED_MOUNTS";
+    let Some(list) = parse::with_plain_values(lookup, |plain| Ok(plain(VARIABLE)))? else { return Ok(None) };
+    let invalid = |reason| baokit::Error::new(baokit::Code::InvalidSetting).about(VARIABLE).because(reason);
+    let mounts = if list.is_empty() { Vec::new() } else { parse::list(&list).map_err(invalid)? };
+    let guard = TenantGuard::new(tenant, mounts)?;
+    Ok(Some(guard.listed_in("TENANT_ALLOWED_MOUNTS in env")))
 }
 
 /// Returns the variable names in `env`, or an empty list if it has no `keys` method. Skips keys that aren't strings.

@@ -133,6 +133,29 @@ def test_new_object_in_a_worker_keeps_the_parents_tenant_and_checks(clients: dic
     assert in_fork(lambda: set_shared_client(None) or read(VaultService(), admin)) == os.environ["OPENBAO_NAMESPACE"]
 
 
+@pytest.mark.parametrize("create", [VaultService, SecretsApi.from_env])
+@pytest.mark.parametrize(
+    ("before", "after", "expected"),
+    [
+        ({}, {}, "acme"),
+        ({}, {"TENANT_ID": "globex"}, REFUSED),
+        ({}, {"OPENBAO_NAMESPACE": "globex"}, REFUSED),
+        ({"OPENBAO_NAMESPACE": ""}, {"OPENBAO_NAMESPACE": "globex"}, REFUSED),
+    ],
+)
+def test_worker_that_resets_the_client_may_drop_a_check_of_the_same_tenant(
+    clients: dict[str, Env], create: Callable[[], Service], before: Env, after: Env, expected: str
+) -> None:
+    os.environ.update(clients["acme"] | before, SECRETS_POLICY=ADMINS)
+    service = create()
+    assert read(service) == DENIED
+    # The parent's reset doesn't count for the worker.
+    set_shared_client(None)
+    os.environ.update(after, SECRETS_POLICY="")
+    assert in_fork(lambda: read(service)) == REFUSED
+    assert in_fork(lambda: set_shared_client(None) or read(service)) == expected
+
+
 def test_loop_over_the_environment_serves_no_other_tenant(clients: dict[str, Env]) -> None:
     services = [os.environ.update(env) or VaultService() for env in clients.values()]
     assert [read(service) for service in services] == [REFUSED, "globex"]

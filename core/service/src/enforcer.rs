@@ -26,6 +26,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use baokit_core::uri::Provider;
+use baokit_core::uri::tenant::TenantGuard;
 use baokit_core::{Client, Code as CoreCode, Error as CoreError, Host, SecretValue};
 use serde_json::Value;
 
@@ -90,11 +91,13 @@ struct Access {
     has_fallbacks: bool,
     /// Whether a valid write follows, which makes the caller the owner of a new secret.
     may_create: bool,
+    /// Whether a read uses the client's own cache partition instead of the caller's.
+    shares_cache: bool,
 }
 
 impl Access {
     fn new(purpose: Purpose, resource: Resource) -> Self {
-        Self { purpose, resource, has_fallbacks: false, may_create: false }
+        Self { purpose, resource, has_fallbacks: false, may_create: false, shares_cache: false }
     }
 }
 
@@ -224,6 +227,14 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         Ok(())
     }
 
+    /// Requires each resource to pass `limit` as well as the guard of its client.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn limit_mounts(mut self, limit: Option<TenantGuard>) -> Self {
+        self.guard.set_limit(limit);
+        self
+    }
+
     /// Adds a sink for audit events.
     #[must_use]
     pub fn sink(mut self, sink: impl Sink + 'static) -> Self {
@@ -269,7 +280,15 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     /// # Errors
     /// The error from the first failed check, or from the provider.
     pub async fn get_credentials(&self, uri: &str, caller: &Caller) -> Result<SecretValue> {
-        let mut who = Who::known(caller.clone());
+        self.read_value(uri, Who::known(caller.clone())).await
+    }
+
+    /// Like [`get_credentials`](Self::get_credentials), but takes a [`Who`].
+    ///
+    /// # Errors
+    /// The error from the first failed check, or from the provider.
+    #[doc(hidden)]
+    pub async fn read_value(&self, uri: &str, mut who: Who<'_>) -> Result<SecretValue> {
         let resource = self.admit(&who, uri, &Operation::Read)?;
         match self.run(&mut who, resource, Operation::Read).await? {
             Outcome::Value(found) => Ok(found.value),
@@ -316,7 +335,13 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         has_fallbacks: bool,
     ) -> Result<Outcome> {
         let may_create = self.pdp.is_some() && self.may_create(&resource, &operation);
-        let access = Access { purpose: operation.purpose(), resource, has_fallbacks, may_create };
+        let access = Access {
+            purpose: operation.purpose(),
+            resource,
+            has_fallbacks,
+            may_create,
+            shares_cache: who.shares_cache,
+        };
         let permit = self.permit_access(who, access).await?;
         self.carry_out(permit, operation).await
     }

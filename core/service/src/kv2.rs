@@ -27,6 +27,8 @@ use crate::resource::Resource;
 pub(crate) struct OnBehalfOf<'a> {
     pub caller: &'a Caller,
     pub wall: Duration,
+    /// Whether a read uses the client's own cache partition instead of the caller's.
+    pub shares_cache: bool,
 }
 
 /// Executes a permitted operation. A deletion sets `deleted` to the version that it targets, even if it then fails.
@@ -176,7 +178,7 @@ impl OnBehalfOf<'_> {
     /// Returns read options that give each caller its own cache partition, even for secrets that several may read.
     fn read_options<H: Host>(&self, client: &Client<H>) -> ReadOptions {
         let (settings, options) = (client.settings(), ReadOptions::new());
-        if settings.cache().is_none() {
+        if self.shares_cache || settings.cache().is_none() {
             return options;
         }
         let Caller { issuer, subject, client_id, sender_key, .. } = self.caller;

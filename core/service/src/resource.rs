@@ -64,6 +64,8 @@ pub(crate) struct ResourceGuard {
     /// The guard of the first client, which determines the tenant.
     guard: TenantGuard,
     others: BTreeMap<Provider, TenantGuard>,
+    /// A second list of mounts, which a resource must also pass.
+    limit: Option<TenantGuard>,
     files: AllowedFiles,
     accept_legacy: bool,
     /// The schemes of host-registered providers and non-KV OpenBao engines.
@@ -73,12 +75,23 @@ pub(crate) struct ResourceGuard {
 impl ResourceGuard {
     pub fn new(settings: &baokit_core::Settings, files: AllowedFiles) -> Self {
         let (guard, accept_legacy) = (settings.tenant().clone(), settings.accept_legacy());
-        Self { guard, others: BTreeMap::new(), files, accept_legacy, providers: SCHEMES.map(str::to_owned).to_vec() }
+        Self {
+            guard,
+            others: BTreeMap::new(),
+            limit: None,
+            files,
+            accept_legacy,
+            providers: SCHEMES.map(str::to_owned).to_vec(),
+        }
     }
 
     /// Registers a client, so that its provider's URIs are checked against its own mounts.
     pub fn add(&mut self, client: &baokit_core::Settings) {
         self.others.insert(client.provider(), client.tenant().clone());
+    }
+
+    pub fn set_limit(&mut self, limit: Option<TenantGuard>) {
+        self.limit = limit;
     }
 
     fn of(&self, provider: Provider) -> &TenantGuard {
@@ -155,17 +168,33 @@ impl ResourceGuard {
 
     /// Re-checks a resource, which may have been admitted by another tenant's guard.
     pub fn check(&self, resource: &Resource) -> Result<()> {
+        self.check_limit(resource)?;
+        self.check_with(&self.guard, resource)
+    }
+
+    fn check_limit(&self, resource: &Resource) -> Result<()> {
+        let Some(limit) = &self.limit else { return Ok(()) };
+        match resource {
+            // The two lists may split `team/kv/app` differently into mount and path.
+            Resource::Secret(uri) => Ok(limit.admit(uri.uri().clone()).map(drop)?),
+            Resource::Prefix(prefix) => Ok(limit.admit_prefix(prefix.prefix().clone()).map(drop)?),
+            _ => self.check_with(limit, resource),
+        }
+    }
+
+    /// Checks a KVv2 resource against the mounts of its client, and any other against those of `guard`.
+    fn check_with(&self, guard: &TenantGuard, resource: &Resource) -> Result<()> {
         match resource {
             Resource::Secret(uri) => Ok(self.of(uri.provider()).check(uri.mount_wire())?),
             Resource::Prefix(prefix) => Ok(self.of(prefix.provider()).check(prefix.mount_wire())?),
             // Require an exact mount match: `pki/issuer/default/web` would be an alias of the role `pki/web`.
             Resource::Foreign(uri) if SCHEMES.contains(&uri.scheme()) => {
-                Ok(self.guard.check(&format!("{}:{}", uri.scheme(), uri.mount_and_name().0))?)
+                Ok(guard.check(&format!("{}:{}", uri.scheme(), uri.mount_and_name().0))?)
             }
-            Resource::Foreign(uri) => Ok(self.guard.check_below(&format!("{}:{}", uri.scheme(), uri.names()))?),
+            Resource::Foreign(uri) => Ok(guard.check_below(&format!("{}:{}", uri.scheme(), uri.names()))?),
             Resource::Pointer(pointer) => match pointer.target() {
                 PointerTarget::File { .. } => self.files.admit(pointer),
-                _ => Ok(self.guard.check(DB_MOUNT)?),
+                _ => Ok(guard.check(DB_MOUNT)?),
             },
             Resource::Tenant(text) if *text == self.tenant_resource() => Ok(()),
             Resource::Tenant(_) => Err(CoreError::new(CoreCode::TenantMountMismatch).into()),

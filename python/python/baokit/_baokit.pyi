@@ -1600,9 +1600,10 @@ class _Enforcer:
     Authorizes callers as configured by the environment, and runs permitted operations. Writes audit events to the
     logger `baokit.audit`.
     """
-    def __new__(cls, /, client: AsyncClient, env: Any | None, providers: SupportsGetItem[int, str], used_tokens: _UsedTokens, logs_warnings: bool) -> _Enforcer:
+    def __new__(cls, /, client: AsyncClient, env: Any | None, providers: SupportsGetItem[int, str], used_tokens: _UsedTokens, logs_warnings: bool, limits_mounts: bool) -> _Enforcer:
         """
         `providers` names the providers whose secrets are read in Python and only need an authorization decision.
+        With `limits_mounts`, a URI must also pass `TENANT_ALLOWED_MOUNTS`, if `env` has it.
         """
     def authorize(self, /, uris: SupportsGetItem[int, str], purpose: str, state: Any) -> Coroutine[Any, Any, list[dict[str, Any]]]:
         """
@@ -1618,9 +1619,9 @@ class _Enforcer:
         """
         Returns the exception for a policy denial.
         """
-    def read(self, /, uri: str, state: Any) -> Coroutine[Any, Any, SecretValue]:
+    def read(self, /, uri: str, state: Any, shares_cache: bool) -> Coroutine[Any, Any, SecretValue]:
         """
-        Reads a secret or one key of it.
+        Reads a secret or one key of it. With `shares_cache`, all permitted callers share the client's cache entries.
         """
     def rotate(self, /, uri: str, value: Value, state: Any) -> Coroutine[Any, Any, dict[str, Any]]:
         """

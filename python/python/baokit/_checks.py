@@ -84,7 +84,8 @@ class CheckSource:
                 _require_same_tenant(client, checks)
             # An application may create a client for each request.
             logs_warnings = sharing.is_first(self._digest)
-            enforcer = _Enforcer(client, self.snapshot, providers, sharing.used_tokens(), logs_warnings)
+            limits_mounts = self.snapshot is not None
+            enforcer = _Enforcer(client, self.snapshot, providers, sharing.used_tokens(), logs_warnings, limits_mounts)
             held = enforcers.setdefault(key, _Held(enforcer, checks))
             if self.snapshot is None:
                 sharing.note_enforced(client, checks)
@@ -98,7 +99,7 @@ class CheckSource:
         # The application's shared client may be another tenant's than the variables.
         if self.snapshot is not None and client.settings["namespace"]:
             _require_same_tenant(client, checks)
-        return _Enforcer(client, self.snapshot, [], _shared.current.used_tokens(), logs_warnings=True)
+        return _Enforcer(client, self.snapshot, [], _shared.current.used_tokens(), logs_warnings=True, limits_mounts=False)
 
     def require_tenant(self, client: AsyncClient) -> None:
         """Fails if `client`, which was created from `os.environ`, is another tenant's than when this object was created."""
@@ -123,7 +124,8 @@ class CheckSource:
             self.require_tenant(client)
         elif not self.is_explicit and (name := _dropped_for(client, checks)):
             reason = "the client's variables enable a check that os.environ lacks or configures differently"
-            raise setting_error(name, reason, "pass the same variables as env=, or env=os.environ for the process's checks")
+            advice = "pass env=os.environ (not a copy) for the process's checks, or client= with its variables as env="
+            raise setting_error(name, reason, advice)
         if _dropped(self._baseline.checks, checks):
             self._baseline = _updated(self._baseline)
             if name := _dropped(self._baseline.checks, checks):
@@ -150,11 +152,16 @@ def _require_same_tenant(client: AsyncClient, checks: _Checks) -> None:
 def _updated(baseline: _Baseline) -> _Baseline:
     """Returns a new baseline if the application may still change `os.environ`, as a `.env` file or a test does.
 
-    A forked worker may not, and switching to another tenant needs `set_shared_client`.
+    Switching to another tenant needs `set_shared_client`. A forked worker must call that itself, and can't switch.
     """
     now = _Baseline.take()
-    may_change = baseline.generation != now.generation or not baseline.checks.tenant_changed_in(now.checks)
-    return now if baseline.process == now.process and may_change else baseline
+    keeps_tenant = not baseline.checks.tenant_changed_in(now.checks)
+    if baseline.process == now.process:
+        may_change = baseline.generation != now.generation or keeps_tenant
+    else:
+        is_same_tenant = keeps_tenant and not now.checks.tenant_changed_in(baseline.checks)
+        may_change = _shared.current.process == now.process and is_same_tenant
+    return now if may_change else baseline
 
 
 def _dropped(earlier: _Checks, later: _Checks) -> str | None:

@@ -119,5 +119,5 @@ def setting_error(variable: str, reason: str, advice: str) -> BaokitError:
 
 def changed_error(variable: str) -> BaokitError:
     reason = "it has changed in os.environ since baokit read it, which would switch the tenant or drop a check"
-    advice = "pass each tenant's variables as env=. If this is intended, call set_shared_client(None) and create new objects"
+    advice = "pass each tenant's client= with env=. If this is intended, call set_shared_client(None) and create new objects"
     return setting_error(variable, reason, advice)

@@ -23,6 +23,7 @@ class Sharing:
 
     def __init__(self, supplied: AsyncClient | None) -> None:
         self.supplied = supplied
+        self.process = os.getpid()
         self.generation = next(_generations)
         self._shared_checks = _Checks({})
         # By a digest of their variables. After a fork, each of them opens its own connections and keeps its observer.

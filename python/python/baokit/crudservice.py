@@ -10,7 +10,7 @@ without a client of their own use `shared_client()`, and so does `baokit.asgi.Se
 
 VaultService, RotationController and SecretPolicyService check the caller according to SECRETS_API_REQUIRE_AUTH,
 SECRETS_ENFORCE_SCOPES and ENABLE_AUTHORIZATION, and write audit events to the logger `baokit.audit`. OpenBaoVaultStrategy only
-checks the mount. With several tenants in one process, pass each tenant's variables as `env`.
+checks the mount. With several tenants in one process, pass each tenant's `client` and `env`.
 
 At level INFO, that logger receives an event for each operation. Give it a handler. Handlers block other calls, so put slow ones
 behind a `logging.handlers.QueueHandler`.
@@ -30,11 +30,13 @@ import re
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from datetime import timedelta
 from typing import Any, ParamSpec, Protocol, TypeVar
+from urllib.parse import unquote
 
 from . import AsyncClient, BaokitError, Change, SecretUri
 from ._baokit import _Enforcer
 from ._checks import CheckSource, authorized, require_authorized_tenant
 from ._environment import ClientVariables, setting_error
+from ._errors import make  # type: ignore[attr-defined]
 from ._shared import set_shared_client, shared_client
 
 __all__ = [
@@ -263,7 +265,7 @@ class Strategy(Protocol):
     """The interface that VaultService requires of a provider."""
 
     def get_credentials(self, ref: str) -> Awaitable[dict[str, Any]]:
-        """Reads a secret. Returns {key: value} if `ref` names a key."""
+        """Reads a secret. If `ref` names a key, VaultService takes that key from the result, or else its only value."""
 
 
 def _caller(execution_context: object) -> object:
@@ -274,7 +276,10 @@ class _Checked:
     _own_client: AsyncClient | None = None
 
     def __init__(self, client: AsyncClient | None = None, *, env: Mapping[str, str] | None = None) -> None:
-        """`env` has the variables of the checks, and without `client`, those of the client. The default is os.environ."""
+        """`env` has the variables of the checks, and without `client`, those of the client. The default is os.environ.
+
+        Any other mapping, even a copy, ignores `set_shared_client`, and its TENANT_ALLOWED_MOUNTS also limits `client`.
+        """
         self._own_client = client
         self._checks = CheckSource(env)
 
@@ -314,7 +319,7 @@ class VaultService(_Checked):
         """Returns the plain value of the URI's key, or the whole secret as a dict if the URI has no key."""
         caller = _caller(execution_context)
         if self._strategies is None:
-            return (await self._checked_enforcer().read(uri, caller)).expose()
+            return (await self._checked_enforcer().read(uri, caller, shares_cache=False)).expose()
         provider = re.split(r"\W", uri.strip(), maxsplit=1)[0].lower()
         if provider not in self._strategies:
             raise VaultOperationError(f"there is no strategy for {provider!r}")
@@ -322,13 +327,14 @@ class VaultService(_Checked):
         client = self._client_for(self._strategies, provider)
         enforcer = self._checks.enforcer(client, _other_providers(self._strategies))
         if _is_unmodified(strategy, client):
-            return (await enforcer.read(uri, caller)).expose()
+            # The strategy itself knows no caller, so its reads would share one cache entry.
+            return (await enforcer.read(uri, caller, shares_cache=True)).expose()
         (decision,) = await enforcer.authorize([uri], "execute", caller)
         if not decision["permit"]:
             raise _Enforcer.denial()
         with authorized(uri, client, is_default=self._own_client is None and not self._checks.is_explicit):
             found = await strategy.get_credentials(uri)
-        return next(iter(found.values())) if "#" in uri else found
+        return _value_of_key(found, uri) if "#" in uri else found
 
     def _client_for(self, strategies: Mapping[str, Strategy], provider: str) -> AsyncClient:
         """Returns the client whose checks apply to `provider`. Fails if its strategy would read with another one."""
@@ -363,6 +369,20 @@ def _is_unmodified(strategy: Strategy, client: AsyncClient) -> bool:
         and (strategy._own_client is not None or shared_client is _SHARED_CLIENT)
         and _Enforcer.can_read_with(client)
     )
+
+
+def _value_of_key(found: Mapping[str, object], uri: str) -> object:
+    """Returns the value of the URI's key in a strategy's result, or else the only value."""
+    key = uri.strip().partition("#")[2].partition("?")[0]
+    # A strategy may return the key as the URI spells it.
+    for name in (unquote(key), key):
+        if name in found:
+            return found[name]
+    if len(found) == 1:
+        return next(iter(found.values()))
+    advice = "check the #key, or have the strategy return {key: value}"
+    message = f"FRAGMENT_NOT_FOUND: the strategy returned {len(found)} values, and none has the URI's key; {advice}"
+    raise make(message, "FRAGMENT_NOT_FOUND", None, None, 0, None, advice)
 
 
 def _other_providers(providers: Iterable[str]) -> tuple[str, ...]:

@@ -6,6 +6,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use baokit_core::config::{Credential, SettingsBuilder};
+use baokit_core::uri::tenant::TenantGuard;
 use baokit_core::uri::{Engine, Provider};
 use baokit_core::{SecretValue, Settings as ClientSettings};
 use baokit_service::audit::Sink;
@@ -98,6 +99,7 @@ impl Enforcer {
             strategies: Vec::new(),
             sinks: Vec::new(),
             logs_warnings: true,
+            mount_limit: None,
             #[cfg(all(target_family = "wasm", target_os = "unknown"))]
             fetcher: None,
         }
@@ -159,6 +161,7 @@ pub struct EnforcerBuilder {
     strategies: Vec<(String, Arc<dyn Strategy>)>,
     sinks: Vec<Box<dyn Sink>>,
     logs_warnings: bool,
+    mount_limit: Option<TenantGuard>,
     /// The binding that reaches the issuer and the PDP.
     #[cfg(all(target_family = "wasm", target_os = "unknown"))]
     pub(super) fetcher: Option<wasm_bindgen::JsValue>,
@@ -222,6 +225,14 @@ impl EnforcerBuilder {
     #[must_use]
     pub fn without_warnings(mut self) -> Self {
         self.logs_warnings = false;
+        self
+    }
+
+    /// Requires each resource to pass `limit` as well as the guard of its client.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn limit_mounts(mut self, limit: Option<TenantGuard>) -> Self {
+        self.mount_limit = limit;
         self
     }
 
@@ -315,6 +326,8 @@ impl EnforcerBuilder {
         if let Some(policy) = enforcer.settings().policy.clone() {
             enforcer = enforcer.rules(platform::rules(&policy)?.expose())?;
         }
+        // Set the limit after reading the rules, which may name any mount of the client.
+        enforcer = enforcer.limit_mounts(self.mount_limit);
         for sink in self.sinks {
             enforcer = enforcer.sink(sink);
         }

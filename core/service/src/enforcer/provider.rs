@@ -77,7 +77,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         wall: Duration,
         deleted: &mut Option<u64>,
     ) -> Result<Outcome> {
-        let behalf = OnBehalfOf { caller: &permit.caller, wall };
+        let behalf = OnBehalfOf { caller: &permit.caller, wall, shares_cache: permit.access.shares_cache };
         let resource = &permit.access.resource;
         let work = pin!(self.perform_at(resource, operation, &behalf, deleted));
         let done = self.unless_unreachable(&permit.access, work).await;

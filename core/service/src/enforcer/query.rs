@@ -84,7 +84,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     /// Fetches the attributes after the PDP has permitted `access` based on `before`.
     async fn attributes_again(&self, caller: &Caller, access: &Access, before: &Attributes) -> Result<Attributes> {
         let lookup = if access.may_create && before.is_new {
-            Lookup::Claim(OnBehalfOf { caller, wall: self.host.now().wall })
+            Lookup::Claim(OnBehalfOf { caller, wall: self.host.now().wall, shares_cache: false })
         } else if access.purpose.changes_state() {
             Lookup::Leader
         } else {

@@ -115,7 +115,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         }
         self.verify_mount(from, source).await?;
         self.verify_mount(to, destination).await?;
-        let behalf = OnBehalfOf { caller: &write.caller, wall };
+        let behalf = OnBehalfOf { caller: &write.caller, wall, shares_cache: false };
         kv2::copy(from, source, destination, overwrite, moves, behalf).await
     }
 }

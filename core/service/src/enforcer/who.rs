@@ -18,6 +18,7 @@ pub struct Who<'a> {
     verified: Option<(Presented<'a>, Duration)>,
     /// A placeholder for an unauthenticated caller, holding only the request context.
     anonymous: Arc<Caller>,
+    pub(super) shares_cache: bool,
 }
 
 enum State<'a> {
@@ -59,9 +60,18 @@ impl<'a> Who<'a> {
         Self::new(context, State::Presented(presented))
     }
 
+    /// Makes permitted reads use the client's own cache partition instead of the caller's. This is for a host that lets
+    /// the enforcer read in place of the application's client.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sharing_cache(mut self) -> Self {
+        self.shares_cache = true;
+        self
+    }
+
     fn new(context: Context, state: State<'a>) -> Self {
         let anonymous = Arc::new(Caller { context, ..Caller::default() });
-        Self { state, verified: None, anonymous }
+        Self { state, verified: None, anonymous, shares_cache: false }
     }
 
     /// Returns the caller's identity. It is anonymous while the credentials are unverified, and after a rejection.

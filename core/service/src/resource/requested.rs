@@ -25,10 +25,11 @@ impl<'a> Requested<'a> {
 impl ResourceGuard {
     /// Parses and checks a secret or prefix.
     pub fn admit(&self, Requested { text, mount, version, prefix_of }: Requested<'_>) -> Result<Resource> {
-        match prefix_of {
+        let resource = match prefix_of {
             Some(provider) => self.prefix(provider, text, mount),
             None => self.secret(text, mount, version),
-        }
+        }?;
+        self.check_limit(&resource).map(|()| resource)
     }
 
     /// Returns the canonical form of a denied resource for the audit, or `None` if it is also malformed.
