@@ -41,7 +41,7 @@ use crate::caller::{Caller, traced};
 use crate::error::{Code, Error, Result};
 use crate::operation::{Operation, Outcome};
 use crate::policy::pdp::Attributes;
-use crate::policy::{self, Basis, Binding, Grants, MemoryStore, Pdp, Store, Verdict};
+use crate::policy::{self, Basis, Binding, GrantFinder, Grants, MemoryStore, Pdp, Store, Verdict};
 use crate::providers::Providers;
 use crate::purpose::Purpose;
 use crate::resource::{Resource, ResourceGuard};
@@ -76,6 +76,7 @@ pub struct Enforcer<H, S = MemoryStore> {
     /// `None` if no rules are configured. If `SECRETS_POLICY` is set, this starts out empty and denies everything.
     rules: RwLock<Option<Rules>>,
     grants: Grants,
+    grant_finder: GrantFinder,
     store: S,
     last_attributes: outage::LastAttributes,
     log_limits: warnings::LogLimits,
@@ -156,6 +157,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         client.settings().tenant().tenant().clone_into(&mut settings.tenant_id);
         let guard = ResourceGuard::new(client.settings(), settings.allowed_files.clone());
         let audit = Audit::new(&settings, key);
+        let grants = Grants::new(&settings);
         store.begin(host.now());
         client.hide_names();
         Self {
@@ -167,7 +169,8 @@ impl<H: Host, S: Store> Enforcer<H, S> {
             bearer: Bearer::new(&settings),
             pdp: settings.pdp.as_ref().map(Pdp::new),
             rules: RwLock::new(settings.policy.as_ref().map(|_| Rules::default())),
-            grants: Grants::new(&settings),
+            grants,
+            grant_finder: grants.finder(),
             store,
             last_attributes: Default::default(),
             log_limits: Default::default(),
@@ -399,7 +402,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         let binding = Binding::new(self.guard.tenant(), &caller, access.purpose, access.resource.as_str());
         let namespace = self.client_of(&access.resource).and_then(|client| client.settings().namespace());
         let binding = binding.in_namespace(namespace);
-        let found = self.grants.find(&self.store, &binding, self.host.now()).await?;
+        let found = self.grant_finder.find(&self.store, &binding, self.host.now()).await?;
         match &found {
             Some(Verdict::Granted(_)) => self.audit.metrics().grant_hit(),
             Some(Verdict::Denied(_)) => self.audit.metrics().grant_negative_hit(),

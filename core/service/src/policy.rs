@@ -18,6 +18,7 @@ pub mod store;
 
 mod key;
 
+pub(crate) use grant::GrantFinder;
 pub use grant::{Basis, Binding, Grants, Verdict};
 pub use key::Key;
 pub use pdp::{Decision, Pdp, Question, ResourceAttributes};

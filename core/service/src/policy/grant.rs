@@ -17,6 +17,7 @@ use baokit_core::Now;
 use secrecy::ExposeSecret;
 use serde_json::Value;
 
+use super::key::KeyHasher;
 use super::{Decision, Key, Remembered, Store, Taken};
 use crate::caller::{Caller, SenderKey};
 use crate::error::{Code, Error, Result};
@@ -175,24 +176,7 @@ impl Grants {
     /// # Errors
     /// [`Code::SenderKeyMismatch`]; [`Code::StoreUnreachable`].
     pub async fn find<S: Store>(&self, store: &S, binding: &Binding, now: Now) -> Result<Option<Verdict>> {
-        if binding.expires.is_some_and(|end| end <= now.wall) {
-            return Ok(None);
-        }
-        let sender = binding.sender.as_ref();
-        Ok(match store.take_use(&self.decision_key(binding), sender, now).await? {
-            Taken::Nothing => match store.take_use(&binding.key, sender, now).await? {
-                Taken::OtherSender => return Err(mismatch()),
-                // A decision under this key was stored by an earlier version, and may be another PDP's.
-                Taken::Nothing | Taken::Use(_) | Taken::Denied(_) => None,
-            },
-            Taken::Use(Remembered { decision_id, policy_version, .. }) => {
-                Some(Verdict::Granted(Basis { decision_id, policy_version, is_remembered: true }))
-            }
-            Taken::Denied(Remembered { decision_id, policy_version, .. }) => {
-                Some(Verdict::Denied(Basis { decision_id, policy_version, is_remembered: true }))
-            }
-            Taken::OtherSender => return Err(mismatch()),
-        })
+        self.finder().find(store, binding, now).await
     }
 
     /// Stores a PDP decision and applies it to this request.
@@ -230,11 +214,50 @@ impl Grants {
                 return Ok(is_bound);
             }
         }
-        store.put(&self.decision_key(binding), new, now).await
+        store.put(&self.finder().decision_key(binding), new, now).await
+    }
+
+    /// Hashes the part of a decision's key that is the same for every request.
+    pub(crate) fn finder(&self) -> GrantFinder {
+        let mut prefix = KeyHasher::new("decision");
+        prefix.push(Some(&self.source.to_hex()));
+        GrantFinder { prefix }
+    }
+}
+
+/// Looks up stored decisions. It is separate from [`Grants`], which is `Copy` and so can't hold a hasher.
+pub(crate) struct GrantFinder {
+    prefix: KeyHasher,
+}
+
+impl GrantFinder {
+    /// See [`Grants::find`].
+    pub(crate) async fn find<S: Store>(&self, store: &S, binding: &Binding, now: Now) -> Result<Option<Verdict>> {
+        if binding.expires.is_some_and(|end| end <= now.wall) {
+            return Ok(None);
+        }
+        let sender = binding.sender.as_ref();
+        Ok(match store.take_use(&self.decision_key(binding), sender, now).await? {
+            Taken::Nothing => match store.take_use(&binding.key, sender, now).await? {
+                Taken::OtherSender => return Err(mismatch()),
+                // A decision under this key was stored by an earlier version, and may be another PDP's.
+                Taken::Nothing | Taken::Use(_) | Taken::Denied(_) => None,
+            },
+            Taken::Use(Remembered { decision_id, policy_version, .. }) => {
+                Some(Verdict::Granted(Basis { decision_id, policy_version, is_remembered: true }))
+            }
+            Taken::Denied(Remembered { decision_id, policy_version, .. }) => {
+                Some(Verdict::Denied(Basis { decision_id, policy_version, is_remembered: true }))
+            }
+            Taken::OtherSender => return Err(mismatch()),
+        })
     }
 
     fn decision_key(&self, binding: &Binding) -> Key {
-        Key::of("decision", &[Some(&self.source.to_hex()), Some(&binding.key.to_hex()), binding.namespace.as_deref()])
+        let mut hasher = self.prefix.clone();
+        hasher.push(Some(&binding.key.to_hex()));
+        hasher.push(binding.namespace.as_deref());
+        hasher.finish()
     }
 }
 

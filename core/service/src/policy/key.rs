@@ -30,13 +30,9 @@ impl Key {
 
     /// Like [`Key::of`], but takes an iterator.
     pub(super) fn of_all<'a>(kind: &'a str, parts: impl Iterator<Item = Option<&'a str>>) -> Self {
-        let parts = std::iter::once(Some(kind)).chain(parts);
-        let mut hash = Sha256::new();
-        for part in parts {
-            hash.update(part.map_or(u64::MAX, |part| part.len() as u64).to_be_bytes());
-            hash.update(part.unwrap_or_default());
-        }
-        Self(hash.finalize().into())
+        let mut hasher = KeyHasher::new(kind);
+        parts.for_each(|part| hasher.push(part));
+        hasher.finish()
     }
 
     /// Creates a key from its raw bytes.
@@ -68,6 +64,27 @@ impl fmt::Debug for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let [a, b, c, d, ..] = self.0;
         write!(f, "Key({a:02x}{b:02x}{c:02x}{d:02x}…)")
+    }
+}
+
+/// Computes a [`Key`] part by part. Clone it to hash the common start of many keys only once.
+#[derive(Clone)]
+pub(super) struct KeyHasher(Sha256);
+
+impl KeyHasher {
+    pub(super) fn new(kind: &str) -> Self {
+        let mut hasher = Self(Sha256::new());
+        hasher.push(Some(kind));
+        hasher
+    }
+
+    pub(super) fn push(&mut self, part: Option<&str>) {
+        self.0.update(part.map_or(u64::MAX, |part| part.len() as u64).to_be_bytes());
+        self.0.update(part.unwrap_or_default());
+    }
+
+    pub(super) fn finish(self) -> Key {
+        Key(self.0.finalize().into())
     }
 }
 

@@ -485,3 +485,19 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn stored_keys_are_those_of_version_0_7() {
+    let pep = Pep::new(&[("GRANT_TTL_DEFAULT", "60"), ("GRANT_MAX_USES_DEFAULT", "5"), ("NEGATIVE_CACHE_TTL_S", "2")]);
+    let binding = Binding::new("acme", &Caller::default(), Purpose::Write, "openbao+kv2://secret/app");
+    assert_eq!(binding.key().to_hex(), "76b6431ea835d8a9cfb46b8acdb17f72043d636ae09afde261cd31848b9892a7");
+    for (namespace, hex) in [
+        (None, "67be9d8f515ead300572ddb7906154b4969b344851e2e13e9b518a146d2953d4"),
+        (Some("acme"), "f6d055d71a5ea0e971690a63db669059da90371ade73d9801fad0d86a4e86bed"),
+    ] {
+        let binding = binding.clone().in_namespace(namespace);
+        now_or_never(pep.grants.keep(&pep.store, &binding, &permit(None, None), at(0))).unwrap();
+        let key = Key::from_bytes(base16ct::lower::decode_vec(hex).unwrap().try_into().unwrap());
+        assert!(matches!(now_or_never(pep.store.take_use(&key, None, at(0))), Ok(Taken::Use(_))), "{namespace:?}");
+    }
+}
