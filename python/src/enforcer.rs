@@ -6,6 +6,7 @@ use baokit::service::audit::{Effect, Event, Kind, Sink, SinkFailed};
 use baokit::service::policy::Decision;
 use baokit::service::providers::{BoxFuture, Found, Strategy};
 use baokit::service::purpose::Purpose;
+use baokit::service::settings::Language;
 use baokit::service::{Caller, Code, Error, Operation, Outcome, Result, Who};
 use baokit_core::config::parse;
 use baokit_core::uri::Engine;
@@ -77,8 +78,11 @@ impl Enforcer {
         }
         let builder =
             builder.map_err(|error| errors::raise(py, error))?.sink(AuditLog).share_used_tokens(&used_tokens.0);
-        let builder =
-            if logs_warnings { builder.check_spelling(variable_names(&env)?, &[]) } else { builder.without_warnings() };
+        let builder = if logs_warnings {
+            builder.check_variables(&variable_names(&env)?, &[], Language::Python)
+        } else {
+            builder.without_warnings()
+        };
         let enforcer =
             providers.into_iter().fold(builder, |builder, name| builder.provider(name, ExternalProvider)).build();
         let enforcer = errors::logged(py, enforcer)?;

@@ -45,6 +45,7 @@ class Call(NamedTuple):
     uri: str = SECRET
     value: str | None = None
     key: SigningKey | None = None
+    headers: Env | None = None
 
     @property
     def context(self) -> object:
@@ -56,7 +57,7 @@ class Call(NamedTuple):
 
     def request(self, identity: IdentityServer, base: str = PUBLIC_URL) -> Json:
         method, path = ("POST", "/api/secrets/rotate") if self.value else ("GET", "/api/secrets/value")
-        headers = {"X-Correlation-ID": "call-1", "Content-Type": "application/json"}
+        headers = {"X-Correlation-ID": "call-1", "Content-Type": "application/json"} | (self.headers or {})
         if self.claims and self.key:
             token = identity.token(self.claims | {"cnf": {"jkt": self.key.thumbprint}})
             headers |= {"Authorization": f"DPoP {token}", "DPoP": self.key.proof(method, PUBLIC_URL + path, token)}
@@ -155,6 +156,8 @@ class EntryPoints(ExitStack):
         self.callback(child.wait, LIMIT)
         self.callback(child.terminate)
         base = wait_for(lambda: log.read_text().rpartition("\n")[0].partition("listens on ")[2]).split()[0]
+        # The Worker creates its handler on the first request, and rejects DPoP proofs from before then.
+        httpx2.get(f"{base}/healthz", timeout=LIMIT, trust_env=False).raise_for_status()
 
         def events() -> list[Json]:
             return [json.loads(line) for line in log.read_text().split("\n")[:-1] if line.startswith("{")]
@@ -166,21 +169,24 @@ class EntryPoints(ExitStack):
 
         return run
 
-    def javascript(self, env: Env) -> EntryPoint:
+    def javascript(self, env: Env, *, is_per_request: bool = False) -> EntryPoint:
         if not self._node:
             shutil.copytree(os.environ.get("BAOKIT_NPM", TARGET / "npm"), self._folder / "node_modules" / "baokit")
             script = shutil.copy(Path(__file__).with_name("server.mjs"), self._folder)
             self._node = self._start(["node", script])
-        settings = {"env": dict(env)}
+            assert self._read_node() == "ready\n"
+        settings = {"env": dict(env), "isPerRequest": is_per_request}
 
         def run(call: Call) -> tuple[object, list[Json]]:
-            assert self._node and self._node.stdout
+            assert self._node
             print(json.dumps(settings | call.request(self._identity)), file=self._node.stdin, flush=True)
-            assert select.select([self._node.stdout], [], [], LIMIT)[0]
-            response = json.loads(self._node.stdout.readline())
+            response = json.loads(self._read_node())
             return summary(response["body"]), response["events"]
 
         return run
+
+    def javascript_per_request(self, env: Env) -> EntryPoint:
+        return self.javascript(env, is_per_request=True)
 
     def asgi(self, env: Env) -> EntryPoint:
         api = SecretsApi.from_env(env)
@@ -222,6 +228,12 @@ class EntryPoints(ExitStack):
             return result, [json.loads(record.message) for record in self._caplog.records if record.name == "baokit.audit"]
 
         return run
+
+    def _read_node(self) -> str:
+        assert self._node and self._node.stdout
+        assert select.select([self._node.stdout], [], [], LIMIT)[0]
+        line: str = self._node.stdout.readline()
+        return line
 
     def _start(self, command: list[str | Path], env: Env | None = None, log: IO[str] | None = None) -> subprocess.Popen[str]:
         child = subprocess.Popen(command, env=env, stdin=subprocess.PIPE, stdout=log or subprocess.PIPE, stderr=log, text=True)

@@ -24,7 +24,9 @@ def digest(text: str) -> str:
 
 
 class SigningKey:
-    def __init__(self) -> None:
+    def __init__(self, clock_offset: int = 0) -> None:
+        """`clock_offset` is how many seconds the signer's clock is ahead."""
+        self._clock_offset = clock_offset
         self._key = ec.generate_private_key(ec.SECP256R1())
         point = self._key.public_key().public_numbers()
         x, y = (encode(number.to_bytes(32, "big")) for number in (point.x, point.y))
@@ -37,8 +39,8 @@ class SigningKey:
         return signed + "." + encode(b"".join(number.to_bytes(32, "big") for number in numbers))
 
     def proof(self, method: str, url: str, token: str) -> str:
-        # The service may start with this request, and rejects proofs from before its start.
-        claims = {"jti": str(uuid4()), "htm": method, "htu": url, "iat": int(time.time()) + 30, "ath": digest(token)}
+        now = int(time.time()) + self._clock_offset
+        claims = {"jti": str(uuid4()), "htm": method, "htu": url, "iat": now, "ath": digest(token)}
         return self.sign({"typ": "dpop+jwt", "jwk": self.jwk}, claims)
 
 

@@ -1,16 +1,19 @@
-// Serves every tenant with one SecretsApi. Each line of input is a request with its settings, and each line of output is
-// the response with its audit events.
+// Serves every tenant with one SecretsApi, or with one per request. Each line of input is a request with its settings.
+// After "ready", each line of output is the response with its audit events.
 
 import { createInterface } from "node:readline";
 import { SecretsApi } from "baokit/service";
 
 const events = [];
-const api = new SecretsApi({ audit: (event) => events.push(event) });
+const createApi = () => new SecretsApi({ audit: (event) => events.push(event) });
+const shared = createApi();
 // What Hono's Node adapter passes as `c.env`.
 const connection = { incoming: { socket: { remoteAddress: "127.0.0.1" } } };
 
+console.log("ready");
 for await (const line of createInterface({ input: process.stdin })) {
-  const { env, url, method, headers, content } = JSON.parse(line);
+  const { env, url, method, headers, content, isPerRequest } = JSON.parse(line);
+  const api = isPerRequest ? createApi() : shared;
   const response = await api.fetch(new Request(url, { method, headers, body: content }), { ...connection, ...env });
   console.log(JSON.stringify({ body: await response.json(), events: events.splice(0) }));
 }

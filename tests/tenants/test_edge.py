@@ -21,6 +21,8 @@ def send(runtime: str, job: Json) -> Json:
 def entry_point(runtime: str, env: Env, identity: IdentityServer) -> EntryPoint:
     name = str(uuid4())
     store = {"SECRETS_STORE": f"openbao+kv2://pep/{name}"} if runtime in WASI else {}
+    # The first request creates the handler, which rejects DPoP proofs from before then.
+    send(runtime, {"share": name, "env": env | store, "request": Call(None).request(identity)})
 
     def run(call: Call) -> tuple[object, list[Json]]:
         outcome = send(runtime, {"share": name, "env": env | store, "request": call.request(identity)})

@@ -1,8 +1,8 @@
 // Decides which settings apply to a request of the Secrets API, and keeps one service for each set of settings.
 //
 // A service is found by the values of its settings, because an application may reuse one object for several tenants, or
-// create one for each request. All services share the records of used proofs and tokens, which outlive them. So neither
-// changing a setting nor dropping a service allows a replay.
+// create one for each request. The records of used proofs and tokens belong to the module. So changing a setting,
+// dropping a service or creating another `SecretsApi` allows no replay.
 
 import { release } from "./boundary.js";
 import { monotonic } from "./clock.js";
@@ -20,11 +20,21 @@ const MAX_SERVICES = 1000;
 /** How long a tenant's earlier settings must stay unused before their service is dropped, in milliseconds. */
 const REPLACEMENT_DELAY = 5 * 60_000;
 
+/** A proof from before this time is rejected, because an earlier process may have accepted it. */
+const loadedAt = Date.now();
+/** Created with the first service, since the wasm module may not be loaded earlier. @type {ReplayRecords | undefined} */
+let records;
+
+function replayRecords() {
+  // A Worker's clock reads 0 outside a request, which would admit every proof from before its start.
+  const since = loadedAt || Date.now();
+  records ??= new ReplayRecords(Math.floor(since / 1000));
+  return records;
+}
+
 /** The services of one `SecretsApi`. */
 export class Tenants {
   #options;
-  /** Created with the first service, since the module may not be loaded earlier. @type {ReplayRecords | undefined} */
-  #records;
   /** The services by the digest of their settings, least recently used first. @type {Map<string, Entry>} */
   #entries = new Map();
   /** The services that weren't used since their tenant got other settings, and when that was. @type {Map<Entry, number>} */
@@ -111,8 +121,7 @@ export class Tenants {
       return value;
     };
     const aws = lookup({});
-    this.#records ??= new ReplayRecords();
-    const service = new Service({ text: track }, variableNames(env), sender, supplier ?? fromAwsVariables(aws), platform, this.#records);
+    const service = new Service({ text: track }, variableNames(env), sender, supplier ?? fromAwsVariables(aws), platform, replayRecords());
     try {
       if (!supplier && service.usesSupplier()) {
         // The login happens later, when `env` may have another tenant's keys.

@@ -6,6 +6,7 @@ import { createHmac } from "node:crypto";
 import { existsSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { Client } from "baokit";
 import { issuer, makeKey, pdp, proof, thumbprint } from "./issuer.mjs";
@@ -109,6 +110,21 @@ test("Workers share DPoP replay state, and concurrent requests succeed", async (
   assert.equal(await read(workers[1], newProof("versions")), "DPOP_PROOF_INVALID");
   const statuses = await Promise.all(Array.from({ length: 100 }, (_, at) => read(workers[at % 2], newProof())));
   assert.deepEqual(new Set(statuses), new Set([200]));
+});
+
+test("a Worker without a shared store rejects a proof from before its start", async (t) => {
+  const identity = await issuer();
+  t.after(identity.stop);
+  const key = makeKey("ES256");
+  const token = identity.token({ cnf: { jkt: thumbprint(key) } });
+  const sign = () => ({ authorization: `DPoP ${token}`, dpop: proof(key, "GET", "https://api.example/api/secrets/value", token) });
+  const early = sign();
+  await sleep(1000);
+  const settings = { SECRETS_API_REQUIRE_AUTH: "true", OIDC_ISSUER: identity.url, SECRETS_PUBLIC_URL: "https://api.example" };
+  const { url } = await worker(t, "secrets-api.js", settings);
+  const read = async (headers) => (await (await fetch(`${url}/api/secrets/value?uri=${URI}/missing`, { headers })).json()).code;
+  assert.equal(await read(early), "DPOP_PROOF_REPLAYED");
+  assert.equal(await read(sign()), "SECRET_NOT_FOUND");
 });
 
 test("a Worker without authentication settings rejects all requests", async (t) => {

@@ -28,12 +28,9 @@ const hash = (text) => createHash("sha256").update(text).digest("base64url");
 /** Returns the JWK thumbprint (RFC 7638) that binds a token to a key. */
 export const thumbprint = ({ jwk: { crv, e, kty, n, x, y } }) => hash(JSON.stringify({ crv, e, kty, n, x, y }));
 
-/**
- * Creates a DPoP proof (RFC 9449). `forged` replaces its signature. `iat` is a second in the future, because the
- * service rejects proofs issued before it started.
- */
+/** Creates a DPoP proof (RFC 9449). `forged` replaces its signature. */
 export function proof(key, htm, htu, token, forged) {
-  const claims = { htm, htu, ath: hash(token), iat: now() + 1, jti: randomUUID() };
+  const claims = { htm, htu, ath: hash(token), iat: now(), jti: randomUUID() };
   return signed({ typ: "dpop+jwt", jwk: key.jwk }, claims, key, forged);
 }
 

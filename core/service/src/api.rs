@@ -36,7 +36,7 @@ use self::query::Query;
 pub use self::request::Request;
 pub use self::response::{Body, LogHint, Response};
 use self::route::{Action, Guarded, Open, Route};
-use crate::bearer::{Presented, certificate};
+use crate::bearer::Presented;
 use crate::caller::{Context, SenderKey};
 use crate::enforcer::{Enforcer, Who};
 use crate::error::{Code, Error, Result};
@@ -208,7 +208,6 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
 
     fn sender<'a>(&self, request: &Request<'a>) -> Sender<'a> {
         let settings = self.enforcer.settings();
-        let headers = settings.certificate_header.as_deref().map(|name| request.all(name)).unwrap_or_default();
         // Allow a missing `Host`: DNS rebinding needs a browser, and browsers always send the header.
         let is_foreign_host = self.is_only_local && request.header("host").is_some_and(|host| !is_local(host));
         Sender {
@@ -217,7 +216,7 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
             path: request.path,
             authorization: request.all("authorization"),
             dpop: request.all("dpop"),
-            certificate: certificate::of_request(settings, request.certificate, request.peer, &headers),
+            certificate: request.certificate_thumbprint(settings),
             context: request.context(settings),
         }
     }

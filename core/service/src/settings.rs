@@ -4,6 +4,7 @@
 //! An empty string is treated as unset, but an empty boolean or number is an error. Errors name the key and never
 //! include its value.
 
+mod binary_only;
 mod checks;
 mod edge;
 mod endpoint;
@@ -16,6 +17,8 @@ use std::time::Duration;
 
 use secrecy::SecretString;
 
+#[doc(hidden)]
+pub use self::binary_only::{Language, binary_only};
 pub use self::checks::Checks;
 pub use self::edge::inline_rules;
 pub use self::endpoint::Endpoint;

@@ -14,7 +14,7 @@ use baokit_core::{Client, Host, Settings};
 use baokit_service::api::{self, Body};
 use baokit_service::audit::{Event, Sink, SinkFailed};
 use baokit_service::policy::AnyStore;
-use baokit_service::settings::{inline_rules, misspelled};
+use baokit_service::settings::{Language, binary_only, inline_rules, misspelled};
 use baokit_service::{Code, Enforcer, Error, Operation, Outcome, SecretsApi};
 use baokit_wasm_host::{
     ErrorTemplate, FetchHost, Header, Lookup, Promise, Supplier, js_error, secret_value, start, warn,
@@ -67,6 +67,7 @@ impl Service {
         platform: Platform,
         records: &ReplayRecords,
     ) -> Result<Service, JsValue> {
+        binary_only(&names, &[], Language::JavaScript).iter().for_each(|warning| warn(warning));
         misspelled(names, &[]).iter().for_each(|warning| warn(warning));
         let client = baokit_wasm_host::settings(None, &[], None, None, Some(env), Some(supplier))?;
         // The Node transport is only for OpenBao: the issuer and the PDP may be behind the proxy of `fetch`.

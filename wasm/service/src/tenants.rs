@@ -1,7 +1,9 @@
 //! What `npm/tenants.js` needs to keep one service for each set of settings.
 
-use baokit_core::{Code, Error};
-use baokit_service::policy::{Key, MemoryStore};
+use std::time::Duration;
+
+use baokit_core::{Code, Error, Now};
+use baokit_service::policy::{Key, MemoryStore, Store};
 use baokit_service::settings::{Checks, names};
 use baokit_wasm_host::{Lookup, js_error};
 use wasm_bindgen::prelude::*;
@@ -10,15 +12,16 @@ use crate::settings::with_lookup;
 
 /// The used proofs and tokens of all services that have no `SECRETS_STORE`.
 #[wasm_bindgen]
-#[derive(Default)]
 pub struct ReplayRecords(MemoryStore);
 
 #[wasm_bindgen]
 impl ReplayRecords {
-    /// Creates empty records.
+    /// Creates empty records that reject proofs issued before `since`, in seconds since the Unix epoch.
     #[wasm_bindgen(constructor)]
-    pub fn new() -> Self {
-        Self::default()
+    pub fn new(since: u32) -> Self {
+        let store = MemoryStore::new();
+        store.begin(Now { monotonic: Duration::ZERO, wall: Duration::from_secs(since.into()) });
+        Self(store)
     }
 
     /// Returns a store with these records and its own permits.

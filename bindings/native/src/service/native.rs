@@ -12,7 +12,7 @@ use baokit_core::{SecretValue, Settings as ClientSettings};
 use baokit_service::audit::Sink;
 use baokit_service::policy::{AnyStore, MemoryStore};
 use baokit_service::providers::Strategy;
-use baokit_service::settings::misspelled;
+use baokit_service::settings::{Language, binary_only, misspelled};
 use baokit_service::{Caller, Operation, Outcome, Result, Settings, Who};
 
 use super::platform;
@@ -180,10 +180,20 @@ impl EnforcerBuilder {
     }
 
     /// Logs a warning for each name in `variables` that looks like a typo of a baokit setting or of a name in
-    /// `host_settings`. `Enforcer::builder_from_env` does this for the process's environment.
+    /// `host_settings`, and for each setting of the `secrets-api` binary that isn't in `host_settings`.
+    /// `Enforcer::builder_from_env` does this for the process's environment.
     #[must_use]
     pub fn check_spelling(self, variables: impl IntoIterator<Item = impl AsRef<str>>, host_settings: &[&str]) -> Self {
+        let variables: Vec<_> = variables.into_iter().collect();
+        self.check_variables(&variables, host_settings, Language::Rust)
+    }
+
+    /// Like [`check_spelling`](Self::check_spelling), with advice for an application in `language`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn check_variables(self, variables: &[impl AsRef<str>], host_settings: &[&str], language: Language) -> Self {
         log(misspelled(variables, host_settings));
+        log(binary_only(variables, host_settings, language));
         self
     }
 

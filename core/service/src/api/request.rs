@@ -6,7 +6,9 @@ use std::time::Duration;
 use baokit_core::observe::TraceParent;
 use zeroize::Zeroizing;
 
-use crate::caller::{Caller, Context};
+use crate::bearer::certificate;
+use crate::caller::{Caller, Context, SenderKey};
+use crate::error::Result;
 use crate::settings::Settings;
 
 /// An HTTP request as the host received it, without any decoding.
@@ -29,6 +31,8 @@ pub struct Request<'a> {
     pub certificate: Option<&'a [u8]>,
     /// The caller, if the host has already authenticated it. If set, the access token is ignored.
     pub caller: Option<Caller>,
+    /// Whether the headers were split at `, `, which may also have been part of a value.
+    has_split_headers: bool,
 }
 
 impl<'a> Request<'a> {
@@ -54,6 +58,19 @@ impl<'a> Request<'a> {
     pub fn set_joined_headers(&mut self, headers: impl IntoIterator<Item = (&'a str, &'a str)>) {
         let ascii = headers.into_iter().filter(|(_, values)| values.is_ascii());
         self.headers = ascii.flat_map(|(name, values)| values.split(", ").map(move |value| (name, value))).collect();
+        self.has_split_headers = true;
+    }
+
+    /// Returns the thumbprint of the client certificate, or `None` if the request has no certificate.
+    pub(crate) fn certificate_thumbprint(&self, settings: &Settings) -> Result<Option<SenderKey>> {
+        let values = settings.certificate_header.as_deref().map(|name| self.all(name)).unwrap_or_default();
+        if self.has_split_headers && values.len() > 1 {
+            let whole = values.join(", ");
+            if certificate::is_single_value(&whole) {
+                return certificate::of_request(settings, self.certificate, self.peer, &[&whole]);
+            }
+        }
+        certificate::of_request(settings, self.certificate, self.peer, &values)
     }
 
     pub(crate) fn all(&self, name: &str) -> Vec<&'a str> {

@@ -63,12 +63,33 @@ pub fn of_request(
     }
     match headers {
         [] => Ok(None),
-        [header] => match header.split_once("Hash=") {
+        [header] if is_single_value(header) => match header.split_once("Hash=") {
             Some((_, rest)) => hash_of_envoy(rest).map(Some),
             None => forwarded(header.trim_ascii())?.as_deref().map(thumbprint).transpose(),
         },
         _ => Err(unreadable("the header was sent more than once")),
     }
+}
+
+/// Returns `true` if `header` has `, ` only inside closed quotes, as in Envoy's `Subject="O=Acme\, Inc."`. Anywhere else,
+/// it separates the values of a repeated header.
+pub(crate) fn is_single_value(header: &str) -> bool {
+    if !header.contains(", ") {
+        return true;
+    }
+    let mut is_quoted = false;
+    let mut characters = header.chars();
+    while let Some(character) = characters.next() {
+        match character {
+            '"' => is_quoted = !is_quoted,
+            '\\' if is_quoted => {
+                characters.next();
+            }
+            ',' if !is_quoted && characters.as_str().starts_with(' ') => return false,
+            _ => {}
+        }
+    }
+    !is_quoted
 }
 
 fn thumbprint(der: &[u8]) -> Result<SenderKey> {

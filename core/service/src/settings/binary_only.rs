@@ -1,0 +1,50 @@
+//! Warns about the settings of the `secrets-api` binary in an application that embeds the service. They aren't errors,
+//! because one env file may configure both.
+
+/// The language of an application that embeds the service.
+#[derive(Clone, Copy, Debug)]
+pub enum Language {
+    /// Rust, including Workers and WASI.
+    Rust,
+    /// The ASGI application and the classes of `baokit.crudservice`.
+    Python,
+    /// The npm package.
+    JavaScript,
+}
+
+/// Returns a warning for each of `variables` that only the binary reads, unless it is in `host_settings`.
+#[must_use]
+pub fn binary_only(variables: &[impl AsRef<str>], host_settings: &[&str], language: Language) -> Vec<String> {
+    let warning = |name: &str| {
+        let advice = alternative(name, language)?;
+        Some(format!("{name} is a setting of the secrets-api binary, and baokit ignores it here: {advice}"))
+    };
+    // The binary also accepts a leading byte order mark.
+    let names = variables.iter().map(|name| name.as_ref().trim_start_matches('\u{feff}'));
+    names.filter(|name| !host_settings.contains(name)).filter_map(warning).collect()
+}
+
+/// Returns what replaces the setting `name`, or `None` if it isn't one of the binary's.
+fn alternative(name: &str, language: Language) -> Option<&'static str> {
+    use Language::{JavaScript, Python, Rust};
+
+    Some(match (name, language) {
+        ("AUDIT_FILE", Rust) => "pass a sink to EnforcerBuilder::sink",
+        ("AUDIT_FILE", Python) => "add a FileHandler to the logger baokit.audit, and set the logger's level to INFO",
+        ("AUDIT_FILE", JavaScript) => "events go to console.log, or to the function in new SecretsApi({ audit })",
+        ("CACHE_STALE_IF_ERROR", Rust) => "give the client a cache with CacheConfig::stale_if_error",
+        ("CACHE_STALE_IF_ERROR", Python) => {
+            "pass cache_ttl and cache_stale_if_error to SecretsApi.from_env, or to the client"
+        }
+        ("CACHE_STALE_IF_ERROR", JavaScript) => "SecretsApi has no cache, so run the binary if you need stale reads",
+        ("LOG_LEVEL", Rust) => "set the level in your tracing subscriber",
+        ("LOG_LEVEL", Python) => "set the level of the logger baokit",
+        ("LOG_LEVEL", JavaScript) => "SecretsApi logs only warnings, with console.warn",
+        ("BIND", _) => "set the address in your HTTP server",
+        ("TLS_CERT" | "TLS_KEY" | "TLS_CLIENT_CA", _) => "configure TLS in your HTTP server or proxy",
+        ("MAX_CONNECTIONS" | "MAX_CONCURRENT_REQUESTS", _) => "set the limit in your HTTP server or proxy",
+        ("REQUEST_TIMEOUT" | "IDLE_TIMEOUT", _) => "set the timeout in your HTTP server or proxy",
+        ("SHUTDOWN_DELAY" | "SHUTDOWN_TIMEOUT", _) => "configure graceful shutdown in your HTTP server",
+        _ => return None,
+    })
+}
