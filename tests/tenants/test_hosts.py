@@ -73,8 +73,7 @@ def test_postdated_proof_is_accepted_once(host: str, entry_points: EntryPoints, 
 def binary_settings() -> set[str]:
     page = (Path(__file__).parents[2] / "docs" / "secrets-api-settings.md").read_text()
     table = page.partition("<!-- table: secrets-api -->")[2].partition("<!-- end of table -->")[0]
-    # NO_COLOR is a convention of all terminal applications.
-    return set(re.findall(r"### `(\w+)`", table)) - {"NO_COLOR"}
+    return set(re.findall(r"### `(\w+)`", table))
 
 
 @pytest.mark.parametrize(("host", "audit", "cache"), [
@@ -90,7 +89,7 @@ def test_settings_of_the_binary_cause_warnings(
     assert run(Call(identity.claims("ada")))[0] == "acme"
     log += capfd.readouterr().err
     warnings = dict(re.findall(r"(\w+) is a setting of the secrets-api binary(.*)", log))
-    assert set(warnings) == binary_settings()
+    assert set(warnings) == {"AUDIT_FILE", "CACHE_STALE_IF_ERROR", "TLS_CLIENT_CA"}
     assert audit in warnings["AUDIT_FILE"]
     assert cache in warnings["CACHE_STALE_IF_ERROR"]
     assert "canary" not in log

@@ -24,7 +24,7 @@ pub fn binary_only(variables: &[impl AsRef<str>], host_settings: &[&str], langua
     names.filter(|name| !host_settings.contains(name)).filter_map(warning).collect()
 }
 
-/// Returns what replaces the setting `name`, or `None` if it isn't one of the binary's.
+/// Returns what replaces the setting `name`, or `None` if it needs no warning.
 fn alternative(name: &str, language: Language) -> Option<&'static str> {
     use Language::{JavaScript, Python, Rust};
 
@@ -37,14 +37,8 @@ fn alternative(name: &str, language: Language) -> Option<&'static str> {
             "pass cache_ttl and cache_stale_if_error to SecretsApi.from_env, or to the client"
         }
         ("CACHE_STALE_IF_ERROR", JavaScript) => "SecretsApi has no cache, so run the binary if you need stale reads",
-        ("LOG_LEVEL", Rust) => "set the level in your tracing subscriber",
-        ("LOG_LEVEL", Python) => "set the level of the logger baokit",
-        ("LOG_LEVEL", JavaScript) => "SecretsApi logs only warnings, with console.warn",
-        ("BIND", _) => "set the address in your HTTP server",
-        ("TLS_CERT" | "TLS_KEY" | "TLS_CLIENT_CA", _) => "configure TLS in your HTTP server or proxy",
-        ("MAX_CONNECTIONS" | "MAX_CONCURRENT_REQUESTS", _) => "set the limit in your HTTP server or proxy",
-        ("REQUEST_TIMEOUT" | "IDLE_TIMEOUT", _) => "set the timeout in your HTTP server or proxy",
-        ("SHUTDOWN_DELAY" | "SHUTDOWN_TIMEOUT", _) => "configure graceful shutdown in your HTTP server",
+        ("TLS_CLIENT_CA", _) => "verify client certificates in your HTTP server or proxy",
+        // The others, such as BIND and LOG_LEVEL, are common names for an application's own settings.
         _ => return None,
     })
 }
