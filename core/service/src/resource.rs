@@ -174,10 +174,17 @@ impl ResourceGuard {
 
     fn check_limit(&self, resource: &Resource) -> Result<()> {
         let Some(limit) = &self.limit else { return Ok(()) };
+        // The default advice names the client's list, which already has the mount.
+        let advise = |error: CoreError| match error.code() {
+            CoreCode::TenantMountMismatch => {
+                error.with_advice("correct the mount, or add it to TENANT_ALLOWED_MOUNTS if this tenant may use it")
+            }
+            _ => error,
+        };
         match resource {
             // The two lists may split `team/kv/app` differently into mount and path.
-            Resource::Secret(uri) => Ok(limit.admit(uri.uri().clone()).map(drop)?),
-            Resource::Prefix(prefix) => Ok(limit.admit_prefix(prefix.prefix().clone()).map(drop)?),
+            Resource::Secret(uri) => Ok(limit.admit(uri.uri().clone()).map(drop).map_err(advise)?),
+            Resource::Prefix(prefix) => Ok(limit.admit_prefix(prefix.prefix().clone()).map(drop).map_err(advise)?),
             _ => self.check_with(limit, resource),
         }
     }

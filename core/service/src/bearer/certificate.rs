@@ -67,7 +67,7 @@ pub fn of_request(
             Some((_, rest)) => hash_of_envoy(rest).map(Some),
             None => forwarded(header.trim_ascii())?.as_deref().map(thumbprint).transpose(),
         },
-        _ => Err(unreadable("the header was sent more than once")),
+        _ => Err(unreadable("the header was sent more than once, so the proxy must be configured to replace it")),
     }
 }
 

@@ -43,7 +43,7 @@ pub async fn check_proof<S: Store>(
         Ok(())
     } else {
         // The in-memory store rejects all proofs issued before startup, so this may not be a real replay.
-        Err(Error::new(Code::ProofReplayed).because("it was used before, or issued before this process started"))
+        Err(Error::new(Code::ProofReplayed).because("it was used before, or issued before the service started"))
     }
 }
 
