@@ -326,6 +326,8 @@ pub(crate) enum Reason {
     NotWrapped,
     /// A read got a wrapping token, but the request to unwrap it was refused.
     UnwrapBlocked,
+    /// A request to a Secrets API got a 401 without one of the service's own codes.
+    GatewayRejectedToken,
     /// A reference names a key whose value is null.
     NullValue,
     /// A URL has an IPv6 address without brackets.
@@ -349,6 +351,7 @@ impl Reason {
             }
             Self::NotWrapped => "the response isn't wrapped: check whether a proxy drops X-Vault-Wrap-TTL",
             Self::UnwrapBlocked => "sys/wrapping/unwrap was refused: check whether a proxy blocks it",
+            Self::GatewayRejectedToken => "a gateway in front of the Secrets API returned 401",
             Self::NullValue => "the key's value is null",
             Self::BareIpv6 => "an IPv6 address must be in brackets, as in https://[2001:db8::1]:8200",
             Self::Outage(message) | Self::NotSent(message) | Self::Message(message) => message,

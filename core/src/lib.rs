@@ -88,7 +88,7 @@ pub use operation::sys::{Reply, Sys};
 pub use operation::{
     Apply, ApplyError, Certificate, CertificateRequest, Change, Client, Copied, CopyOptions, Created, DataKey,
     Generator, Kept, Leased, MAX_BATCH, MAX_READS, Pages, Plaintext, ReadOptions, Rotated, Rotation, RotationStatus,
-    Scan, Search, Transit, Watch, Watched,
+    Scan, Search, Transit, Watch, Watched, WriteOptions,
 };
 #[cfg(feature = "broken-rules")]
 pub use rules::Rule;

@@ -31,6 +31,7 @@
 mod characters;
 mod engine;
 mod grammar;
+mod join;
 mod kv1;
 mod names;
 pub mod path;
@@ -48,6 +49,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 pub use self::engine::{Engine, EngineUri};
+pub use self::join::{append_key, append_name, join};
 pub(crate) use self::kv1::Kv1Uri;
 pub(crate) use self::names::excerpt;
 use self::names::{Context, to_path_notation};

@@ -61,6 +61,17 @@ fn tenant_vectors_pass() {
 }
 
 #[test]
+fn uri_join_vectors_pass() {
+    run("uri_join.json", |case| {
+        match baokit_core::uri::join(text(case, "folder"), text(case, "name"), case["key"].as_str()) {
+            Ok(uri) if case["canonical"] == uri => Ok(()),
+            Err(error) if case["code"] == error.code().as_str() => Ok(()),
+            found => Err(format!("got {found:?}")),
+        }
+    });
+}
+
+#[test]
 fn config_vectors_pass() {
     run("config.json", |case| {
         let provider = match case["provider"].as_str() {

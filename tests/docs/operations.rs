@@ -41,10 +41,12 @@ const NEEDS_CREATE: [&str; 4] =
     ["mount/data/path", "mount/metadata/path", "mount/data/path.baokit-stage", "auth/mount/role/name"];
 
 /// Operations that the other languages expose as an argument of another operation.
-const AS_ARGUMENT: [(&str, &str); 9] = [
+const AS_ARGUMENT: [(&str, &str); 11] = [
     ("keep_certificate", "`keep` with a common name"),
     ("read_with", "`read` with `min_version` or `strong`"),
     ("read_uri", "`read`"),
+    ("write_with", "`write` with `cas`"),
+    ("patch_with", "`patch` with `cas`"),
     ("rotate_existing", "`rotate` with `must_exist`"),
     ("delete_versions", "`delete` with versions"),
     ("delete_newest", "`delete` without versions"),

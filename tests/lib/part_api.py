@@ -1,11 +1,13 @@
-"""The suites that check the Secrets API with third-party software: identity providers and schemathesis."""
+"""The suites that check the Secrets API with other software: identity providers, schemathesis and version 0.7."""
 
 import os
+import shlex
 import sys
 
 import built
 import tools
 from children import ROOT, server
+from part_rotation import old_programs
 from ports import free_port
 from report import Part
 
@@ -26,6 +28,12 @@ def keycloak(part: Part) -> None:
 def hydra(part: Part) -> None:
     """the guide's calls with tokens from Ory Hydra, which takes several minutes to compile first"""
     built.test(part, "secrets-api".__eq__, "--ignored", "hydra", env={"HYDRA": str(tools.hydra())})
+
+
+def api_mixed(part: Part) -> None:
+    """a Secrets API of 0.7 refuses this client's `cas`; the old service is compiled first"""
+    env = {"SECRETS_API": shlex.quote(str(old_programs() / "secrets-api"))}
+    built.test(part, "secrets-api".__eq__, "--ignored", "old_service", env=env)
 
 
 def openapi(part: Part) -> None:

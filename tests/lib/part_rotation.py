@@ -35,8 +35,7 @@ def rotation_long(part: Part) -> None:
 
 def rotation_mixed(part: Part) -> None:
     """jobs of 0.7 and of this version share a PostgreSQL password; the old command is compiled first"""
-    old = downloads.cached(f"command-{OLD_COMMIT}", [], _build_old_command)
-    env = _environment("baokit", "baokit-openbao") | {"OLD_PROGRAMS": str(old)}
+    env = _environment("baokit", "baokit-openbao") | {"OLD_PROGRAMS": str(old_programs())}
     part.pytest("jobs of two versions", [*PYTEST, MIXED_VERSIONS], env=env)
 
 
@@ -46,12 +45,18 @@ def rotation_histories(part: Part) -> None:
     built.test(part, "baokit-core".__eq__, "--ignored", test, scope=built.CLIENT_SCOPE, timeout=3600)
 
 
-def _build_old_command(folder: Path) -> None:
+def old_programs() -> Path:
+    """Returns a folder with the command and the Secrets API of 0.7, which are compiled on first use."""
+    return downloads.cached(f"programs-{OLD_COMMIT}", [], _build_old_programs)
+
+
+def _build_old_programs(folder: Path) -> None:
     with repository.unpacked(OLD_COMMIT) as source:
-        command = ["cargo", "build", "--locked", "-p", "baokit-cli", "--target-dir", "target"]
+        command = ["cargo", "build", "--locked", "-p", "baokit-cli", "-p", "secrets-api", "--target-dir", "target"]
         if run(command, timeout=built.LIMIT, cwd=source)[0] != 0:
-            raise CannotRun(f"the command of commit {OLD_COMMIT} could not be built")
-        shutil.copy(Path(source) / "target" / "debug" / "baokit", folder)
+            raise CannotRun(f"the programs of commit {OLD_COMMIT} could not be built")
+        for name in ("baokit", "secrets-api"):
+            shutil.copy(Path(source) / "target" / "debug" / name, folder)
 
 
 def _environment(*programs: str) -> dict[str, str]:

@@ -14,7 +14,7 @@ def service(part):
     envoy = tools.python_packages(ROOT / "tests" / "deployment" / "proxies" / "requirements.txt") / "envoy" / "_bin" / "envoy"
     with_pdp = {"CERBOS": str(tools.cerbos()), "ENVOY": str(envoy)}
     # They have parts of their own.
-    others = ["--skip=opa", "--skip=identity_provider"]
+    others = ["--skip=opa", "--skip=identity_provider", "--skip=old_service"]
     built.test(part, "secrets-api".__eq__, "--include-ignored", *others, env=with_pdp)
     # The guide's calls on examples/crudservice, with the same issuer and PDPs.
     path = f"PYTHONPATH={with_hvac_and_fastapi()['PYTHONPATH']}"

@@ -193,6 +193,7 @@ NIGHTLY = {
     "chaos-python": Suite(part_clusters.chaos_python, "chaos", "OpenBao HAProxy", CLUSTER + PYTHON),
     "rotation-long": Suite(part_rotation.rotation_long, "rotation", "OpenBao HAProxy PostgreSQL", ROTATION + CLUSTER),
     "rotation-mixed": Suite(part_rotation.rotation_mixed, "rotation", "Linux OpenBao PostgreSQL jq", ROTATION),
+    "api-mixed": Suite(part_api.api_mixed, "rotation", "Linux OpenBao", API),
     "rotation-histories": Suite(part_rotation.rotation_histories, "rotation", "", CORE),
     "facts": Suite(part_clusters.facts, "chaos", "Linux OpenBao OpenBao-2.6.1 HAProxy", PYTHON + "tests/facts tests/overload"),
     "overload": Suite(part_overload.overload, "overload", part_overload.NEEDS, API + PYTHON + "tests/overload tests/pools"),

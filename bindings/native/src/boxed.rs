@@ -9,7 +9,7 @@ use std::pin::Pin;
 use baokit_core::{
     Certificate, CertificateRequest, Change, Copied, DataKey, Entry, Kv2Config, Leased, Metadata, Pages, Plaintext,
     ReadOptions, Result, Rotated, Rotation, RotationStatus, Scan, Search, Secret, SecretValue, Version, Versions,
-    Watch, Watched,
+    Watch, Watched, WriteOptions,
 };
 
 use crate::client::Transit;
@@ -34,8 +34,8 @@ macro_rules! boxed {
 boxed!(Core {
     fn read_with(uri: &'a str, options: ReadOptions) -> Result<Secret>;
     fn read_many(uris: &'a [&'a str]) -> Result<Vec<Result<Secret>>>;
-    fn write(uri: &'a str, value: SecretValue) -> Result<Change>;
-    fn patch(uri: &'a str, changes: SecretValue) -> Result<Change>;
+    fn write_with(uri: &'a str, value: SecretValue, options: WriteOptions) -> Result<Change>;
+    fn patch_with(uri: &'a str, changes: SecretValue, options: WriteOptions) -> Result<Change>;
     fn rotate(uri: &'a str, value: SecretValue) -> Result<Change>;
     fn rotate_existing(uri: &'a str, value: SecretValue) -> Result<Change>;
     fn rotate_with(uri: &'a str, rotation: &'a Rotation) -> Result<Rotated>;

@@ -365,6 +365,9 @@ impl Client {
 
     /// Revokes the client's token, if it has one, and closes the client like [`Client::close`].
     ///
+    /// A direct client first loads its token from a file or function, if it has yet to do so. If the token may be
+    /// shared, use [`Client::log_out`].
+    ///
     /// # Errors
     /// Those of [`baokit_core::Client::revoke_self`]. The client is closed anyway.
     pub async fn revoke_self(&self) -> Result<()> {

@@ -61,7 +61,8 @@
 //! | copy and move | [`Client::copy`], [`Client::move_to`]; with all versions: [`Client::copy_with`], [`Client::move_with`] |
 //! | wait for new versions | [`Client::watch`] |
 //! | rotate | [`Client::rotate`]; to a generated value, and resumable after a crash: [`Client::rotate_with`]; together with an external system, such as a database: [`Client::rotate_applied`] |
-//! | the full KVv2 API by mount and path: `cas`, subkeys, `metadata_cas`, detailed lists, scans, mount configuration | [`Client::kv2`], [`Kv2`] |
+//! | write only if a version is still the newest (`cas`) | [`Client::write_with`], [`Client::patch_with`] |
+//! | the full KVv2 API by mount and path: subkeys, `metadata_cas`, detailed lists, scans, mount configuration | [`Client::kv2`], [`Kv2`] |
 //! | caching | [`Builder::cache`], [`CacheConfig`], [`Client::cache_metrics`]; per caller: [`Partition`] |
 //! | database credentials that stay valid | [`Client::keep`], [`Kept`]; by hand: [`Client::lease`] |
 //! | … without an async `main` | "Synchronous applications" under [`Client::keep`] |
@@ -233,8 +234,8 @@ pub use baokit_core::{
     Apply, ApplyError, CacheMetrics, Certificate, CertificateRequest, Change, ChangeReason, Copied, CopyOptions,
     Created, DataKey, Entry, Generator, HIT_AGE_BOUNDS, KeptValue, Kv2Config, Leased, MAX_BATCH, MAX_DEPTH, MAX_READS,
     Metadata, MetadataChange, OperationStats, Partition, Plaintext, ReadOptions, Redacted, Renewal, Reply, Rotated,
-    Rotation, RotationStatus, Scan, Search, Secret, SecretValue, Stats, TokenInfo, Version, Versions, Watched, Written,
-    to_json,
+    Rotation, RotationStatus, Scan, Search, Secret, SecretValue, Stats, TokenInfo, Version, Versions, Watched,
+    WriteOptions, Written, to_json,
 };
 pub use baokit_core::{config, http, identity, pool, reference, sys, uri};
 pub use client::{Builder, Client, Request, Sys, Transit};

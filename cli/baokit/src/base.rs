@@ -26,7 +26,7 @@ pub enum Outcome {
     },
     /// Another writer came first, and nothing was written.
     Conflict,
-    /// Another writer came first, and its version was replaced. A Secrets API has no check-and-set to prevent that.
+    /// Another writer came first, and its version was replaced. This happens only through a Secrets API.
     Overwrote {
         replaced: u64,
     },
@@ -76,6 +76,7 @@ impl Base {
     /// Writes `data` as the version after `version`.
     pub async fn replace(client: &Client, uri: &SecretUri, version: u64, data: SecretValue) -> Result<Outcome> {
         let result = if client.settings().is_via_secrets_api() {
+            // A write with `cas` would need another scope than `rotate`, and a service of 0.7 rejects it.
             client.rotate(uri.as_str(), data).await.map(|change| (change.old_version, change.new_version))
         } else {
             let admitted = client.settings().tenant().admit(uri.clone())?;

@@ -32,7 +32,7 @@ pub enum Command {
     Read(read::Arguments),
     /// Sets a key, or replaces a secret with JSON, from standard input, a file or a prompt
     #[command(after_help = "Example: baokit write secret/tls#key --file key.pem")]
-    Write(write::Arguments),
+    Write(write::Update),
     /// Opens a secret in your editor, and saves it unless it has changed meanwhile
     #[command(after_help = edit::AFTER_HELP)]
     Edit {
@@ -42,7 +42,7 @@ pub enum Command {
     },
     /// Merges JSON into an existing secret; null removes a key
     #[command(after_help = r#"Example: echo '{"port": 5433, "old": null}' | baokit patch secret/db"#)]
-    Patch(write::Arguments),
+    Patch(write::Update),
     /// Replaces an existing value, optionally when it is due and in a database too
     #[command(after_help = rotate::AFTER_HELP)]
     Rotate(Box<rotate::Rotate>),
@@ -187,8 +187,6 @@ impl Command {
     fn uris(&self) -> Vec<&String> {
         match self {
             Self::Read(read::Arguments { uri, .. })
-            | Self::Write(write::Arguments { uri, .. })
-            | Self::Patch(write::Arguments { uri, .. })
             | Self::Edit { uri }
             | Self::Rollback(rollback::Arguments { uri, .. })
             | Self::Delete { uri }
@@ -198,6 +196,7 @@ impl Command {
             | Self::Watch { uri, .. } => vec![uri],
             Self::List { folder, .. } => folder.iter().collect(),
             Self::Diff(diff::Arguments { old, new, .. }) => std::iter::once(old).chain(new).collect(),
+            Self::Write(update) | Self::Patch(update) => vec![&update.target.uri],
             Self::Rotate(rotate) => vec![&rotate.target.uri],
             Self::Search { folder, .. } | Self::Rotations(rotations::Arguments { folder, .. }) => vec![folder],
             Self::Copy(transfer) | Self::Move(transfer) => vec![&transfer.from, &transfer.to],

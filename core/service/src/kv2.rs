@@ -10,6 +10,7 @@ use std::time::Duration;
 use baokit_core::uri::SecretUri;
 use baokit_core::{
     Client, Code as CoreCode, Error as CoreError, Host, Metadata, ReadOptions, SecretValue, Version, Versions,
+    WriteOptions,
 };
 use serde_json::{Value, json};
 
@@ -71,13 +72,21 @@ async fn execute_other<H: Host>(
     }
     let uri = resource.uri()?.uri();
     let text = uri.as_str();
+    let options = WriteOptions::new().cas(operation.cas());
+    let may_create = operation.first_value().is_some();
     match operation {
-        Operation::Write(value) => {
-            let change = client.write(text, prepare_write(client, uri, value, behalf).await?).await?;
+        Operation::Write(value) | Operation::WriteIfVersion(value, _) => {
+            // A write with a `cas` above 0 fails on a missing secret, and must not leave its caller as the owner.
+            let value = if may_create {
+                prepare_write(client, uri, value, behalf).await?
+            } else {
+                value_of_fragment(uri, value)?
+            };
+            let change = client.write_with(text, value, options).await?;
             Ok(changed(change.old_version, change.new_version))
         }
-        Operation::Patch(changes) => {
-            let change = client.patch(text, value_of_fragment(uri, changes)?).await?;
+        Operation::Patch(changes) | Operation::PatchIfVersion(changes, _) => {
+            let change = client.patch_with(text, value_of_fragment(uri, changes)?, options).await?;
             Ok(changed(change.old_version, change.new_version))
         }
         Operation::Rotate(value) => {

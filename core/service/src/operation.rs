@@ -54,6 +54,10 @@ pub enum Operation {
     Search(String, Window),
     /// Calls a non-KV secrets engine with the given request fields.
     Engine(&'static EngineOperation, SecretValue),
+    /// Like `Write`, but only if the newest version is the given one (check-and-set). 0 means never written.
+    WriteIfVersion(SecretValue, u64),
+    /// Like `Patch`, but only if the newest version is the given one.
+    PatchIfVersion(SecretValue, u64),
 }
 
 /// Pagination parameters.
@@ -80,8 +84,8 @@ impl Operation {
     const fn name_and_purpose(&self) -> (&'static str, Purpose) {
         match self {
             Self::Read | Self::ReadAtLeast { .. } => ("read", Purpose::Execute),
-            Self::Write(_) => ("write", Purpose::Write),
-            Self::Patch(_) => ("patch", Purpose::Write),
+            Self::Write(_) | Self::WriteIfVersion(..) => ("write", Purpose::Write),
+            Self::Patch(_) | Self::PatchIfVersion(..) => ("patch", Purpose::Write),
             Self::Rotate(_) => ("rotate", Purpose::Rotate),
             Self::Delete => ("delete", Purpose::Delete),
             Self::DestroyAll => ("destroy_all", Purpose::DestroyVersions),
@@ -119,6 +123,22 @@ impl Operation {
     pub fn window(&self) -> Option<Window> {
         match self {
             Self::List(window) | Self::ListAfter(_, window) | Self::Search(_, window) => Some(*window),
+            _ => None,
+        }
+    }
+
+    /// Returns the version that the caller requires to be the newest.
+    pub(crate) fn cas(&self) -> Option<u64> {
+        match self {
+            Self::WriteIfVersion(_, version) | Self::PatchIfVersion(_, version) => Some(*version),
+            _ => None,
+        }
+    }
+
+    /// Returns the value that the operation would store in a missing secret, if it can create one.
+    pub(crate) fn first_value(&self) -> Option<&SecretValue> {
+        match self {
+            Self::Write(value) | Self::WriteIfVersion(value, 0) | Self::Rotate(value) => Some(value),
             _ => None,
         }
     }

@@ -16,7 +16,8 @@ pub(crate) async fn execute(strategy: &dyn Strategy, resource: &Resource, operat
         // Only reads pass the version to the strategy. Other operations would silently act on the latest version.
         return Err(CoreError::new(CoreCode::VersionNotAllowed).about(resource.as_str().to_owned()).into());
     }
-    let takes_fragment = is_read || matches!(operation, Operation::Write(_) | Operation::Rotate(_));
+    let takes_fragment =
+        is_read || operation.cas().is_some() || matches!(operation, Operation::Write(_) | Operation::Rotate(_));
     if resource.has_fragment() && !takes_fragment {
         // Reject the fragment, since a strategy that ignored it could delete the whole secret instead of one key.
         return Err(CoreError::new(CoreCode::FragmentNotAllowed).about(resource.as_str().to_owned()).into());
@@ -35,6 +36,9 @@ pub(crate) async fn execute(strategy: &dyn Strategy, resource: &Resource, operat
             }
         }
         Operation::Patch(_) => return Err(Error::new(Code::OperationNotSupported)),
+        Operation::WriteIfVersion(..) | Operation::PatchIfVersion(..) => {
+            return Err(Error::new(Code::OperationNotSupported).because("only KVv2 secrets support cas"));
+        }
         Operation::Write(value) => Outcome::Changed(strategy.write(reference, value).await?),
         Operation::Rotate(value) => Outcome::Changed(strategy.rotate(reference, value).await?),
         Operation::Delete => Outcome::done(strategy.delete(reference).await)?,

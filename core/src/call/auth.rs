@@ -236,6 +236,13 @@ pub(crate) fn lookup_self() -> Call<TokenInfo> {
     })
 }
 
+/// `GET auth/token/lookup-self`, to find which token the server receives. The result is empty if an Agent hides it.
+pub(crate) fn lookup_token_id() -> Call<SecretString> {
+    Call::new(Method::Get, LOOKUP_SELF.to_owned(), RetrySafety::Harmless, |spec, response| {
+        response.data_as(spec, |data| Some(data.get::<&str>("id").unwrap_or_default().into()))
+    })
+}
+
 /// `GET auth/token/lookup-self`, to find the lease of a token supplied by the application.
 ///
 /// A token with limited uses is treated as non-renewable, because each renewal would consume a use.

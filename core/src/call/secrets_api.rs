@@ -106,9 +106,14 @@ fn parse_versions(spec: &RequestSpec, response: ServerResponse) -> Result<OldAnd
     })
 }
 
-/// `POST /api/secrets` or a subpath: writes, merges or rotates a value. A retry could create a second version.
-pub(crate) fn write(endpoint: &str, uri: &str, value: Value) -> Result<Call<OldAndNewVersion>> {
-    post_call(endpoint, RetrySafety::Unsafe, vec![("uri", uri.into()), ("value", value)], parse_versions)
+/// `POST /api/secrets` or a subpath: writes, merges or rotates a value. A retry could create a second version, or with
+/// `cas` report its own first attempt as a conflict.
+///
+/// `cas` is a body field because a service of 0.7 rejects an unknown field, but would ignore a header.
+pub(crate) fn write(endpoint: &str, uri: &str, value: Value, cas: Option<u64>) -> Result<Call<OldAndNewVersion>> {
+    let mut fields = vec![("uri", uri.into()), ("value", value)];
+    fields.extend(cas.map(|cas| ("cas", cas.into())));
+    post_call(endpoint, RetrySafety::Unsafe, fields, parse_versions)
 }
 
 /// `POST /api/secrets/copy` or `/api/secrets/move`.

@@ -248,7 +248,8 @@ impl Credential {
 
     /// Gets the token from `function`, which might query another secret store. It is called when a token is first
     /// needed, and again when the server rejects that token. Concurrent operations share one call. If the calling
-    /// operation is dropped, the call is cancelled and another operation repeats it.
+    /// operation is dropped, the call is cancelled and another operation repeats it. So if the function spends a
+    /// single-use refresh token, it must spawn a task, and hold a lock there until it has stored the next one.
     ///
     /// The client doesn't renew or revoke the token, except through `renew_self` and `revoke_self`. One trailing
     /// newline is ignored.

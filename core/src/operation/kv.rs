@@ -45,7 +45,7 @@ use super::{Client, Operation};
 
 pub use change::{Change, Created};
 pub use list::{Pages, Scan};
-pub use options::ReadOptions;
+pub use options::{ReadOptions, WriteOptions};
 pub use read_many::MAX_READS;
 pub use rotation::{Apply, ApplyError, Generator, Rotated, Rotation, RotationStatus, TestPlaceholder};
 pub use search::Search;

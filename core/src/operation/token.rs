@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use secrecy::SecretString;
+use secrecy::{ExposeSecret, SecretString};
 
 use super::{Client, Operation};
 use crate::call::auth::{Renewal, TokenInfo, is_token_replaced};
@@ -18,8 +18,8 @@ const MAX_FAILURE_AGE: Duration = Duration::from_secs(30);
 /// Why a token is revoked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RevocationReason {
-    /// The application called `revoke_self`. The request is sent without checking whether a proxy replaces the client's
-    /// token with its own.
+    /// The application called `revoke_self`. If the client already holds a token, the request is sent without checking
+    /// whether a proxy replaces that token with its own.
     Requested,
     /// The application called `log_out`. Only the token from the client's own login may be revoked.
     OwnLogin,
@@ -87,7 +87,11 @@ impl<H: Host> Client<H> {
 
     /// Revokes the client's token, if it has one, and closes the client like [`Client::close`].
     ///
-    /// Behind an Agent or proxy that replaces the token with its own, this revokes that token instead.
+    /// It never logs in, but a direct client loads its token from a file or function if it has yet to do so. If the
+    /// token may be shared, like one in an Agent's sink file, use [`Client::log_out`].
+    ///
+    /// Behind an Agent or proxy that replaces the token with its own, this revokes that token instead. Only a token
+    /// that this call loads is looked up first to prevent that.
     ///
     /// Endpoint: `POST auth/token/revoke-self`.
     ///
@@ -102,17 +106,25 @@ impl<H: Host> Client<H> {
     /// ```
     ///
     /// # Errors
-    /// Network errors, and [`RequestRejected`](crate::Code::RequestRejected) for a batch token. The client is closed
-    /// anyway, and the token stays valid until it expires.
+    /// Network errors, and [`RequestRejected`](crate::Code::RequestRejected) for a batch token. If the token must be
+    /// loaded, also the errors of its file or function and of [`Client::lookup_self`], and
+    /// [`NotSupported`](crate::Code::NotSupported) if a proxy replaces it. The client is closed anyway, and the token
+    /// stays valid until it expires.
     pub async fn revoke_self(&self) -> Result<()> {
         self.revoke_and_close("revoke_self", RevocationReason::Requested).await
     }
 
     async fn revoke_and_close(&self, name: &'static str, kind: RevocationReason) -> Result<()> {
         let revocation = async {
-            // Prevent further logins: their tokens would never be revoked.
-            let Some(token) = self.shared.with(|session| session.tokens.retire()) else { return Ok(()) };
-            match self.begin().revoke_token(token, kind).await {
+            let awaits_load = self.shared.with(|session| session.tokens.awaits_load());
+            let result = if awaits_load && !self.settings.is_via_secrets_api() {
+                self.begin().load_and_revoke_token().await
+            } else {
+                // Prevent further logins: their tokens would never be revoked.
+                let Some(token) = self.shared.with(|session| session.tokens.retire()) else { return Ok(()) };
+                self.begin().revoke_token(token, kind).await
+            };
+            match result {
                 // Already revoked, perhaps by an earlier attempt whose response was lost.
                 Err(error) if error.code() == Code::AuthenticationFailed => Ok(()),
                 result => result,
@@ -205,6 +217,21 @@ impl<H: Host> Client<H> {
 }
 
 impl<H: Host> Operation<'_, H> {
+    /// Loads the token from its file or function, and revokes it unless the server receives another one in its place.
+    async fn load_and_revoke_token(&self) -> Result<()> {
+        // Like any request, the lookup loads the token, or waits for a call that is loading it.
+        let shown = self.run(self.client.in_login_namespace(call::auth::lookup_token_id())).await?;
+        let Some(token) = self.with_session(|session| session.tokens.retire()) else {
+            // During the lookup, the client was closed, or another call found the token invalid.
+            let is_closed = self.with_session(|session| session.closed);
+            return if is_closed { Err(Error::new(Code::ClientClosed)) } else { Ok(()) };
+        };
+        if is_token_replaced(Some(token.expose_secret()), shown.expose_secret()) {
+            return Err(replaced_token_error());
+        }
+        self.revoke_token(token, RevocationReason::Requested).await
+    }
+
     async fn revoke_token(&self, token: Arc<SecretString>, kind: RevocationReason) -> Result<()> {
         if kind == RevocationReason::OwnLogin {
             let lookup = self.client.in_login_namespace(call::auth::lookup_self()).with_token(token.clone());

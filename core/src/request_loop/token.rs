@@ -9,7 +9,7 @@ use super::retry::Progress;
 use super::{CallState, Phase, Step, grace_period};
 use crate::call::auth::{LeasedAuth, RequestAuth};
 use crate::call::{Bearer, ServerResponse};
-use crate::error::{Code, Error, Result};
+use crate::error::{Code, Error, Reason, Result};
 use crate::host::Now;
 use crate::jitter::Jitter;
 use crate::login::LoginStep;
@@ -229,6 +229,9 @@ impl CallState {
     /// Evicts a token that the server has rejected, and restarts the request with a new one if possible.
     pub(super) fn on_token_rejected(&mut self, session: &mut Session, now: Duration, error: Error) -> Step {
         let is_replaceable = match self.generation {
+            Some(generation) if error.has_reason(&Reason::GatewayRejectedToken) => {
+                session.tokens.evict_for_gateway(generation, now, session.rules)
+            }
             Some(generation) => session.tokens.evict(generation, now, session.rules),
             None => false,
         };

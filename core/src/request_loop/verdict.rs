@@ -178,8 +178,8 @@ pub(super) fn is_from_lagging_standby(response: &Response) -> bool {
     response.status() == 429 && ErrorClass::parse(response) == ErrorClass::NoMessage
 }
 
-/// Classifies an error from a Secrets API. Returns `None` if the response isn't in that API's error format, such as a
-/// proxy's error page. Any error code other than `Indeterminate` means that nothing was changed.
+/// Classifies an error from a Secrets API. Returns `None` for a proxy's error page, unless its status is
+/// 401. Any error code other than `Indeterminate` means that nothing was changed.
 fn classify_secrets_api_error(spec: &RequestSpec, response: &Response) -> Option<Verdict> {
     let (error, rejects_token) = secrets_api::parse_error(spec, response)?;
     let code = error.code();

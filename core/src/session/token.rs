@@ -1,6 +1,7 @@
 //! The client's token: its lifetime, its renewal or replacement, and the login that concurrent calls share.
 
 mod credential;
+mod gateway;
 mod lease;
 mod rejections;
 
@@ -120,6 +121,8 @@ pub(crate) struct Tokens {
     /// The last token from a file or function that a server rejected. If the next load returns the same token, that
     /// load fails without sending it. This happens only once: later loads may send it again.
     rejected_token: Option<RequestAuth>,
+    /// The earliest time at which a [gateway's 401](gateway) may evict another token.
+    next_gateway_eviction: Duration,
     /// The number of unwrap requests that got no response. If nonzero, this client may have spent its wrapping token
     /// itself, so a spent token doesn't imply theft.
     pub lost_unwraps: u32,
@@ -153,6 +156,7 @@ impl Tokens {
             extension: Extension::default(),
             lookup: needs_lookup.then(LookupSchedule::default),
             rejected_token: None,
+            next_gateway_eviction: Duration::ZERO,
             lost_unwraps: 0,
             was_accepted: false,
             failure: None,

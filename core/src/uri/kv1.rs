@@ -27,7 +27,7 @@ impl Kv1Uri {
     }
 }
 
-fn scheme(provider: Provider) -> &'static str {
+pub(super) fn scheme(provider: Provider) -> &'static str {
     if provider == Provider::HashiCorp { "hashicorp+kv1" } else { "openbao+kv1" }
 }
 

@@ -161,6 +161,7 @@ fn starts_with_escape(text: &str) -> bool {
 /// nothing else changes.
 ///
 /// Names returned by baokit, such as list entries or [`SecretUri::path`](super::SecretUri::path), are already escaped.
+/// To put a name into a URI, use [`join`](super::join()).
 ///
 /// ```
 /// # use baokit_core as baokit;

@@ -4,7 +4,7 @@
 
 use baokit_core::sys::MountConfig;
 use baokit_core::uri::path::{Mount, SecretPath};
-use baokit_core::uri::{Provider, SecretUri, escape};
+use baokit_core::uri::{Provider, SecretUri, escape, join};
 use baokit_core::{Client, Code, Error, ReadOptions, SecretValue};
 use baokit_core_testing::{World, run, server};
 use proptest::prelude::*;
@@ -71,6 +71,20 @@ proptest! {
         cases: ProptestConfig::default().cases / 8,
         ..ProptestConfig::default()
     })]
+
+    #[test]
+    fn joined_uri_addresses_listed_name_and_literal_key(path in name(), key in name()) {
+        run(async {
+            let client = server();
+            client.kv2_write("secret", &escape(&path), &json!({key.as_str(): "found"}).into(), None).await?;
+            let folder = "openbao+kv2://secret/";
+            let names = client.list(folder)?.next(&client).await?.unwrap();
+            let uri = join(folder, &names[0], Some(&key))?;
+            assert_eq!(SecretUri::parse(&uri)?.as_str(), uri);
+            assert_eq!(client.read(&uri).await?.expose_str()?, "found");
+            Ok(())
+        });
+    }
 
     #[test]
     fn returned_names_round_trip(

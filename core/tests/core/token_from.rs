@@ -144,3 +144,56 @@ fn host_token_is_loaded_from_host_and_reloaded_after_rejection() {
     }
     assert_eq!(world.loads(), 3);
 }
+
+#[test]
+fn revoke_self_loads_token_and_revokes_it_unless_a_proxy_replaces_it() {
+    for (lookup, expected) in [
+        (r#"{"data":{"id":"first"}}"#, Ok(())),
+        (r#"{"data":{"id":"other"}}"#, Err(Code::NotSupported)),
+        (r#"{"data":{"ttl":60}}"#, Err(Code::NotSupported)),
+    ] {
+        for credential in [function(&[Ok("first")]).1, Credential::token_file("/token")] {
+            let world = World::new(move |seen| {
+                assert_eq!(seen.token.as_deref(), Some("first"));
+                if seen.target.ends_with("/lookup-self") { json(200, lookup) } else { json(204, "") }
+            });
+            world.put_file("/token", "first\n");
+            let client = client(&world, credential);
+            assert_eq!(world.run(client.revoke_self()).map_err(|error| error.code()), expected, "{lookup}");
+            assert_eq!(world.targets().iter().any(|target| target.ends_with("/revoke-self")), expected.is_ok());
+            assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::ClientClosed);
+        }
+    }
+}
+
+#[test]
+fn revoke_self_reports_failed_load_and_accepts_invalid_token() {
+    let cases: [(Results, _); 2] = [(&[Err("offline")], Err(Code::LocalIo)), (&[Ok("revoked")], Ok(()))];
+    for (responses, expected) in cases {
+        let (_, world) = server();
+        let client = client(&world, function(responses).1);
+        assert_eq!(world.run(client.revoke_self()).map_err(|error| error.code()), expected);
+        assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::ClientClosed);
+    }
+}
+
+#[test]
+fn revoke_self_does_not_replace_rejected_token() {
+    let (_, world) = server();
+    let (calls, credential) = function(&[Ok("expired"), Err("offline"), Ok("first")]);
+    let client = client(&world, credential);
+    world.run(client.read(URI)).unwrap_err();
+    let requests = world.seen().len();
+    world.run(client.revoke_self()).unwrap();
+    assert_eq!((calls.load(Ordering::Relaxed), world.seen().len()), (2, requests));
+}
+
+#[test]
+fn log_out_does_not_load_token() {
+    let (_, world) = server();
+    let (calls, credential) = function(&[Ok("first")]);
+    let client = client(&world, credential);
+    world.run(client.log_out()).unwrap();
+    world.run(client.revoke_self()).unwrap();
+    assert_eq!((calls.load(Ordering::Relaxed), world.seen().len()), (0, 0));
+}

@@ -1,6 +1,6 @@
 //! Lists, searches and moves secrets.
 
-use baokit::Client;
+use baokit::{Client, uri};
 use serde_json::json;
 
 #[tokio::main]
@@ -15,12 +15,12 @@ async fn main() -> baokit::Result<()> {
     // List its subfolders too.
     println!("{:?}", client.kv2("secret").scan("app/").await?.keys); // prints ["api", "db/main"]
 
-    // Read a listed name by its path: in a URI, "db#2" would be the key "2" of "db".
-    let kv = client.kv2("secret");
-    kv.write("odd/db#2", json!({"user": "app"})).await?;
-    for name in kv.list("odd/")?.all().await? {
+    // Join a listed name to its folder: if appended, "db#2" would be the key "2" of "db".
+    let folder = "openbao+kv2://secret/odd/";
+    client.write(uri::join(folder, "db#2", None)?, json!({"user": "app"})).await?;
+    for name in client.list(folder)?.all().await? {
         if !name.ends_with('/') {
-            println!("{name} {}", kv.read(format!("odd/{name}")).await?.version()); // prints db#2 1
+            println!("{name} {}", client.read(uri::join(folder, &name, None)?).await?.version()); // prints db#2 1
         }
     }
 

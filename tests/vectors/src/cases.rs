@@ -17,8 +17,9 @@ const PATH: &str = include_str!("../path.json");
 const TENANT: &str = include_str!("../tenant.json");
 const CONFIG: &str = include_str!("../config.json");
 /// The flow files: one for each topic, with its own defaults.
-const FLOWS: [(&str, &str); 10] = [
+const FLOWS: [(&str, &str); 11] = [
     ("calls", include_str!("../flows/calls.json")),
+    ("cas", include_str!("../flows/cas.json")),
     ("engines", include_str!("../flows/engines.json")),
     ("keep", include_str!("../flows/keep.json")),
     ("kv2", include_str!("../flows/kv2.json")),

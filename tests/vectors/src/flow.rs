@@ -65,6 +65,12 @@ pub(crate) enum Call {
     Write {
         uri: String,
         value: Value,
+        cas: Option<u64>,
+    },
+    Patch {
+        uri: String,
+        value: Value,
+        cas: Option<u64>,
     },
     Rotate {
         uri: String,

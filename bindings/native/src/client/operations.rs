@@ -3,7 +3,7 @@
 
 use baokit_core::{
     Certificate, CertificateRequest, Change, Copied, Leased, Metadata, ReadOptions, Result, Rotated, Rotation,
-    RotationStatus, Search, Secret, SecretValue, Versions,
+    RotationStatus, Search, Secret, SecretValue, Versions, WriteOptions,
 };
 
 use super::{Client, Sys};
@@ -61,9 +61,21 @@ impl Client {
     /// See [`baokit_core::Client::write`] for the endpoints and errors.
     #[doc(alias("put", "set"))]
     pub async fn write(&self, uri: impl AsRef<str>, value: impl Into<SecretValue>) -> Result<Change> {
+        self.write_with(uri, value, WriteOptions::new()).await
+    }
+
+    /// Writes like [`Client::write`], optionally only if [a given version](WriteOptions::cas) is still the newest.
+    ///
+    /// See [`baokit_core::Client::write_with`] for an example and the errors.
+    pub async fn write_with(
+        &self,
+        uri: impl AsRef<str>,
+        value: impl Into<SecretValue>,
+        options: WriteOptions,
+    ) -> Result<Change> {
         let value = value.into();
         self.reject_placeholder(&value)?;
-        boxed::write(self.core(), uri.as_ref(), value).await
+        boxed::write_with(self.core(), uri.as_ref(), value, options).await
     }
 
     /// Merges changes into the newest version of a secret (RFC 7396). Null removes a key. Like [`Client::write`], it
@@ -84,9 +96,21 @@ impl Client {
     /// See [`baokit_core::Client::patch`] for the endpoints and errors.
     #[doc(alias("update", "remove_key"))]
     pub async fn patch(&self, uri: impl AsRef<str>, changes: impl Into<SecretValue>) -> Result<Change> {
+        self.patch_with(uri, changes, WriteOptions::new()).await
+    }
+
+    /// Merges changes like [`Client::patch`], optionally only if [a given version](WriteOptions::cas) is still the newest.
+    ///
+    /// See [`baokit_core::Client::patch_with`] for an example and the errors.
+    pub async fn patch_with(
+        &self,
+        uri: impl AsRef<str>,
+        changes: impl Into<SecretValue>,
+        options: WriteOptions,
+    ) -> Result<Change> {
         let changes = changes.into();
         self.reject_placeholder(&changes)?;
-        boxed::patch(self.core(), uri.as_ref(), changes).await
+        boxed::patch_with(self.core(), uri.as_ref(), changes, options).await
     }
 
     /// Replaces a value, and fails on a concurrent write, so that two rotations can't both succeed. It creates a

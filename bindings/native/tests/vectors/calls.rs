@@ -7,7 +7,7 @@ mod rotation;
 
 use std::collections::BTreeMap;
 
-use baokit::{Client, Error, ParseOptions, Provider, ReadOptions, Result, Secret, SecretValue, Versions};
+use baokit::{Client, Error, ParseOptions, Provider, ReadOptions, Result, Secret, SecretValue, Versions, WriteOptions};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 
@@ -35,13 +35,15 @@ pub(crate) async fn call(client: &Client, step: &Value) -> Result<Value> {
     let kv2 = || client.kv2(text(step, "mount"));
     let path = || text(step, "path");
     let value = || SecretValue::from(&step["value"]);
+    let options = WriteOptions::new().cas(step["cas"].as_u64());
     match text(step, "op") {
         "read" if step["strong"] == true => {
             client.read_with(uri(), ReadOptions::new().strong()).await.map(|secret| read(&secret))
         }
         "read" => client.read(uri()).await.map(|secret| read(&secret)),
         "read_text" => Ok(json!({"value": client.read(uri()).await?.expose_str()?})),
-        "write" => client.write(uri(), value()).await.map(change),
+        "write" => client.write_with(uri(), value(), options).await.map(change),
+        "patch" => client.patch_with(uri(), value(), options).await.map(change),
         "rotate" if step["must_exist"] == true => client.rotate_existing(uri(), value()).await.map(change),
         "rotate" => client.rotate(uri(), value()).await.map(change),
         "delete" => client.delete(uri()).await.map(|()| json!({})),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::num::NonZeroU64;
 use std::time::Duration;
 
-use baokit::{Change, Client, CopyOptions, ReadOptions, SecretUri};
+use baokit::{Change, Client, CopyOptions, ReadOptions, SecretUri, WriteOptions};
 use serde_json::json;
 
 use super::input::Input;
@@ -28,6 +28,15 @@ pub struct Arguments {
 }
 
 #[derive(Debug, clap::Args)]
+pub struct Update {
+    #[command(flatten)]
+    pub target: Arguments,
+    /// Fails unless this is the newest version; 0 means never written
+    #[arg(long, value_name = "VERSION")]
+    cas: Option<u64>,
+}
+
+#[derive(Debug, clap::Args)]
 pub struct Transfer {
     /// The source secret
     pub from: String,
@@ -43,10 +52,11 @@ pub struct Transfer {
     format: Format,
 }
 
-pub async fn write(client: &Client, Arguments { uri, input, format }: &Arguments) -> Result<()> {
+pub async fn write(client: &Client, Update { target, cas }: &Update) -> Result<()> {
+    let Arguments { uri, input, format } = target;
     let value = input.replacement(uri)?;
     let keys = members(value.expose()).map(|(key, _)| key.clone()).collect();
-    let change = client.write(uri, value).await?;
+    let change = client.write_with(uri, value, WriteOptions::new().cas(*cas)).await?;
     report_replacement(client, uri, *format, &change, &keys).await
 }
 
@@ -89,9 +99,11 @@ async fn describe_removed(
     Some(format!("removed {removed}; to undo the write: {undo} {version}"))
 }
 
-pub async fn patch(client: &Client, Arguments { uri, input, format }: &Arguments) -> Result<()> {
+pub async fn patch(client: &Client, Update { target, cas }: &Update) -> Result<()> {
+    let Arguments { uri, input, format } = target;
     // A response of OpenBao isn't unwrapped here, so that there is a way to store data of that shape.
-    let change = client.patch(uri, without_own_envelope(input.value(uri)?)).await?;
+    let changes = without_own_envelope(input.value(uri)?);
+    let change = client.patch_with(uri, changes, WriteOptions::new().cas(*cas)).await?;
     format.print(&json!(change), &wrote(change.new_version))
 }
 

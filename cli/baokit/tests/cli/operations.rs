@@ -388,3 +388,14 @@ fn write_succeeds_if_the_replaced_version_is_unreadable() {
     fixture.api("POST", "secret/metadata/app/db", json!({"max_versions": 1}));
     assert_eq!(fixture.command(&["write", SECRET]).feed(r#"{"user": "app"}"#).quiet(), "Wrote version 2.\n");
 }
+
+#[test]
+fn write_and_patch_with_cas_need_the_newest_version() {
+    let fixture = with_secret();
+    for (command, stale, newest) in [("write", "0", "1"), ("patch", "1", "2")] {
+        fixture.command(&[command, KEY, "--cas", stale]).feed("stale").failure(1, "CAS_CONFLICT");
+        fixture.command(&[command, KEY, "--cas", newest]).feed(command).quiet();
+        assert_eq!(fixture.get("app/db"), json!({"password": command, "port": 5432}));
+    }
+    fixture.command(&["rotate", KEY, "--cas", "3"]).feed("value").failure(2, "unexpected argument");
+}

@@ -14,6 +14,7 @@ pub const MAX_BULK: usize = 100;
 /// take hundreds of times its encoded size.
 const MAX_VALUES: usize = 10_000;
 const WRONG_FIELDS: &str = "a body field is missing, unknown or of the wrong type";
+const NOT_A_VERSION: &str = "a version must be an integer";
 const HAS_NULL: &str = "the value contains null, possibly from an unset variable; to store it, send allowNull: true";
 
 /// The body of a mutating request, or one entry of a bulk request, in which case `op` names the operation.
@@ -31,6 +32,8 @@ pub(crate) struct Change {
     owner: Option<String>,
     #[serde(rename = "allowNull", default, deserialize_with = "some")]
     allow_null: Option<bool>,
+    #[serde(default, deserialize_with = "integer")]
+    cas: Option<u64>,
 }
 
 /// Deserialises a present field as `Some`, so that an explicit null isn't mistaken for a missing field.
@@ -38,16 +41,21 @@ fn some<'de, T: Deserialize<'de>, D: Deserializer<'de>>(deserializer: D) -> std:
     T::deserialize(deserializer).map(Some)
 }
 
-/// Deserialises non-negative integers below 2^63. Accepts `3.0` for `3`, as they are the same number in JSON.
+fn integer<'de, D: Deserializer<'de>>(deserializer: D) -> std::result::Result<Option<u64>, D::Error> {
+    to_version(&Value::deserialize(deserializer)?).map(Some).ok_or_else(|| D::Error::custom(NOT_A_VERSION))
+}
+
 fn integers<'de, D: Deserializer<'de>>(deserializer: D) -> std::result::Result<Option<Vec<u64>>, D::Error> {
+    let numbers = Vec::<Value>::deserialize(deserializer)?.iter().map(to_version).collect::<Option<_>>();
+    numbers.map(Some).ok_or_else(|| D::Error::custom(NOT_A_VERSION))
+}
+
+/// Converts a non-negative integer below 2^63. Accepts `3.0` for `3`, as they are the same number in JSON.
+fn to_version(number: &Value) -> Option<u64> {
     #[allow(clippy::cast_possible_truncation, reason = "checked to be an integer in range")]
     let of_float = |float: f64| (float.fract() == 0.0 && float.abs() < 2_f64.powi(63)).then_some(float as i64);
-    let whole = |number: Value| {
-        let number = number.as_i64().or_else(|| number.as_f64().and_then(of_float));
-        number.and_then(|number| u64::try_from(number).ok())
-    };
-    let numbers = Vec::<Value>::deserialize(deserializer)?.into_iter().map(whole).collect::<Option<_>>();
-    numbers.map(Some).ok_or_else(|| D::Error::custom("a version must be an integer"))
+    let number = number.as_i64().or_else(|| number.as_f64().and_then(of_float))?;
+    u64::try_from(number).ok()
 }
 
 impl Change {
@@ -69,6 +77,12 @@ impl Change {
             ("destroy-all", None, None, None, None, None) => Operation::DestroyAll,
             ("owner", None, None, None, Some(owner), None) => Operation::SetOwner(owner),
             _ => return Err(Error::new(Code::InvalidRequest).because(WRONG_FIELDS)),
+        };
+        let operation = match (operation, self.cas) {
+            (operation, None) => operation,
+            (Operation::Write(value), Some(cas)) => Operation::WriteIfVersion(value, cas),
+            (Operation::Patch(changes), Some(cas)) => Operation::PatchIfVersion(changes, cas),
+            (_, Some(_)) => return Err(Error::new(Code::InvalidRequest).because("only a write or patch takes cas")),
         };
         Ok((self.uri, operation))
     }

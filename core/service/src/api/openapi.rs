@@ -81,7 +81,8 @@ fn schema_names(action: &Action) -> (Option<&'static str>, &'static str) {
             Guarded::Query(Operation::Metadata) => (None, "Metadata"),
             Guarded::Query(Operation::List(_)) => (None, "Names"),
             Guarded::Query(_) => (None, "Items"),
-            Guarded::Change("set" | "rotate", _) => (Some("Write"), "Change"),
+            Guarded::Change("set", _) => (Some("Write"), "Change"),
+            Guarded::Change("rotate", _) => (Some("Rotate"), "Change"),
             Guarded::Change("patch", _) => (Some("Patch"), "Change"),
             Guarded::Change("owner", _) => (Some("Owner"), "Done"),
             Guarded::Change(..) => (Some("Numbers"), "Done"),
@@ -156,6 +157,11 @@ fn schemas() -> Value {
             *target = value;
         }
     }
+    if let Value::Object(schemas) = &mut schemas
+        && let Some(write) = schemas.get("Write").cloned()
+    {
+        schemas.insert("Rotate".to_owned(), without_cas(write));
+    }
     for route in ROUTES.iter() {
         if let (Action::Guarded(Guarded::Engine(engine)), Value::Object(schemas)) = (&route.action, &mut schemas) {
             let [body, response] = engine.schemas;
@@ -167,6 +173,13 @@ fn schemas() -> Value {
         }
     }
     schemas
+}
+
+fn without_cas(mut schema: Value) -> Value {
+    if let Some(Value::Object(properties)) = schema.get_mut("properties") {
+        properties.remove("cas");
+    }
+    schema
 }
 
 /// Builds the request schema for an engine operation: `uri` plus the string `fields`, with `?` marking optional ones.

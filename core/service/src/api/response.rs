@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use baokit_core::uri::escape;
-use baokit_core::uri::path::SecretPath;
+use baokit_core::uri::{append_key, append_name};
 use serde::Serialize;
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
@@ -190,14 +189,12 @@ pub(crate) fn outcome(uri: &str, references: &References, outcome: &Outcome, win
 fn uris(of: &str, items: &[String], are_keys: bool) -> Vec<Option<String>> {
     let uri = |item: &String| {
         if are_keys {
-            let key = SecretPath::parse(&escape(item)).ok()?;
-            return Some([of, "#", key.wire()].concat());
+            return append_key(of, item).ok();
         }
         if item.contains("://") {
             return Some(item.clone());
         }
-        let (name, slash) = item.strip_suffix('/').map_or((item.as_str(), ""), |folder| (folder, "/"));
-        Some([of, SecretPath::parse(name).ok()?.wire(), slash].concat())
+        append_name(of, item).ok()
     };
     items.iter().map(uri).collect()
 }

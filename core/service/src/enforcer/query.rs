@@ -96,7 +96,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
 
     /// Returns `true` if `operation` would create a missing KVv2 secret.
     pub(super) fn may_create(&self, resource: &Resource, operation: &Operation) -> bool {
-        let (Resource::Secret(uri), Operation::Write(value) | Operation::Rotate(value)) = (resource, operation) else {
+        let (Resource::Secret(uri), Some(value)) = (resource, operation.first_value()) else {
             return false;
         };
         self.client_of(resource).is_some_and(|client| kv2::valid_value(client, uri.uri(), value.clone()).is_ok())

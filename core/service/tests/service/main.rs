@@ -11,6 +11,7 @@
 )]
 
 mod api_access;
+mod api_cas;
 mod api_engines;
 mod api_http;
 mod api_lists;

@@ -226,3 +226,14 @@ fn issuer_fits_metadata_limits() {
     assert_eq!(custom.as_object().unwrap().len(), 64);
     assert!(custom["owner_issuer"].as_str().unwrap().starts_with("sha256:"));
 }
+
+#[test]
+fn write_with_cas_is_denied_if_another_owner_appears_during_the_decision() {
+    for cas in [0, 1] {
+        let service = with_owner_policy();
+        ada_takes_over(&service, 1);
+        let request = TestRequest::post("/api/secrets", json!({"uri": APP, "value": {"by": "alice"}, "cas": cas}));
+        assert_eq!(service.alice(&request).error(), DENIED);
+        assert_eq!(stored(&service), json!({"by": "ada"}));
+    }
+}

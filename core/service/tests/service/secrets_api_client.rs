@@ -12,7 +12,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use baokit_core::config::{Credential, DpopKey, Settings, SettingsBuilder};
 use baokit_core::http::{Failure, FailureKind, Request, Response};
 use baokit_core::uri::Provider;
-use baokit_core::{Client, Code, CopyOptions, Host, Now, ReadOptions, Result, Version, Versions};
+use baokit_core::{Client, Code, CopyOptions, Host, Now, ReadOptions, Result, Version, Versions, WriteOptions};
 use baokit_service::api::{self, Body};
 use ed25519_dalek::Signer as _;
 use serde_json::{Value, json};
@@ -27,6 +27,8 @@ enum Fault {
     Refused(u16, &'static str),
     /// The response is lost.
     Lost,
+    /// A gateway forwards this body instead.
+    Rewritten(Value),
 }
 
 /// A host that routes the client's requests to an in-process service.
@@ -105,9 +107,12 @@ impl Host for ApiHost {
             let body = json!({"error": "x", "code": code, "message": code}).to_string().into_bytes();
             return Ok(Response::new(status, body.into()).header("retry-after", b"7"));
         }
+        if let Some(Fault::Rewritten(body)) = &fault {
+            api_request.body = body.to_string().into_bytes().into();
+        }
         // Box the service's future. Otherwise it is embedded in every client future and nearly fills the test's stack.
         let reply = Box::pin(self.service.api.handle(api_request)).await;
-        if fault.is_some() {
+        if matches!(fault, Some(Fault::Lost)) {
             return Err(Failure::new(FailureKind::AfterSend, "injected fault"));
         }
         let Body::Bytes(body) = reply.body else { panic!("a stream") };
@@ -439,4 +444,21 @@ fn der_signatures_are_converted_for_jws() {
     for text in strings {
         assert_eq!(world.run(key.sign(&text)).unwrap(), encode(&sign(&text).to_bytes()));
     }
+}
+
+#[test]
+fn cas_is_never_dropped_unnoticed() {
+    let host = ApiHost::new(&[]);
+    let client = host.alice();
+    let write = |fault: Option<Fault>| {
+        host.faults.borrow_mut().extend(fault);
+        let error = host.run(client.write_with(TOKEN, "one", WriteOptions::new().cas(0))).unwrap_err();
+        assert_eq!(host.sent(), ["POST /api/secrets"]);
+        error
+    };
+    assert!(write(Some(Fault::Refused(400, "INVALID_REQUEST"))).advice().contains("too old for cas"));
+    assert_eq!(write(Some(Fault::Lost)).code(), Code::Indeterminate);
+    assert_eq!(write(None).code(), Code::CasConflict);
+    let without_cas = json!({"uri": TOKEN, "value": "one"});
+    assert_eq!(write(Some(Fault::Rewritten(without_cas))).code(), Code::Indeterminate);
 }

@@ -2,7 +2,7 @@
 
 use crate::call::object::Object;
 use crate::call::{RequestSpec, RetrySafety};
-use crate::error::{Code, Error};
+use crate::error::{Code, Error, Reason};
 use crate::http::Response;
 use crate::secret::from_json;
 
@@ -46,11 +46,15 @@ const REJECTIONS: [(&str, &str, &str); 10] = [
 ];
 
 /// Returns a Secrets API's error, and whether the token was rejected. Returns `None` if the response came from
-/// something else, such as a proxy.
+/// something else, such as a proxy, unless it is a 401.
 pub(crate) fn parse_error(spec: &RequestSpec, response: &Response) -> Option<(Error, bool)> {
-    let document = from_json(response.body()).ok().and_then(Object::from_document)?;
-    let name = document.get::<&str>("code")?;
-    let kind = document.get::<&str>("error");
+    let document = from_json(response.body()).ok().and_then(Object::from_document);
+    let name = document.as_ref().and_then(|document| document.get::<&str>("code"));
+    let kind = document.as_ref().and_then(|document| document.get::<&str>("error"));
+    if response.status() == 401 && !name.is_some_and(is_authentication_code) {
+        return Some(gateway_error(spec, response));
+    }
+    let name = name?;
     let known = Code::ALL.iter().copied().find(|known| known.as_str() == name);
     let code = known.unwrap_or_else(|| code_from_status(spec, response.status()));
     let error = Error::new(code).about(spec.path().to_owned()).with_retry_after(response.retry_after());
@@ -59,6 +63,24 @@ pub(crate) fn parse_error(spec: &RequestSpec, response: &Response) -> Option<(Er
         None => error.because(format!("the Secrets API returned {}", response.status())),
     };
     Some((error, name.starts_with("TOKEN_")))
+}
+
+/// Returns `true` for the codes that the service itself sends with a 401. A gateway's JSON may have a `code` too.
+fn is_authentication_code(name: &str) -> bool {
+    name.starts_with("TOKEN_") || name.starts_with("DPOP_") || name == "SENDER_KEY_MISMATCH"
+}
+
+/// Returns the error for a gateway's 401, and whether a new token may help.
+fn gateway_error(spec: &RequestSpec, response: &Response) -> (Error, bool) {
+    let error = Error::new(Code::AuthenticationFailed).about(spec.path().to_owned());
+    let challenge = response.header_value("www-authenticate").unwrap_or_default();
+    let mentions = |text: &str| challenge.contains(text) || response.body_contains(text);
+    if mentions("invalid_dpop_proof") || mentions("use_dpop_nonce") {
+        let advice = "use the DPoP key that the access token is bound to, and check that no gateway requires a nonce";
+        return (error.because("the request has no valid DPoP proof").with_advice(advice), false);
+    }
+    let advice = "get a new access token, and check which issuer, audience and headers the gateway requires";
+    (error.with_reason(Reason::GatewayRejectedToken).with_advice(advice), true)
 }
 
 /// Derives an error code from the HTTP status, for Secrets API errors that have no baokit equivalent.

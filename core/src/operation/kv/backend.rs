@@ -91,19 +91,21 @@ impl<H: Host> DirectBackend<'_, H> {
         // Writes wait for this client's earlier changes of the secret. Rotations don't: if two run concurrently, one of
         // them must fail with a conflict.
         let queued = match purpose {
-            WriteKind::Write | WriteKind::Copy => self.0.begin_queued(SecretLocation::from_uri(uri)).await?,
+            WriteKind::Write | WriteKind::IfVersion(_) | WriteKind::Copy => {
+                self.0.begin_queued(SecretLocation::from_uri(uri)).await?
+            }
             WriteKind::Rotate | WriteKind::RotateExisting => self.0.begin_unqueued(),
         };
         let change = queued.operation.replace_newest(uri, purpose, |held| build_data(uri, held, &value)).await?;
-        if purpose != WriteKind::Write {
+        if purpose.is_rotation() {
             self.0.warn_if_created(uri, change.created, change.old_version);
         }
         Ok(change)
     }
 
-    pub async fn patch(&self, uri: &SecretUri, changes: SecretValue) -> Result<Change> {
+    pub async fn patch(&self, uri: &SecretUri, changes: SecretValue, cas: Option<u64>) -> Result<Change> {
         let at = SecretLocation::from_uri(uri);
-        self.0.begin_queued(at).await?.operation.patch(at, &nest_under_fragment(uri, changes), None, uri).await
+        self.0.begin_queued(at).await?.operation.patch(at, &nest_under_fragment(uri, changes), cas, uri).await
     }
 
     pub async fn delete(&self, uri: &SecretUri) -> Result<()> {

@@ -376,6 +376,11 @@ fn written_if_equal(data: &SecretValue, stored: &VersionState) -> Option<Written
         .then(|| Written::new(secret.version, secret.created_time.clone()))
 }
 
+/// Returns the error for a caller's `cas` that isn't the `newest` version of the secret `name`.
+pub(super) fn conflict_error(name: String, newest: u64, cas: u64) -> Error {
+    Error::new(Code::CasConflict).about(name).because(format!("the newest version is {newest}, not {cas}"))
+}
+
 /// Turns a version mismatch into an error that says why the outcome of the write is unknown.
 fn indeterminate_error(mismatch: Error, reason: &'static str) -> Error {
     mismatch.because(reason).into_indeterminate()

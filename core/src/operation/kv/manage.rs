@@ -3,7 +3,8 @@
 use super::backend::on_backend;
 use super::kv2::check_nonempty_versions;
 use super::list::Pages;
-use super::{Change, Client, ReadOptions};
+use super::options::check_cas;
+use super::{Change, Client, ReadOptions, WriteOptions};
 use crate::call::kv2::list::Folder;
 use crate::call::metadata::Metadata;
 use crate::error::Result;
@@ -42,13 +43,40 @@ impl<H: Host> Client<H> {
     /// [`SecretNotFound`](crate::Code::SecretNotFound), [`SecretDeleted`](crate::Code::SecretDeleted),
     /// [`SecretDestroyed`](crate::Code::SecretDestroyed), and those of [`Client::write`].
     pub async fn patch(&self, uri: impl AsRef<str>, changes: impl Into<SecretValue>) -> Result<Change> {
+        self.patch_with(uri, changes, WriteOptions::new()).await
+    }
+
+    /// Merges a value like [`Client::patch`], optionally only if a given version is still the newest.
+    ///
+    /// ```
+    /// # use baokit_core_testing::{run, server};
+    /// # run(async {
+    /// # let client = server();
+    /// # use baokit_core::WriteOptions;
+    /// let uri = "openbao+kv2://secret/app/api#token";
+    /// # client.write(uri, "one").await?;
+    /// let shown = client.read(uri).await?;
+    /// client.patch_with(uri, "two", WriteOptions::new().cas(shown.version())).await?;
+    /// # Ok(())
+    /// # });
+    /// ```
+    ///
+    /// # Errors
+    /// Those of [`Client::patch`] and [`Client::write_with`].
+    pub async fn patch_with(
+        &self,
+        uri: impl AsRef<str>,
+        changes: impl Into<SecretValue>,
+        options: WriteOptions,
+    ) -> Result<Change> {
         let uri = uri.as_ref();
         let work = async {
             let admitted = self.parse_unversioned_uri(uri)?;
             let uri = admitted.uri();
             let changes = changes.into();
             self.check_value(uri, &changes)?;
-            on_backend!(self, patch(uri, changes))
+            check_cas(options.cas)?;
+            on_backend!(self, patch(uri, changes, options.cas))
         };
         self.span("patch", uri).run(work).await
     }

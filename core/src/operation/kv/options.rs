@@ -1,9 +1,11 @@
-//! The options that an application can set for one read.
+//! The options that an application can set for one read or write.
 
 use std::time::Duration;
 
 use super::guarantee::Guarantee;
+use crate::error::{Code, Error, Result};
 use crate::session::cache::Partition;
+use crate::uri::MAX_VERSION;
 
 /// Requirements for a read, beyond those of the client's [`Consistency`](crate::config::Consistency).
 ///
@@ -106,5 +108,43 @@ impl ReadOptions {
         } else {
             Guarantee::Configured
         }
+    }
+}
+
+/// Conditions for a write or patch.
+///
+/// ```
+/// # use baokit_core as baokit;
+/// // Apply the change only if version 7 is still the newest.
+/// let options = baokit::WriteOptions::new().cas(7);
+/// ```
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct WriteOptions {
+    pub(super) cas: Option<u64>,
+}
+
+impl WriteOptions {
+    /// Returns options without a condition: the last writer wins.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self { cas: None }
+    }
+
+    /// Applies the change only if the secret's newest version is `version` (check-and-set). 0 means that the secret was
+    /// never written, and `None` sets no condition.
+    ///
+    /// A deleted or destroyed version keeps its number, so a write succeeds over it. A patch fails.
+    #[must_use]
+    pub fn cas(mut self, version: impl Into<Option<u64>>) -> Self {
+        self.cas = version.into();
+        self
+    }
+}
+
+/// Rejects a `cas` that no version can have.
+pub(super) fn check_cas(cas: Option<u64>) -> Result<()> {
+    match cas {
+        Some(cas) if cas > MAX_VERSION => Err(Error::new(Code::InvalidVersion).about(format!("cas {cas}"))),
+        _ => Ok(()),
     }
 }

@@ -5,7 +5,7 @@
 
 use std::fmt::Display;
 
-use super::cas::{CasState, CasWriteResult, OnConflict, is_read_denied};
+use super::cas::{CasState, CasWriteResult, OnConflict, conflict_error, is_read_denied};
 use super::guarantee::Guarantee;
 use super::merge::{apply_patch, patch_between};
 use super::read::{Read, require_data};
@@ -55,8 +55,7 @@ impl<H: Host> Patch<'_, H> {
             let version = response.observation().version;
             if let Some(cas) = cas.filter(|cas| *cas != version) {
                 if run.served_by == ServedBy::ConfirmedLeader {
-                    let reason = format!("the newest version is {version}, not {cas}");
-                    let error = Error::new(Code::CasConflict).about(self.name.to_string()).because(reason);
+                    let error = conflict_error(self.name.to_string(), version, cas);
                     return Err(operation.annotate_error(&run, error));
                 }
                 guarantee = Guarantee::Strong;

@@ -5,8 +5,9 @@ use std::fmt::Display;
 use std::pin::pin;
 
 use super::backend::on_backend;
+use super::options::check_cas;
 use super::write::WriteKind;
-use super::{Change, Client, ReadOptions};
+use super::{Change, Client, ReadOptions, WriteOptions};
 use crate::call::kv2::Versions;
 use crate::call::metadata::Metadata;
 use crate::error::{Code, Error, Result};
@@ -138,6 +139,37 @@ impl<H: Host> Client<H> {
     /// [`Indeterminate`](crate::Code::Indeterminate) if the write was sent but its outcome is unknown.
     pub async fn write(&self, uri: impl AsRef<str>, value: impl Into<SecretValue>) -> Result<Change> {
         self.write_or_rotate(uri.as_ref(), value.into(), WriteKind::Write).await
+    }
+
+    /// Writes like [`Client::write`], optionally only if a given version is still the newest.
+    ///
+    /// ```
+    /// # use baokit_core_testing::{run, server};
+    /// # run(async {
+    /// # let client = server();
+    /// # use baokit_core::{Code, WriteOptions};
+    /// let uri = "openbao+kv2://secret/app/api#token";
+    /// let only_if_new = WriteOptions::new().cas(0);
+    /// client.write_with(uri, "one", only_if_new).await?;
+    /// assert_eq!(client.write_with(uri, "two", only_if_new).await.unwrap_err().code(), Code::CasConflict);
+    /// # Ok(())
+    /// # });
+    /// ```
+    ///
+    /// # Errors
+    /// Those of [`Client::write`]; [`CasConflict`](crate::Code::CasConflict) if the newest version isn't
+    /// [`cas`](WriteOptions::cas). After [`Indeterminate`](crate::Code::Indeterminate), you can repeat the call with
+    /// the same `cas`. A conflict may then be your first attempt, so read the secret before you reapply the change.
+    ///
+    /// A Secrets API of 0.7 refuses `cas` with [`RequestRejected`](crate::Code::RequestRejected), and writes nothing.
+    pub async fn write_with(
+        &self,
+        uri: impl AsRef<str>,
+        value: impl Into<SecretValue>,
+        options: WriteOptions,
+    ) -> Result<Change> {
+        let purpose = options.cas.map_or(WriteKind::Write, WriteKind::IfVersion);
+        self.write_or_rotate(uri.as_ref(), value.into(), purpose).await
     }
 
     /// Replaces a value like [`Client::write`], but fails on a concurrent write. Two concurrent rotations of one
@@ -312,11 +344,12 @@ impl<H: Host> Client<H> {
     }
 
     async fn write_or_rotate(&self, uri: &str, value: SecretValue, purpose: WriteKind) -> Result<Change> {
-        let name = if purpose == WriteKind::Write { "write" } else { "rotate" };
+        let name = if purpose.is_rotation() { "rotate" } else { "write" };
         let work = async {
             let admitted = self.parse_unversioned_uri(uri)?;
             let uri = admitted.uri();
             self.check_value(uri, &value)?;
+            check_cas(purpose.cas())?;
             let rotates_to_null = purpose.is_rotation() && value.expose().is_null();
             let change = on_backend!(self, change(purpose, uri, value))?;
             if rotates_to_null {

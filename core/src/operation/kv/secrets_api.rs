@@ -68,28 +68,41 @@ impl<H: Host> SecretsApiBackend<'_, H> {
     }
 
     /// Writes, merges or rotates a value, depending on `endpoint`.
-    async fn write(&self, endpoint: &str, uri: &SecretUri, value: SecretValue) -> Result<Change> {
+    async fn write(&self, endpoint: &str, uri: &SecretUri, value: SecretValue, cas: Option<u64>) -> Result<Change> {
         // Nest the value under its key, or the service would treat an object value as the whole secret.
         let value = nest_under_fragment(uri, value).take();
         let revision = self.0.with_session(|session| session.seen.revision());
-        let (old_version, new_version) = self.send(uri.as_str(), api::write(endpoint, uri.as_str(), value)?).await?;
+        let call = api::write(endpoint, uri.as_str(), value, cas)?;
+        let (old_version, new_version) = match self.send(uri.as_str(), call).await {
+            Err(error) if cas.is_some() && error.code() == Code::RequestRejected => {
+                return Err(error.with_advice(
+                    "check the server messages; if a field is unknown, the Secrets API is too old for cas: upgrade it",
+                ));
+            }
+            versions => versions?,
+        };
         self.record_version(uri, new_version, revision);
+        if let Some(cas) = cas.filter(|cas| *cas != old_version) {
+            let reason = format!("the Secrets API replaced version {old_version}, although cas was {cas}");
+            let error = Error::new(Code::Indeterminate).about(uri.to_string()).because(reason);
+            return Err(error.with_advice("compare the secret's versions, and check that no gateway drops cas"));
+        }
         Ok(Change { old_version, new_version, created: (old_version == 0).then_some(Created::Secret) })
     }
 
     pub async fn change(&self, purpose: WriteKind, uri: &SecretUri, value: SecretValue) -> Result<Change> {
         let endpoint = match purpose {
-            WriteKind::Write | WriteKind::Copy => "",
+            WriteKind::Write | WriteKind::IfVersion(_) | WriteKind::Copy => "",
             WriteKind::Rotate => "/rotate",
             WriteKind::RotateExisting => {
                 return Err(unsupported_by_api_error("a rotation that requires an existing value"));
             }
         };
-        self.write(endpoint, uri, value).await
+        self.write(endpoint, uri, value, purpose.cas()).await
     }
 
-    pub async fn patch(&self, uri: &SecretUri, changes: SecretValue) -> Result<Change> {
-        self.write("/patch", uri, changes).await
+    pub async fn patch(&self, uri: &SecretUri, changes: SecretValue, cas: Option<u64>) -> Result<Change> {
+        self.write("/patch", uri, changes, cas).await
     }
 
     /// Deletes the newest version, or the one that the URI names.

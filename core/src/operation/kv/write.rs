@@ -19,13 +19,13 @@
 //! A write takes 2 requests and 1 Raft entry with the `PATCH`, and 4 requests and 14 entries with the strong read. A
 //! `PATCH` counts as rejected if the policy, the server or a proxy refuses it, or if it keeps getting no response. The
 //! strong read is skipped if there are no standbys, or if a proxy blocks it. A write goes through the loop
-//! [at most 8 times](super::rounds), with a pause after each conflict.
+//! [at most 8 times](super::rounds), with a pause after each conflict. If the caller sets `cas`, a conflict is final.
 //!
 //! The `PATCH` and the `POST` both carry the version that was read as `cas`, so only one can succeed, however often
 //! they are retried. If a response is lost, [`super::cas`] determines whether the request was applied. Callers
 //! [queue](super::turn) a client's writes to the same secret.
 
-use super::cas::{CasState, CasWriteResult, OnConflict};
+use super::cas::{CasState, CasWriteResult, OnConflict, conflict_error, is_read_denied};
 use super::change::{Created, require_existing};
 use super::guarantee::Guarantee;
 use super::merge::patch_for_key;
@@ -47,6 +47,8 @@ use crate::uri::SecretUri;
 pub(crate) enum WriteKind {
     /// The last writer wins: a conflict restarts the write.
     Write,
+    /// The caller's `cas`: the newest version must be this one, and a conflict is an error.
+    IfVersion(u64),
     /// Like `Write`, for the destination of a copy. An earlier copy may have stored the same value there, so finding
     /// the value in an older version doesn't prove that this write was applied.
     Copy,
@@ -61,8 +63,18 @@ impl WriteKind {
         matches!(self, Self::Rotate | Self::RotateExisting)
     }
 
-    const fn on_conflict(self) -> OnConflict {
-        if self.is_rotation() { OnConflict::Fail } else { OnConflict::StartOver }
+    /// Returns the version that the caller requires to be the newest.
+    pub(super) const fn cas(self) -> Option<u64> {
+        if let Self::IfVersion(version) = self { Some(version) } else { None }
+    }
+
+    /// Returns the check-and-set state for replacing `base`, which the read `run` has found.
+    fn cas_state(self, base: Observation, run: &CallSummary) -> CasState {
+        match self {
+            Self::Write | Self::Copy => CasState::from_read(base, run, OnConflict::StartOver),
+            Self::Rotate | Self::RotateExisting => CasState::from_read(base, run, OnConflict::Fail),
+            Self::IfVersion(_) => CasState::new(base),
+        }
     }
 
     /// Returns the guarantee that the read before the write needs. `is_key` is `true` for a change of one key, and
@@ -72,9 +84,9 @@ impl WriteKind {
             // The whole secret is replaced, so none of the data that was read is written back. A stale version number
             // only causes a retry.
             (Self::Write | Self::Copy, false) => Guarantee::Configured,
-            (Self::Rotate, false) => Guarantee::VersionOrMissing,
+            (Self::Rotate | Self::IfVersion(_), false) => Guarantee::VersionOrMissing,
             (Self::RotateExisting, false) => Guarantee::Version,
-            (Self::Write | Self::Copy | Self::Rotate, true) => Guarantee::KeysOrMissing,
+            (Self::Write | Self::Copy | Self::Rotate | Self::IfVersion(_), true) => Guarantee::KeysOrMissing,
             (Self::RotateExisting, true) => Guarantee::Keys,
         }
     }
@@ -124,12 +136,13 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
     /// different state, builds on that state instead.
     async fn run_round(&self, plain: ReadResult) -> Result<Change> {
         let Self { operation, read, .. } = self;
+        let plain = self.require_cas(plain).await?;
         let Some(secret) = self.patchable_secret(&plain).await else {
             return self.post(operation.confirm_base(read, plain).await.map_err(explain_denied_read)?).await;
         };
         let draft = self.build_draft(VersionState::Data(secret.clone()), &plain.1)?;
         let changes = read.replaced_key.and_then(|key| patch_for_key(secret.expose(), draft.data.expose(), key));
-        let cas = CasState::from_read(plain.0.observation(), &plain.1, self.purpose.on_conflict());
+        let cas = self.purpose.cas_state(plain.0.observation(), &plain.1);
         match operation.patch_or_post(read, plain, changes.as_ref(), &draft.data, cas).await? {
             PatchOrPostResult::Written(written) => Ok(draft.to_change(&written)),
             PatchOrPostResult::Outdated(current) => self.post(current).await,
@@ -140,14 +153,34 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
     }
 
     /// Writes the whole secret with a `POST`, based on a confirmed read.
-    async fn post(&self, (response, run): ReadResult) -> Result<Change> {
+    async fn post(&self, confirmed: ReadResult) -> Result<Change> {
+        let (response, run) = self.require_cas(confirmed).await?;
         let held = response.version_state();
         let deleted = held.deleted_version();
         let draft = self.build_draft(held, &run)?;
-        let cas = CasState::from_read(draft.base, &run, self.purpose.on_conflict());
+        let cas = self.purpose.cas_state(draft.base, &run);
         let written = self.operation.write(self.read.at, &draft.data, Some(cas)).await?;
         self.operation.client.warn_if_keys_dropped(self.uri, deleted);
         Ok(draft.to_change(&written))
+    }
+
+    /// Fails if the caller has set a `cas` that isn't the newest version. Otherwise returns the read to build on.
+    async fn require_cas(&self, mut found: ReadResult) -> Result<ReadResult> {
+        let Some(cas) = self.purpose.cas() else { return Ok(found) };
+        // A lagging standby or deposed leader may not have the caller's version, so confirm a mismatch.
+        if found.0.observation().version != cas && found.1.served_by != ServedBy::ConfirmedLeader {
+            let strong = Read::for_base(self.read.at, None, Guarantee::Strong);
+            // Boxed so that this rare path doesn't enlarge the future of every write.
+            found = match Box::pin(self.operation.read(&strong)).await {
+                Err(error) if is_read_denied(&error) => found,
+                confirmed => confirmed?,
+            };
+        }
+        let newest = found.0.observation().version;
+        if newest != cas {
+            return Err(self.operation.annotate_error(&found.1, conflict_error(self.uri.to_string(), newest, cas)));
+        }
+        Ok(found)
     }
 
     /// Returns the secret from `plain` if the write should be sent as a `PATCH`, which saves the strong read that a
@@ -184,6 +217,9 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
             self.may_patch = false;
             self.read.guarantee = self.purpose.guarantee(is_key);
             return Ok(());
+        }
+        if self.purpose.cas().is_some() {
+            return Err(error);
         }
         if !self.purpose.is_rotation() {
             return self.rounds.retry_on_conflict(self.operation, error).await;

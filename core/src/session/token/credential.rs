@@ -14,13 +14,20 @@ impl Tokens {
         !self.logs_in() && self.login.loader().is_some()
     }
 
+    /// Returns `true` if the token comes from a file or function, and was never loaded.
+    pub fn awaits_load(&self) -> bool {
+        self.has_token_loader() && self.generations == 0
+    }
+
     /// Adds a hint to a denial if the supplied token may be a wrapping token. The client can't check this: OpenBao's
     /// response doesn't reveal it, and the denied request spends the token.
     pub fn add_wrapping_token_hint(&self, error: Error) -> Error {
         let is_denial = matches!(error.code(), Code::PermissionDenied | Code::AuthenticationFailed);
         let is_supplied =
             matches!(self.login.method, Method::Token) && matches!(self.login.loader(), None | Some(Loader::File(_)));
-        if is_denial && is_supplied && !self.was_accepted {
+        // A 401 is about an access token: OpenBao denies with 403.
+        let is_access_token = error.status() == Some(401);
+        if is_denial && is_supplied && !is_access_token && !self.was_accepted {
             return error.with_hint("a wrapping token is denied like this too, and must be unwrapped instead");
         }
         error

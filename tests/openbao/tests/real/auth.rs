@@ -380,7 +380,24 @@ async fn wrapping_token(server: AnyServer) {
     }
 }
 
+async fn unloaded_token(server: AnyServer) {
+    let url = server.url();
+    let admin = admin(url).await;
+    let body = SecretValue::from(json!({"policies": ["app"]}));
+    let created = admin.request("POST", "auth/token/create", Some(body)).await.unwrap();
+    let token = created.expose()["auth"]["client_token"].as_str().unwrap().to_owned();
+    let credential = Credential::token_from(move || std::future::ready(Ok::<_, &str>(token.clone())));
+    let new_client = || with(url, Ok(credential.clone()));
+
+    new_client().log_out().await.unwrap();
+    assert_can_read(&new_client()).await;
+    new_client().revoke_self().await.unwrap();
+    assert_eq!(code(new_client().read(URI).await), Code::AuthenticationFailed);
+    new_client().revoke_self().await.unwrap();
+}
+
 on_each! { AnyServer::all() =>
+    unloaded_token: revoke_self_revokes_token_that_was_never_loaded
     app_role_plain_and_wrapped: app_role_logs_in_with_plain_or_wrapped_secret_id
     token_and_its_file: token_file_is_reread_after_revocation
 }
