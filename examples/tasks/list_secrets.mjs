@@ -1,6 +1,6 @@
 // Lists, searches and moves secrets.
 
-import { Client } from "baokit";
+import { Client, joinUri } from "baokit";
 
 const client = Client.fromEnv(process.env, { allowedMounts: ["secret"] });
 await client.write("openbao+kv2://secret/app/api#token", "one");
@@ -12,12 +12,12 @@ console.log((await client.list("openbao+kv2://secret/app/")).names); // prints [
 // List its subfolders too.
 console.log((await client.kv2("secret").scan("app/")).names); // prints [ 'api', 'db/main' ]
 
-// Read a listed name by its path: in a URI, "db#2" would be the key "2" of "db".
-const kv = client.kv2("secret");
-await kv.write("odd/db#2", { user: "app" });
-for (const name of (await kv.list("odd/")).names) {
+// Join a listed name to its folder: if appended, "db#2" would be the key "2" of "db".
+const folder = "openbao+kv2://secret/odd/";
+await client.write(joinUri(folder, "db#2"), { user: "app" });
+for (const name of (await client.list(folder)).names) {
   if (name.endsWith("/")) continue;
-  console.log(name, (await kv.read(`odd/${name}`)).version); // prints db#2 1
+  console.log(name, (await client.read(joinUri(folder, name))).version); // prints db#2 1
 }
 
 // Search by name.

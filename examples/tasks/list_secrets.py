@@ -1,6 +1,6 @@
 """Lists, searches and moves secrets."""
 
-from baokit import Client
+from baokit import Client, join_uri
 
 with Client.from_env(allowed_mounts=["secret"]) as client:
     client.write("openbao+kv2://secret/app/api#token", "one")
@@ -12,12 +12,12 @@ with Client.from_env(allowed_mounts=["secret"]) as client:
     # List its subfolders too.
     print(list(client.kv2("secret").scan("app/")))  # prints ['api', 'db/main']
 
-    # Read a listed name by its path: in a URI, "db#2" would be the key "2" of "db".
-    kv = client.kv2("secret")
-    kv.write("odd/db#2", {"user": "app"})
-    for name in kv.list("odd/"):
+    # Join a listed name to its folder: if appended, "db#2" would be the key "2" of "db".
+    folder = "openbao+kv2://secret/odd/"
+    client.write(join_uri(folder, "db#2"), {"user": "app"})
+    for name in client.list(folder):
         if not name.endswith("/"):
-            print(name, kv.read("odd/" + name).version)  # prints db#2 1
+            print(name, client.read(join_uri(folder, name)).version)  # prints db#2 1
 
     # Search by name.
     for uri in client.search("openbao+kv2://secret/", "main").uris:

@@ -367,6 +367,8 @@ arguments! {
     Mount(String) = text("mount", IllegalSegment);
     Folder(String) = text("folder", IllegalSegment);
     Name(String) = text("name", IllegalSegment);
+    FolderUri(String) = text("folder", InvalidUri);
+    KeyName(String) = text("key", InvalidUri);
     Path(String) = text("path", IllegalSegment);
     Method(String) = text("method", NotSupported);
     Data(baokit::SecretValue) = secret_value("value", InvalidValue);

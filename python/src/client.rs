@@ -7,13 +7,13 @@ use baokit::http::Response;
 use baokit::sys::Lease;
 use baokit::{
     Certificate, Change, Copied, CopyOptions, Leased, Metadata, ReadOptions, Renewal, Rotated, Secret, SecretValue,
-    Stats, TokenInfo,
+    Stats, TokenInfo, WriteOptions,
 };
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyTuple};
 
 use crate::arguments::{
-    AllVersions, Alphabet, AltNames, AssociatedData, Body, Changes, Checked, CommonName, Context, Data, Every,
+    AllVersions, Alphabet, AltNames, AssociatedData, Body, Cas, Changes, Checked, CommonName, Context, Data, Every,
     Extension, FromUri, HashAlgorithm, Headers, IfOlderThan, Increment, IpSans, LeaseId, Length, Method, MinVersion,
     Mount, MustExist, Namespace, OperationId, Overwrite, Owner, Path, Query, Recorded, ServiceUrl, SignatureAlgorithm,
     Steps, Strong, Text, Timeout, ToUri, Token, Ttl, Uri, UriSans, Uris, Versions,
@@ -176,10 +176,18 @@ macro_rules! client {
             }
 
             /// Writes a new version. With a fragment, value replaces that key; without one, it is the whole secret, a
-            /// dict.
-            #[pyo3(signature = (uri, value, *, timeout = None))]
-            fn write(&self, py: Python<'_>, uri: Uri, value: Data, timeout: Option<Timeout>) -> PyResult<$of<Change>> {
-                self.run(py, timeout, |client| async move { client.write(uri.0, value.0).await })
+            /// dict. With cas, fails with CAS_CONFLICT unless that is the newest version (0: never written).
+            #[pyo3(signature = (uri, value, *, cas = None, timeout = None))]
+            fn write(
+                &self,
+                py: Python<'_>,
+                uri: Uri,
+                value: Data,
+                cas: Option<Cas>,
+                timeout: Option<Timeout>,
+            ) -> PyResult<$of<Change>> {
+                let options = WriteOptions::new().cas(cas.map(|it| it.0));
+                self.run(py, timeout, |client| async move { client.write_with(uri.0, value.0, options).await })
             }
 
             /// Replaces a value. Fails with CAS_CONFLICT if another writer changed the secret concurrently. With
@@ -270,10 +278,18 @@ macro_rules! client {
             }
 
             /// Merges changes into the latest version (RFC 7396): None removes a key, and nested dicts are merged. With
-            /// a fragment, only that key changes.
-            #[pyo3(signature = (uri, changes, *, timeout = None))]
-            fn patch(&self, py: Python<'_>, uri: Uri, changes: Changes, timeout: Option<Timeout>) -> PyResult<$of<Change>> {
-                self.run(py, timeout, |client| async move { client.patch(uri.0, changes.0).await })
+            /// a fragment, only that key changes. With cas, fails with CAS_CONFLICT unless that is the newest version.
+            #[pyo3(signature = (uri, changes, *, cas = None, timeout = None))]
+            fn patch(
+                &self,
+                py: Python<'_>,
+                uri: Uri,
+                changes: Changes,
+                cas: Option<Cas>,
+                timeout: Option<Timeout>,
+            ) -> PyResult<$of<Change>> {
+                let options = WriteOptions::new().cas(cas.map(|it| it.0));
+                self.run(py, timeout, |client| async move { client.patch_with(uri.0, changes.0, options).await })
             }
 
             /// Soft-deletes the latest version, or the one selected by ?version=. undelete restores it.

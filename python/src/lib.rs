@@ -83,7 +83,7 @@ mod _baokit {
     #[pymodule_export]
     use crate::transit::{AsyncTransit, Plaintext, Transit};
     #[pymodule_export]
-    use crate::uris::{_parse_pointer, _parse_prefix, _parse_ref, _parse_uri, escape};
+    use crate::uris::{_parse_pointer, _parse_prefix, _parse_ref, _parse_uri, escape, join_uri};
     #[pymodule_export]
     use crate::values::{Secret, SecretValue};
     #[pymodule_export]

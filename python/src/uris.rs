@@ -7,7 +7,7 @@ use baokit_core::uri::PointerTarget;
 use baokit_core::uri::path::Mount;
 use pyo3::prelude::*;
 
-use crate::arguments::{AcceptLegacy, Mounts, Name, OtherMount, Uri, Wildcard};
+use crate::arguments::{AcceptLegacy, FolderUri, KeyName, Mounts, Name, OtherMount, Uri, Wildcard};
 use crate::errors::raise;
 
 pub type UriParts = (String, &'static str, String, String, Option<String>, Option<u64>);
@@ -65,6 +65,15 @@ fn parse_mounts(py: Python<'_>, mounts: Option<Mounts>) -> PyResult<Vec<Mount>> 
 #[pyfunction]
 pub fn escape(name: Name) -> String {
     baokit_core::uri::escape(&name.0).into_owned()
+}
+
+/// Returns the URI of a name in a folder, or of one key of that secret. Pass name as list returned it, and key as the
+/// secret spells it. A name that ends in a slash yields the subfolder's URI.
+#[pyfunction]
+#[pyo3(signature = (folder, name, key = None))]
+pub fn join_uri(py: Python<'_>, folder: FolderUri, name: Name, key: Option<KeyName>) -> PyResult<String> {
+    let key = key.map(|it| it.0);
+    baokit_core::uri::join(&folder.0, &name.0, key.as_deref()).map_err(|error| raise(py, error))
 }
 
 type PointerParts = (String, Option<(String, String)>, Option<String>);

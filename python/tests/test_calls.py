@@ -179,3 +179,16 @@ def test_multi_segment_mount_is_parsed(client: Client) -> None:
     uri = baokit.SecretUri.parse("openbao+kv2://team/kv/app/api", mounts=["team/kv"])
     assert (uri.mount, uri.path) == ("team/kv", "app/api")
     assert baokit.SecretPrefix.parse("openbao+kv2://team/kv/app/", mounts=["team/kv"]).path == "app"
+
+
+def test_listed_secret_is_edited_with_cas(client: Client) -> None:
+    folder = baokit.SecretPrefix("openbao+kv2://secret/team/")
+    client.kv2("secret").write("team/C# 50%25", {"API key": "one"})
+    (name,) = client.list(folder).names
+    key = baokit.join_uri(folder, name, key="API key")
+    assert client.write(key, "two", cas=1).new_version == 2
+    for change, cas in [(client.write, 0), (client.patch, 1)]:
+        with pytest.raises(baokit.BaokitError, match="CAS_CONFLICT"):
+            change(key, "stale", cas=cas)
+    client.patch(key, "three", cas=2)
+    assert client.read(baokit.join_uri(folder, name)).expose() == {"API key": "three"}

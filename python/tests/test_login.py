@@ -117,3 +117,13 @@ def test_userpass_and_wrapped_secret_id_logins_succeed(real_server: str) -> None
             assert client.kv2("secret").read("log-in").expose() == {"a": 1}
     with pytest.raises(TypeError, match="inline must be bool"):
         Client(url=real_server, username="ada", password="lovelace", inline="yes")
+
+
+@pytest.mark.parametrize("cls", [Client, AsyncClient])
+def test_revoke_self_as_first_call_revokes_the_callbacks_token(baokit_server: DevServer, cls: type[Client]) -> None:
+    token = Store(baokit_server).token()
+    result = cls(url=baokit_server.url, token=lambda: token).revoke_self()
+    if asyncio.iscoroutine(result):
+        asyncio.run(result)
+    with Client(url=baokit_server.url, token=token) as client, pytest.raises(BaokitError, match="AUTHENTICATION_FAILED"):
+        client.lookup_self()

@@ -115,8 +115,8 @@ def call(client, step):
     match step["op"]:
         case "read" | "read_text":
             return client.read(step["uri"], strong=step.get("strong"))
-        case "write":
-            return client.write(step["uri"], step["value"])
+        case "write" | "patch" as op:
+            return getattr(client, op)(step["uri"], step["value"], cas=step.get("cas"))
         case "rotate":
             return client.rotate(step["uri"], step["value"], must_exist=step["must_exist"])
         case "delete" | "versions" | "list" as op:

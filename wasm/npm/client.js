@@ -7,6 +7,7 @@ import { lookup, ownEnvironment } from "./environment.js";
 import { DpopKey } from "./dpop.js";
 import { BaokitError } from "./error.js";
 import { warn } from "./host.js";
+import { joinable } from "./joinable.js";
 import { Kept, keep } from "./kept.js";
 import { followAwsVariables, fromAwsVariables, fromFunction } from "./login.js";
 import { checkOptions } from "./options.js";
@@ -20,7 +21,7 @@ import { withSteps } from "./steps.js";
 import { sys } from "./sys-methods.js";
 import { Plaintext, transit } from "./transit.js";
 import { selectTransport } from "./transport.js";
-import { Client as RawClient, Notation, describeSettings, escape as escaped, parse, readReferences } from "./wasm/baokit.js";
+import { Client as RawClient, Notation, describeSettings, escape as escaped, joinUri as joined, parse, readReferences } from "./wasm/baokit.js";
 
 export { ApiResponse, BaokitError, Kept, Plaintext, Secret, SecretValue, Versions };
 
@@ -57,7 +58,7 @@ export class Client {
     const key = dpopKey && new DpopKey(dpopKey);
     const supplier = fromFunction({ token, login, jwt, awsCredentials }) ?? fromAwsVariables(followAwsVariables(env));
     const create = (sender, supplier) => new RawClient(provider, texts(others), urls, allowedMounts, env && lookup(env), sender, supplier, key);
-    this.#owner = call(() => new ClientOwner(sender, supplier, create));
+    this.#owner = call(() => new ClientOwner(sender, joinable(supplier), create));
   }
 
   static viaSecretsApi(url, token, options = {}) {
@@ -329,6 +330,12 @@ function parsed(notation, text, options = {}) {
 /** Plain text as it is written below the level of URIs. */
 export function escape(name) {
   return call(() => escaped(string(name, "name", URI)));
+}
+
+/** Returns the URI of a listed name in a folder, or of one key of that secret. */
+export function joinUri(folder, name, key = undefined) {
+  const prefix = folder instanceof SecretPrefix ? folder.toString() : string(folder, "folder", URI);
+  return call(() => joined(prefix, string(name, "name", URI), optional(string)(key, "key", URI)));
 }
 
 /** Replaces the KV references in an object, such as `process.env`, with their values. */

@@ -204,6 +204,12 @@ export interface SendOptions extends CallOptions {
  */
 export function escape(name: string): string;
 
+/**
+ * Returns the URI of a name in a folder, or of one key of that secret. Pass `name` as `list` returned it, and `key` as the
+ * secret spells it. A name that ends in a slash yields the subfolder's URI.
+ */
+export function joinUri(folder: string | SecretPrefix, name: string, key?: string | null): string;
+
 export interface ParseOptions {
   /** Accepts double slashes, and white space around the text. */
   acceptLegacy?: boolean | null | undefined;

@@ -11,6 +11,8 @@ const COMMON = ["timeout", "signal"];
 /** The calls whose options differ from `COMMON`. @type {Calls} */
 const BASIC_CALLS = {
   "client.read": { form: "client.read(uri, ", options: ["minVersion", "strong", ...COMMON] },
+  "client.write": { form: "client.write(uri, value, ", options: ["cas", ...COMMON] },
+  "client.patch": { form: "client.patch(uri, changes, ", options: ["cas", ...COMMON] },
   "client.rotate": { form: "client.rotate(uri, value, ", options: ["mustExist", ...COMMON] },
   "client.rotation": { form: "client.rotation(", options: ["value", "length", "alphabet", "mustExist", "operationId", "ifOlderThan"] },
   "client.copy": { form: "client.copy(from, to, ", options: ["overwrite", "allVersions", ...COMMON] },

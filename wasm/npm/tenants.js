@@ -7,6 +7,7 @@
 import { release } from "./boundary.js";
 import { monotonic } from "./clock.js";
 import { lookup, ownEnvironment, processEnvironment, variableNames } from "./environment.js";
+import { joinable } from "./joinable.js";
 import { AWS_VARIABLES, copyAwsVariables, fromAwsVariables } from "./login.js";
 import { SETTING, object } from "./shapes.js";
 import { ReplayRecords, Service, digest, requireChecks, settingNames } from "./wasm/service.js";
@@ -121,7 +122,9 @@ export class Tenants {
       return value;
     };
     const aws = lookup({});
-    const service = new Service({ text: track }, variableNames(env), sender, supplier ?? fromAwsVariables(aws), platform, replayRecords());
+    // Tenants must not join each other's runs: the function may select a credential by its async context.
+    const ownSupplier = supplier ? joinable(supplier) : fromAwsVariables(aws);
+    const service = new Service({ text: track }, variableNames(env), sender, ownSupplier, platform, replayRecords());
     try {
       if (!supplier && service.usesSupplier()) {
         // The login happens later, when `env` may have another tenant's keys.

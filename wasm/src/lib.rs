@@ -41,4 +41,4 @@ pub use pool::{RawAttempts, RawLogin, RawPool};
 pub use references::{classify, is_own_setting, read_references};
 pub use sys::{AppRole, Raft, Sys};
 pub use transit::Transit;
-pub use values::{Notation, escape, parse};
+pub use values::{Notation, escape, join_uri, parse};

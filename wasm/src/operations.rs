@@ -5,7 +5,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use baokit_core::http::ApiRequest;
-use baokit_core::{Code, Error, Generator, Pages, Result, Rotation, TestPlaceholder, Watch};
+use baokit_core::{Code, Error, Generator, Pages, Result, Rotation, TestPlaceholder, Watch, WriteOptions};
 use baokit_wasm_host::{Promise, js_error, pairs, response, secret, secret_value};
 use wasm_bindgen::prelude::*;
 
@@ -39,11 +39,13 @@ impl Client {
     }
 
     /// Writes a new version. If the URI has a fragment, `value` replaces that key. Otherwise, `value` must be an object
-    /// and replaces the whole secret.
+    /// and replaces the whole secret. With `cas`, fails with `CAS_CONFLICT` unless that is the newest version (0: never
+    /// written).
     #[wasm_bindgen(unchecked_return_type = "Promise<Change>")]
-    pub fn write(&self, uri: &Uri, value: &JsonArg, options: Option<CallOptions>) -> Promise {
+    pub fn write(&self, uri: &Uri, value: &JsonArg, options: Option<CasOptions>) -> Promise {
+        let write_options = WriteOptions::new().cas(number(options.as_deref(), "cas")?);
         let (uri, value) = (uri.text()?, value.secret()?);
-        self.run(options, |core| async move { js_result(core.write(uri, value).await) })
+        self.run(options, |core| async move { js_result(core.write_with(uri, value, write_options).await) })
     }
 
     /// Prepares a rotation to `value`, or to a generated string if no value is given. Sends no request.
@@ -101,11 +103,12 @@ impl Client {
     }
 
     /// Merges `changes` into the latest version: `null` removes a key, objects are merged recursively, and other values
-    /// replace the stored ones.
+    /// replace the stored ones. With `cas`, fails with `CAS_CONFLICT` unless that is the newest version.
     #[wasm_bindgen(unchecked_return_type = "Promise<Change>")]
-    pub fn patch(&self, uri: &Uri, changes: &JsonArg, options: Option<CallOptions>) -> Promise {
+    pub fn patch(&self, uri: &Uri, changes: &JsonArg, options: Option<CasOptions>) -> Promise {
+        let write_options = WriteOptions::new().cas(number(options.as_deref(), "cas")?);
         let (uri, changes) = (uri.text()?, changes.secret()?);
-        self.run(options, |core| async move { js_result(core.patch(uri, changes).await) })
+        self.run(options, |core| async move { js_result(core.patch_with(uri, changes, write_options).await) })
     }
 
     /// Replaces a value. Fails with `CAS_CONFLICT` if another writer changed the secret concurrently. With `mustExist`,

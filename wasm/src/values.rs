@@ -56,6 +56,12 @@ pub fn escape(name: &str) -> String {
     baokit_core::uri::escape(name).into_owned()
 }
 
+/// Returns the URI of a listed name in a folder, or of one key of that secret.
+#[wasm_bindgen(js_name = joinUri)]
+pub fn join_uri(folder: &str, name: &str, key: Option<String>) -> Result<String, JsValue> {
+    baokit_core::uri::join(folder, name, key.as_deref()).map_err(js_error)
+}
+
 fn parts_of_uri(uri: &SecretUri) -> Value {
     json!({
         "text": uri.as_str(),

@@ -154,3 +154,9 @@ test("a closed client keeps its settings, counters, checks and observer", async 
   client.close();
   assert.equal(warn.mock.callCount(), 0);
 });
+
+test("revokeSelf as the first call revokes the token of a function", async () => {
+  const token = (await connect().request("POST", "auth/token/create", {})).expose().auth.client_token;
+  await connect({ token: async () => token }).revokeSelf();
+  await assert.rejects(connect({ token }).lookupSelf(), { code: "AUTHENTICATION_FAILED" });
+});

@@ -19,7 +19,7 @@ test("a misplaced or misspelled option throws with a suggestion and sends nothin
   const cases = [
     [() => client.delete(URI, { versions: [1] }), "append ?version=N to the URI, or use kv2(mount).delete(path, { versions })"],
     [() => client.read(URI, { version: 1 }), "append ?version=N to the URI, or use kv2(mount).read(path, { version })"],
-    [() => client.write(URI, {}, { cas: 0 }), "use kv2(mount).write(path, data, { cas })"],
+    [() => client.write(URI, {}, { CAS: 0 }), "did you mean cas?"],
     [() => client.write(URI, {}, { must_exist: true }), "use client.rotate(uri, value, { mustExist })"],
     [() => client.rotate(URI, {}, { mustExists: true }), "did you mean mustExist?"],
     [() => client.rotateWith(URI, undefined, { length: 40 }), "use client.rotation({ length })"],
@@ -85,7 +85,7 @@ test("an unknown option warns once, unless it is null or undefined", async (t) =
   await client.write(URI, { a: 1 }, shared);
   assert.equal((await client.read(URI, shared)).version, 1);
   assert.deepEqual(warned.mock.calls.map(({ arguments: [text] }) => text), [
-    "baokit: UNKNOWN_OPTION: client.write() ignores the option session; it takes timeout, signal",
-    "baokit: UNKNOWN_OPTION: client.write() ignores the option count; it takes timeout, signal",
+    "baokit: UNKNOWN_OPTION: client.write() ignores the option session; it takes cas, timeout, signal",
+    "baokit: UNKNOWN_OPTION: client.write() ignores the option count; it takes cas, timeout, signal",
   ]);
 });

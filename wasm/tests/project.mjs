@@ -13,6 +13,7 @@ const FILES = {
   ".": "wasm/tests",
   edge: "examples/edge",
   "references.json": "tests/vectors/references.json",
+  "uri_join.json": "tests/vectors/uri_join.json",
   "resolvers.json": "tests/vectors/resolvers.json",
   "telemetry.json": "tests/telemetry/expected.json",
 };

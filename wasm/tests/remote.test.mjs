@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { Client } from "baokit";
+import { Client, joinUri, SecretPrefix } from "baokit";
 import { issuer, thumbprint } from "./issuer.mjs";
 import { devServer, freePort, start } from "./servers.mjs";
 
@@ -53,6 +53,22 @@ test("URI methods succeed via the Secrets API, and kv2() reads are unsupported",
   assert.equal(await code(client.lookupSelf()), "NOT_SUPPORTED");
   assert.equal(await code(client.kv2("secret").read("app/api")), "NOT_SUPPORTED");
   client.close();
+});
+
+test("a listed secret is edited with cas, directly and via the Secrets API", async () => {
+  const direct = new Client({ url: bao.url, token: "root", allowedMounts: ["secret"] });
+  const remote = Client.viaSecretsApi(url, () => idp.token({ scope: SCOPES }));
+  for (const [path, client] of Object.entries({ direct, remote })) {
+    const folder = SecretPrefix.parse(`openbao+kv2://secret/${path}/`);
+    await direct.kv2("secret").write(`${path}/C# 50%25`, { "API key": "one" });
+    const [name] = (await client.list(folder)).names;
+    const key = joinUri(folder, name, "API key");
+    assert.equal((await client.write(key, "two", { cas: 1 })).newVersion, 2);
+    assert.equal(await code(client.write(key, "stale", { cas: 0 })), "CAS_CONFLICT");
+    assert.equal(await code(client.patch(key, "stale", { cas: 1 })), "CAS_CONFLICT");
+    await client.patch(joinUri(folder, name), { user: "ada" }, { cas: 2n });
+    assert.deepEqual((await client.read(joinUri(folder, name))).expose(), { "API key": "two", user: "ada" });
+  }
 });
 
 test("an expired token is refetched once, and a missing scope is denied", async () => {

@@ -1,6 +1,6 @@
 // Uses the package with the strictest compiler options, and without the DOM library or a runtime's types.
 
-import { Client, type Secret, type Settled, resolveReferences } from "baokit";
+import { Client, type Secret, type Settled, joinUri, resolveReferences } from "baokit";
 import wasm from "baokit/baokit.wasm";
 import { init } from "baokit/init";
 import { SecretsApi } from "baokit/service";
@@ -20,6 +20,7 @@ export const api = new SecretsApi({ token: undefined, fetch: undefined, jwt: und
 export async function undefinedOptions(uri: string): Promise<void> {
   await client.read(uri, { timeout: count, minVersion: count, strong: flag, signal: undefined });
   await client.kv2("secret").write("app", {}, { cas: count });
+  await client.patch(joinUri("openbao+kv2://secret/", "app", undefined), {}, { cas: count });
   await client.kv2("secret").writeConfig({ maxVersions: count });
   await client.kv2("secret").patchMetadata("app", { maxVersions: count });
   await client.keep(uri, { commonName: "app", ttl: count });

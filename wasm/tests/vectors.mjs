@@ -79,7 +79,8 @@ const transitValue = (it) => ({ value: it instanceof Plaintext ? [...it.expose()
 const OPERATIONS = {
   read: async (client, step) => secret(await client.read(step.uri, { strong: step.strong })),
   read_text: async (client, step) => ({ value: (await client.read(step.uri)).exposeString() }),
-  write: async (client, step) => change(await client.write(step.uri, step.value)),
+  write: async (client, step) => change(await client.write(step.uri, step.value, { cas: step.cas })),
+  patch: async (client, step) => change(await client.patch(step.uri, step.value, { cas: step.cas })),
   rotate: async (client, step) => change(await client.rotate(step.uri, step.value, { mustExist: step.must_exist })),
   delete: async (client, step) => nothing(await client.delete(step.uri)),
   versions: async (client, step) => versions(await client.versions(step.uri)),

@@ -24,7 +24,7 @@ from os import PathLike
 from typing import Any, Final, IO, NoReturn, SupportsFloat, SupportsIndex, final
 from typing_extensions import disjoint_base
 
-__all__ = ["__version__", "ApiResponse", "AppRole", "AsyncAppRole", "AsyncClient", "AsyncKept", "AsyncKeptChanges", "AsyncKv2", "AsyncRaft", "AsyncSys", "AsyncTransit", "AsyncWatch", "Client", "Kept", "KeptChanges", "Kv2", "Plaintext", "Raft", "Rotation", "Secret", "SecretValue", "Sys", "Transit", "Watch", "_Attempts", "_Checks", "_Enforcer", "_Exchange", "_Login", "_PoolCredential", "_SecretsApi", "_UsedTokens", "_classify", "_command", "_error_codes", "_is_client_certificate", "_is_own_setting", "_parse_pointer", "_parse_prefix", "_parse_ref", "_parse_uri", "_read_references", "_setting_names", "escape"]
+__all__ = ["__version__", "ApiResponse", "AppRole", "AsyncAppRole", "AsyncClient", "AsyncKept", "AsyncKeptChanges", "AsyncKv2", "AsyncRaft", "AsyncSys", "AsyncTransit", "AsyncWatch", "Client", "Kept", "KeptChanges", "Kv2", "Plaintext", "Raft", "Rotation", "Secret", "SecretValue", "Sys", "Transit", "Watch", "_Attempts", "_Checks", "_Enforcer", "_Exchange", "_Login", "_PoolCredential", "_SecretsApi", "_UsedTokens", "_classify", "_command", "_error_codes", "_is_client_certificate", "_is_own_setting", "_parse_pointer", "_parse_prefix", "_parse_ref", "_parse_uri", "_read_references", "_setting_names", "escape", "join_uri"]
 
 __version__: Final[str]
 
@@ -241,10 +241,10 @@ class AsyncClient:
         also after a fork. They run synchronously in the caller's contextvars context, possibly on another
         thread, and must not block. Their exceptions fail no call. A client can have only one observer.
         """
-    async def patch(self, /, uri: str, changes: Value, *, timeout: float | timedelta | None = None) -> Change:
+    async def patch(self, /, uri: str, changes: Value, *, cas: int | None = None, timeout: float | timedelta | None = None) -> Change:
         """
         Merges changes into the latest version (RFC 7396): None removes a key, and nested dicts are merged. With
-        a fragment, only that key changes.
+        a fragment, only that key changes. With cas, fails with CAS_CONFLICT unless that is the newest version.
         """
     async def read(self, /, uri: str, *, min_version: int | None = None, strong: bool | None = None, timeout: float | timedelta | None = None) -> Secret:
         """
@@ -364,10 +364,10 @@ class AsyncClient:
         deletion. every is the polling interval (default: 30 seconds). Watches of the same secret share their
         requests.
         """
-    async def write(self, /, uri: str, value: Value, *, timeout: float | timedelta | None = None) -> Change:
+    async def write(self, /, uri: str, value: Value, *, cas: int | None = None, timeout: float | timedelta | None = None) -> Change:
         """
         Writes a new version. With a fragment, value replaces that key; without one, it is the whole secret, a
-        dict.
+        dict. With cas, fails with CAS_CONFLICT unless that is the newest version (0: never written).
         """
 
 @final
@@ -892,10 +892,10 @@ class Client:
         also after a fork. They run synchronously in the caller's contextvars context, possibly on another
         thread, and must not block. Their exceptions fail no call. A client can have only one observer.
         """
-    def patch(self, /, uri: str, changes: Value, *, timeout: float | timedelta | None = None) -> Change:
+    def patch(self, /, uri: str, changes: Value, *, cas: int | None = None, timeout: float | timedelta | None = None) -> Change:
         """
         Merges changes into the latest version (RFC 7396): None removes a key, and nested dicts are merged. With
-        a fragment, only that key changes.
+        a fragment, only that key changes. With cas, fails with CAS_CONFLICT unless that is the newest version.
         """
     def read(self, /, uri: str, *, min_version: int | None = None, strong: bool | None = None, timeout: float | timedelta | None = None) -> Secret:
         """
@@ -1015,10 +1015,10 @@ class Client:
         deletion. every is the polling interval (default: 30 seconds). Watches of the same secret share their
         requests.
         """
-    def write(self, /, uri: str, value: Value, *, timeout: float | timedelta | None = None) -> Change:
+    def write(self, /, uri: str, value: Value, *, cas: int | None = None, timeout: float | timedelta | None = None) -> Change:
         """
         Writes a new version. With a fragment, value replaces that key; without one, it is the whole secret, a
-        dict.
+        dict. With cas, fails with CAS_CONFLICT unless that is the newest version (0: never written).
         """
 
 @final
@@ -1784,4 +1784,10 @@ def escape(name: str) -> str:
     """
     Percent-encodes a literal name for use in a mount or path argument, where %XX is an escape. Names that baokit
     returns are already escaped.
+    """
+
+def join_uri(folder: str, name: str, key: str | None = None) -> str:
+    """
+    Returns the URI of a name in a folder, or of one key of that secret. Pass name as list returned it, and key as the
+    secret spells it. A name that ends in a slash yields the subfolder's URI.
     """

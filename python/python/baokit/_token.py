@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import sys
 import weakref
-from _thread import start_new_thread
+from _thread import LockType, allocate_lock, start_new_thread
 from collections.abc import Awaitable, Callable
 from inspect import isawaitable
+from time import monotonic
 
 from ._baokit import SecretValue
 
 Reply = Callable[[object, str], None]
+
+# For how many seconds a run can be joined. After that, the function is presumed to hang.
+JOIN_LIMIT = 15
 
 
 def start(function: Callable[..., None], *arguments: object) -> None:
@@ -19,6 +24,12 @@ def start(function: Callable[..., None], *arguments: object) -> None:
     gevent = sys.modules.get("gevent.monkey")
     start_thread = gevent.get_original("_thread", "start_new_thread") if gevent else start_new_thread
     start_thread(function, arguments)
+
+
+def _native_lock() -> LockType:
+    gevent = sys.modules.get("gevent.monkey")
+    allocate: Callable[[], LockType] = gevent.get_original("_thread", "allocate_lock") if gevent else allocate_lock
+    return allocate()
 
 
 class Causes(dict[str, BaseException]):
@@ -38,6 +49,24 @@ class Causes(dict[str, BaseException]):
         self.clear()
 
 
+class Run:
+    """One invocation of the application's function."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop | None) -> None:
+        # The event loop of the call that started it. Blocking calls have none.
+        self.loop = loop
+        self.is_async = False
+        self.joiners: list[tuple[asyncio.AbstractEventLoop | None, Reply]] = []
+        self._process = os.getpid()
+        self._started = monotonic()
+
+    def is_joinable(self) -> bool:
+        """Returns `False` if the run may never finish."""
+        if self.is_async and self.loop and not self.loop.is_running():
+            return False
+        return self._process == os.getpid() and monotonic() - self._started < JOIN_LIMIT
+
+
 class Callback:
     """A plain or async function of the application. Its exceptions are stored in `causes`, by failure reason."""
 
@@ -52,16 +81,19 @@ class Callback:
 
     def __call__(self, data: bytes | None, loop: asyncio.AbstractEventLoop | None, reply: Reply) -> None:
         """Starts calling the function on a new thread."""
-        try:
-            start(self._run, () if data is None else (data,), loop, reply)
-        except RuntimeError as error:
-            reply(None, f"could not start a thread: {error}")
+        self._start(() if data is None else (data,), Run(loop), reply)
 
     def close(self) -> None:
         """Releases the function. A call that is running continues."""
         self._function = None
 
-    def _run(self, arguments: tuple[bytes, ...], loop: asyncio.AbstractEventLoop | None, reply: Reply) -> None:
+    def _start(self, arguments: tuple[bytes, ...], run: Run, reply: Reply) -> None:
+        try:
+            start(self._run, arguments, run, reply)
+        except RuntimeError as error:
+            reply(None, f"could not start a thread: {error}")
+
+    def _run(self, arguments: tuple[bytes, ...], run: Run, reply: Reply) -> None:
         """Passes the result or a failure reason to `reply`. Omits exception messages, which may contain the token."""
         function = self._function
         if function is None:
@@ -74,9 +106,9 @@ class Callback:
         try:
             result = function(*arguments)
             if isawaitable(result):
-                # Use the event loop of the call that needs the result. Blocking calls have none.
-                if loop:
-                    result = asyncio.run_coroutine_threadsafe(_wait(result), loop).result()
+                run.is_async = True
+                if run.loop:
+                    result = asyncio.run_coroutine_threadsafe(_wait(result), run.loop).result()
                 else:
                     result = asyncio.run(_wait(result))
             if isinstance(result, SecretValue):
@@ -96,11 +128,48 @@ class Callback:
             reply(None, reason)
 
 
-class TokenCallback(Callback):
+class CredentialCallback(Callback):
+    """A function whose run outlives a cancelled call, and is joined by the next one.
+
+    A second run could send a single-use refresh token again, and the identity provider would end the session.
+    """
+
+    def __init__(self, function: Callable[..., object], causes: Causes | None) -> None:
+        super().__init__(function, causes)
+        self._running: Run | None = None
+        self._locks: dict[int, LockType] = {}
+
+    def __call__(self, data: bytes | None, loop: asyncio.AbstractEventLoop | None, reply: Reply) -> None:
+        """Joins the run in flight, or starts one."""
+        with self._lock():
+            if self._running and self._running.is_joinable():
+                self._running.joiners.append((loop, reply))
+                return
+            run = self._running = Run(loop)
+        self._start((), run, lambda result, failure: self._finish(run, reply, result, failure))
+
+    def _finish(self, run: Run, reply: Reply, result: object, failure: str) -> None:
+        with self._lock():
+            if self._running is run:
+                self._running = None
+        reply(result, failure)
+        for loop, reply_to_joiner in run.joiners:
+            if failure and run.is_async and loop is not run.loop:
+                # The failure may be due to the other call's loop: `asyncio.run` cancels its remaining tasks.
+                self(None, loop, reply_to_joiner)
+            else:
+                reply_to_joiner(result, failure)
+
+    def _lock(self) -> LockType:
+        """Returns this process's lock, because a forked child may inherit its parent's in the locked state."""
+        return self._locks.setdefault(os.getpid(), _native_lock())
+
+
+class TokenCallback(CredentialCallback):
     returns, raised, returned = str, "{}", "it returned {}, not str"
 
 
-class LoginCallback(Callback):
+class LoginCallback(CredentialCallback):
     returns, raised, returned = tuple, "{}", "it returned {}, not the tuple (path, body)"
 
 

@@ -1,0 +1,115 @@
+// Tests that a call joins the credential function that a cancelled call left running.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { Client } from "baokit";
+import { SecretsApi } from "baokit/service";
+import { DevServer } from "baokit/testing";
+
+const BASE = { url: "http://127.0.0.1:8200", timeout: 60 };
+
+/** Returns a function whose runs the test settles. */
+function manual() {
+  const runs = [];
+  return { runs, supply: () => new Promise((resolve, reject) => runs.push({ resolve, reject })) };
+}
+
+function setUp(options = (token) => ({ token })) {
+  const { runs, supply } = manual();
+  return { runs, client: new Client({ ...BASE, fetch: new DevServer().fetch, ...options(supply) }) };
+}
+
+/** Starts a call, and aborts it while it waits for the function. */
+async function cancelCall(client) {
+  const controller = new AbortController();
+  const call = client.lookupSelf({ signal: controller.signal });
+  await nextTurn();
+  controller.abort();
+  await assert.rejects(call, { name: "AbortError" });
+}
+
+test("cancelled calls and the next one share one run", async () => {
+  const { client, runs } = setUp();
+  for (let count = 0; count < 3; count += 1) await cancelCall(client);
+  const call = client.lookupSelf();
+  await nextTurn();
+  assert.equal(runs.length, 1);
+  runs[0].resolve("root");
+  assert.deepEqual((await call).policies, ["root"]);
+});
+
+const OPTIONS = { token: (token) => ({ token }), login: (login) => ({ login }), jwt: (jwt) => ({ jwt, authRole: "app" }) };
+for (const [name, options] of Object.entries(OPTIONS)) {
+  test(`the exception of a joined ${name} function is the cause`, async () => {
+    const { client, runs } = setUp(options);
+    await cancelCall(client);
+    const call = client.lookupSelf();
+    await nextTurn();
+    assert.equal(runs.length, 1);
+    const cause = new RangeError("sign in again");
+    runs[0].reject(cause);
+    await assert.rejects(call, { code: "LOCAL_IO", cause });
+  });
+}
+
+test("an outcome that no call awaits is dropped", async () => {
+  for (const settle of ["resolve", "reject"]) {
+    const { client, runs } = setUp();
+    await cancelCall(client);
+    runs[0][settle]("expired");
+    await nextTurn();
+    await cancelCall(client);
+    assert.equal(runs.length, 2);
+  }
+});
+
+test("a replaced run that ends late leaves its successor joinable", async (t) => {
+  const { client, runs } = setUp();
+  await cancelCall(client);
+  const now = performance.now.bind(performance);
+  t.mock.method(performance, "now", () => now() + 15_000);
+  await cancelCall(client);
+  assert.equal(runs.length, 2);
+  runs[0].resolve("expired");
+  await nextTurn();
+  await cancelCall(client);
+  assert.equal(runs.length, 2);
+});
+
+test("Next's signal to a cancelled render doesn't reach the call that joined", async () => {
+  const { client, runs } = setUp();
+  await cancelCall(client);
+  const call = client.lookupSelf();
+  await nextTurn();
+  runs[0].reject({ digest: "HANGING_PROMISE_REJECTION" });
+  await nextTurn();
+  runs[1].resolve("root");
+  assert.deepEqual((await call).policies, ["root"]);
+});
+
+test("an edge route joins no run", async (t) => {
+  globalThis.EdgeRuntime = "edge-runtime";
+  t.after(() => delete globalThis.EdgeRuntime);
+  const { client, runs } = setUp();
+  await cancelCall(client);
+  await cancelCall(client);
+  assert.equal(runs.length, 2);
+});
+
+test("clients and tenants with the same function share no run", async () => {
+  const { runs, supply: token } = manual();
+  const { fetch } = new DevServer();
+  await cancelCall(new Client({ ...BASE, fetch, token }));
+  await cancelCall(new Client({ ...BASE, fetch, token }));
+  assert.equal(runs.length, 2);
+
+  const api = new SecretsApi({ fetch, token, audit() {} });
+  const env = { OPENBAO_URL: BASE.url, TENANT_ALLOWED_MOUNTS: "secret", ENVIRONMENT: "dev" };
+  const read = (tenant) => api.read("openbao+kv2://secret/app", new Request("http://localhost/"), { ...env, TENANT_ID: tenant });
+  const reads = Promise.allSettled(["acme", "globex"].map(read));
+  await nextTurn();
+  assert.equal(runs.length, 4);
+  for (const run of runs) run.resolve("root");
+  await reads;
+});
