@@ -62,4 +62,5 @@ def _swift(part: Part) -> None:
     executables = swift.build(jvm.BINDING / "swift" / "tests", "--build-tests")
     command = swift.command(executables / "BaokitTestsPackageTests.xctest", "BaokitTests.VectorTests")
     with flow_server(part, "swift-limit", sizes="limit") as flows:
-        part.check("Swift", command, env={"BAOKIT_FLOWS": flows}, timeout=TIMEOUT)
+        uri_join = str(ROOT / "tests" / "vectors" / "uri_join.json")
+        part.check("Swift", command, env={"BAOKIT_FLOWS": flows, "BAOKIT_URI_JOIN": uri_join}, timeout=TIMEOUT)

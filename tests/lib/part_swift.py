@@ -69,6 +69,7 @@ def _xctest(part: Part, binaries: Path, folder: Path, real_url: str) -> None:
     with flow_server(part, "swift") as flows, listening([sys.executable, project / "faults.py", *pair]) as faults:
         test = swift.command(swift.SCRATCH / "debug" / "BaokitTestsPackageTests.xctest")
         environment = {"BAOKIT_FLOWS": flows, "BAOKIT_FAULTS": faults, "BAOKIT_REAL_URL": real_url}
+        environment["BAOKIT_URI_JOIN"] = str(ROOT / "tests" / "vectors" / "uri_join.json")
         status, text = run([binaries / "baokit-devserver", *test], timeout=swift.LIMIT, env=environment)
     cases = TEST_CASE.findall(text)
     for name, outcome in cases:

@@ -19,6 +19,7 @@ from pathlib import Path
 import built
 import commands
 import jvm
+import jvm_packaging
 import part_guide
 import repository
 import servers
@@ -64,7 +65,7 @@ def oldest_kotlin(part: Part) -> None:
 
 
 def jvms(part: Part) -> None:
-    """the jar on Java 8 and 25, and without a writable folder; the Javadoc jar"""
+    """the jar on Java 8 and 25, without a writable folder, and after R8, ProGuard and jlink; the Javadoc jar"""
     jvm.install_jar()
     programs = built.programs("baokit-devserver")
     with java_app(part) as (project, jars):
@@ -72,6 +73,11 @@ def jvms(part: Part) -> None:
         _java_8(part, programs, project, _required(jars))
         _native_access(part, programs, project, _required(jars))
         _read_only(part, programs, project, _required(jars))
+        # Kotlin's standard library depends on these. Only shrinkers read them.
+        annotations = [jar for jar in jars if jar.name.startswith("annotations-")]
+        for package in (jvm_packaging.r8, jvm_packaging.proguard, jvm_packaging.jlink):
+            command = [programs / "baokit-devserver", *package(part, project, _required(jars) + annotations)]
+            part.check(f"java-app after {package.__name__}", command, expect=says(JAVA_APP_OUTPUT))
     javadoc(part)
 
 
@@ -110,6 +116,7 @@ def _run_tests(part, project, face, *arguments):
         "BAOKIT_DEVSERVER": str(built.program("baokit-devserver")),
         "BAOKIT_TELEMETRY": str(ROOT / "tests" / "telemetry" / "expected.json"),
         "BAOKIT_THREAD_LIMIT": str(ROOT / "tests" / "platforms" / "thread_limit.c"),
+        "BAOKIT_URI_JOIN": str(ROOT / "tests" / "vectors" / "uri_join.json"),
         "BAOKIT_LIBRARY": "mobile" if is_mobile else "desktop",
     }
     if is_mobile:

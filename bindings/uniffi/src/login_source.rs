@@ -5,6 +5,7 @@ use std::sync::Arc;
 use baokit_core::config::{self, SettingsBuilder};
 
 use crate::foreign;
+use crate::joinable::joinable;
 use crate::token_source::TokenError;
 use crate::value::Value;
 
@@ -26,11 +27,11 @@ pub struct LoginRequest {
 }
 
 pub(crate) fn with_login_function(builder: SettingsBuilder, source: Arc<dyn LoginSource>) -> SettingsBuilder {
-    builder.login_from(move || {
+    builder.login_from(joinable(move || {
         let source = source.clone();
-        async move {
+        Box::pin(async move {
             let LoginRequest { path, body } = foreign::call(source.login()).await.map_err(|error| error.to_string())?;
             body.into_secret().map(|body| config::LoginRequest::new(path, body)).map_err(|error| error.to_string())
-        }
-    })
+        })
+    }))
 }

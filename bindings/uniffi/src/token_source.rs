@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use secrecy::SecretString;
 use uniffi::UnexpectedUniFFICallbackError;
 
 use crate::foreign;
+use crate::joinable::joinable;
 
 /// Supplies the client's token, for example from another secret store. Called on the first operation, and again when a
 /// server no longer recognises the token. As a JWT function, it is called for each login.
@@ -17,7 +19,7 @@ pub trait TokenSource: Send + Sync {
 }
 
 /// A failure to supply the token, the JWT or the login's request.
-#[derive(Debug, thiserror::Error, uniffi::Error)]
+#[derive(Clone, Debug, thiserror::Error, uniffi::Error)]
 pub enum TokenError {
     /// The callback failed. The reason appears in errors, so it must not contain the token.
     #[error("{reason}")]
@@ -37,9 +39,9 @@ impl From<UnexpectedUniFFICallbackError> for TokenError {
 /// Adapts `source` for core's builder.
 pub(crate) fn token_function(
     source: Arc<dyn TokenSource>,
-) -> impl Fn() -> BoxFuture<'static, Result<String, TokenError>> + Send + Sync + 'static {
-    move || {
+) -> impl Fn() -> BoxFuture<'static, Result<SecretString, TokenError>> + Send + Sync + 'static {
+    joinable(move || {
         let source = source.clone();
-        Box::pin(async move { foreign::call(source.token()).await })
-    }
+        Box::pin(async move { foreign::call(source.token()).await.map(SecretString::from) })
+    })
 }

@@ -16,6 +16,13 @@ pub fn escape(name: &str) -> String {
     baokit_core::uri::escape(name).into_owned()
 }
 
+/// Returns the URI of `name` in `folder`, or of one `key` in that secret. Pass the name as it was listed, and the key
+/// as it is in the secret. A name that ends in a slash yields the URI of that subfolder.
+#[uniffi::export(default(key = None))]
+pub fn join_uri(folder: &str, name: &str, key: Option<String>) -> Result<String> {
+    Ok(baokit_core::uri::join(folder, name, key.as_deref())?)
+}
+
 fn parse_mounts(mounts: Option<Vec<String>>) -> Result<Vec<Mount>> {
     Ok(mounts.unwrap_or_default().iter().map(|mount| Mount::parse(mount)).collect::<baokit_core::Result<_>>()?)
 }

@@ -29,6 +29,10 @@ extension BaokitError {
 
     /// The deferred request of `APPROVAL_REQUIRED`. Approvers need its `accessor`; then unwrap its `token` to execute it.
     public var approval: Wrapped? { failure.approval }
+
+    /// What the token provider, login function, signer, transport or rotation step threw, unless that was a
+    /// `TransportError`. Read it when you catch the error: the process keeps only the last 128 causes.
+    public var cause: (any Error)? { CallbackFailures.shared.cause(of: failure.message) }
 }
 
 // The generated `errorDescription`, and so `localizedDescription`, returns the debug description.

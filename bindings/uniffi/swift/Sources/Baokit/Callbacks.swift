@@ -12,7 +12,7 @@ final class TokenAdapter: TokenSource {
     }
 
     func token() async throws -> String {
-        try await callback(provider) { TokenError.Failed(reason: "it threw \($0)") }
+        try await callback(provider) { TokenError.Failed(reason: report($0)) }
     }
 }
 
@@ -24,7 +24,7 @@ final class LoginAdapter: LoginSource {
     }
 
     func login() async throws -> LoginRequest {
-        try await callback(function) { TokenError.Failed(reason: "it threw \($0)") }
+        try await callback(function) { TokenError.Failed(reason: report($0)) }
     }
 }
 
@@ -38,8 +38,8 @@ final class SignerAdapter: BaokitGenerated.DpopSigner {
     func sign(data: Data) async throws -> Data {
         try await callback {
             try await signer.sign(data)
-        } unexpected: {
-            SignerError.Failed(reason: "the signer threw \($0)")
+        } convert: {
+            SignerError.Failed(reason: report($0, thrower: "the signer"))
         }
     }
 }
@@ -54,8 +54,8 @@ final class TransportAdapter: Transport {
     func send(request: HttpRequest) async throws -> HttpResponse {
         try await callback {
             try await transport.send(request: request)
-        } unexpected: {
-            TransportError.Failed(kind: .application, reason: "the transport threw \($0)")
+        } convert: {
+            $0 as? TransportError ?? .Failed(kind: .application, reason: report($0, thrower: "the transport"))
         }
     }
 }
@@ -80,7 +80,7 @@ final class StepsAdapter: BaokitGenerated.RotationSteps {
     }
 
     private func run(_ step: () async throws -> Void) async throws {
-        try await callback(step) { StepError.Failed(reason: "it threw \($0)") }
+        try await callback(step) { StepError.Failed(reason: report($0)) }
     }
 }
 
@@ -94,21 +94,31 @@ final class CreateAdapter: CreateStep {
     func create(old: Secret?, generated: SecretValue) async throws -> Value {
         try await callback {
             try await steps.create(old: old, generated: generated)
-        } unexpected: {
-            StepError.Failed(reason: "it threw \($0)")
+        } convert: {
+            StepError.Failed(reason: report($0))
         }
     }
 }
 
+/// Stores `error` as the cause of the call's error, and returns the reason for that error's message.
+private func report(_ error: any Error, thrower: String = "it") -> String {
+    let description =
+        switch error {
+        case TokenError.Failed(let reason), SignerError.Failed(let reason), StepError.Failed(let reason): reason
+        default: "\(thrower) threw \(type(of: error))"
+        }
+    return CallbackFailures.shared.register(error, description: description)
+}
+
 private func callback<T, Expected: Error>(
-    _ body: () async throws -> T, unexpected: (any Error.Type) -> Expected
+    _ body: () async throws -> T, convert: (any Error) -> Expected
 ) async throws -> T {
     do {
         let result = try await body()
         try Task.checkCancellation()
         return result
     } catch {
-        throw Task.isCancelled ? Abandoned() : error as? Expected ?? unexpected(type(of: error))
+        throw Task.isCancelled ? Abandoned() : convert(error)
     }
 }
 

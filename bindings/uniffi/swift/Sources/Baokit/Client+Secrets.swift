@@ -35,6 +35,21 @@ extension Client {
         try await write(uri: uri, value: Value(encoding: value), timeout: timeout)
     }
 
+    /// Writes only if the secret's latest version is `cas`, where 0 means never written. Otherwise fails with
+    /// `CAS_CONFLICT`.
+    @discardableResult
+    public func write(uri: String, value: Value, cas: UInt64, timeout: Seconds? = nil) async throws -> Change {
+        try await run { try await writeWithCas(client: $0, uri: uri, value: value, cas: cas, timeout: timeout) }
+    }
+
+    /// Encodes `value`, and writes it only if the secret's latest version is `cas`.
+    @discardableResult
+    public func write(
+        uri: String, value: some Encodable & Sendable, cas: UInt64, timeout: Seconds? = nil
+    ) async throws -> Change {
+        try await write(uri: uri, value: Value(encoding: value), cas: cas, timeout: timeout)
+    }
+
     /// Replaces a value. Fails with `CAS_CONFLICT` if another writer changed the secret concurrently. With
     /// `mustExist`, a missing key isn't created.
     @discardableResult
@@ -56,6 +71,13 @@ extension Client {
     @discardableResult
     public func patch(uri: String, changes: Value, timeout: Seconds? = nil) async throws -> Change {
         try await run { try await $0.patch(uri: uri, changes: changes, timeout: timeout) }
+    }
+
+    /// Patches only if the secret's latest version is `cas`, such as the one that a form shows. Otherwise fails with
+    /// `CAS_CONFLICT`.
+    @discardableResult
+    public func patch(uri: String, changes: Value, cas: UInt64, timeout: Seconds? = nil) async throws -> Change {
+        try await run { try await patchWithCas(client: $0, uri: uri, changes: changes, cas: cas, timeout: timeout) }
     }
 
     /// Prepares a rotation to `value`, or to `length` random characters from `alphabet` (default: letters and digits).

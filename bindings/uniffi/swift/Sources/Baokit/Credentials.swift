@@ -6,7 +6,10 @@ import Foundation
 /// Returns a token. It is called on the first operation, and again when the server no longer accepts the token.
 ///
 /// If it throws, the operation's error names only the thrown type, because a message could contain the token. Throw
-/// `TokenError.Failed` to give a reason.
+/// `TokenError.Failed` to give a reason. The original error is its `cause`.
+///
+/// If the operation is cancelled or times out, the provider keeps running for up to 15 s from its start, and the next
+/// operation joins that run.
 public typealias TokenProvider = @Sendable () async throws -> String
 
 // Not two closure parameters: in language mode 5, a trailing closure could bind to them instead of `tokenFrom`.

@@ -3,6 +3,7 @@ import org.baokit.BaokitException;
 import org.baokit.BlockingClient;
 import org.baokit.Client;
 import org.baokit.Secret;
+import org.baokit.UriKt;
 
 /** Lists, searches and moves secrets. */
 public final class ListSecrets {
@@ -18,12 +19,12 @@ public final class ListSecrets {
       // List its subfolders too.
       System.out.println(client.kv2("secret").scan("app/").getNames()); // prints [api, db/main]
 
-      // Read a listed name by its path: in a URI, "db#2" would be the key "2" of "db".
-      var kv = client.kv2("secret");
-      kv.write("odd/db#2", Map.of("user", "app"));
-      for (String name : kv.list("odd/").getNames()) {
+      // Join a listed name to its folder: if appended, "db#2" would be the key "2" of "db".
+      var folder = "openbao+kv2://secret/odd/";
+      client.write(UriKt.joinUri(folder, "db#2"), Map.of("user", "app"));
+      for (String name : client.list(folder).getNames()) {
         if (name.endsWith("/")) continue;
-        try (Secret secret = kv.read("odd/" + name)) {
+        try (Secret secret = client.read(UriKt.joinUri(folder, name))) {
           System.out.println(name + " " + secret.getVersion()); // prints db#2 1
         }
       }

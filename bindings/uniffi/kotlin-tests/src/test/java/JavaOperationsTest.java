@@ -35,6 +35,7 @@ import org.baokit.UncheckedBaokitException;
 import org.baokit.UncheckedClient;
 import org.baokit.UncheckedInterruptedException;
 import org.baokit.UncheckedKept;
+import org.baokit.UriKt;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -61,6 +62,26 @@ class JavaOperationsTest {
     void stop() {
         devServer.destroy();
         client.close();
+    }
+
+    @Test
+    void casProtectsAListedSecret() throws Exception {
+        String folder = "openbao+kv2://secret/team/";
+        client.write(folder + "50%25", Map.of("API key", "first"), 0);
+        String name = client.list(folder).getNames().get(0);
+        String secret = UriKt.joinUri(folder, name);
+        String key = UriKt.joinUri(folder, name, "API key");
+        assertEquals(2, client.unchecked().patch(secret, Map.of("API key", "second"), 1).getNewVersion());
+        assertEquals("CAS_CONFLICT", codeOf(() -> client.patch(secret, Map.of("API key", "lost"), 1)));
+        assertEquals("CAS_CONFLICT", codeOf(() -> client.write(key, "lost", 1)));
+        assertEquals("INVALID_VERSION", assertThrows(BadValueException.class, () -> client.write(key, "lost", -1)).getCode());
+        assertEquals("second", client.read(key).exposeString());
+    }
+
+    @Test
+    void revokeSelfLoadsTheTokenFromItsFunction() throws Exception {
+        builder(url).tokenFrom(() -> "root").buildBlocking().revokeSelf();
+        assertEquals("AUTHENTICATION_FAILED", codeOf(client::lookupSelf));
     }
 
     @Test

@@ -1,17 +1,22 @@
 // Classes that gained a field or a parameter keep the JVM signatures that compiled callers use.
 
+import org.baokit.BlockingClient
+import org.baokit.Change
 import org.baokit.Client
 import org.baokit.CodeInfo
 import org.baokit.KeptValue
 import org.baokit.OperationStats
+import org.baokit.Results
 import org.baokit.SecretValue
 import org.baokit.Stats
 import org.baokit.Transit
+import org.baokit.UncheckedClient
 import org.baokit.Wrapped
 import org.baokit.ffi.Failure
 import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Test
 import java.lang.reflect.Modifier
+import kotlin.time.Duration
 
 /** The declarations of release 9a56cf04. */
 object Released {
@@ -57,6 +62,21 @@ object Released74c0880d {
     )
 }
 
+/** The declarations of release 31710796. */
+object Released31710796 {
+    class Client private constructor() {
+        suspend fun write(uri: String, value: Any?, timeout: Duration? = null): Change = error("unused: $uri $value $timeout")
+
+        suspend fun patch(uri: String, changes: Any?, timeout: Duration? = null): Change = error("unused: $uri $changes $timeout")
+    }
+
+    class JavaClient private constructor() {
+        fun write(uri: String, value: Any?): Results.Change = error("unused: $uri $value")
+
+        fun patch(uri: String, changes: Any?): Results.Change = error("unused: $uri $changes")
+    }
+}
+
 class CompiledCallersTest {
     @Test
     fun `released signatures remain`() {
@@ -65,6 +85,10 @@ class CompiledCallersTest {
         assertEquals(emptySet<String>(), signatures(Released.Client::class.java) - signatures(Client::class.java))
         assertEquals(emptySet<String>(), signatures(ReleasedE79e3c5a.Stats::class.java) - signatures(Stats::class.java))
         assertEquals(emptySet<String>(), signatures(Released74c0880d.Failure::class.java) - signatures(Failure::class.java))
+        assertEquals(emptySet<String>(), signatures(Released31710796.Client::class.java) - signatures(Client::class.java))
+        for (type in listOf(BlockingClient::class.java, UncheckedClient::class.java)) {
+            assertEquals(emptySet<String>(), signatures(Released31710796.JavaClient::class.java) - signatures(type))
+        }
     }
 
     private fun signatures(type: Class<*>): Set<String> {

@@ -118,7 +118,14 @@ private suspend fun call(client: Client, engines: EngineSteps, step: JsonNode): 
     return when (step["op"].asText()) {
         "read" -> client.read(uri(), strong = step["strong"].asBoolean()).use(::secret)
         "read_text" -> client.read(uri()).use { mapOf("value" to it.exposeString()) }
-        "write" -> change(client.write(uri(), plain(step["value"])))
+        "write" -> when (val cas = step.number("cas")) {
+            null -> change(client.write(uri(), plain(step["value"])))
+            else -> change(client.write(uri(), plain(step["value"]), cas))
+        }
+        "patch" -> when (val cas = step.number("cas")) {
+            null -> change(client.patch(uri(), plain(step["value"])))
+            else -> change(client.patch(uri(), plain(step["value"]), cas))
+        }
         "rotate" -> change(client.rotate(uri(), plain(step["value"]), mustExist = step["must_exist"].asBoolean()))
         "delete" -> client.delete(uri()).let { emptyMap<String, Any>() }
         "versions" -> versions(client.versions(uri()))

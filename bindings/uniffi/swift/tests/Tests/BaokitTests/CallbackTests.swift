@@ -19,6 +19,7 @@ final class CallbackTests: XCTestCase {
         let client = try Client.fromEnv(transport: ClosureTransport { _ in throw LeakyError() })
         let error = try await assertFails("LOCAL_IO") { try await client.read(uri: uniqueUri()) }
         XCTAssertEqual(error.failure.tries, 1)
+        XCTAssertTrue(error.cause is LeakyError)
         XCTAssertTrue(error.localizedDescription.contains("LeakyError"), "\(error)")
     }
 
@@ -28,6 +29,7 @@ final class CallbackTests: XCTestCase {
             try await Client.fromEnv(transport: transport).request(method: "POST", path: "a/b", body: ["n": 1])
         }
         XCTAssertTrue(error.localizedDescription.contains("VPN lost"), "\(error)")
+        XCTAssertNil(error.cause)
     }
 
     func testThrowingTokenProviderIsNamed() async throws {
@@ -38,6 +40,7 @@ final class CallbackTests: XCTestCase {
             let client = try Client.viaSecretsApi(url: variable("OPENBAO_URL")) { throw thrown }
             let error = try await assertFails("LOCAL_IO") { try await client.read(uri: uniqueUri()) }
             XCTAssertTrue(error.localizedDescription.contains(expected), "\(error)")
+            XCTAssertEqual(error.cause.map { "\($0)" }, "\(thrown)")
         }
     }
 

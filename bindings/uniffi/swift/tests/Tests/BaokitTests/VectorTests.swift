@@ -22,6 +22,22 @@ final class VectorTests: XCTestCase {
         let tally: Value = try await control("POST", "\(server)/end")
         XCTAssertEqual(tally["skipped"].items.map(\.["name"].text), [])
     }
+
+    func testJoinUriVectors() async throws {
+        let file = try Data(contentsOf: URL(fileURLWithPath: variable("BAOKIT_URI_JOIN")))
+        let vectors = try JSONDecoder().decode(Value.self, from: file)["cases"].items
+        XCTAssertFalse(vectors.isEmpty)
+        for vector in vectors {
+            let join = {
+                try joinUri(folder: vector["folder"].text, name: vector["name"].text, key: vector["key"].optionalText)
+            }
+            if let code = vector["code"].optionalText {
+                try await assertFails(code, join)
+            } else {
+                XCTAssertEqual(try join(), vector["canonical"].text)
+            }
+        }
+    }
 }
 
 private func play(_ vector: Value, at url: String) async throws -> Value {
@@ -89,7 +105,12 @@ private func call(_ client: Client, _ step: Value, handles: Log<Kept>) async thr
     switch step["op"].text {
     case "read": return try describe(await client.read(uri: uri, strong: step["strong"] == true))
     case "read_text": return ["value": .text(value: try await client.read(uri: uri).exposeString())]
-    case "write": return try describe(await client.write(uri: uri, value: value))
+    case "write":
+        guard let cas = step["cas"].number else { return try describe(await client.write(uri: uri, value: value)) }
+        return try describe(await client.write(uri: uri, value: value, cas: cas))
+    case "patch":
+        guard let cas = step["cas"].number else { return try describe(await client.patch(uri: uri, changes: value)) }
+        return try describe(await client.patch(uri: uri, changes: value, cas: cas))
     case "rotate":
         return try describe(await client.rotate(uri: uri, value: value, mustExist: step["must_exist"] == true))
     case "delete": try await client.delete(uri: uri)

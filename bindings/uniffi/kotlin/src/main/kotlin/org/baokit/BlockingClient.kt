@@ -53,10 +53,20 @@ public class BlockingClient private constructor(@get:JvmSynthetic internal val c
     public fun write(uri: String, value: Any?): Results.Change =
         blocking { Results.Change(client.write(uri, value, timeout)) }
 
+    /** Writes only if the secret's latest version is [cas], where 0 means never written. Otherwise fails with `CAS_CONFLICT`. */
+    @Throws(BaokitException::class, InterruptedException::class)
+    public fun write(uri: String, value: Any?, cas: Long): Results.Change =
+        blocking { Results.Change(client.write(uri, value, unsigned(cas, "INVALID_VERSION"), timeout)) }
+
     /** Merges [changes] into the latest version. Null removes a key. */
     @Throws(BaokitException::class, InterruptedException::class)
     public fun patch(uri: String, changes: Any?): Results.Change =
         blocking { Results.Change(client.patch(uri, changes, timeout)) }
+
+    /** Patches only if the secret's latest version is [cas]. Otherwise fails with `CAS_CONFLICT`. */
+    @Throws(BaokitException::class, InterruptedException::class)
+    public fun patch(uri: String, changes: Any?, cas: Long): Results.Change =
+        blocking { Results.Change(client.patch(uri, changes, unsigned(cas, "INVALID_VERSION"), timeout)) }
 
     /** Replaces a value, or fails with `CAS_CONFLICT` after a concurrent write. With [mustExist], it doesn't create a key. */
     @JvmOverloads

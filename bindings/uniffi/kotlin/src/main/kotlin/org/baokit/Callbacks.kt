@@ -22,7 +22,7 @@ internal fun loginSource(function: suspend () -> LoginRequest): LoginSource =
             callback({ TokenException.Failed(CallbackFailures.register(it)) }) { function().toNative() }
     }
 
-/** Runs the application's [code] unless the call was abandoned. Converts anything that it throws, even an `Error`. */
+/** Runs the application's [code] until the native library cancels it. Converts anything that it throws, even an `Error`. */
 internal suspend fun <T> callback(toNative: (Throwable) -> Exception, code: suspend () -> T): T = withContext(threads) {
     try {
         code()

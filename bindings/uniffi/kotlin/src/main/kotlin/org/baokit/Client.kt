@@ -9,8 +9,10 @@ import kotlinx.coroutines.runBlocking
 import org.baokit.ffi.CertificateRequest
 import org.baokit.ffi.Client as NativeClient
 import org.baokit.ffi.UriRead
+import org.baokit.ffi.patchWithCas
 import org.baokit.ffi.rotateWithSteps
 import org.baokit.ffi.rotationStatusOf
+import org.baokit.ffi.writeWithCas
 
 /** An error code, with what it means for the caller. */
 public typealias CodeInfo = org.baokit.ffi.CodeInfo
@@ -321,6 +323,10 @@ public class Client private constructor(private val native: NativeClient, privat
     public suspend fun write(uri: String, value: Any?, timeout: Duration? = null): Change =
         native.write(uriText(uri), toValue(value), timeout)
 
+    /** Writes only if the secret's latest version is [cas], where 0 means never written. Otherwise fails with `CAS_CONFLICT`. */
+    public suspend fun write(uri: String, value: Any?, cas: ULong, timeout: Duration? = null): Change =
+        writeWithCas(native, uriText(uri), toValue(value), cas, timeout)
+
     /**
      * Replaces a value. Fails with `CAS_CONFLICT` if another writer changed the secret meanwhile. With [mustExist], it doesn't
      * create a missing key, and the error names the nearest one.
@@ -383,6 +389,10 @@ public class Client private constructor(private val native: NativeClient, privat
     /** Merges [changes] into the newest version: null removes a key, and a key that isn't named stays. */
     public suspend fun patch(uri: String, changes: Any?, timeout: Duration? = null): Change =
         native.patch(uriText(uri), toValue(changes), timeout)
+
+    /** Patches only if the secret's latest version is [cas], such as the one that a form shows. Otherwise fails with `CAS_CONFLICT`. */
+    public suspend fun patch(uri: String, changes: Any?, cas: ULong, timeout: Duration? = null): Change =
+        patchWithCas(native, uriText(uri), toValue(changes), cas, timeout)
 
     /** Deletes the newest version, or the one that `?version=` names. It can be undeleted. */
     public suspend fun delete(uri: String, timeout: Duration? = null): Unit = native.delete(uriText(uri), timeout)

@@ -53,7 +53,7 @@ public class ClientBuilder internal constructor() {
     @JvmSynthetic
     public fun tokenFrom(function: suspend () -> String): ClientBuilder = apply { tokenFunction = function }
 
-    /** Gets the token from a blocking [function], which is interrupted if the call is abandoned. */
+    /** Gets the token from a blocking [function]. If no call awaits it, it is interrupted 15 s after its start, or on close. */
     public fun tokenFrom(function: Callable<String>): ClientBuilder = apply { tokenFunction = suspending(function) }
 
     /** Logs in with the request that [function] returns for each login, which suits any auth method or plugin. */

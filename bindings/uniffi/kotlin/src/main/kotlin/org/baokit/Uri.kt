@@ -24,6 +24,15 @@ public sealed class SecretName(private val text: String) {
  */
 public fun escape(name: String): String = org.baokit.ffi.escape(pathText(name))
 
+/**
+ * Returns the URI of [name] in [folder], or of one [key] in that secret. Pass the name as it was listed, and the key as it is in
+ * the secret. A name that ends in a slash yields the URI of that subfolder.
+ */
+@JvmOverloads
+@Throws(BaokitException::class)
+public fun joinUri(folder: String, name: String, key: String? = null): String =
+    translated { org.baokit.ffi.joinUri(uriText(folder), pathText(name), key?.let(::uriText)) }
+
 /** A URI or a pointer, as [parseSecretRef] returns it. */
 public sealed interface SecretRef
 

@@ -14,8 +14,12 @@
 # Only native code calls these: transports, token providers, signers, observers and the completion of each call.
 -keep class org.baokit.ffi.** implements com.sun.jna.Callback { *** callback(...); }
 
-# OpenTelemetry is an optional dependency.
+# OkHttp, HikariCP and OpenTelemetry are optional. Naming their own packages would also hide the application's warnings.
+-dontwarn org.baokit.*
 -dontwarn org.baokit.opentelemetry.**
+
+# Kotlin's coroutines use this annotation on every platform, but their own rules don't cover it.
+-dontwarn android.annotation.SuppressLint
 
 # Jackson's nodes are recognized and read by name, if the application has them.
 -keepnames class **.jackson.databind.JsonNode
