@@ -3,15 +3,18 @@
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { fileURLToPath } from "node:url";
 import Provider from "oidc-provider";
 
 const issuer = new URL(process.env.OIDC_ISSUER ?? "http://127.0.0.1:8001");
 const api = new URL(process.env.SECRETS_API_URL ?? "http://127.0.0.1:8000");
-const SCOPES = ["secrets.read", "secrets.read_metadata", "secrets.rotate"];
+const SCOPES = ["secrets.read", "secrets.read_metadata", "secrets.rotate", "secrets.write"];
 const SECRETS = {
-  database: { username: "billing", password: "correct-horse" },
+  database: { host: "db.internal.example", username: "billing", password: "correct-horse" },
   payments: { api_key: "demo-api-key", webhook_secret: "demo-webhook-secret" },
   smtp: { password: "demo-smtp-password" },
+  "wifi office": { "network name": "Office 5G", password: "demo-wifi-password" },
+  "staging/database": { username: "billing", password: "demo-staging-password" },
 };
 
 for (const [name, data] of Object.entries(SECRETS)) {
@@ -23,7 +26,7 @@ for (const [name, data] of Object.entries(SECRETS)) {
   if (!response.ok) throw new Error(`could not create the secret ${name}: OpenBao responded with ${response.status}`);
 }
 
-const provider = new Provider(issuer.origin, {
+export const provider = new Provider(issuer.origin, {
   // A public client: an app that users install can't keep a client secret.
   clients: [
     {
@@ -35,7 +38,10 @@ const provider = new Provider(issuer.origin, {
     },
   ],
   scopes: ["openid", "offline_access"],
+  // Each refresh token works once. Sending it again ends the session.
+  rotateRefreshToken: true,
   features: {
+    revocation: { enabled: true },
     deviceFlow: { enabled: true },
     dPoP: { enabled: true },
     resourceIndicators: {
@@ -61,8 +67,8 @@ const env = {
   OIDC_ISSUER: issuer.origin,
   SECRETS_API_REQUIRE_AUTH: "true",
   SECRETS_ENFORCE_SCOPES: "true",
+  SECRETS_POLICY: fileURLToPath(new URL("policy.yaml", import.meta.url)),
 };
 const child = spawn(command, args, { env, stdio: "inherit" });
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => child.kill(signal));
-const [status] = await once(child, "exit");
-process.exit(status ?? 0);
+child.on("exit", (status) => process.exit(status ?? 0));

@@ -1,59 +1,34 @@
 """The suites `apps` and `failover`: the example apps, and the Kotlin and Swift transports on a failing cluster."""
 
+import json
 import re
 import shlex
 import shutil
 import sys
 import tempfile
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import built
 import jvm
 import swift
 import tools
-from children import ROOT, run, server
+from children import ROOT, run
 from ports import free_port
 from report import Part
-from servers import wait_for
 
 EXAMPLES, APPS, FAILOVER = ROOT / "examples", ROOT / "tests" / "platforms" / "apps", ROOT / "tests" / "platforms" / "failover"
 LIMIT = 180
-NEW_VALUE = r"[\w+/-]{32}"
-DESKTOP_OUTPUT = rf"""
-second name: payments
-masked: true
-before: demo-smtp-password
-Rotated password: smtp is at version 2\.
-after: {NEW_VALUE}
-"""
-# Each command, and a pattern for what it prints.
-CLI_SESSION = [
-    ("list", "database\npayments\nsmtp"),
-    ("read payments", r"api_key: \*+\nwebhook_secret: \*+"),
-    ("reveal database password", "correct-horse"),
-    ("rotate database password", r"Rotated password: database is at version 2\."),
-    ("reveal database password", NEW_VALUE),
-    ("reveal database username", "billing"),
-]
 
 
 def apps(part: Part) -> None:
-    """the example apps sign in, then list, read and rotate through the Secrets API"""
+    """the example apps from sign-in to sign-out, with refreshes, conflicts and outages"""
     tools.system_package("xvfb-run", "xvfb")
     tools.system_package("xauth", "xauth")
     tools.system_package("a Java runtime with Swing", f"openjdk-{jvm.JAVA}-jre", _has_swing)
     desktop = [*jvm.application(part, EXAMPLES / "desktop", "desktop"), str(APPS / "DesktopUser.java")]
     cli = swift.command(swift.build(EXAMPLES / "swift-cli") / "secrets")
-    with _backend() as env:
-        _use(part, "examples/desktop", ["xvfb-run", "--auto-servernum", *desktop], env, DESKTOP_OUTPUT)
-        # A mistyped key must fail, and not create version 2.
-        commands = shlex.join(["rotate database pasword", *(command for command, _ in CLI_SESSION)])
-        # Standard output is printed last, so that the prompts don't interleave with it.
-        script = f'results=$(printf "%s\\n" {commands} | {shlex.join(cli)}) && printf "\\n%s\\n" "$results"'
-        expected = "(?s:FRAGMENT_NOT_FOUND.*)\n" + "".join(f"{output}\n" for _, output in CLI_SESSION)
-        _use(part, "examples/swift-cli", ["sh", "-c", script], env, expected)
+    _use(part, "desktop", ["xvfb-run", "--auto-servernum", "--server-args=-screen 0 1920x1080x24", *desktop])
+    _use(part, "swift-cli", cli)
 
 
 def failover(part: Part) -> None:
@@ -81,26 +56,15 @@ def _has_swing() -> bool:
     return any((java.parents[1] / "lib").glob("libawt_*awt.*"))
 
 
-@contextmanager
-def _backend() -> Iterator[dict[str, str]]:
-    """Runs examples/app-backend on free ports, and yields the apps' environment."""
+def _use(part: Part, name: str, app: list[str]) -> None:
+    """Runs an app's scenario, which starts examples/app-backend on free ports."""
     binaries = built.programs("baokit-devserver", "secrets-api")
-    urls = [f"http://127.0.0.1:{free_port()}" for _ in range(2)]
-    env = dict(zip(["OIDC_ISSUER", "SECRETS_API_URL"], urls, strict=True))
-    with tempfile.TemporaryDirectory() as name:
-        folder = Path(name)
-        shutil.copy(EXAMPLES / "app-backend" / "start.js", folder / "start.mjs")
-        (folder / "node_modules").symlink_to(tools.oidc_provider())
-        with server([binaries / "baokit-devserver", "node", folder / "start.mjs", binaries / "secrets-api"], env=env) as started:
-            wait_for("secrets-api: listening", *started)
-            yield env
-
-
-def _use(part: Part, name: str, command: list[str], env: dict[str, str], expected: str) -> None:
-    """Runs an app, signs in at the address that it prints, and checks that its output matches `expected`."""
-    with server(command, env=env) as (app, log):
-        address = wait_for(r"(http\S+user_code=\S+)\s", app, log)[1]
-        part.check(f"{name}: sign-in", [sys.executable, APPS / "browser.py", address], timeout=LIMIT)
-        wait_for(expected, app, log)
-        print(log.read_text())
-        part.verdict(name)
+    env = {variable: f"http://127.0.0.1:{free_port()}" for variable in ("OIDC_ISSUER", "SECRETS_API_URL", "UPSTREAM_URL")}
+    # The scenario's gateway takes the service's public address.
+    service = ["env", f"BIND={env['UPSTREAM_URL'].removeprefix('http://')}", binaries / "secrets-api"]
+    with tempfile.TemporaryDirectory() as folder:
+        shutil.copytree(EXAMPLES / "app-backend", folder, dirs_exist_ok=True, ignore=shutil.ignore_patterns("node_modules"))
+        Path(folder, "node_modules").symlink_to(tools.oidc_provider())
+        env |= {"APP": json.dumps(app), "BACKEND": folder, "PYTHON": sys.executable}
+        scenario = [binaries / "baokit-devserver", "node", APPS / f"{name}.mjs", *service]
+        part.check(f"examples/{name}", scenario, env=env, timeout=600)

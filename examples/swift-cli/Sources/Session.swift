@@ -16,6 +16,9 @@ struct SignInError: Decodable, LocalizedError {
     var errorDescription: String? { "the identity provider responded with \(error)" }
 }
 
+/// The identity provider no longer accepts the refresh token.
+struct SessionExpired: Error {}
+
 /// A signed-in user. The refresh token exists only in memory.
 actor Session {
     private let tokenEndpoint: URL
@@ -36,10 +39,14 @@ actor Session {
 
     /// Returns a new access token. baokit calls this on first use, and when the token has expired.
     func newAccessToken() async throws -> String {
-        let tokens: Tokens = try await post(
-            tokenEndpoint, ["grant_type": "refresh_token", "refresh_token": refreshToken])
-        refreshToken = tokens.refreshToken ?? refreshToken
-        return tokens.accessToken
+        do {
+            let tokens: Tokens = try await post(
+                tokenEndpoint, ["grant_type": "refresh_token", "refresh_token": refreshToken])
+            refreshToken = tokens.refreshToken ?? refreshToken
+            return tokens.accessToken
+        } catch let response as SignInError where response.error == "invalid_grant" {
+            throw SessionExpired()
+        }
     }
 }
 
@@ -90,10 +97,16 @@ private func post<Response: Decodable>(_ url: URL, _ fields: [String: String]) a
 private let http = URLSession(configuration: .ephemeral)
 
 private func send<Response: Decodable>(_ request: URLRequest) async throws -> Response {
+    var request = request
+    request.setValue("application/json", forHTTPHeaderField: "Accept")
+    request.timeoutInterval = 10
     let (body, response) = try await http.data(for: request)
+    guard let status = (response as? HTTPURLResponse)?.statusCode, status < 500, status != 429 else {
+        throw URLError(.badServerResponse)
+    }
     let decoder = JSONDecoder()
     decoder.keyDecodingStrategy = .convertFromSnakeCase
-    guard (response as? HTTPURLResponse)?.statusCode == 200 else {
+    guard status == 200 else {
         throw try decoder.decode(SignInError.self, from: body)
     }
     return try decoder.decode(Response.self, from: body)

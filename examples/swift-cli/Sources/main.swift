@@ -12,21 +12,23 @@ do {
     let session = try await Session(issuer: issuer) { address, code in
         tell("To sign in, open \(address) and confirm the code \(code).\n")
     }
-    let client = try Client.viaSecretsApi(url: secretsApi) { try await session.newAccessToken() }
+    let client = try Client.viaSecretsApi(url: secretsApi, more: ["timeout": "10"]) {
+        try await session.newAccessToken()
+    }
+    defer { client.close() }
     let commands = Commands(client: client, folder: "openbao+kv2://secret/apps/")
 
     tell("\(Commands.usage)\n> ")
     while let line = readLine() {
         do {
-            try await commands.run(line.split(separator: " ").map(String.init))
-        } catch let error as BaokitError {
-            // baokit's messages never contain a secret.
-            tell("\(error.localizedDescription)\n")
+            try await commands.run(line)
+        } catch {
+            tell("\(explain(error))\n")
         }
         tell("> ")
     }
 } catch {
-    tell("Sign-in failed: \(error.localizedDescription)\n")
+    tell("Sign-in failed: \(explain(error))\n")
     exit(1)
 }
 

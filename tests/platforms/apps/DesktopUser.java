@@ -1,66 +1,110 @@
-// Starts examples/desktop and uses it through its widgets. Prints what a user would see.
+// Starts examples/desktop, and operates its window for desktop.mjs.
+// Each line of input is a command with tab-separated arguments, and gets one line of output.
 
 import java.awt.Component;
 import java.awt.Container;
+import java.awt.Toolkit;
 import java.awt.Window;
+import java.awt.datatransfer.DataFlavor;
+import java.awt.image.BufferedImage;
+import java.io.File;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.function.Predicate;
+import java.util.Objects;
+import java.util.Scanner;
+import java.util.concurrent.FutureTask;
+import java.util.stream.IntStream;
+import javax.imageio.ImageIO;
 import javax.swing.JButton;
 import javax.swing.JLabel;
 import javax.swing.JList;
-import javax.swing.JTextArea;
-import javax.swing.JTextField;
+import javax.swing.JPasswordField;
+import javax.swing.JRootPane;
 import javax.swing.SwingUtilities;
+import javax.swing.text.JTextComponent;
 
 public class DesktopUser {
-    public static void main(String[] arguments) {
-        try {
-            MainKt.main();
-            use();
-            System.exit(0);
-        } catch (Exception error) {
+    public static void main(String[] arguments) throws Exception {
+        Thread.setDefaultUncaughtExceptionHandler((thread, error) -> {
             error.printStackTrace();
             System.exit(1);
+        });
+        MainKt.main();
+        Scanner input = new Scanner(System.in);
+        while (input.hasNextLine()) {
+            String[] words = input.nextLine().split("\t");
+            FutureTask<Object> command = new FutureTask<>(() -> run(words));
+            SwingUtilities.invokeLater(command);
+            System.out.println("result: " + command.get());
         }
+        System.exit(0);
     }
 
-    static void use() throws Exception {
-        System.out.println(find(JTextArea.class, it -> it.getText().startsWith("Waiting for")).getText());
-
-        JList<?> names = find(JList.class, it -> true);
-        System.out.println("second name: " + names.getModel().getElementAt(1));
-        SwingUtilities.invokeLater(() -> names.setSelectedValue("smtp", false));
-        // Unlike the first secret, this one has no user name.
-        find(JLabel.class, it -> "password".equals(it.getText()) && it.getParent().getComponentCount() == 4);
-        System.out.println("masked: " + find(JTextField.class, it -> true).getText().matches("\u2022+"));
-        System.out.println("before: " + reveal());
-
-        click("Rotate");
-        click("Yes");
-        System.out.println(find(JTextArea.class, it -> it.getText().startsWith("Rotated")).getText());
-        System.out.println("after: " + reveal());
+    /** Runs a command. Actions return false if their widget isn't there or is disabled. */
+    static Object run(String[] words) throws Exception {
+        return switch (words[0]) {
+            case "look" -> String.join("|", widgets(Component.class).stream().map(DesktopUser::text).filter(Objects::nonNull).toList());
+            case "click" -> click(words[1], words.length > 2 ? rowOf(words[2]) : widgets(Component.class));
+            case "select" -> select(words[1]);
+            case "type" -> type(words[1], words[2]);
+            case "clipboard" -> Toolkit.getDefaultToolkit().getSystemClipboard().getData(DataFlavor.stringFlavor);
+            case "screenshot" -> screenshot(new File(words[1]));
+            default -> throw new IllegalArgumentException("unknown command: " + words[0]);
+        };
     }
 
-    static String reveal() throws Exception {
-        click("Show/hide");
-        return find(JTextField.class, it -> !it.getText().startsWith("\u2022")).getText();
-    }
-
-    static void click(String text) throws Exception {
-        SwingUtilities.invokeLater(find(JButton.class, it -> text.equals(it.getText()))::doClick);
-    }
-
-    /** Waits for a visible widget that matches, for up to two minutes. */
-    static <T> T find(Class<T> type, Predicate<T> matches) throws Exception {
-        List<T> found = new ArrayList<>();
-        for (int attempt = 0; attempt < 1200; attempt++) {
-            SwingUtilities.invokeAndWait(() -> widgets(type).stream().filter(matches).forEach(found::add));
-            if (!found.isEmpty()) return found.get(0);
-            Thread.sleep(100);
+    static boolean click(String text, List<Component> candidates) {
+        for (Component widget : candidates) {
+            if (widget instanceof JButton button && button.isEnabled() && text.equals(button.getText())) {
+                button.doClick(0);
+                return true;
+            }
         }
-        List<String> status = widgets(JTextArea.class).stream().map(JTextArea::getText).toList();
-        throw new IllegalStateException("no matching " + type.getSimpleName() + " appeared; the status is " + status);
+        return false;
+    }
+
+    static boolean select(String name) {
+        for (JList<?> list : widgets(JList.class)) {
+            if (names(list).contains(name)) {
+                list.setSelectedIndex(names(list).indexOf(name));
+                return true;
+            }
+        }
+        return false;
+    }
+
+    static boolean type(String key, String value) {
+        List<Component> row = rowOf(key);
+        if (row.isEmpty() || !(row.get(1) instanceof JPasswordField field)) return false;
+        field.setText(value);
+        return true;
+    }
+
+    static boolean screenshot(File file) throws Exception {
+        JRootPane root = widgets(JRootPane.class).get(0);
+        root.validate();
+        var image = new BufferedImage(2 * root.getWidth(), 2 * root.getHeight(), BufferedImage.TYPE_INT_RGB);
+        var graphics = image.createGraphics();
+        graphics.scale(2, 2);
+        root.print(graphics);
+        return ImageIO.write(image, "png", file);
+    }
+
+    /** Returns the widgets from a key's label onwards. */
+    static List<Component> rowOf(String key) {
+        return widgets(Component.class).stream().dropWhile(it -> !(it instanceof JLabel && key.equals(text(it)))).toList();
+    }
+
+    static String text(Component widget) {
+        if (widget instanceof JLabel label) return label.getText();
+        if (widget instanceof JButton button) return button.getText();
+        if (widget instanceof JTextComponent field) return field.getText();
+        if (widget instanceof JList<?> list) return names(list).toString();
+        return null;
+    }
+
+    static List<String> names(JList<?> list) {
+        return IntStream.range(0, list.getModel().getSize()).mapToObj(i -> list.getModel().getElementAt(i).toString()).toList();
     }
 
     static <T> List<T> widgets(Class<T> type) {
