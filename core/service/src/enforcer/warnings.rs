@@ -93,8 +93,8 @@ impl<H: Host> Enforcer<H, AnyStore<H>> {
         let reads_need_store = self.pdp.is_some() || checks_replay;
         (is_shared && serves_stale && reads_need_store).then_some(
             "CACHE_STALE_IF_ERROR can't cover an outage of the cluster that holds SECRETS_STORE: with a PDP, DPoP or \
-             single-use tokens, every read needs the store; unset CACHE_STALE_IF_ERROR, so that /readyz reports the \
-             outage",
+             single-use tokens, every read needs the store; unset CACHE_STALE_IF_ERROR, or an embedded client's \
+             cache_stale_if_error, so that /readyz reports the outage",
         )
     }
 }

@@ -76,11 +76,15 @@ impl Instance {
 
 /// Runs `test` on an instance that has a PDP, and a cache without `stale_if_error`.
 fn with_instance(test: impl AsyncFnOnce(&Instance)) {
+    with_cache(CacheConfig::new(Duration::from_secs(60)), test);
+}
+
+fn with_cache(cache: CacheConfig, test: impl AsyncFnOnce(&Instance)) {
     let server = Rc::new(Cell::new(Server::Quick));
     let shared = server.clone();
     let world = World::slow(move |seen| (shared.get().delay(), shared.get().reply(&seen.target)));
     let builder = client().credential(Credential::app_role("role", "secret").unwrap());
-    let builder = builder.cache(CacheConfig::new(Duration::from_secs(60)));
+    let builder = builder.cache(cache);
     let client = Arc::new(Client::new(world.clone(), builder.build().unwrap()));
     let (sender, probes) = mpsc::channel();
     let enforcer = Enforcer::new(client.clone(), world.clone(), settings(&[("SECRETS_ENFORCE_SCOPES", "false")]))
@@ -157,14 +161,17 @@ fn patient_probes_stop_after_a_slowdown_and_resume_with_the_next() {
 
 #[test]
 fn pdp_gets_current_attributes_from_a_slow_server() {
-    with_instance(async |instance| {
-        instance.slow_down().await;
-        for _ in 0..2 {
-            instance.world.sleep(Duration::from_secs(15)).await;
-            instance.world.forget();
-            let error = instance.enforcer.get_credentials(APP, &caller()).await.unwrap_err();
-            assert_eq!(error.code().as_str(), "SECRET_AUTHZ_FAILED", "{error}");
-            assert!(instance.world.seen().iter().any(|seen| support::is_metadata_read(seen, "app")));
-        }
-    });
+    for stale_if_error in [Duration::ZERO, Duration::from_secs(600)] {
+        let cache = CacheConfig::new(Duration::from_secs(60)).stale_if_error(stale_if_error);
+        with_cache(cache, async |instance| {
+            instance.slow_down().await;
+            for _ in 0..2 {
+                instance.world.sleep(Duration::from_secs(15)).await;
+                instance.world.forget();
+                let error = instance.enforcer.get_credentials(APP, &caller()).await.unwrap_err();
+                assert_eq!(error.code().as_str(), "SECRET_AUTHZ_FAILED", "{error}");
+                assert!(instance.world.seen().iter().any(|seen| support::is_metadata_read(seen, "app")));
+            }
+        });
+    }
 }
