@@ -76,7 +76,7 @@ pub use error::{Error, Result};
 pub use hosts::Members;
 pub use node::NodeId;
 pub use process::ProcessState;
-pub use remote::{connect, connect_to_leader};
+pub use remote::{connect, connect_to_leader, settings_from_env};
 pub use restore::{Restore, RestoreOptions};
 pub use snapshot::Snapshot;
 pub use status::{BalancerStatus, NodeStatus, Status};

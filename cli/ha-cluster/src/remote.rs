@@ -25,7 +25,7 @@ const LEADER_QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// # Errors
 /// Fails if settings are malformed or missing. An unreachable cluster is reported by the client's first call.
 pub async fn connect<U: AsRef<str>>(urls: impl IntoIterator<Item = U>) -> Result<Client> {
-    discover(Client::builder_from_env().urls(urls), true).await
+    discover(settings_from_env().urls(urls), true).await
 }
 
 /// Like [`connect`], but discovers only the leader. That needs no token, so a single-use one remains unused.
@@ -33,7 +33,15 @@ pub async fn connect<U: AsRef<str>>(urls: impl IntoIterator<Item = U>) -> Result
 /// # Errors
 /// See [`connect`].
 pub async fn connect_to_leader<U: AsRef<str>>(urls: impl IntoIterator<Item = U>) -> Result<Client> {
-    discover(Client::builder_from_env().urls(urls), false).await
+    discover(settings_from_env().urls(urls), false).await
+}
+
+/// Returns the settings of `OPENBAO_*`, for clients that log in only when a call needs a token.
+///
+/// With an application's `OPENBAO_KEEP_TOKEN_ALIVE`, each probe would log in as soon as it is created: at an address
+/// that isn't confirmed yet, and for a token that is never revoked.
+pub fn settings_from_env() -> Builder {
+    Client::builder_from_env().option("keep_token_alive", "false")
 }
 
 async fn discover(settings: Builder, finds_standbys: bool) -> Result<Client> {

@@ -2,9 +2,8 @@
 
 use std::process::ExitCode;
 
-use baokit::Client;
 use clap::Subcommand;
-use ha_cluster::{Cluster, HostCertificates, Result, connect};
+use ha_cluster::{Cluster, HostCertificates, Result, connect, settings_from_env};
 
 use crate::cli::login::Login;
 use crate::{Location, eprint_line, print, print_step};
@@ -35,7 +34,7 @@ impl Command {
         let Self::RotateCerts { prepare, dry_run, url, check } = self;
         location.announce_unless_remote(&url);
         if !url.is_empty() {
-            let given = Client::builder_from_env().urls(&url).build()?;
+            let given = settings_from_env().urls(&url).build()?;
             let certificates = HostCertificates::look_through(&login.track(connect(&url).await?), &given).await?;
             print(&certificates.to_string())?;
             if !check {

@@ -35,6 +35,8 @@ async fn commands_revoke_only_their_own_tokens() {
         let mut command = Command::new(env!("CARGO_BIN_EXE_ha-cluster"));
         command.args(arguments).args(["--url", &url]).env("OPENBAO_ROLE_ID", "operator");
         command.env("OPENBAO_SECRET_ID", issued["data"]["secret_id"].as_str().unwrap());
+        // An application's env file often has this beside its AppRole.
+        command.env("OPENBAO_KEEP_TOKEN_ALIVE", "true");
         command
     };
     let run = |arguments: &[&str]| RunOutput::new(command(arguments).output().unwrap());
