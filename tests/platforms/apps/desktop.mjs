@@ -20,6 +20,7 @@ await backend.runSteps(
     oddNames,
     colleagueEdits,
     lostResponseSavesOnce,
+    lostEditIsTakenBack,
     serviceOutage,
     issuerOutage,
     signOutDuringRefresh,
@@ -101,6 +102,17 @@ async function lostResponseSavesOnce() {
   await save("Saved smtp.");
   const { data, metadata } = await stored("smtp");
   assert.deepEqual([data.password, metadata.version], ["saved once", 2]);
+}
+
+async function lostEditIsTakenBack() {
+  await edit("password", "unwanted");
+  faults.loseResponse = true;
+  await save("may not have been saved");
+  faults.loseResponse = false;
+  await act("type", "password", "saved once");
+  await save("Someone changed this secret (password)");
+  await save("Saved smtp.");
+  assert.equal((await stored("smtp")).data.password, "saved once");
 }
 
 async function serviceOutage() {

@@ -14,8 +14,12 @@ class Editor(
         // A text field would turn a number into a string, and drop a certificate's line breaks.
         val fields = values.filterValues { it is String && '\n' !in it }.mapValues { passwordField("${it.value}") }
         val cancel = window.button("Cancel") { onClose() }
+        // A failed save may have been applied, so a key that is typed back to its old value must be sent again.
+        val edited = mutableSetOf<String>()
         val save = window.button("Save") {
-            val changes = fields.mapValues { String(it.value.password) }.filter { it.value != opened.values[it.key] }
+            val typed = fields.mapValues { String(it.value.password) }
+            edited += typed.keys.filter { typed[it] != opened.values[it] }
+            val changes = typed.filterKeys { it in edited }
             whileDisabled(fields.values + cancel) { if (changes.isEmpty()) onClose() else save(opened, changes) }
         }
         val rows = values.keys.map { key -> listOf(label(key), fields[key] ?: label("Only single lines of text can be edited.")) }

@@ -29,7 +29,7 @@ class Secrets(private val client: Client) {
         return items.sortedBy { !it.isFolder }
     }
 
-    suspend fun read(secret: Item): Snapshot = client.read(secret.uri).use { read ->
+    suspend fun read(secret: Item, strong: Boolean = false): Snapshot = client.read(secret.uri, strong = strong).use { read ->
         Snapshot(read.version, (read.expose() as Map<*, *>).mapKeys { "${it.key}" }.toSortedMap())
     }
 
@@ -45,8 +45,8 @@ class Secrets(private val client: Client) {
         } catch (error: BaokitException) {
             if (error.code != "CAS_CONFLICT") throw error
         }
-        // The conflict may be with our own earlier attempt, whose response was lost.
-        val newest = read(secret)
+        // The conflict may be with our own earlier attempt, whose response was lost. A strong read bypasses caches.
+        val newest = read(secret, strong = true)
         val isSaved = changes.all { (key, value) -> newest.values[key] == value }
         return if (isSaved) null else newest
     }
@@ -65,6 +65,8 @@ private fun explainCall(error: BaokitException): String = when {
     error.code == "LOCAL_IO" -> error.cause?.let(::explain) ?: error.toString()
     error.code == "PERMISSION_DENIED" -> "You don't have permission for this. Ask your administrator for access."
     error.code == "INDETERMINATE" -> "Your change may not have been saved. It is safe to save again."
+    error.code == "AUTHENTICATION_FAILED" -> "The server didn't accept your session. Try again, or sign out and in."
+    error.code == "SECRET_DELETED" -> "This secret was deleted."
     error.isNotFound -> "This no longer exists. Reload the folder."
     error.retryable -> OFFLINE
     else -> error.message.orEmpty()
