@@ -7,8 +7,9 @@ from uuid import uuid4
 import httpx2
 import pytest
 from entry_points import DENIED, LIMIT, PUBLIC_URL, SECRET, USERS, Call, EntryPoint, EntryPoints, Env, summary
-from identity import IdentityServer, Json
+from identity import IdentityServer, Json, SigningKey
 from test_entry_points import decisions, observe
+from test_hosts import signed_call
 
 RUNTIMES = json.loads(os.environ.get("EDGE_RUNTIMES", "{}"))
 WASI = [name for name in RUNTIMES if name != "workers"]
@@ -59,6 +60,13 @@ def test_two_tenants_stay_apart(runtime: str, clients: dict[str, Env], checks: E
         for tenant, owner in USERS.items():
             result, (event,) = served[tenant](Call(identity.claims(user)))
             assert (result, event["tenant_id"]) == (tenant if user == owner else DENIED, tenant)
+
+
+@pytest.mark.parametrize("runtime", RUNTIMES)
+def test_postdated_proof_is_accepted_once(runtime: str, clients: dict[str, Env], checks: Env, identity: IdentityServer) -> None:
+    run = entry_point(runtime, clients["acme"] | checks | {"SECRETS_PUBLIC_URL": PUBLIC_URL}, identity)
+    call = signed_call(identity, SigningKey(clock_offset=30))
+    assert [run(call)[0] for _ in range(3)] == ["acme", "DPOP_PROOF_REPLAYED", "DPOP_PROOF_REPLAYED"]
 
 
 @pytest.mark.parametrize("runtime", RUNTIMES)
