@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Annotated, Any, Generic, NamedTuple, NewType, TypeVar
 
 import pytest
-from pydantic import BaseModel, BeforeValidator, Json, JsonValue, ValidationError, create_model, field_validator
+from pydantic import BaseModel, BeforeValidator, Field, Json, JsonValue, ValidationError, create_model, field_validator
 from pydantic_settings import BaseSettings, PydanticBaseSettingsSource, SettingsError
 from typing_extensions import TypeAliasType, TypedDict
 
@@ -53,6 +53,15 @@ class InTypedDict(TypedDict):
 
 class InTuple(NamedTuple):
     password: Bound
+
+
+class WithoutSource(BaseSettings, env_prefix="NESTED_"):
+    host: str = "default"
+    password: Bound = "default"
+
+
+class WithSource(Base):
+    password: Bound = "default"
 
 
 @pytest.fixture
@@ -123,6 +132,62 @@ def test_binding_next_to_an_unresolvable_annotation_is_rejected() -> None:
 
     with pytest.raises(SettingsError, match="annotate the whole field"):
         Settings()
+
+
+@pytest.mark.parametrize(
+    ("annotation", "default", "arguments"),
+    [
+        (WithoutSource, WithoutSource(), {}),
+        (WithoutSource, Field(default_factory=WithoutSource), {}),
+        (WithoutSource, ..., {"db": {"host": "local"}}),
+        (WithoutSource | None, None, {"db": WithoutSource(host="local")}),
+        (list[WithoutSource], ..., {"db": [{"password": "given"}, {}]}),
+        (dict[str, WithoutSource], ..., {"db": {"main": {}}}),
+        (create_model("Between", inner=(WithoutSource, WithoutSource())), ..., {"db": {}}),
+    ],
+)
+def test_default_of_nested_settings_without_a_source_is_rejected(
+    annotation: object, default: object, arguments: dict[str, object]
+) -> None:
+    settings = create_model("Settings", __base__=Base, db=(annotation, default))
+    with pytest.raises(SettingsError, match=r"WithoutSource\.password .* settings_customise_sources"):
+        settings(**arguments)
+
+
+@pytest.mark.usefixtures("server")
+def test_nested_settings_load_if_the_secret_reaches_them() -> None:
+    assert load(WithSource, db={}).password == "canary"
+    assert load(Annotated[WithoutSource, FromUri(DB)]).password == "canary"
+
+
+@pytest.mark.parametrize("variable", ["DB__PASSWORD", "NESTED_PASSWORD"])
+def test_nested_settings_without_a_source_may_be_set_by_a_variable(variable: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    class Settings(Base):
+        db: WithoutSource = Field(default_factory=WithoutSource)
+
+    class SecretsFirst(Settings):
+        @classmethod
+        def settings_customise_sources(
+            cls, settings_cls: type[BaseSettings], init_settings: Source, env_settings: Source, **_: Source
+        ) -> tuple[Source, ...]:
+            return SecretsSource(settings_cls), env_settings
+
+    monkeypatch.setenv(variable, "given")
+    assert Settings().db.password == SecretsFirst().db.password == "given"
+
+
+def test_nested_settings_without_a_source_load_if_the_default_is_unused() -> None:
+    class Absent(Base):
+        db: WithoutSource | None = None
+
+    class Updated(Base, nested_model_default_partial_update=True):
+        db: WithoutSource = WithoutSource(password="given")
+
+    assert Absent().db is None
+    assert Absent(db={"password": "default"}).db.password == "default"
+    assert Updated(db={"host": "local"}).db.password == "given"
+    with pytest.raises(ValidationError):
+        Absent(db={"host": 7})
 
 
 def test_optional_secret_may_be_missing_but_not_unreadable(server: DevServer, client: Client) -> None:

@@ -17,6 +17,7 @@ from pydantic_settings import BaseSettings, PydanticBaseSettingsSource, Settings
 from . import BaokitError, Client, Secret
 from ._annotations import accepts_none, alternatives, declared, reachable, unwrap
 from ._baokit import _classify, _read_references
+from ._nested_settings import UnreadBindings, field_types
 from ._temporary import temporary_client
 
 __all__ = ["FromUri", "SecretsSource"]
@@ -59,6 +60,23 @@ class SecretsSource(PydanticBaseSettingsSource):
         return None, field_name, False
 
     def __call__(self) -> dict[str, Any]:
+        values = self._bound_values()
+        unread = self._find_unread_binding(values)
+        if unread is None:
+            return values
+        del values  # Tracebacks can show local variables.
+        raise SettingsError(
+            f"{unread} has a FromUri, but would keep its default, because no SecretsSource reads that nested class: add one to "
+            "the settings_customise_sources of the nested settings, or annotate the whole field that holds them"
+        )
+
+    def _find_unread_binding(self, values: dict[str, Any]) -> str | None:
+        """Returns a bound field of nested settings that would keep its default."""
+        search = UnreadBindings(self.settings_cls, FromUri, SecretsSource)
+        found = (search.find(name, self._key, [self.current_state, values]) for name in self.settings_cls.model_fields)
+        return next(filter(None, found), None)
+
+    def _bound_values(self) -> dict[str, Any]:
         declared_bindings = _bindings(self.settings_cls)
         for key in map(self._key, declared_bindings):
             if isinstance(value := self.current_state.get(key), str) and _classify(value)[0] != "text":
@@ -152,13 +170,8 @@ def _contains_binding(annotation: object) -> bool:
 
 
 def _field_types(cls: type) -> list[object]:
-    # Nested settings have their own sources.
-    if issubclass(cls, BaseSettings):
-        return []
-    if issubclass(cls, BaseModel):
-        model: type[BaseModel] = cls
-        return [part for field in model.model_fields.values() for part in (field.annotation, *field.metadata)]
-    return declared(cls)
+    # Nested settings can have their own source. `UnreadBindings` checks those that don't.
+    return [] if issubclass(cls, BaseSettings) else field_types(cls)
 
 
 def _is_complete(value: dict[str, Any], kind: object) -> bool:
