@@ -1,9 +1,10 @@
-//! Turns the keys of secrets into environment variables, for `run --from` and `export`.
+//! Turns the keys of secrets into environment variables, and finds `${NAME}` in env files. `run`, `export` and
+//! `import` share these rules.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 
-use baokit::doctor::dotenv;
+use baokit::doctor::dotenv::{self, Assignment};
 
 use crate::environment::identity;
 use crate::error::{Error, Result};
@@ -21,6 +22,9 @@ const RESERVED: &str = "\
     ZDOTDIR _JAVA_OPTIONS";
 const RESERVED_PREFIXES: &str = "\
     BAOKIT_ BAO_ BASH_FUNC_ COMPLUS_ CORECLR_ COR_ DYLD_ GIT_CONFIG HASHICORP_ LD_ NPM_CONFIG_ OPENBAO_ VAULT_";
+
+/// Terraform, Packer and Gradle match the rest of such a name with its case.
+const CASE_SENSITIVE_PREFIXES: [&str; 3] = ["TF_VAR_", "PKR_VAR_", "ORG_GRADLE_PROJECT_"];
 
 /// Assigns variable names to keys, and detects collisions.
 pub struct Names {
@@ -62,6 +66,14 @@ pub fn name_of(key: &str, keeps_case: bool) -> String {
     if keeps_case { name } else { name.to_ascii_uppercase() }
 }
 
+/// Returns the name of the first of `keys` that upper case would hide from the tool that reads it.
+pub fn case_sensitive_name(keys: impl Iterator<Item = String>) -> Option<String> {
+    let is_affected = |name: &String| {
+        CASE_SENSITIVE_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) && *name != name.to_ascii_uppercase()
+    };
+    keys.map(|key| name_of(&key, true)).find(is_affected)
+}
+
 /// Checks that a shell accepts `name` as a variable.
 pub fn check_name(name: &str) -> Result<()> {
     if dotenv::is_name(name) {
@@ -85,4 +97,29 @@ pub fn is_reserved(name: &str) -> bool {
     // Windows ignores the case, and elsewhere tools read `https_proxy` and `npm_config_…`.
     let name = name.to_ascii_uppercase();
     RESERVED.split(' ').any(|reserved| reserved == name) || RESERVED_PREFIXES.split(' ').any(|it| name.starts_with(it))
+}
+
+/// Returns the first `${NAME}` in `assignment` that other tools would expand, because its file has `defined` it.
+pub fn unexpanded_name<'a>(assignment: &'a Assignment, defined: &BTreeSet<&str>) -> Option<&'a str> {
+    let used = assignment.variables().iter().filter_map(|offset| variable(assignment.value.get(*offset..)?));
+    used.map(|variable| variable.name).find(|name| defined.contains(name))
+}
+
+/// `${NAME}` or `${NAME:-default}`.
+pub struct Variable<'a> {
+    pub name: &'a str,
+    pub default: Option<&'a str>,
+    pub length: usize,
+}
+
+/// Parses the variable that `text` starts with.
+pub fn variable(text: &str) -> Option<Variable<'_>> {
+    let rest = text.strip_prefix("${")?;
+    let (inside, after) = rest.split_at_checked(rest.find(['{', '}'])?)?;
+    let (name, default) = inside.split_once(":-").map_or((inside, None), |(name, default)| (name, Some(default)));
+    (dotenv::is_name(name) && after.starts_with('}')).then(|| Variable {
+        name,
+        default,
+        length: inside.len() + "${}".len(),
+    })
 }

@@ -14,6 +14,7 @@ use super::reference::is_reference;
 use super::template::{Content, Position};
 use crate::environment::{Environment, identity};
 use crate::error::{Error, Result};
+use crate::variables::{Variable, unexpanded_name, variable};
 use crate::{streams, uri};
 
 const MAX_FILE: usize = 1024 * 1024;
@@ -65,13 +66,12 @@ impl<'a> EnvFiles<'a> {
                     continue;
                 }
             };
-            let Assignment { name, line, value, .. } = assignment;
+            let Assignment { name, line, .. } = assignment;
             let subject = format!("{}: line {line}: {name}", path.display());
             if let Some(warning) = assignment.ambiguity() {
                 log::warn!("{subject}: {warning}");
             }
-            let mut used = assignment.variables().iter().filter_map(|offset| variable(value.get(*offset..)?));
-            if let Some(Variable { name, .. }) = used.find(|it| !self.expands && defined.contains(it.name)) {
+            if let Some(name) = unexpanded_name(assignment, &defined).filter(|_| !self.expands) {
                 log::warn!("{subject} keeps ${{{name}}} as it is: add --expand, or put the value in single quotes");
             }
             let output = self.assign(assignment, &subject, path)?;
@@ -171,23 +171,4 @@ impl<'a> EnvFiles<'a> {
         let value = value.filter(|value| !value.is_empty() || default.is_none()).or(default).ok_or_else(unset)?;
         Ok(value.to_owned().into())
     }
-}
-
-/// `${NAME}` or `${NAME:-default}`.
-struct Variable<'a> {
-    name: &'a str,
-    default: Option<&'a str>,
-    length: usize,
-}
-
-/// Parses the variable that `text` starts with.
-fn variable(text: &str) -> Option<Variable<'_>> {
-    let rest = text.strip_prefix("${")?;
-    let (inside, after) = rest.split_at_checked(rest.find(['{', '}'])?)?;
-    let (name, default) = inside.split_once(":-").map_or((inside, None), |(name, default)| (name, Some(default)));
-    (dotenv::is_name(name) && after.starts_with('}')).then(|| Variable {
-        name,
-        default,
-        length: inside.len() + "${}".len(),
-    })
 }

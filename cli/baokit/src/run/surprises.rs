@@ -5,11 +5,8 @@ use serde_json::Value;
 
 use super::reference::Placeholder;
 use super::sources::Values;
-use crate::variables::name_of;
+use crate::variables::case_sensitive_name;
 use crate::warnings::ONCE;
-
-/// Terraform, Packer and Gradle match the rest of such a name with its case.
-const CASE_SENSITIVE_PREFIXES: [&str; 3] = ["TF_VAR_", "PKR_VAR_", "ORG_GRADLE_PROJECT_"];
 
 /// Warns if a variable gets all keys of a secret, as it does after another tool took `#key` for a comment.
 pub fn warn_if_whole_secret(name: &str, placeholder: &Placeholder, values: &Values) {
@@ -39,10 +36,7 @@ pub fn warn_if_reference(name: &str, value: &str, origin: &str) {
 
 /// Warns if upper case hides any of `keys` from the tool that reads it. They include the prefix of `--from`.
 pub fn warn_if_case_matters(keys: impl Iterator<Item = String>, uri: &str) {
-    let is_affected = |name: &String| {
-        CASE_SENSITIVE_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) && *name != name.to_ascii_uppercase()
-    };
-    if let Some(name) = keys.map(|key| name_of(&key, true)).find(is_affected) {
+    if let Some(name) = case_sensitive_name(keys) {
         let upper = name.to_ascii_uppercase();
         log::warn!(target: ONCE, "--from {uri} turns {name} into {upper}, but its case matters: add --keep-case");
     }

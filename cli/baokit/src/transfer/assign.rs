@@ -12,6 +12,7 @@ use super::decode::{Input, Variables};
 use super::encode::{members, qualified, text};
 use super::format::Options;
 use super::location::{Entry, Location, Stages};
+use super::misread::check_folder_shape;
 use crate::error::{Error, Result};
 use crate::output::printable;
 use crate::variables::name_of;
@@ -61,6 +62,7 @@ pub async fn secrets(
     let by_path = match input {
         Input::Variables(variables) => from_variables(client, location, &variables, naming).await?,
         Input::Document(mut document) if location.is_folder() => {
+            check_folder_shape(document.expose())?;
             let paths = document.expose_mut().as_object_mut().into_iter().flatten();
             paths.map(|(path, data)| (path.clone(), data.take().into())).collect()
         }

@@ -32,7 +32,9 @@ pub fn read(file: Option<&Path>, format: Format) -> Result<Input> {
 fn parse(text: &str, format: Format) -> Result<Input> {
     let document = match format {
         Format::Dotenv => {
-            return variables(text, dotenv::parse_lines(text).into_iter().map(|it| variable(it?)).collect());
+            let lines = dotenv::parse_lines(text);
+            misread::warn_of_unexpanded_names(lines.iter().flatten());
+            return variables(text, lines.into_iter().map(|it| variable(it?)).collect());
         }
         Format::Docker | Format::Github => return Err(Error::usage("this format can't be imported")),
         Format::Shell => return variables(text, shell::parse(text)),

@@ -23,6 +23,8 @@ pub struct Encoder<'a> {
     prefix: &'a str,
     allowed: &'a [String],
     names: Names,
+    /// Whether a name whose case matters causes a warning. Only the first one does.
+    checks_case: bool,
     has_started: bool,
 }
 
@@ -30,7 +32,8 @@ impl<'a> Encoder<'a> {
     /// `allowed` lists the reserved variables that may be set.
     pub fn new(format: Format, is_folder: bool, naming: &'a Options, allowed: &'a [String]) -> Self {
         let names = Names::new(naming.keep_case, "");
-        Self { format, is_folder, prefix: naming.prefix(), allowed, names, has_started: false }
+        let checks_case = !naming.keep_case;
+        Self { format, is_folder, prefix: naming.prefix(), allowed, names, checks_case, has_started: false }
     }
 
     /// Returns what must be printed before the secret is written anywhere.
@@ -82,6 +85,7 @@ impl<'a> Encoder<'a> {
     }
 
     fn variables(&mut self, out: &mut String, path: &str, uri: &str, data: &Value) -> Result<()> {
+        self.warn_if_case_matters(path, data);
         for (key, value) in members(data) {
             let origin = format!("{uri}#{}", printable(key));
             let name = self.names.assign(&format!("{}{}", self.prefix, qualified(path, key)), &origin)?;
@@ -94,6 +98,9 @@ impl<'a> Encoder<'a> {
                 let advice =
                     format!("add a --prefix, or --allow {name} if you trust everyone who can write the secret");
                 return Err(Error::usage(format!("{origin} would set {name}, which has a special meaning: {advice}")));
+            }
+            if value.is_null() {
+                log::warn!("{origin} is null, so {name} gets the text `null`: store a value, or remove the key");
             }
             let value = text(value);
             variables::check_value(&value, &origin)?;
@@ -117,6 +124,17 @@ impl<'a> Encoder<'a> {
             out.push('\n');
         }
         Ok(())
+    }
+
+    fn warn_if_case_matters(&mut self, path: &str, data: &Value) {
+        let keys = members(data).map(|(key, _)| format!("{}{}", self.prefix, qualified(path, key)));
+        if self.checks_case
+            && let Some(name) = variables::case_sensitive_name(keys)
+        {
+            let upper = name.to_ascii_uppercase();
+            log::warn!("the export turns {name} into {upper}, but its case matters: add --keep-case");
+            self.checks_case = false;
+        }
     }
 }
 

@@ -1,11 +1,13 @@
 //! Finds input that parses, but would store something other than what its author meant.
 
 use baokit::SecretValue;
+use baokit::doctor::dotenv::{Assignment, Line};
 use serde_json::Value;
 
 use super::members;
 use crate::difference;
 use crate::error::{Error, Result};
+use crate::variables::unexpanded_name;
 
 /// A shorter value is assumed not to have been wrapped.
 const MIN_WRAPPED: usize = 12;
@@ -28,6 +30,38 @@ fn is_base64_ending(previous: &str, line: &str) -> bool {
         && (line.len().is_multiple_of(4) || name.contains(char::is_numeric));
     let is_padding = value == "=" || (value.is_empty() && looks_encoded);
     is_padding && is_base64(name) && is_base64(start) && start.len() >= MIN_WRAPPED
+}
+
+/// Warns of each value with a `${NAME}` that the same env file defines. An import expands nothing.
+pub fn warn_of_unexpanded_names<'a>(lines: impl Iterator<Item = &'a Line>) {
+    let assignments: Vec<_> =
+        lines.filter_map(|line| if let Line::Assignment(it) = line { Some(it) } else { None }).collect();
+    let defined = assignments.iter().map(|assignment| assignment.name.as_str()).collect();
+    for assignment @ Assignment { name, line, .. } in assignments {
+        if let Some(used) = unexpanded_name(assignment, &defined) {
+            log::warn!(
+                "line {line}: {name} keeps ${{{used}}} as it is: write its value there, or use single quotes to store \
+                 this text"
+            );
+        }
+    }
+}
+
+/// Checks that a folder's document maps paths to secrets. Other tools, such as medusa and vkv, nest their folders.
+pub fn check_folder_shape(document: &Value) -> Result<()> {
+    const SHAPE: &str = r#"give each secret one entry with its full path, as in {"sub/db": {"password": "…"}}"#;
+    if let Some((path, _)) = members(document).find(|(path, _)| path.ends_with('/')) {
+        return Err(Error::usage(format!("the entry {path:?} is a folder, but folders can't be nested: {SHAPE}")));
+    }
+    let is_nested = |data: &Value| members(data).count() > 0 && members(data).all(|(_, value)| value.is_object());
+    let nested: Vec<_> = members(document).filter(|(_, data)| is_nested(data)).map(|(path, _)| path).collect();
+    if !nested.is_empty() {
+        log::warn!(
+            "every value in {} is an object, but each such entry becomes one secret; if it is a folder, {SHAPE}",
+            difference::names(&nested)
+        );
+    }
+    Ok(())
 }
 
 /// Rejects valid JSON that has an integer beyond 64 bits, which serde_json rounds to a float.

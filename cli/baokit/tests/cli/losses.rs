@@ -68,3 +68,45 @@ fn rotation_of_a_whole_secret_names_the_removed_keys() {
         rotate().quiet();
     }
 }
+
+#[test]
+fn dotenv_import_warns_of_a_variable_that_it_does_not_expand() {
+    let fixture = Fixture::new();
+    let import = |text| fixture.command(&["import", "secret/app", "--format=dotenv"]).feed(text).failure(0, "wrote");
+    let stderr = import("APP_NAME=marker\nNAME=\"marker ${APP_NAME}\"\n");
+    assert!(stderr.contains("line 2: NAME keeps ${APP_NAME}") && !stderr.contains("marker"), "{stderr}");
+    assert_eq!(fixture.get("app")["NAME"], "marker ${APP_NAME}");
+    assert!(!import("APP_NAME=a\nNAME='${APP_NAME}'\nPASSWORD=\"a${UNDEFINED}\"\n").contains("warning"));
+}
+
+#[test]
+fn export_of_variables_warns_of_null_and_of_a_name_whose_case_matters() {
+    let fixture = Fixture::new();
+    fixture.put("tf", json!({"TF_VAR_db_password": "marker", "TF_VAR_db_user": "marker"}));
+    fixture.put("app", json!({"password": null}));
+    for format in ["--format=dotenv", "--format=shell", "--format=docker"] {
+        let outcome = fixture.run(&["export", "secret/tf", format]);
+        assert!(outcome.stderr.lines().count() == 1 && !outcome.stderr.contains("marker"), "{outcome:?}");
+        assert!(outcome.warning("add --keep-case").contains("TF_VAR_DB_PASSWORD="));
+        assert!(fixture.run(&["export", "secret/tf", format, "--keep-case"]).quiet().contains("TF_VAR_db_password="));
+        assert!(fixture.run(&["export", "secret/app", format]).warning("app#password is null").contains("null"));
+    }
+    fixture.run(&["export", "secret/app", "--format=dotenv", "--prefix=TF_VAR_"]).warning("TF_VAR_password");
+    fixture.run(&["export", "secret/", "--format=yaml"]).quiet();
+}
+
+#[test]
+fn import_of_nested_folders_names_the_expected_shape() {
+    let fixture = Fixture::new();
+    let import = |input: Value| fixture.command(&["import", "secret/app/", "--format=json"]).feed(input.to_string());
+    let stderr = import(json!({"prod": {"db": {"pw": "marker"}}})).failure(0, "every value in prod is an object");
+    assert!(stderr.contains("full path") && !stderr.contains("marker"), "{stderr}");
+    assert_eq!(fixture.get("app/prod"), json!({"db": {"pw": "marker"}}));
+
+    let stderr = import(json!({"api": {"a": 1}, "sub/": {"db": {"pw": "marker"}}})).failure(2, r#"entry "sub/""#);
+    assert!(stderr.contains("full path") && !stderr.contains("marker"), "{stderr}");
+    assert_eq!(fixture.get("app/api"), Value::Null);
+
+    let flat = json!({"sub/db": {"pw": "a"}, "mixed": {"user": "a", "tls": {"key": "b"}}, "empty": {}});
+    assert!(!import(flat).failure(0, "wrote 3").contains("warning"));
+}
