@@ -71,6 +71,10 @@ impl Error {
         self.exit_code == USAGE
     }
 
+    pub fn is_denial(&self) -> bool {
+        self.code == Some(Code::PermissionDenied)
+    }
+
     pub fn is_outage(&self) -> bool {
         self.exit_code == UNAVAILABLE
     }

@@ -3,6 +3,7 @@
 mod delete;
 mod diff;
 mod edit;
+mod folder;
 mod input;
 mod list;
 pub mod prompt;
@@ -49,23 +50,15 @@ pub enum Command {
     /// Shows the age and state of the rotated secrets below a folder
     #[command(after_help = rotations::AFTER_HELP)]
     Rotations(rotations::Arguments),
-    /// Deletes a secret's newest version, which `undelete` can restore
-    Delete {
-        /// A secret; ?version=N selects another version
-        #[arg(value_parser = crate::uri::argument)]
-        uri: String,
-    },
-    /// Restores deleted versions
-    Undelete(delete::Selection),
-    /// Permanently destroys versions
-    #[command(after_help = "Example: baokit destroy secret/db 1 2")]
-    Destroy {
-        #[command(flatten)]
-        selection: delete::Selection,
-        /// Doesn't ask for confirmation on a terminal
-        #[arg(long, short)]
-        yes: bool,
-    },
+    /// Deletes the newest version of a secret, or of a folder's secrets, which `undelete` can restore
+    #[command(after_help = "Example: baokit delete -r secret/app/ --dry-run")]
+    Delete(delete::Delete),
+    /// Restores deleted versions, or a folder's recently deleted secrets
+    #[command(after_help = "Examples:\n  baokit undelete secret/db 3\n  baokit undelete -r secret/app/ --within 1h")]
+    Undelete(delete::Undelete),
+    /// Permanently destroys versions, a whole secret, or a deleted folder
+    #[command(after_help = "Examples:\n  baokit destroy secret/db 1 2\n  baokit destroy --all -r secret/app/")]
+    Destroy(delete::Destroy),
     /// Lists a secret's versions
     Versions {
         /// A secret
@@ -100,10 +93,17 @@ pub enum Command {
         #[command(flatten)]
         format: Format,
     },
-    /// Copies a secret
+    /// Copies a secret or a folder
+    #[command(after_help = "Example: baokit copy -r secret/staging/ secret/test/")]
     Copy(write::Transfer),
-    /// Copies a secret, then deletes the copied versions from the source
-    Move(write::Transfer),
+    /// Copies a secret or a folder, then deletes the copied versions from the source
+    #[command(after_help = "Example: baokit move -r secret/old/ secret/new/ --dry-run")]
+    Move {
+        #[command(flatten)]
+        transfer: write::Transfer,
+        #[command(flatten)]
+        confirmation: folder::Confirmation,
+    },
     /// Prints a secret's version number, and a line for each change
     Watch {
         /// A secret
@@ -126,11 +126,8 @@ pub struct Format {
 }
 
 pub async fn execute(mut command: Command, options: &Options, environment: &Environment) -> Result<()> {
-    if let Command::Copy(transfer) | Command::Move(transfer) = &mut command
-        && let Some(to) = uri::from_short_path(&transfer.to)
-    {
-        transfer.to = uri::with_scheme(&to, mounts::provider(&[&transfer.from])?.as_str());
-    }
+    command.check()?;
+    command.expand_short_paths()?;
     let uris = command.uris();
     uris.iter().try_for_each(|uri| uri::require_stored(uri))?;
     let connection = options.connect(environment, &uris).await?;
@@ -145,10 +142,10 @@ pub async fn execute(mut command: Command, options: &Options, environment: &Envi
         Command::Rotate(arguments) => rotate::execute(client, arguments, environment).await,
         Command::Rotations(arguments) => rotations::execute(client, arguments).await,
         Command::Copy(arguments) => write::copy(client, arguments).await,
-        Command::Move(arguments) => write::move_to(client, arguments).await,
-        Command::Delete { uri } => delete::delete(client, uri).await,
-        Command::Undelete(selection) => delete::undelete(client, selection).await,
-        Command::Destroy { selection, yes } => delete::destroy(client, selection, *yes).await,
+        Command::Move { transfer, confirmation } => write::move_to(client, transfer, confirmation.yes).await,
+        Command::Delete(arguments) => delete::delete(client, arguments).await,
+        Command::Undelete(arguments) => delete::undelete(client, arguments).await,
+        Command::Destroy(arguments) => delete::destroy(client, arguments).await,
         Command::Versions { uri, format } => list::versions(client, uri, *format).await,
         Command::List { folder: None, format, .. } => list::mounts(client, *format).await,
         Command::List { folder: Some(folder), tree: true, .. } => tree::print(client, folder).await,
@@ -166,6 +163,39 @@ pub async fn execute(mut command: Command, options: &Options, environment: &Envi
 }
 
 impl Command {
+    /// Checks that the flags fit the paths, as they were typed.
+    ///
+    /// clap's `conflicts_with` can't do this: a conflict turns off `requires`, and `--dry-run` would be ignored.
+    fn check(&self) -> Result<()> {
+        match self {
+            Self::Copy(transfer) | Self::Move { transfer, .. } => transfer.check(),
+            Self::Delete(arguments) => arguments.check(),
+            Self::Undelete(arguments) => arguments.check(),
+            Self::Destroy(arguments) => arguments.check(),
+            _ => Ok(()),
+        }
+    }
+
+    /// Turns the short paths that were kept for [`Self::check`], and that must be in KVv2, into URIs.
+    fn expand_short_paths(&mut self) -> Result<()> {
+        match self {
+            Self::Copy(transfer) | Self::Move { transfer, .. } => {
+                if let Some(to) = uri::from_short_path(&transfer.to) {
+                    transfer.to = uri::with_scheme(&to, mounts::provider(&[&transfer.from])?.as_str());
+                }
+            }
+            Self::Delete(delete::Delete { uri, .. })
+            | Self::Undelete(delete::Undelete { selection: delete::Selection { uri, .. }, .. })
+            | Self::Destroy(delete::Destroy { selection: delete::Selection { uri, .. }, .. }) => {
+                if let Some(expanded) = uri::from_short_path(uri) {
+                    *uri = expanded;
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
     /// Gives the short paths that may be in KVv1 their scheme, and rejects any other use of KVv1.
     fn resolve(mut self, client: &Client) -> Result<Self> {
         if let Self::Diff(diff::Arguments { old, new, .. }) = &mut self {
@@ -175,7 +205,7 @@ impl Command {
         if let Self::Read(read::Arguments { uri, .. })
         | Self::List { folder: Some(uri), .. }
         | Self::Copy(write::Transfer { from: uri, .. })
-        | Self::Move(write::Transfer { from: uri, .. }) = &mut self
+        | Self::Move { transfer: write::Transfer { from: uri, .. }, .. } = &mut self
         {
             *uri = kv1::resolve(client, uri);
         }
@@ -189,9 +219,9 @@ impl Command {
             Self::Read(read::Arguments { uri, .. })
             | Self::Edit { uri }
             | Self::Rollback(rollback::Arguments { uri, .. })
-            | Self::Delete { uri }
-            | Self::Undelete(delete::Selection { uri, .. })
-            | Self::Destroy { selection: delete::Selection { uri, .. }, .. }
+            | Self::Delete(delete::Delete { uri, .. })
+            | Self::Undelete(delete::Undelete { selection: delete::Selection { uri, .. }, .. })
+            | Self::Destroy(delete::Destroy { selection: delete::Selection { uri, .. }, .. })
             | Self::Versions { uri, .. }
             | Self::Watch { uri, .. } => vec![uri],
             Self::List { folder, .. } => folder.iter().collect(),
@@ -199,7 +229,7 @@ impl Command {
             Self::Write(update) | Self::Patch(update) => vec![&update.target.uri],
             Self::Rotate(rotate) => vec![&rotate.target.uri],
             Self::Search { folder, .. } | Self::Rotations(rotations::Arguments { folder, .. }) => vec![folder],
-            Self::Copy(transfer) | Self::Move(transfer) => vec![&transfer.from, &transfer.to],
+            Self::Copy(transfer) | Self::Move { transfer, .. } => vec![&transfer.from, &transfer.to],
         }
     }
 }

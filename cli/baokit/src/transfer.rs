@@ -1,6 +1,7 @@
 //! `baokit export` and `baokit import`: a secret or a folder as dotenv, shell, JSON or YAML, and back.
 
 mod assign;
+pub mod batch;
 mod decode;
 mod destination;
 mod encode;
@@ -13,14 +14,13 @@ mod location;
 mod misread;
 mod plan;
 
-use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-
 pub use self::decode::parse_json;
 pub use self::destination::{Replacement, require_folder};
 pub use self::encode::{inline as inline_json, json_map, members, qualified, text};
 pub use self::import::seed;
 pub use self::location::{Entry, Location, Stages};
 pub use self::misread::{is_own_envelope, require_exact_integers, without_envelope, without_own_envelope};
+pub use self::plan::Step;
 use crate::connection;
 use crate::environment::Environment;
 use crate::error::Result;
@@ -43,11 +43,4 @@ pub async fn execute(command: Command, options: &connection::Options, environmen
         Command::Export(arguments) => export::execute(arguments, options, environment).await,
         Command::Import(arguments) => import::execute(arguments, options, environment).await,
     }
-}
-
-/// Returns a bar that is drawn if standard error is a terminal, and cleared when it is dropped.
-pub fn progress_bar(action: &'static str, length: usize) -> ProgressBar {
-    let style = ProgressStyle::with_template("{msg} {wide_bar} {pos}/{len}");
-    let style = style.unwrap_or_else(|_| ProgressStyle::default_bar());
-    ProgressBar::new(length as u64).with_style(style).with_message(action).with_finish(ProgressFinish::AndClear)
 }

@@ -1,18 +1,89 @@
 //! `delete`, `undelete` and `destroy`.
 
 use std::io::{self, IsTerminal};
+use std::time::Duration;
 
 use baokit::{Client, Code, Family, ReadOptions, SecretUri, Version};
 use serde_json::json;
 
+use super::folder::{self, Mode};
 use super::{parse, prompt};
 use crate::error::{Error, FAILURE, Result};
 use crate::shell;
 
 #[derive(Debug, clap::Args)]
+pub struct Delete {
+    /// A secret, or with -r a folder; ?version=N selects another version
+    pub uri: String,
+    #[command(flatten)]
+    folder: folder::Options,
+    #[command(flatten)]
+    confirmation: folder::Confirmation,
+}
+
+impl Delete {
+    pub fn check(&self) -> Result<()> {
+        self.folder.check(&self.uri)
+    }
+}
+
+#[derive(Debug, clap::Args)]
+pub struct Undelete {
+    #[command(flatten)]
+    pub selection: Selection,
+    #[command(flatten)]
+    folder: folder::Options,
+    /// With -r, which needs it: restores the secrets that were deleted at most this long ago, such as 1h
+    #[arg(long, value_name = "DURATION", requires = "recursive", value_parser = super::rotate::period)]
+    within: Option<Duration>,
+    #[command(flatten)]
+    confirmation: folder::Confirmation,
+}
+
+impl Undelete {
+    pub fn check(&self) -> Result<()> {
+        if self.folder.recursive && !self.selection.versions.is_empty() {
+            return Err(Error::usage("-r restores the newest version of each secret: remove the version numbers"));
+        }
+        self.folder.check(&self.selection.uri)
+    }
+}
+
+#[derive(Debug, clap::Args)]
+pub struct Destroy {
+    #[command(flatten)]
+    pub selection: Selection,
+    /// Destroys all versions and the metadata, so that the name disappears
+    #[arg(long)]
+    all: bool,
+    /// With --all, destroys all secrets below a folder, which must end in a slash. Delete them first
+    #[arg(long, short, requires = "all")]
+    recursive: bool,
+    /// With --all, shows the plan and changes nothing
+    #[arg(long, requires = "all")]
+    dry_run: bool,
+    /// Doesn't ask for confirmation on a terminal. Without a terminal, --all requires it
+    #[arg(long, short)]
+    yes: bool,
+}
+
+impl Destroy {
+    pub fn check(&self) -> Result<()> {
+        let Selection { uri, versions } = &self.selection;
+        folder::check_argument(uri, self.recursive, "--all -r")?;
+        if !self.all {
+            return Ok(());
+        }
+        if !versions.is_empty() || uri.contains('?') {
+            return Err(Error::usage("--all destroys every version: remove it to destroy only those that you named"));
+        }
+        folder::reject_empty_names(uri)
+    }
+}
+
+#[derive(Debug, clap::Args)]
 pub struct Selection {
-    /// A secret; ?version=N selects one version
-    #[arg(value_parser = crate::uri::argument)]
+    /// A secret, or with -r a folder; ?version=N selects one version
     pub uri: String,
     /// Version numbers, as `versions` lists them
     #[arg(value_name = "VERSION", value_parser = clap::value_parser!(u64).range(1..))]
@@ -31,14 +102,25 @@ impl Selection {
     }
 }
 
-pub async fn delete(client: &Client, uri: &str) -> Result<()> {
+pub async fn delete(client: &Client, arguments: &Delete) -> Result<()> {
+    let Delete { uri, folder, confirmation } = arguments;
+    if folder.recursive {
+        return folder::delete::delete(client, uri, Mode::new(folder.dry_run, confirmation.yes)).await;
+    }
     let parsed = parse(uri)?;
     reject_key(&parsed, "delete")?;
     find(client, parsed.with_version(None)?.as_str(), parsed.version().map(u64::from).as_slice()).await?;
     Ok(client.delete(uri).await?)
 }
 
-pub async fn undelete(client: &Client, selection: &Selection) -> Result<()> {
+pub async fn undelete(client: &Client, arguments: &Undelete) -> Result<()> {
+    let Undelete { selection, folder, within, confirmation } = arguments;
+    if folder.recursive {
+        let reason = "a secret that was deleted earlier may have leaked, and must not come back";
+        let within = within.ok_or_else(|| Error::usage(format!("-r needs a limit such as --within 1h: {reason}")))?;
+        let mode = Mode::new(folder.dry_run, confirmation.yes);
+        return folder::delete::undelete(client, &selection.uri, within, mode).await;
+    }
     let (uri, versions) = &selection.split()?;
     if let Some(destroyed) = find(client, uri, versions).await?.iter().find(|version| version.is_destroyed()) {
         return Err(version_error(Code::VersionDestroyed, uri, destroyed.version()));
@@ -46,11 +128,19 @@ pub async fn undelete(client: &Client, selection: &Selection) -> Result<()> {
     Ok(client.undelete(uri, versions).await?)
 }
 
-pub async fn destroy(client: &Client, selection: &Selection, is_confirmed: bool) -> Result<()> {
+pub async fn destroy(client: &Client, arguments: &Destroy) -> Result<()> {
+    let Destroy { selection, all, recursive, dry_run, yes } = arguments;
+    let mode = Mode::new(*dry_run, *yes);
+    if *recursive {
+        return folder::purge::folder(client, &selection.uri, mode).await;
+    }
     reject_key(&parse(&selection.uri)?, "destroy")?;
+    if *all {
+        return folder::purge::secret(client, &selection.uri, mode).await;
+    }
     let (uri, versions) = &selection.split()?;
     find(client, uri, versions).await?;
-    if !is_confirmed && io::stdin().is_terminal() {
+    if !yes && io::stdin().is_terminal() {
         let numbers: Vec<_> = versions.iter().map(u64::to_string).collect();
         if !prompt::confirm(&format!("Permanently destroy version {} of {uri}?", numbers.join(", ")))? {
             return Err(Error::new(FAILURE, "cancelled: nothing was destroyed"));

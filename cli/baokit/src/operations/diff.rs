@@ -15,7 +15,7 @@ use super::list::as_argument;
 use crate::difference::{self, Difference};
 use crate::error::{DIFFERENT, Error, NOT_FOUND, Result};
 use crate::output;
-use crate::transfer::{Entry, Location, MAX_DOCUMENT, Stages, progress_bar};
+use crate::transfer::{Entry, Location, MAX_DOCUMENT, Stages, batch};
 
 pub const AFTER_HELP: &str = "\
 Each line is a key that NEW adds (+), changes (~) or removes (-).
@@ -123,7 +123,7 @@ async fn read_versions(client: &Client, location: &Location) -> Result<(Secrets,
 
 /// Reads a secret, or those of a folder that aren't deleted.
 async fn read(client: &Client, location: &Location) -> Result<Secrets> {
-    let bar = if location.is_folder() { progress_bar("Reading", 0) } else { ProgressBar::hidden() };
+    let bar = if location.is_folder() { batch::progress_counter("Reading") } else { ProgressBar::hidden() };
     let mut entries = pin!(location.entries(client, Stages::Skip, &bar));
     let mut secrets = Secrets::new();
     let mut size = 0;

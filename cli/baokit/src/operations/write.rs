@@ -8,8 +8,8 @@ use baokit::{Change, Client, CopyOptions, ReadOptions, SecretUri, WriteOptions};
 use serde_json::json;
 
 use super::input::Input;
-use super::{Format, parse};
-use crate::error::Result;
+use super::{Format, folder, parse};
+use crate::error::{Error, Result};
 use crate::transfer::{members, without_own_envelope};
 use crate::{difference, output, shell};
 
@@ -38,18 +38,20 @@ pub struct Update {
 
 #[derive(Debug, clap::Args)]
 pub struct Transfer {
-    /// The source secret
+    /// The source secret, or with -r a folder
     pub from: String,
     /// The destination
     pub to: String,
     /// Allows a destination that already has versions
     #[arg(long)]
-    overwrite: bool,
+    pub overwrite: bool,
     /// Includes all readable versions, not just the newest
     #[arg(long)]
     all_versions: bool,
     #[command(flatten)]
-    format: Format,
+    pub folder: folder::Options,
+    #[command(flatten)]
+    pub format: Format,
 }
 
 pub async fn write(client: &Client, Update { target, cas }: &Update) -> Result<()> {
@@ -108,16 +110,49 @@ pub async fn patch(client: &Client, Update { target, cas }: &Update) -> Result<(
 }
 
 pub async fn copy(client: &Client, arguments: &Transfer) -> Result<()> {
+    if arguments.folder.recursive {
+        return folder::copy::copy(client, arguments).await;
+    }
     let copied = client.copy_with(&arguments.from, &arguments.to, arguments.options()).await?;
     arguments.format.print(&json!(copied), &wrote(copied.new_version))
 }
 
-pub async fn move_to(client: &Client, arguments: &Transfer) -> Result<()> {
+pub async fn move_to(client: &Client, arguments: &Transfer, is_confirmed: bool) -> Result<()> {
+    if arguments.folder.recursive {
+        return folder::copy::move_to(client, arguments, is_confirmed).await;
+    }
     let copied = client.move_with(&arguments.from, &arguments.to, arguments.options()).await?;
+    note_unmoved_metadata(client, &arguments.from).await;
     arguments.format.print(&json!(copied), &wrote(copied.new_version))
 }
 
+/// Names the metadata that a move has left at its source, if there is any.
+async fn note_unmoved_metadata(client: &Client, from: &str) {
+    let left = match client.timeout(NOTE_TIMEOUT).metadata(from).await {
+        Ok(metadata) => folder::metadata::describe_portable(&metadata).join(", "),
+        Err(_) => "any owner, settings and rotation stamps".to_owned(),
+    };
+    if !left.is_empty() {
+        let advice = "set it again with `bao kv metadata put`; only a folder's move, with -r, includes it";
+        output::note(format_args!("the metadata of {from} wasn't moved ({left}): {advice}"));
+    }
+}
+
 impl Transfer {
+    pub fn check(&self) -> Result<()> {
+        self.folder.check(&self.from)?;
+        if !self.folder.recursive {
+            return Ok(());
+        }
+        if self.all_versions {
+            let reason = "readers of the destination would see old values meanwhile";
+            return Err(Error::usage(format!(
+                "-r copies only newest versions, because {reason}: remove --all-versions"
+            )));
+        }
+        self.folder.check(&self.to)
+    }
+
     fn options(&self) -> CopyOptions {
         CopyOptions::new().overwrite(self.overwrite).all_versions(self.all_versions)
     }

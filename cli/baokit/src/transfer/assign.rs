@@ -103,7 +103,7 @@ async fn from_variables(
     let variables = unprefixed.collect::<Result<BTreeMap<_, _>>>()?;
 
     let mut candidates = BTreeMap::<String, Vec<Candidate>>::new();
-    let bar = if location.is_folder() { super::progress_bar("Reading", 0) } else { ProgressBar::hidden() };
+    let bar = if location.is_folder() { super::batch::progress_counter("Reading") } else { ProgressBar::hidden() };
     let mut entries = pin!(location.entries(client, Stages::Skip, &bar));
     while let Some(Entry { path, secret, .. }) = entries.try_next().await? {
         for (key, value) in secret.iter().flat_map(|secret| members(secret.expose())) {

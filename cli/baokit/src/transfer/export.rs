@@ -8,11 +8,12 @@ use baokit::{Client, Code};
 use futures_util::TryStreamExt;
 use indicatif::ProgressBar;
 
+use super::batch::progress_counter;
 use super::destination::{Destination, Replacement};
 use super::encode::Encoder;
 use super::format::{self, Format};
 use super::location::{Entry, Location, Stages};
-use super::{github, interruption, progress_bar};
+use super::{github, interruption};
 use crate::connection;
 use crate::environment::Environment;
 use crate::error::{Error, Result};
@@ -61,7 +62,7 @@ pub async fn execute(arguments: Arguments, options: &connection::Options, enviro
     let client = &connection.client;
     let location = Location::parse(client, &crate::kv1::resolve(client, &uri))?;
     let encoder = Encoder::new(format, location.is_folder(), &naming, &allow);
-    let bar = if is_terminal || !location.is_folder() { ProgressBar::hidden() } else { progress_bar("Exporting", 0) };
+    let bar = if is_terminal || !location.is_folder() { ProgressBar::hidden() } else { progress_counter("Exporting") };
 
     let result = match target {
         // `eval` would run half a script, whatever the exit code.

@@ -1,17 +1,15 @@
 //! `baokit import`, and `--seed`.
 
-use std::future::ready;
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use baokit::{Client, SecretUri, SecretValue, TenantGuard};
-use futures_util::{StreamExt, TryStreamExt, stream};
 use serde_json::{Value, json};
 
 use super::format::{self, Format};
 use super::location::Location;
 use super::plan::Step;
-use super::{CONCURRENCY, assign, decode, progress_bar};
+use super::{assign, batch, decode};
 use crate::difference::{self, Difference};
 use crate::environment::Environment;
 use crate::error::{Error, Result};
@@ -67,7 +65,7 @@ pub async fn execute(arguments: Arguments, options: &connection::Options, enviro
     let report = arguments.json.then(|| steps.iter().map(to_json).collect::<Value>());
     if arguments.dry_run {
         if report.is_none() {
-            output::print(steps.iter().map(describe).collect::<String>())?;
+            output::print(steps.iter().map(Step::describe).collect::<String>())?;
         }
         note(format_args!("would write {summary}"));
     } else {
@@ -94,33 +92,12 @@ pub async fn seed(client: &Client, file: &Path) -> Result<()> {
 }
 
 async fn plan(client: &Client, secrets: Vec<(SecretUri, SecretValue)>, replace: bool) -> Result<Vec<Step>> {
-    let bar = progress_bar("Comparing", secrets.len());
-    let steps = stream::iter(secrets).map(|(uri, data)| Step::plan(client, uri, data, replace)).buffered(CONCURRENCY);
-    steps.inspect(|_| bar.inc(1)).try_filter_map(|step| ready(Ok(step))).try_collect().await
+    let steps = secrets.into_iter().map(|(uri, data)| Step::plan(client, uri, data, replace));
+    Ok(batch::read("Comparing", steps).await?.into_iter().flatten().collect())
 }
 
-/// Starts no write after a failure, but waits for those in flight, so that every outcome is reported.
 async fn apply(client: &Client, steps: Vec<Step>) -> Result<()> {
-    let total = steps.len();
-    let bar = progress_bar("Writing", total);
-    let (mut steps, mut writes) = (steps.into_iter(), stream::FuturesUnordered::new());
-    let (mut written, mut errors) = (0, Vec::new());
-    loop {
-        if errors.is_empty() {
-            writes.extend(steps.by_ref().take(CONCURRENCY - writes.len()).map(|step| step.apply(client)));
-        }
-        match writes.next().await {
-            Some(Ok(())) => written += 1,
-            Some(Err(error)) => errors.push(error),
-            None => break,
-        }
-        bar.inc(1);
-    }
-    bar.finish_and_clear();
-    let Some(last) = errors.pop() else { return Ok(()) };
-    note(format_args!("stopped after writing {written} of {total} secrets; a rerun skips those"));
-    errors.iter().for_each(note);
-    Err(last)
+    batch::apply("Writing", steps.into_iter().map(|step| step.apply(client, "import"))).await
 }
 
 /// Warns if the import replaces a deleted version. Core doesn't, because an import writes whole secrets.
@@ -136,13 +113,4 @@ fn warn_if_unmerged(Step { uri, unmerged, .. }: &Step) {
 fn to_json(Step { uri, keys, .. }: &Step) -> Value {
     let [added, changed, removed] = Difference::ALL.map(|difference| difference.select(keys));
     json!({"uri": uri.as_str(), "added": added, "changed": changed, "removed": removed})
-}
-
-fn describe(Step { uri, keys, .. }: &Step) -> String {
-    if keys.is_empty() {
-        return format!("+ {uri}\n");
-    }
-    let line =
-        |(difference, key): &(Difference, String)| format!("{} {uri}#{}\n", difference.sign(), output::printable(key));
-    keys.iter().map(line).collect()
 }

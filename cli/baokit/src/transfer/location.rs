@@ -84,14 +84,6 @@ impl Location {
         stages: Stages,
         bar: &'a ProgressBar,
     ) -> impl Stream<Item = Result<Entry>> + 'a {
-        let paths: LocalBoxStream<'a, Result<String>> = match self.folder() {
-            None => stream::iter([Ok(String::new())]).boxed_local(),
-            Some(folder) => {
-                let walk = Walk { client, folder, stages, bar, levels: vec![Level::default()] };
-                let next = |mut walk: Walk<'a>| async { Ok(walk.next().await?.map(|path| (path, walk))) };
-                stream::try_unfold(walk, next).boxed_local()
-            }
-        };
         let entry = move |path: String| async move {
             let (uri, secret) = match self {
                 Self::Kv1(uri) => {
@@ -107,7 +99,15 @@ impl Location {
             bar.inc(1);
             Ok(Entry { path, uri, secret })
         };
-        paths.map_ok(entry).try_buffered(CONCURRENCY)
+        self.paths(client, stages).map_ok(entry).try_buffered(CONCURRENCY)
+    }
+
+    /// Lists the [`Entry::path`] of every secret, depth first.
+    pub fn paths<'a>(&self, client: &'a Client, stages: Stages) -> LocalBoxStream<'a, Result<String>> {
+        let Some(folder) = self.folder() else { return stream::iter([Ok(String::new())]).boxed_local() };
+        let walk = Walk { client, folder, stages, levels: vec![Level::default()] };
+        let next = |mut walk: Walk<'a>| async { Ok(walk.next().await?.map(|path| (path, walk))) };
+        stream::try_unfold(walk, next).boxed_local()
     }
 }
 
@@ -131,7 +131,6 @@ struct Walk<'a> {
     client: &'a Client,
     folder: String,
     stages: Stages,
-    bar: &'a ProgressBar,
     levels: Vec<Level>,
 }
 
@@ -166,7 +165,6 @@ impl Walk<'_> {
             match pages.next().await? {
                 Some(mut names) => {
                     names.retain(|name| self.stages == Stages::Keep || !Rotation::is_stage(name));
-                    self.bar.inc_length(names.iter().filter(|name| !name.ends_with('/')).count() as u64);
                     level.names = names.into_iter();
                 }
                 None if pages.is_complete() => drop(self.levels.pop()),

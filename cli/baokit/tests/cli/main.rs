@@ -12,6 +12,8 @@ mod doctor;
 mod edit;
 mod env_files;
 mod files;
+mod folder_moves;
+mod folders;
 mod formats;
 mod guide;
 mod hints;

@@ -120,7 +120,7 @@ fn failure_without_undo_is_finished_by_the_next_call() {
     fixture.run(&["move", "secret/app/db", "secret/moved"]).failure(1, "ROTATION_IN_PROGRESS");
     rotate(&fixture, "true", "true", &[]).warning("earlier rotation");
     assert_eq!(fixture.get("app/db"), input(&fixture, "apply")["new"]);
-    fixture.run(&["move", "secret/app/db", "secret/moved"]).quiet();
+    fixture.run(&["move", "secret/app/db", "secret/moved"]).warning("(rotation stamps)");
 }
 
 #[test]

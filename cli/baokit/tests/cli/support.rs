@@ -144,6 +144,21 @@ impl Real {
         api(self.server.address(), "POST", path, body)
     }
 
+    /// Writes the secret `secret/{path}`.
+    pub fn put(&self, path: &str, data: Value) {
+        self.post(&format!("secret/data/{path}"), json!({"data": data}));
+    }
+
+    /// Returns the data of `secret/{path}`, or null if it is missing or deleted.
+    pub fn get(&self, path: &str) -> Value {
+        api(self.server.address(), "GET", &format!("secret/data/{path}"), Value::Null)["data"]["data"].clone()
+    }
+
+    /// Returns the metadata of `secret/{path}`, or null if there is none.
+    pub fn metadata(&self, path: &str) -> Value {
+        api(self.server.address(), "GET", &format!("secret/metadata/{path}"), Value::Null)["data"].clone()
+    }
+
     /// Writes a KVv2 secret with `baokit write`, and waits for a new mount's upgrade.
     pub fn write(&self, path: &str, data: Value) {
         let uri = format!("openbao+kv2://{path}");

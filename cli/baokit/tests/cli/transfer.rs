@@ -186,6 +186,7 @@ fn terminal_shows_progress_and_no_values_without_reveal() {
     assert!(run(&["export", FOLDER, "--reveal"]).success().contains("hunter2"));
     let exported = run(&["export", FOLDER, "-o", "app.json"]).success();
     let imported = run(&["import", COPY, "app.json"]).success();
+    assert!(exported.contains("Exporting 1 secrets"), "the total is unknown, so there is no bar: {exported:?}");
     assert!(exported.contains("Exporting") && imported.contains("Writing"), "{exported:?} {imported:?}");
     assert!(![refused.stdout, exported, imported].concat().contains("hunter2"));
 }

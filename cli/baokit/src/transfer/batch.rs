@@ -1,0 +1,60 @@
+//! Runs one task for each of many secrets, concurrently and with a progress display.
+
+use futures_util::{StreamExt, TryStreamExt, stream};
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+
+use super::CONCURRENCY;
+use crate::error::Result;
+use crate::output::note;
+
+/// Runs tasks that change nothing, and returns their results in order. The first failure cancels the others.
+pub async fn read<T>(
+    action: &'static str,
+    tasks: impl ExactSizeIterator<Item = impl Future<Output = Result<T>>>,
+) -> Result<Vec<T>> {
+    let bar = progress_bar(action, tasks.len());
+    stream::iter(tasks).buffered(CONCURRENCY).inspect(|_| bar.inc(1)).try_collect().await
+}
+
+/// Runs changes. Starts none after a failure, but waits for those in flight, so that every outcome is reported.
+pub async fn apply(
+    action: &'static str,
+    mut changes: impl ExactSizeIterator<Item = impl Future<Output = Result<()>>>,
+) -> Result<()> {
+    let total = changes.len();
+    let bar = progress_bar(action, total);
+    let mut running = stream::FuturesUnordered::new();
+    let mut applied = 0;
+    let mut errors = Vec::new();
+    loop {
+        if errors.is_empty() {
+            running.extend(changes.by_ref().take(CONCURRENCY - running.len()));
+        }
+        match running.next().await {
+            Some(Ok(())) => applied += 1,
+            Some(Err(error)) => errors.push(error),
+            None => break,
+        }
+        bar.inc(1);
+    }
+    bar.finish_and_clear();
+    let Some(last) = errors.pop() else { return Ok(()) };
+    note(format_args!("stopped after {} {applied} of {total} secrets; a rerun skips those", action.to_lowercase()));
+    errors.iter().for_each(note);
+    Err(last)
+}
+
+/// Returns a count of secrets, for work whose total is unknown because the folder is still being listed.
+pub fn progress_counter(action: &'static str) -> ProgressBar {
+    display(ProgressBar::no_length(), "{spinner} {msg} {pos} secrets", action)
+}
+
+fn progress_bar(action: &'static str, length: usize) -> ProgressBar {
+    display(ProgressBar::new(length as u64), "{msg} {wide_bar} {pos}/{len}", action)
+}
+
+/// Styles a bar, which is drawn if standard error is a terminal, and cleared when it is dropped.
+fn display(bar: ProgressBar, template: &str, action: &'static str) -> ProgressBar {
+    let style = ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar());
+    bar.with_style(style).with_message(action).with_finish(ProgressFinish::AndClear)
+}
