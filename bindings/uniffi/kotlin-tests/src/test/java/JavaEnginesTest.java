@@ -122,6 +122,21 @@ class JavaEnginesTest {
     }
 
     @Test
+    void generatedRotationHasTheGivenLengthAndAlphabet() throws Exception {
+        start("BAOKIT_DEVSERVER");
+        String uri = "openbao+kv2://secret/generated#token";
+        client.rotateWith(uri, client.generatedRotation(40));
+        assertTrue(client.read(uri).exposeString().matches("[A-Za-z0-9]{40}"));
+
+        var digits = client.generatedRotation(25, "0123456789", null);
+        client.rotateWith(uri, digits);
+        assertTrue(client.read(uri).exposeString().matches("[0-9]{25}"));
+        var resumed = client.generatedRotation(25, "0123456789", digits.getOperationId());
+        assertEquals(2, client.rotateWith(uri, resumed).getNewVersion());
+        assertThrows(BaokitException.class, () -> client.generatedRotation(-1));
+    }
+
+    @Test
     void failedStepIsUndone() throws Exception {
         start("BAOKIT_DEVSERVER");
         String uri = "openbao+kv2://secret/db#password";

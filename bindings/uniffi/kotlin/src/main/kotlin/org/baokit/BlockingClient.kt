@@ -74,11 +74,26 @@ public class BlockingClient private constructor(@get:JvmSynthetic internal val c
     public fun rotate(uri: String, value: Any?, mustExist: Boolean = false): Results.Change =
         blocking { Results.Change(client.rotate(uri, value, mustExist, timeout)) }
 
-    /** Prepares a rotation to [value], or to 32 random letters and digits. [operationId] resumes an earlier one. */
+    /**
+     * Prepares a rotation to [value], or to 32 random letters and digits. [operationId] resumes an earlier one. A number is stored as
+     * the value: for another length, use [generatedRotation].
+     */
     @JvmOverloads
     @Throws(BaokitException::class)
     public fun rotation(value: Any? = null, operationId: String? = null): Rotation =
         client.rotation(value, operationId = operationId)
+
+    /** Prepares a rotation to [length] random letters and digits. */
+    @Throws(BaokitException::class)
+    public fun generatedRotation(length: Int): Rotation = generatedRotation(length, null, null)
+
+    /**
+     * Prepares a rotation to [length] random characters of [alphabet], or to letters and digits if that is null. [operationId] resumes
+     * an earlier rotation, unless it is null.
+     */
+    @Throws(BaokitException::class)
+    public fun generatedRotation(length: Int, alphabet: String?, operationId: String?): Rotation =
+        client.rotation(length = unsignedInt(length.toLong()), alphabet = alphabet, operationId = operationId)
 
     /** Executes a rotation. It creates exactly one new version, however often it is interrupted and resumed. */
     @Throws(BaokitException::class, InterruptedException::class)
