@@ -20,6 +20,7 @@ use zeroize::Zeroize;
 pub(crate) use self::json::{JsonError, json_object, parse_json, to_body};
 pub use self::json::{from_json, to_json};
 pub use self::redacted::Redacted;
+pub(crate) use self::redacted::contains_redacted_text;
 use crate::error::{Code, Error, Result};
 
 /// A JSON value that is redacted in `Debug` and wiped when it is dropped.

@@ -94,3 +94,24 @@ threading.Thread(target=write).start()
 def test_value_that_contains_itself_does_not_overflow_a_small_stack() -> None:
     result = subprocess.run([sys.executable, "-c", WRITE_CYCLES], capture_output=True, text=True, timeout=60, check=False)
     assert (result.returncode, result.stdout.split()) == (0, ["INVALID_VALUE"] * 2), result.stderr
+
+
+def test_formatted_secret_is_written_with_one_warning(client: Client, caplog: pytest.LogCaptureFixture) -> None:
+    client.write(f"{URI}#password", "canary")
+    secret = client.read(f"{URI}#password")
+    for _ in range(2):
+        client.write(f"{URI}#url", f"postgres://app:{secret.expose_str()}@db")
+        client.write(f"{URI}#url", f"postgres://app:{secret}@db")
+    assert client.read(f"{URI}#url").expose() == f"postgres://app:{secret}@db"
+    assert [message.split(": ")[0] for message in caplog.messages] == ["REDACTED_TEXT_WRITTEN"]
+    assert "canary" not in caplog.text
+    client.write(f"{URI}#mask", "[redacted]")
+
+
+def test_length_as_the_value_of_a_rotation_warns(client: Client, caplog: pytest.LogCaptureFixture) -> None:
+    client.write(f"{URI}#token", "canary")
+    client.rotate_with(f"{URI}#token", client.rotation(length=40))
+    assert caplog.messages == []
+    client.rotate_with(f"{URI}#token", client.rotation(40))
+    assert client.read(f"{URI}#token").expose() == 40
+    assert [message.split(": ")[0] for message in caplog.messages] == ["ROTATED_TO_UNLIKELY_VALUE"]

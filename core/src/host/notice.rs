@@ -215,6 +215,27 @@ notices! {
         /// The cause, and when the keys expire.
         message: &'a str,
     },
+    /// A rotation replaced a string with an empty one, or with another type. Often a variable was unset, or the value was
+    /// a length or an object around the password. A client reports it once per URI. Through a Secrets API, the service
+    /// reports it.
+    ///
+    /// Rotate again, to the value itself. Pass a length as the rotation's `length`, or in Java to `generatedRotation`. To
+    /// change a key's type on purpose, use `write`.
+    RotatedToUnlikelyValue = "ROTATED_TO_UNLIKELY_VALUE" {
+        /// The rotated URI; see [`Client::hide_names`](crate::Client::hide_names).
+        uri: &'a str,
+        /// What replaced the string, such as `a number`.
+        stored: &'a str,
+    },
+    /// A written value contains the text `[redacted]`, which a secret prints as. So a secret was probably put into a
+    /// string without being exposed. A client reports it once per URI, and never for a copy.
+    ///
+    /// Expose the secret before you put it into a string, and write the value again. If you mean that text, ignore the
+    /// warning, or in Rust call `allow_redacted_text`.
+    RedactedTextWritten = "REDACTED_TEXT_WRITTEN" {
+        /// The written URI, or the mount and path; see [`Client::hide_names`](crate::Client::hide_names).
+        uri: &'a str,
+    },
 }
 
 impl fmt::Display for Notice<'_> {
@@ -251,6 +272,16 @@ impl fmt::Display for Notice<'_> {
             Self::RotatedToNull { uri } => {
                 write!(f, "{uri}: the rotation stored null; if a variable was unset, rotate again with its value")
             }
+            Self::RotatedToUnlikelyValue { uri, stored } => write!(
+                f,
+                "{uri}: the rotation replaced a string with {stored}; if a variable was unset, or the value was a \
+                 length or an object around the password, rotate again with the value itself"
+            ),
+            Self::RedactedTextWritten { uri } => write!(
+                f,
+                "{uri}: the written value contains [redacted], which a secret prints as; expose the secret before you \
+                 put it into a string, and write the value again"
+            ),
             Self::NotReached { error, left } => {
                 write!(f, "{error}; retrying for up to {} s ({})", left.as_secs(), self.code())
             }

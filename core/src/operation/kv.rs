@@ -7,6 +7,7 @@
 //! | [`read`], [`options`], [`guarantee`], [`cache`] | reading a secret |
 //! | [`read_many`], [`overlap`], [`references`] | reading several |
 //! | [`mod@write`], [`patch`], [`merge`], [`cas`], [`turn`], [`rounds`], [`change`] | writing a version |
+//! | [`review`] | warnings about a written value |
 //! | [`versions`], [`metadata`] | deleting versions, and changing metadata |
 //! | [`rotation`], [`transfer`] | recorded rotations, copies and moves |
 //! | [`list`], [`search`], [`watch`] | folders and new versions |
@@ -30,6 +31,7 @@ mod patch;
 mod read;
 mod read_many;
 mod references;
+mod review;
 mod rotation;
 mod rounds;
 mod search;

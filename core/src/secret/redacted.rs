@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::ops::Deref;
 
 use serde::{Deserialize, Serialize, Serializer};
+use serde_json::Value;
 
 use super::{MAX_DEPTH, SecretValue, find_leaf, is_within_depth};
 use crate::error::{Code, Error, Result};
@@ -109,9 +110,9 @@ impl SecretValue {
             "convert a struct with SecretValue::from_serialize; to store this very text, use Client::allow_redacted_text",
         ))
     }
+}
 
-    /// Returns `true` if a string contains what printing a secret gives. The value must be within the depth limit.
-    pub(crate) fn has_redacted_text(&self) -> bool {
-        find_leaf(self.expose(), |leaf| leaf.as_str().is_some_and(|text| text.contains(PLACEHOLDER))).is_some()
-    }
+/// Returns `true` if a string contains what printing a secret gives. The value must be within the depth limit.
+pub(crate) fn contains_redacted_text(value: &Value) -> bool {
+    find_leaf(value, |leaf| leaf.as_str().is_some_and(|text| text.contains(PLACEHOLDER))).is_some()
 }

@@ -1,10 +1,12 @@
-//! Warnings about version numbers, against the dev server's model.
+//! Warnings about version numbers and written values, against the dev server's model.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
-use baokit_core::{Client, CopyOptions};
+use std::time::Duration;
+
+use baokit_core::{Apply, ApplyError, Client, CopyOptions, Secret, SecretValue, WriteOptions};
 use baokit_devserver::model::Model;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::scenario::{CANARY_TOKEN, World, modelled};
 
@@ -114,5 +116,150 @@ fn rotation_to_null_warns_once() {
             }
         }
         assert_eq!((with_code(&world, &format!("ROTATED_TO_NULL: {key}")).len(), world.notices().len()), (1, 1));
+    }
+}
+
+/// The ways to store a value under the key `password` of `FROM`.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Entry {
+    WriteKey,
+    WriteSecret,
+    WriteWithCas,
+    Patch,
+    Kv2Write,
+    Kv2Patch,
+    Rotate,
+    RotateSecret,
+    RotateExisting,
+    RotateWith,
+    RotateWithMake,
+    RotateApplied,
+}
+
+const WRITES: [Entry; 6] =
+    [Entry::WriteKey, Entry::WriteSecret, Entry::WriteWithCas, Entry::Patch, Entry::Kv2Write, Entry::Kv2Patch];
+const ROTATIONS: [Entry; 6] = [
+    Entry::Rotate,
+    Entry::RotateSecret,
+    Entry::RotateExisting,
+    Entry::RotateWith,
+    Entry::RotateWithMake,
+    Entry::RotateApplied,
+];
+const PASSWORD: &str = "openbao+kv2://secret/from#password";
+const FORMATTED: &str = "postgres://canary:Secret(version=1, [redacted])@db";
+
+struct AcceptingTarget;
+
+impl Apply for AcceptingTarget {
+    async fn apply(&self, _: Option<&Secret>, _: &SecretValue) -> Result<(), ApplyError> {
+        Ok(())
+    }
+
+    async fn test(&self, _: &SecretValue) -> Result<(), ApplyError> {
+        Ok(())
+    }
+
+    async fn undo(&self, _: Option<&Secret>, _: &SecretValue) -> Result<(), ApplyError> {
+        Ok(())
+    }
+}
+
+/// Stores `value`, and checks that it is read back unchanged.
+fn store(world: &World, client: &Client<World>, entry: Entry, value: &Value) {
+    let secret = SecretValue::from(json!({ "password": value }));
+    let given = client.rotation().value(value);
+    let work = async {
+        match entry {
+            Entry::WriteKey => client.write(PASSWORD, value).await.map(drop),
+            Entry::WriteSecret => client.write(FROM, secret).await.map(drop),
+            Entry::WriteWithCas => {
+                let options = WriteOptions::new().cas(client.read(FROM).await?.version());
+                client.write_with(PASSWORD, value, options).await.map(drop)
+            }
+            Entry::Patch => client.patch(PASSWORD, value).await.map(drop),
+            Entry::Kv2Write => client.kv2_write("secret", "from", &secret, None).await.map(drop),
+            Entry::Kv2Patch => client.kv2_patch("secret", "from", &secret, None).await.map(drop),
+            Entry::Rotate => client.rotate(PASSWORD, value).await.map(drop),
+            Entry::RotateSecret => client.rotate(FROM, secret).await.map(drop),
+            Entry::RotateExisting => client.rotate_existing(PASSWORD, value).await.map(drop),
+            Entry::RotateWith => client.rotate_with(PASSWORD, &given).await.map(drop),
+            Entry::RotateWithMake => {
+                client.rotate_with(FROM, &client.rotation().make(move |_, _| secret.clone())).await.map(drop)
+            }
+            Entry::RotateApplied => client.rotate_applied(PASSWORD, &given, &AcceptingTarget).await.map(drop),
+        }
+    };
+    world.run(work).unwrap();
+    assert_eq!(world.run(client.read(PASSWORD)).unwrap().expose(), value, "{entry:?}");
+}
+
+/// Replaces the password `old` with `new` twice, and returns the warnings.
+fn warnings_of(entry: Entry, old: &Value, new: &Value) -> Vec<String> {
+    let (world, client) = with_versions(0);
+    for _ in 0..2 {
+        store(&world, &client.allow_redacted_text(), Entry::WriteKey, old);
+        store(&world, &client, entry, new);
+    }
+    assert!(!world.notices().concat().contains("canary"));
+    world.notices()
+}
+
+#[test]
+fn formatted_secret_warns_once_at_every_entry_point() {
+    for entry in WRITES.into_iter().chain(ROTATIONS) {
+        let warnings = warnings_of(entry, &json!("canary"), &json!(FORMATTED));
+        let [warning] = &warnings[..] else { panic!("{entry:?}: {warnings:?}") };
+        assert!(warning.starts_with("REDACTED_TEXT_WRITTEN: ") && warning.contains("secret/from"), "{warning}");
+    }
+    let nested = warnings_of(Entry::WriteKey, &json!("canary"), &json!({"urls": [FORMATTED]}));
+    assert_eq!(nested.len(), 1, "{nested:?}");
+}
+
+#[test]
+fn redacted_text_that_the_key_already_had_does_not_warn() {
+    // `kv2_write` doesn't read the version that it replaces.
+    for entry in WRITES.into_iter().chain(ROTATIONS).filter(|entry| *entry != Entry::Kv2Write) {
+        assert_eq!(warnings_of(entry, &json!("[redacted]"), &json!(FORMATTED)), [""; 0], "{entry:?}");
+    }
+}
+
+#[test]
+fn redacted_text_does_not_warn_if_it_is_allowed_copied_or_not_written() {
+    let (world, client) = with_versions(1);
+    store(&world, &client.allow_redacted_text().timeout(Duration::from_secs(9)), Entry::WriteKey, &json!(FORMATTED));
+    world.run(client.write(format!("{FROM}#user"), "app")).unwrap();
+    world.run(client.write(TO, json!({}))).unwrap();
+    world.run(client.copy(FROM, TO, true)).unwrap();
+    world.run(client.move_to(TO, "openbao+kv2://secret/moved", false)).unwrap();
+    world.run(client.write_with(format!("{FROM}#url"), FORMATTED, WriteOptions::new().cas(1))).unwrap_err();
+    assert_eq!(world.notices(), [""; 0]);
+}
+
+#[test]
+fn rotation_of_a_string_to_an_unlikely_value_warns_once() {
+    let values =
+        [(json!({"password": "canary"}), "an object"), (json!(40), "a number"), (json!(""), "an empty string")];
+    for entry in ROTATIONS {
+        for (value, stored) in &values {
+            let warnings = warnings_of(entry, &json!("canary"), value);
+            let [warning] = &warnings[..] else { panic!("{entry:?}: {warnings:?}") };
+            assert!(warning.starts_with(&format!("ROTATED_TO_UNLIKELY_VALUE: {FROM}")), "{warning}");
+            assert!(warning.contains(&format!("with {stored};")), "{warning}");
+        }
+        assert_eq!(warnings_of(entry, &json!("canary"), &json!(null)).len(), 1, "{entry:?}");
+    }
+}
+
+#[test]
+fn ordinary_rotations_and_writes_of_another_type_do_not_warn() {
+    let ordinary = [(json!("a"), json!("b")), (json!(1), json!(2)), (json!(1), json!("b")), (json!(""), json!(""))];
+    for entry in ROTATIONS {
+        for (old, new) in &ordinary {
+            assert_eq!(warnings_of(entry, old, new), [""; 0], "{entry:?}");
+        }
+    }
+    for entry in WRITES {
+        assert_eq!(warnings_of(entry, &json!("a"), &json!(40)), [""; 0], "{entry:?}");
     }
 }

@@ -87,6 +87,10 @@ impl Host for ApiHost {
         self.service.world.random(buffer);
     }
 
+    fn notice(&self, notice: &baokit_core::Notice<'_>) {
+        self.service.world.notice(notice);
+    }
+
     async fn sleep(&self, duration: Duration) {
         self.service.world.sleep(duration).await;
     }
@@ -461,4 +465,22 @@ fn cas_is_never_dropped_unnoticed() {
     assert_eq!(write(None).code(), Code::CasConflict);
     let without_cas = json!({"uri": TOKEN, "value": "one"});
     assert_eq!(write(Some(Fault::Rewritten(without_cas))).code(), Code::Indeterminate);
+}
+
+#[test]
+fn client_warns_of_redacted_text_and_service_of_an_unlikely_rotation() {
+    let host = ApiHost::new(&[]);
+    let client = host.alice();
+    let url = "openbao+kv2://secret/app#url";
+    host.run(client.write(TOKEN, "app:[redacted]@db")).unwrap();
+    host.run(client.patch(url, "app:[redacted]@db")).unwrap();
+    host.run(client.rotate(TOKEN, json!(40))).unwrap();
+
+    // The service's own warnings name no secret.
+    let notices = host.service.world.notices();
+    let expected =
+        [("REDACTED_TEXT_WRITTEN", TOKEN), ("REDACTED_TEXT_WRITTEN", url), ("ROTATED_TO_UNLIKELY_VALUE", "a secret")];
+    for (code, uri) in expected {
+        assert!(notices.iter().any(|notice| notice.starts_with(&format!("{code}: {uri}:"))), "{notices:?}");
+    }
 }

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::change::{build_data, nest_under_fragment};
+use super::change::nest_under_fragment;
 use super::manage::OWNER_KEY;
 use super::read::extract_fragment;
 use super::secrets_api::SecretsApiBackend;
@@ -96,7 +96,7 @@ impl<H: Host> DirectBackend<'_, H> {
             }
             WriteKind::Rotate | WriteKind::RotateExisting => self.0.begin_unqueued(),
         };
-        let change = queued.operation.replace_newest(uri, purpose, |held| build_data(uri, held, &value)).await?;
+        let change = queued.operation.replace_newest(uri, purpose, |_| Ok(&value)).await?;
         if purpose.is_rotation() {
             self.0.warn_if_created(uri, change.created, change.old_version);
         }

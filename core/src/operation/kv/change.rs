@@ -12,7 +12,7 @@ use super::read::require_data;
 use crate::call::kv2::{SecretLocation, VersionState};
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
-use crate::secret::{SecretValue, json_object};
+use crate::secret::{Secret, SecretValue, json_object};
 use crate::uri::{SecretUri, excerpt};
 
 /// The result of a write, patch or rotation.
@@ -106,11 +106,7 @@ impl<H: Host> Client<H> {
         }
     }
 
-    pub(super) fn warn_of_null_rotation(&self, uri: &SecretUri) {
-        self.warn_once(uri.as_str(), Notice::RotatedToNull { uri: self.shared.name(uri.as_str()) });
-    }
-
-    fn warn_once(&self, uri: &str, notice: Notice<'_>) {
+    pub(super) fn warn_once(&self, uri: &str, notice: Notice<'_>) {
         if self.shared.with(|session| session.warned.insert(notice.code(), uri)) {
             self.host.notice(&notice);
         }
@@ -165,4 +161,12 @@ pub(super) fn build_data(uri: &SecretUri, held: VersionState, value: &SecretValu
     // Dropping the old value as a `SecretValue` wipes it.
     drop(data.insert(fragment.into_owned(), value.clone()).map(SecretValue::from));
     Ok(SecretValue::from(data))
+}
+
+/// Returns the secret if the version has data.
+pub(super) fn secret_data(held: &VersionState) -> Option<&Secret> {
+    match held {
+        VersionState::Data(secret) => Some(secret),
+        VersionState::Deleted { .. } | VersionState::Destroyed { .. } | VersionState::Nothing => None,
+    }
 }

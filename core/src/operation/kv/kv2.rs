@@ -5,6 +5,7 @@
 use super::cas::CasState;
 use super::list::{Pages, Scan};
 use super::read::{Read, require_data};
+use super::review::Review;
 use super::secrets::require_object;
 use super::{Change, Client, ReadOptions};
 use crate::call::kv2::config::{self, Kv2Config};
@@ -47,9 +48,12 @@ impl<H: Host> Client<H> {
         let work = async {
             let mount = Mount::parse(mount)?;
             let path = SecretPath::parse(path)?;
-            require_object(data, &format_args!("{}/{}", mount.wire(), path.wire()))?;
+            let name = format!("{}/{}", mount.wire(), path.wire());
+            require_object(data, &name)?;
             let cas = cas.map(|version| CasState::new(Observation { version, ..Observation::default() }));
-            self.begin().write(SecretLocation::new(&mount, &path), data, cas).await
+            let written = self.begin().write(SecretLocation::new(&mount, &path), data, cas).await?;
+            self.report_review(&name, Review::of_write(None, None, data));
+            Ok(written)
         };
         self.span("kv2.write", "").run(work).await
     }

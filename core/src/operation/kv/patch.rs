@@ -9,6 +9,7 @@ use super::cas::{CasState, CasWriteResult, OnConflict, conflict_error, is_read_d
 use super::guarantee::Guarantee;
 use super::merge::{apply_patch, patch_between};
 use super::read::{Read, require_data};
+use super::review::Review;
 use super::rounds::Rounds;
 use super::write::{PatchOrPostResult, is_nothing_to_patch};
 use super::{Change, Operation};
@@ -31,6 +32,8 @@ struct Patch<'a, H> {
     /// Whether to send a `PATCH` even if the mount has recently rejected one.
     forces_patch: bool,
     rounds: Rounds,
+    /// The review of `changes`, against the newest version once that was read.
+    review: Review,
 }
 
 impl<H: Host> Patch<'_, H> {
@@ -64,6 +67,7 @@ impl<H: Host> Patch<'_, H> {
             let held = response.version_state();
             let secret =
                 require_data(held, at, self.name, None).map_err(|error| operation.annotate_error(&run, error))?;
+            self.review = Review::of_write(None, Some(&secret), changes);
             let merged = SecretValue::from(apply_patch(secret.expose(), changes.expose()));
             let now = operation.now();
             let is_rejected =
@@ -116,9 +120,11 @@ impl<H: Host> Operation<'_, H> {
         cas: Option<u64>,
         name: &(dyn Display + Sync),
     ) -> Result<Change> {
-        let mut patch =
-            Patch { operation: self, at, changes, cas, name, forces_patch: false, rounds: Rounds::new(self.now()) };
+        let rounds = Rounds::new(self.now());
+        let review = Review::of_write(None, None, changes);
+        let mut patch = Patch { operation: self, at, changes, cas, name, forces_patch: false, rounds, review };
         let new_version = patch.run().await.map_err(|error| patch.rounds.final_error(error))?.version();
+        self.client.report_review(name, patch.review);
         Ok(Change { old_version: new_version.saturating_sub(1), new_version, created: None })
     }
 

@@ -350,12 +350,7 @@ impl<H: Host> Client<H> {
             let uri = admitted.uri();
             self.check_value(uri, &value)?;
             check_cas(purpose.cas())?;
-            let rotates_to_null = purpose.is_rotation() && value.expose().is_null();
-            let change = on_backend!(self, change(purpose, uri, value))?;
-            if rotates_to_null {
-                self.warn_of_null_rotation(uri);
-            }
-            Ok(change)
+            on_backend!(self, change(purpose, uri, value))
         };
         self.span(name, uri).run(work).await
     }

@@ -4,6 +4,7 @@
 //! OpenBao as usual, and [`check_backend`](crate::Client::check_backend) rejects those requests.
 
 use super::change::nest_under_fragment;
+use super::review::Review;
 use super::write::WriteKind;
 use super::{Change, Copied, CopyOptions, Created, Operation, ReadOptions, Search};
 use crate::call::kv2::SecretLocation;
@@ -98,11 +99,13 @@ impl<H: Host> SecretsApiBackend<'_, H> {
                 return Err(unsupported_by_api_error("a rotation that requires an existing value"));
             }
         };
-        self.write(endpoint, uri, value, purpose.cas()).await
+        let review = Review::of_change(purpose, uri, None, &value);
+        self.write(endpoint, uri, value, purpose.cas()).await.inspect(|_| self.0.client.report_review(uri, review))
     }
 
     pub async fn patch(&self, uri: &SecretUri, changes: SecretValue, cas: Option<u64>) -> Result<Change> {
-        self.write("/patch", uri, changes, cas).await
+        let review = Review::of_write(uri.fragment().as_deref(), None, &changes);
+        self.write("/patch", uri, changes, cas).await.inspect(|_| self.0.client.report_review(uri, review))
     }
 
     /// Deletes the newest version, or the one that the URI names.

@@ -25,11 +25,14 @@
 //! they are retried. If a response is lost, [`super::cas`] determines whether the request was applied. Callers
 //! [queue](super::turn) a client's writes to the same secret.
 
+use std::borrow::Borrow;
+
 use super::cas::{CasState, CasWriteResult, OnConflict, conflict_error, is_read_denied};
-use super::change::{Created, require_existing};
+use super::change::{Created, build_data, require_existing, secret_data};
 use super::guarantee::Guarantee;
 use super::merge::patch_for_key;
 use super::read::{Read, ReadResult};
+use super::review::Review;
 use super::rounds::{Rounds, is_conflict};
 use super::{Change, Operation};
 use crate::call::kv2::{self, ReadResponse, SecretLocation, VersionState, Written};
@@ -97,7 +100,7 @@ struct Write<'a, H, F> {
     operation: &'a Operation<'a, H>,
     uri: &'a SecretUri,
     purpose: WriteKind,
-    /// Builds the new data from the newest version.
+    /// Returns the value of the URI's key or secret, given the newest version.
     make: F,
     /// The request that reads the newest version.
     read: Read<'a>,
@@ -112,15 +115,10 @@ struct Draft {
     base: Observation,
     data: SecretValue,
     created: Option<Created>,
+    review: Review,
 }
 
-impl Draft {
-    fn to_change(&self, written: &Written) -> Change {
-        Change { old_version: self.base.version, new_version: written.version(), created: self.created }
-    }
-}
-
-impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
+impl<H: Host, V: Borrow<SecretValue>, F: Fn(Option<&Secret>) -> Result<V>> Write<'_, H, F> {
     async fn run(&mut self) -> Result<Change> {
         loop {
             let plain = self.operation.read_monotonic(&self.read).await.map_err(explain_denied_read)?;
@@ -144,7 +142,7 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
         let changes = read.replaced_key.and_then(|key| patch_for_key(secret.expose(), draft.data.expose(), key));
         let cas = self.purpose.cas_state(plain.0.observation(), &plain.1);
         match operation.patch_or_post(read, plain, changes.as_ref(), &draft.data, cas).await? {
-            PatchOrPostResult::Written(written) => Ok(draft.to_change(&written)),
+            PatchOrPostResult::Written(written) => Ok(self.finish(&draft, &written)),
             PatchOrPostResult::Outdated(current) => self.post(current).await,
             // If the version is undeleted, this call's lost PATCH may still be applied, so any error here is
             // indeterminate.
@@ -161,7 +159,7 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
         let cas = self.purpose.cas_state(draft.base, &run);
         let written = self.operation.write(self.read.at, &draft.data, Some(cas)).await?;
         self.operation.client.warn_if_keys_dropped(self.uri, deleted);
-        Ok(draft.to_change(&written))
+        Ok(self.finish(&draft, &written))
     }
 
     /// Fails if the caller has set a `cas` that isn't the newest version. Otherwise returns the read to build on.
@@ -206,7 +204,15 @@ impl<H: Host, F: Fn(VersionState) -> Result<SecretValue>> Write<'_, H, F> {
         let is_assumed = self.purpose == WriteKind::Copy && run.served_by < ServedBy::Leader;
         let base = Observation { is_assumed, ..held.observation() };
         let created = Created::for_write(self.uri, &held);
-        Ok(Draft { base, created, data: (self.make)(held)? })
+        let value = (self.make)(secret_data(&held))?;
+        let review = Review::of_change(self.purpose, self.uri, secret_data(&held), value.borrow());
+        Ok(Draft { base, created, review, data: build_data(self.uri, held, value.borrow())? })
+    }
+
+    /// Logs the warnings about the written `draft`, and returns the result.
+    fn finish(&self, draft: &Draft, written: &Written) -> Change {
+        self.operation.client.report_review(self.uri, draft.review);
+        Change { old_version: draft.base.version, new_version: written.version(), created: draft.created }
     }
 
     /// Prepares another round after `error`, or returns the error if it is final.
@@ -247,12 +253,13 @@ pub(super) enum PatchOrPostResult {
 }
 
 impl<H: Host> Operation<'_, H> {
-    /// Read-modify-write: passes the newest version to `make`, and writes the result as the next version.
-    pub(super) async fn replace_newest(
+    /// Read-modify-write: passes the newest version to `make`, and stores the result as the key or secret that `uri`
+    /// names.
+    pub(super) async fn replace_newest<V: Borrow<SecretValue>>(
         &self,
         uri: &SecretUri,
         purpose: WriteKind,
-        make: impl Fn(VersionState) -> Result<SecretValue>,
+        make: impl Fn(Option<&Secret>) -> Result<V>,
     ) -> Result<Change> {
         let key = uri.fragment();
         let read = Read::for_base(SecretLocation::from_uri(uri), key.as_deref(), purpose.guarantee(key.is_some()));

@@ -14,11 +14,11 @@ use super::apply::{Apply, ApplyError};
 use super::protocol::{MAX_ROUNDS, MetadataSnapshot, RotationRun};
 use super::record::{Phase, RECORD_KEY, Record, from_metadata_value, hash_fragment, to_metadata_value};
 use super::schedule::test_key;
-use super::steps::secret_data;
 use crate::call::kv2::Version;
 use crate::call::metadata::{MAX_KEYS, MetadataChange};
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
+use crate::operation::kv::change::secret_data;
 use crate::secret::Secret;
 
 /// The pause after a version's first test, which doubles with each attempt. An hourly job retests at its next run.

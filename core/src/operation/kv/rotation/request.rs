@@ -77,8 +77,8 @@ impl Rotation {
         &self.op
     }
 
-    /// Rotates to this value instead of a generated one. The value is stored as given, even if it contains the
-    /// placeholder that a [`Redacted`](crate::Redacted) field serializes to. So convert a struct with
+    /// Rotates to this value instead of a generated one. The value is stored as given: the placeholder that a
+    /// [`Redacted`](crate::Redacted) field serializes to only causes a warning. So convert a struct with
     /// [`SecretValue::from_serialize`].
     pub fn value(self, value: impl Into<SecretValue>) -> Self {
         Self { given: Some(value.into()), generator: Generator::new(), make: None, ..self }
@@ -366,10 +366,6 @@ impl<H: Host> Client<H> {
             let operation = self.begin();
             let rotated = RotationRun::new(&operation, uri, rotation, apply)?.run().await?;
             self.warn_if_created(uri, rotated.created, rotated.old_version);
-            let was_due = rotated.old_version != rotated.new_version;
-            if was_due && rotation.given.as_ref().is_some_and(|value| value.expose().is_null()) {
-                self.warn_of_null_rotation(uri);
-            }
             Ok(rotated)
         };
         self.span("rotate", uri).run(work).await

@@ -12,7 +12,8 @@ use crate::call::kv2::VersionState;
 use crate::error::{Code, Error};
 use crate::host::Host;
 use crate::operation::kv::cas::{CasState, eq_as_stored};
-use crate::operation::kv::change::build_data;
+use crate::operation::kv::change::{build_data, secret_data};
+use crate::operation::kv::review::Review;
 use crate::secret::{Secret, SecretValue};
 
 /// The outcome of the steps.
@@ -56,6 +57,7 @@ impl<H: Host, A: Apply> RotationRun<'_, H, A> {
         let Some(value) = value else { return self.identify_next_writer(&record, None).await.into() };
         let base = held.observation();
         let deleted = held.deleted_version();
+        let review = Review::of_rotation(self.uri, secret_data(&held), &value);
         let data = match build_data(self.uri, held, &value) {
             Ok(data) => data,
             Err(error) => return RotationOutcome::Abandoned(error),
@@ -63,6 +65,7 @@ impl<H: Host, A: Apply> RotationRun<'_, H, A> {
         match self.operation.write(self.at, &data, Some(CasState::new(base))).await {
             Ok(written) => {
                 self.operation.client.warn_if_keys_dropped(self.uri, deleted);
+                self.operation.client.report_review(self.uri, review);
                 RotationOutcome::Written(Some(written.created_time().to_owned()))
             }
             Err(error) if error.code() == Code::CasConflict => {
@@ -161,12 +164,4 @@ impl<H: Host, A: Apply> RotationRun<'_, H, A> {
 /// Returns `true` if the request changed nothing and a retry would fail too.
 pub(super) fn is_permanent_failure(error: &Error) -> bool {
     !error.code().is_retryable() && error.code() != Code::Indeterminate
-}
-
-/// Returns the secret if the version has data.
-pub(super) fn secret_data(held: &VersionState) -> Option<&Secret> {
-    match held {
-        VersionState::Data(secret) => Some(secret),
-        VersionState::Deleted { .. } | VersionState::Destroyed { .. } | VersionState::Nothing => None,
-    }
 }
