@@ -14,7 +14,7 @@
 
 mod mistake;
 
-pub use self::mistake::{Mistake, find_mistake};
+pub use self::mistake::{Mistake, find_missing_scheme, find_mistake};
 use crate::uri::{Engine, MAX_LENGTH};
 
 const OPTIONAL_PREFIX: &str = "optional:";

@@ -6,6 +6,8 @@ use super::{
 };
 
 const EXPECTED_FORMAT: &str = "openbao+kv2://MOUNT/PATH#KEY";
+/// The mount of OpenBao's dev server and of most tutorials.
+const USUAL_MOUNT: &str = "secret";
 const QUOTES: [char; 5] = ['"', '\'', '`', '“', '‘'];
 
 /// Text that was probably meant as a reference to a secret, but would reach the application unchanged.
@@ -29,8 +31,21 @@ pub fn find_mistake(text: &str) -> Option<Mistake> {
     let braces = || find_opening_braces(text).find_map(|(offset, inside)| Some((offset, check_placeholder(inside)?)));
     match whole.or_else(braces).or_else(|| text.match_indices(':').find_map(|(end, _)| check_word_at(text, end))) {
         Some((offset, advice)) => Some(Mistake { offset, advice, is_bare: false }),
-        None => text.match_indices("://").find_map(|(end, _)| check_bare_reference(text, end)),
+        None => find_missing_scheme(text, USUAL_MOUNT)
+            .or_else(|| text.match_indices("://").find_map(|(end, _)| check_bare_reference(text, end))),
     }
+}
+
+/// Returns a mistake if `text` is a path in `mount` with a key, such as `secret/db#password`. A path without a key is
+/// plain text, because it may be a file's name, or a setting for another client.
+///
+/// It is public for the `baokit` command, which knows the configured mounts, and isn't part of the stable API.
+#[doc(hidden)]
+#[must_use]
+pub fn find_missing_scheme(text: &str, mount: &str) -> Option<Mistake> {
+    let is_in_mount = text.strip_prefix(mount).is_some_and(|rest| rest.starts_with('/'));
+    let advice = || format!("add the scheme, as in {EXPECTED_FORMAT}");
+    (is_in_mount && starts_with_schemeless_path(text)).then(|| Mistake { offset: 0, advice: advice(), is_bare: false })
 }
 
 /// Looks for a mistake in the word whose scheme ends at `end`. Returns the word's offset and the advice.

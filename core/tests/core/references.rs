@@ -41,6 +41,7 @@ fn mistake_has_advice_that_quotes_no_value() {
         ("optional:canary/app#key", 0, "optional:openbao+kv2://"),
         ("pg://u:${vault:canary/data/db#key}@host", 9, "without data/"),
         ("secretref+vault://canary/db#/key", 0, "MOUNT/PATH#KEY"),
+        ("secret/canary#key", 0, "add the scheme"),
         ("{{- URI }}", 0, "remove the -"),
         ("{{ canary/app#key }}", 0, "MOUNT/PATH#KEY"),
         ("a: vault:canary/data/db#key", 3, "without data/"),
@@ -58,7 +59,8 @@ fn mistake_has_advice_that_quotes_no_value() {
 fn similar_text_is_plain() {
     let others = ["vault:8200", "vault:v1:ab/c=", "http://vault:8200/ui#a", "shop://cart", "{{ secret | upper }}"];
     let own = ["openbao+database:database,secret", "openbao+transit://transit/key", "a openbao+transit://transit/key"];
-    for text in others.into_iter().chain(own).chain(["", "optional:text", "{{", "ü://"]) {
+    let paths = ["secret/app", "secret/app#", "secrets/app#key", "docs/page#section", "a secret/app#key"];
+    for text in others.into_iter().chain(own).chain(paths).chain(["", "optional:text", "{{", "ü://"]) {
         assert_eq!(classify(text), Kind::Text, "{text}");
     }
 }

@@ -96,6 +96,7 @@ impl Layout<'_> {
                         let origin = format!("key {key:?} of {}", reference.uri);
                         let name = names.assign(&format!("{prefix}{key}"), &origin)?;
                         self.check_allowed(&name, &origin)?;
+                        surprises::warn_if_null(&name, value, &origin);
                         let value = text(value);
                         if !self.literal.iter().any(|literal| identity(literal) == identity(&name)) {
                             surprises::warn_if_reference(&name, &value, &origin);

@@ -11,6 +11,7 @@ use zeroize::Zeroizing;
 
 use super::outputs::{Output, Treatment};
 use super::reference::is_reference;
+use super::surprises;
 use super::template::{Content, Position};
 use crate::environment::{Environment, identity};
 use crate::error::{Error, Result};
@@ -83,6 +84,8 @@ impl<'a> EnvFiles<'a> {
     /// Returns the outputs of the files and of the inherited variables, each with its position.
     pub fn finish(self) -> Result<Vec<(usize, Output)>> {
         let inherited = self.treatment.take(self.environment, |name| self.outputs.contains_key(&identity(name)))?;
+        // Any file may set the mounts, so this waits for the last one.
+        surprises::warn_if_scheme_is_missing(self.environment, self.treatment);
         Ok(inherited.into_iter().map(|output| (0, output)).chain(self.outputs.into_values()).collect())
     }
 

@@ -1,10 +1,13 @@
 //! Warns about variables that are valid, but probably not what the user meant.
 
-use baokit::reference::{Kind, classify, is_own_setting};
+use baokit::reference::{Kind, classify, find_missing_scheme, is_own_setting};
 use serde_json::Value;
 
+use super::outputs::Treatment;
 use super::reference::Placeholder;
 use super::sources::Values;
+use super::template::warn_about_variable;
+use crate::environment::Environment;
 use crate::variables::case_sensitive_name;
 use crate::warnings::ONCE;
 
@@ -21,6 +24,29 @@ pub fn warn_if_whole_secret(name: &str, placeholder: &Placeholder, values: &Valu
             "{name} gets all keys of {uri} as JSON: add #KEY, or ` | json` if you mean that. \
              If an env file has the #KEY, quote the value, or write \\# for make"
         );
+    }
+}
+
+/// Warns about each variable that holds a path and a key in a mount of `TENANT_ALLOWED_MOUNTS`, without a scheme.
+pub fn warn_if_scheme_is_missing(environment: &Environment, treatment: &Treatment) {
+    let entries = environment.text("TENANT_ALLOWED_MOUNTS").unwrap_or_default();
+    // An entry may name its engine, as in `openbao+kv1:legacy`.
+    let mounts: Vec<_> = entries.split(',').filter_map(|entry| entry.trim().rsplit(':').next()).collect();
+    let variables = environment.iter().filter_map(|(name, value)| Some((name.to_str()?, value.to_str()?)));
+    for (name, value) in variables.filter(|(name, _)| !treatment.is_literal(name)) {
+        // A mistake that doesn't depend on the mounts was reported when the variable was parsed.
+        if let Some(mistake) = mounts.iter().find_map(|mount| find_missing_scheme(value, mount))
+            && classify(value) == Kind::Text
+        {
+            warn_about_variable(name, &mistake);
+        }
+    }
+}
+
+/// Warns if `--from` turns a null into the text `null`. YAML stores a null for a key without a value.
+pub fn warn_if_null(name: &str, value: &Value, origin: &str) {
+    if value.is_null() {
+        log::warn!(target: ONCE, "{origin} is null, so {name} gets the text null: store a value, or remove the key");
     }
 }
 

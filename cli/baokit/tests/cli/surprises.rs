@@ -96,3 +96,45 @@ fn from_warns_if_upper_case_hides_a_variable_from_its_tool() {
     fixture.put("tf", json!({"TF_VAR_REGION": "one"}));
     fixture.run(&["run", "--from=secret/tf", "true"]).quiet();
 }
+
+#[test]
+fn path_without_a_scheme_warns_once_and_stays_text() {
+    let fixture = fixture();
+    let arguments = ["run", "--env-file=app.env", "printenv", "DB_PASSWORD"];
+    for path in ["secret/canary#password", "team/kv/canary#password", "legacy/canary#password"] {
+        let mounts = "TENANT_ALLOWED_MOUNTS='secret, team/kv,openbao+kv1:legacy'\n";
+        fixture.file("app.env", format!("DB_PASSWORD=\"{path}\"\n{mounts}"));
+        let assigned = fixture.run(&arguments);
+        fixture.run(&["run", "--env-file=app.env", "--literal=DB_PASSWORD", "true"]).quiet();
+
+        fixture.file("app.env", mounts);
+        let inherited = fixture.command(&arguments).env("DB_PASSWORD", path).finish();
+        for outcome in [assigned, inherited] {
+            assert!(outcome.stderr.lines().count() == 1 && !outcome.stderr.contains("canary"), "{outcome:?}");
+            assert!(outcome.stderr.contains("DB_PASSWORD"), "{outcome:?}");
+            assert_eq!(outcome.warning("add the scheme").trim(), path);
+        }
+    }
+    fixture.file("app.env", "DB_PASSWORD=\"openbao+kv2://secret/db#password\"\n");
+    assert_eq!(fixture.run(&arguments).quiet(), "canary\n");
+}
+
+#[test]
+fn path_outside_the_mounts_or_without_a_key_does_not_warn() {
+    let fixture = fixture();
+    fixture.file("app.env", "PAGE=\"docs/page#section\"\nKEY_FILE=secret/key.pem\nROUTE=\"/app#top\"\n");
+    fixture.run(&["run", "--env-file=app.env", "true"]).quiet();
+}
+
+#[test]
+fn from_warns_about_a_null() {
+    let fixture = fixture();
+    fixture.file("app.yaml", "user: canary\npassword:\n");
+    fixture.run(&["import", "secret/app", "app.yaml"]).success();
+    let outcome = fixture.run(&["run", "--from=secret/app", "printenv", "PASSWORD"]);
+    assert!(outcome.stderr.lines().count() == 1 && !outcome.stderr.contains("canary"), "{outcome:?}");
+    assert_eq!(outcome.warning("is null, so PASSWORD gets the text null"), "null\n");
+
+    fixture.put("app", json!({"password": "null"}));
+    fixture.run(&["run", "--from=secret/app", "true"]).quiet();
+}
