@@ -14,8 +14,8 @@ import { checkOptions } from "./options.js";
 import { resolve } from "./references.js";
 import { checked, texts } from "./settings.js";
 import {
-  ApiResponse, Name, OURS, SETTING, Secret, SecretValue, URI, Versions, boolean, isBytes, json, mistake, object, optional, ours, pairs,
-  string, strings, wrong,
+  ApiResponse, NOT_A_VALUE, Name, OURS, SETTING, Secret, SecretValue, URI, Versions, boolean, isBytes, json, mistake, object, optional,
+  ours, pairs, string, strings, wrong,
 } from "./shapes.js";
 import { withSteps } from "./steps.js";
 import { sys } from "./sys-methods.js";
@@ -148,7 +148,10 @@ export class Client {
     if (value !== undefined && (length ?? alphabet) !== undefined) throw mistake("a value that is given has no length and no alphabet");
     const saved = { value, length, alphabet, mustExist, operationId, ifOlderThan };
     const prepare = (client) => borrow(client.rotation(saved), (raw) => raw.operationId);
-    const rotation = Object.freeze({ operationId: call(() => this.#owner.use(prepare)) });
+    const rotation = { operationId: call(() => this.#owner.use(prepare)) };
+    // The property isn't enumerable, so a rotation still prints and compares as its ID alone.
+    Object.defineProperty(rotation, NOT_A_VALUE, { value: "is a rotation: pass it to rotateWith(), or write its operationId" });
+    Object.freeze(rotation);
     // A copy, since the caller may modify the value. Core has checked its depth.
     if (value !== undefined) saved.value = JSON.parse(json(value, Infinity));
     rotations.set(rotation, saved);

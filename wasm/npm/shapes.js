@@ -14,6 +14,8 @@ const UTF8 = new TextDecoder("utf-8", { ignoreBOM: true });
 export const OURS = Symbol("baokit");
 /** The method of a kept credential that `baokit/pg` calls. It is registered, because a bundler may load another copy of this file. */
 export const FOR_POOL = Symbol.for("baokit.forPool");
+/** The property of an object that must not be written as a value. It holds the reason, and is registered like `FOR_POOL`. */
+export const NOT_A_VALUE = Symbol.for("baokit.notAValue");
 /** The codes that wrong types have, beside the language's own kind of error. */
 export const [VALUE, SETTING, URI] = ["INVALID_VALUE", "INVALID_SETTING", "INVALID_URI"];
 
@@ -312,6 +314,7 @@ function faithful(original, deepest, place, within) {
     throw mistake(`the value${place.map((at) => `[${at}]`).join("")} ${what}`);
   };
   if (original instanceof SecretValue) refuse("is a secret: write what its expose() returns");
+  if (typeof original?.[NOT_A_VALUE] === "string") refuse(original[NOT_A_VALUE]);
   // A Buffer has a toJSON(), which makes a list of numbers.
   if (ArrayBuffer.isView(original)) refuse("is bytes, which JSON can't hold: write them as text, such as base64");
   if (original instanceof Date && Number.isNaN(original.getTime())) refuse("is an invalid date");

@@ -2,7 +2,7 @@
 
 import { borrow, call, invoke, operate, release } from "./boundary.js";
 import { checkOptions } from "./options.js";
-import { OURS, address, isBytes, mistake, object, optional, ours, wrong } from "./shapes.js";
+import { NOT_A_VALUE, OURS, address, isBytes, mistake, object, optional, ours, wrong } from "./shapes.js";
 
 const INSPECT = Symbol.for("nodejs.util.inspect.custom");
 const DISPOSE = Symbol.dispose ?? Symbol.for("Symbol.dispose");
@@ -50,6 +50,10 @@ export class Plaintext {
   expose() {
     if (!this.#bytes) throw mistake("the plaintext was disposed of: decrypt it again");
     return this.#bytes.slice();
+  }
+
+  get [NOT_A_VALUE]() {
+    return "is a Plaintext: write what its expose() returns, as text such as base64; of a data key, write only the ciphertext";
   }
 
   [DISPOSE]() {

@@ -58,6 +58,19 @@ test("transit signs and verifies", async () => {
   assert.deepEqual(outcomes(await key.verifyBatch([[a, signature], [b, signature], [a, "nonsense"]])), [true, false, "REQUEST_REJECTED"]);
 });
 
+test("a plaintext or a data key is refused as a value", async () => {
+  await client.request("POST", "transit/keys/envelopes", {});
+  const dataKey = await client.transit("openbao+transit://transit/envelopes").dataKey();
+  const kv = new Client({ url, token: "root", allowedMounts: ["secret"] });
+  const uri = "openbao+kv2://secret/envelope#key";
+  for (const value of [dataKey.plaintext, dataKey, [dataKey]]) {
+    await assert.rejects(kv.write(uri, value), { name: "TypeError", code: "INVALID_VALUE", message: /expose\(\)/ });
+  }
+  await assert.rejects(kv.read(uri), { code: "SECRET_NOT_FOUND" });
+  await kv.write(uri, Buffer.from(dataKey.plaintext.expose()).toString("base64"));
+  await kv.write(uri, dataKey.ciphertext);
+});
+
 test("data keys decrypt to their plaintext, and HMACs verify", async () => {
   await client.request("POST", "transit/keys/files", {});
   const key = client.transit("openbao+transit://transit/files");
