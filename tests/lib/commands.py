@@ -43,6 +43,10 @@ TWO_VARIABLES = [
     "sh",
 ]
 FIRST_EXAMPLES = "docs/guide/first-secret.md"
+# Warnings of a likely mistake: the command's own, which have no code, and the clients' about values and references.
+MISTAKE = re.compile(
+    r"^.*(?:baokit: warning: (?![A-Z_]+: )|REDACTED_TEXT_WRITTEN: |ROTATED_TO_\w+: |if it means a secret).*$", re.MULTILINE
+)
 
 
 def follow(part: Part, env: dict[str, str] | None = None, npm: Path | None = None) -> None:
@@ -77,7 +81,7 @@ def clone(npm: Path | None = None) -> Iterator[Path]:
 
 
 def check(part: Part, title: str, script: str, folder: Path, env: dict[str, str] | None, expected: list[str]) -> None:
-    """Runs a script in a `clone`. Every command must succeed, and the output must have the `expected` lines in order."""
+    """Runs a script in a `clone`. Every command must succeed, and the output must pass `check_output`."""
     # ha-cluster's nodes outlive the shell, so a failed script must still stop them.
     stop = "\n".join(re.findall(r"^.*ha-cluster -- down.*", script, re.MULTILINE))
     # `set -e` would miss a failure in `export NAME=$(…)` or `eval "$(…)"`.
@@ -89,11 +93,13 @@ def check(part: Part, title: str, script: str, folder: Path, env: dict[str, str]
         "NODE_OPTIONS": "--preserve-symlinks-main",
     }
     command = ["bash", "-c", f"{guards}{_substitute(script)}trap - EXIT"]
-    part.check(title, command, timeout=600, cwd=folder, env=(env or {}) | own, expect=functools.partial(lacks, expected))
+    part.check(title, command, timeout=600, cwd=folder, env=(env or {}) | own, expect=functools.partial(check_output, expected))
 
 
-def lacks(expected: list[str], text: str) -> str:
-    """Returns a failure message, or an empty string if `text` has the expected lines in order."""
+def check_output(expected: list[str], text: str) -> str:
+    """Returns a failure message, or an empty string if `text` has the expected lines in order, and warns of no mistake."""
+    if warnings := [line for line in MISTAKE.findall(text) if line not in expected]:
+        return f"an example must cause no warning, but the output has {warnings}"
     lines = iter(text.splitlines())
     return "" if all(line in lines for line in expected) else f"the output lacks {expected}"
 

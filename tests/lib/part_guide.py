@@ -110,7 +110,7 @@ def _compiled(
 ) -> None:
     """Runs a quoted file, and checks the output that its comments promise."""
     expected = pages.printed(source.read_text())
-    expect = partial(commands.lacks, expected) if expected else lambda _: "the file has no `prints` comment"
+    expect = partial(commands.check_output, expected) if expected else lambda _: "the file has no `prints` comment"
     part.check(str(source.relative_to(ROOT)), command, timeout=60, env=env, cwd=folder, expect=expect)
 
 
@@ -126,7 +126,7 @@ def _examples(
                 ruff = [tools.python_tools() / "bin" / "ruff", "check", "--isolated", "--no-cache", "--select=F821"]
                 part.check(f"{title} has no undefined names", [*ruff, command[-1]])
             if not mark:
-                expect = partial(commands.lacks, pages.printed(code))
+                expect = partial(commands.check_output, pages.printed(code))
                 part.check(title, [*server, *command], timeout=60, env=env, cwd=folder, expect=expect)
 
 

@@ -7,7 +7,12 @@ use serde_json::json;
 
 use crate::support::{BINARY, Fixture, Launch};
 
-/// Runs each line of the `sh` blocks, and checks its `# prints` comment.
+/// Returns `true` if the command has warned of a mistake. `rotate --create` is expected to report what it creates.
+fn has_warning(stderr: &str) -> bool {
+    stderr.lines().any(|line| line.contains("baokit: warning: ") && !line.contains("ROTATION_CREATED"))
+}
+
+/// Runs each line of the `sh` blocks, and checks its `# prints` comment. No line may cause a warning.
 #[test]
 fn documented_commands_print_documented_output() {
     let (fixture, root) = (Fixture::new(), Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."));
@@ -19,8 +24,9 @@ fn documented_commands_print_documented_output() {
     let lines: Vec<_> = blocks.flat_map(str::lines).collect();
     assert!(lines.len() >= 10);
     for line in &lines {
-        let output =
-            fixture.program("/bin/sh").args(["-c", line]).env("PATH", &path).current_dir(&root).finish().success();
+        let outcome = fixture.program("/bin/sh").args(["-c", line]).env("PATH", &path).current_dir(&root).finish();
+        assert!(!has_warning(&outcome.stderr), "{line}\n{outcome:?}");
+        let output = outcome.success();
         let expected = line.split_once("# prints ").map_or("", |(_, expected)| expected);
         assert!(output.contains(expected), "{line}\n{output}");
     }
@@ -44,6 +50,8 @@ fn days_work_runs_and_fits_one_screen() {
     let path = format!("{}:/usr/bin:/bin", Path::new(BINARY).parent().unwrap().display());
     let mut shell = fixture.program("/bin/sh");
     shell.args(["-ec", &script]).env("PATH", path).env("EDITOR", editor).env_remove("BAO_TOKEN");
-    let output = shell.finish().success();
+    let outcome = shell.finish();
+    assert!(!has_warning(&outcome.stderr), "{outcome:?}");
+    let output = outcome.success();
     assert!(output.ends_with("+ port\nWrote version 5.\n~ db#user\nstarted as staging/db\n"), "{output}");
 }
