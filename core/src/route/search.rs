@@ -91,8 +91,7 @@ impl HealthSearch {
         let Some(leader) = last_leader.filter(|leader| session.nodes.is_healthy(*leader)) else {
             return (nodes, session.nodes.len());
         };
-        nodes.retain(|node| *node != leader);
-        nodes.insert(0, leader);
+        nodes.sort_by_key(|node| *node != leader);
         (nodes, 1)
     }
 

@@ -3,20 +3,23 @@
 //!
 //! OpenBao streams the archive after sending status 200, so only the content shows whether it failed midway.
 
-mod gzip;
 mod tar;
 
 use std::fmt;
 use std::io::{self, Write};
 
+use flate2::GzHeader;
+use flate2::write::GzDecoder;
 use sha2::{Digest, Sha256};
 
-use self::gzip::{Decoder, Defect};
 use self::tar::{Event, Parser};
 use crate::error::{Code, Error, Result};
 
 /// The size limit of each file except `state.bin`. OpenBao applies the same limit when it restores a snapshot.
 const MAX_SMALL_FILE_SIZE: u64 = 8192;
+
+/// The longest file name or comment that OpenBao accepts in a gzip header. flate2 accepts longer ones.
+const MAX_HEADER_STRING_SIZE: usize = 511;
 
 const NOT_A_SNAPSHOT: &str = "it is not an OpenBao snapshot";
 
@@ -37,8 +40,8 @@ const NOT_A_SNAPSHOT: &str = "it is not an OpenBao snapshot";
 /// # }
 /// ```
 pub struct SnapshotVerifier {
-    gzip: Decoder,
-    archive: ArchiveParser,
+    gzip: GzDecoder<ArchiveParser>,
+    is_gzip_invalid: bool,
 }
 
 /// The metadata of a verified snapshot. See [`SnapshotVerifier::finish`].
@@ -58,13 +61,13 @@ impl SnapshotVerifier {
     /// `finish` reports a defect.
     #[must_use]
     pub fn new() -> Self {
-        Self { gzip: Decoder::new(), archive: ArchiveParser::default() }
+        Self { gzip: GzDecoder::new(ArchiveParser::default()), is_gzip_invalid: false }
     }
 
     /// Returns `true` if the input so far starts like a snapshot, even if the rest is truncated or damaged.
     #[must_use]
     pub fn starts_like_snapshot(&self) -> bool {
-        self.archive.files.meta.is_some()
+        self.gzip.get_ref().files.meta.is_some()
     }
 
     /// Checks that the archive is complete and that its checksums match.
@@ -83,25 +86,39 @@ impl SnapshotVerifier {
         })
     }
 
-    fn verify(self) -> Result<SnapshotInfo, &'static str> {
-        let ArchiveParser { parser, files, defect } = self.archive;
-        if let Some(reason) = defect {
-            return Err(reason);
-        }
-        match self.gzip.finish() {
-            Err(Defect::Header) => Err(NOT_A_SNAPSHOT),
-            Err(Defect::Data) => Err("it is damaged or cut off: the gzip stream is invalid"),
-            _ if !parser.is_complete() => Err("it is cut off"),
-            // The name of a damaged file is more useful than the checksum of the whole stream.
-            Err(Defect::Trailer) => {
-                files.verify().and(Err("it is damaged or cut off: the gzip checksum is wrong or missing"))
-            }
-            Ok(()) => files.verify(),
+    fn verify(mut self) -> Result<SnapshotInfo, &'static str> {
+        let has_gzip_header = self.gzip.header().is_some_and(is_valid_header);
+        let is_crc_valid = self.gzip.try_finish().is_ok();
+        let ArchiveParser { parser, files, defect } = std::mem::take(self.gzip.get_mut());
+        match defect {
+            Some(reason) => Err(reason),
+            None if !has_gzip_header => Err(NOT_A_SNAPSHOT),
+            None if self.is_gzip_invalid => Err("it is damaged or cut off: the gzip stream is invalid"),
+            None if !parser.is_complete() => Err("it is cut off"),
+            None => match files.verify()? {
+                info if is_crc_valid => Ok(info),
+                _ => Err("it is damaged or cut off: the gzip checksum is wrong or missing"),
+            },
         }
     }
 
     fn feed(&mut self, input: &[u8]) {
-        self.gzip.feed(input, |data| self.archive.feed(data));
+        if !self.is_gzip_invalid {
+            let written = self.decompress(input);
+            // Flush even after an error: the decoder buffers output that `starts_like_snapshot` needs.
+            self.is_gzip_invalid = written.and(self.gzip.flush()).is_err();
+        }
+    }
+
+    fn decompress(&mut self, mut input: &[u8]) -> io::Result<()> {
+        while !input.is_empty() {
+            match self.gzip.write(input)? {
+                // Ignore data after the gzip stream, as OpenBao does.
+                0 => break,
+                length => input = input.get(length..).unwrap_or_default(),
+            }
+        }
+        Ok(())
     }
 }
 
@@ -126,6 +143,10 @@ impl fmt::Debug for SnapshotVerifier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("SnapshotVerifier").finish_non_exhaustive()
     }
+}
+
+fn is_valid_header(header: &GzHeader) -> bool {
+    [header.filename(), header.comment()].into_iter().flatten().all(|string| string.len() <= MAX_HEADER_STRING_SIZE)
 }
 
 /// Checks a snapshot that was downloaded into memory.
@@ -171,11 +192,16 @@ struct ArchiveParser {
     defect: Option<&'static str>,
 }
 
-impl ArchiveParser {
-    fn feed(&mut self, input: &[u8]) {
+impl Write for ArchiveParser {
+    fn write(&mut self, input: &[u8]) -> io::Result<usize> {
         if self.defect.is_none() {
             self.defect = self.parser.feed(input, |event| self.files.handle_event(event)).err();
         }
+        Ok(input.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 
