@@ -109,11 +109,12 @@ impl<H: Host> DirectBackend<'_, H> {
     }
 
     pub async fn delete(&self, uri: &SecretUri) -> Result<()> {
-        let version = uri.version().map(u64::from);
-        self.0
-            .begin()
-            .change_versions(SecretLocation::from_uri(uri), VersionChange::Delete, version.as_slice(), None)
-            .await
+        let operation = self.0.begin();
+        let at = SecretLocation::from_uri(uri);
+        match uri.version() {
+            Some(version) => operation.change_versions(at, VersionChange::Delete, &[version.into()], None).await,
+            None => operation.delete_newest(at).await,
+        }
     }
 
     pub async fn undelete(&self, uri: &SecretUri, versions: &[u64]) -> Result<()> {

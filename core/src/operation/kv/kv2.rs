@@ -101,7 +101,7 @@ impl<H: Host> Client<H> {
         let work = async {
             let mount = Mount::parse(mount)?;
             let path = SecretPath::parse(path)?;
-            self.begin().change_versions(SecretLocation::new(&mount, &path), VersionChange::Delete, &[], None).await
+            self.begin().delete_newest(SecretLocation::new(&mount, &path)).await
         };
         self.span("kv2.delete", "").run(work).await
     }

@@ -310,10 +310,11 @@ impl<H: Host> Operation<'_, H> {
             // which a lagging standby behind a load balancer may report. But if older versions were copied too, don't
             // take that risk: their numbers may now belong to a recreated secret.
             held if (held.version() == 0 && copied.older.is_empty()) || held.observation().created == created => {
-                let mut versions = copied.older.clone();
-                if self.with_session(|session| session.rules.is_active(Rule::MoveDeletesCopiedVersion)) {
-                    versions.push(version);
+                if !self.with_session(|session| session.rules.is_active(Rule::MoveDeletesCopiedVersion)) {
+                    return self.delete_newest(at).await;
                 }
+                let mut versions = copied.older.clone();
+                versions.push(version);
                 self.change_versions(at, VersionChange::Delete, &versions, created).await
             }
             _ => {
