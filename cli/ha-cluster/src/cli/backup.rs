@@ -17,6 +17,8 @@ use crate::{Location, StatusFormat, eprint_line, print, print_step};
 
 /// The delay before a failed snapshot is retried.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
+/// The longest interval between snapshots. Adding a much longer one to the clock would overflow.
+const MAX_INTERVAL: Duration = Duration::from_secs(u32::MAX as u64 * 24 * 60 * 60);
 
 #[derive(Subcommand)]
 pub enum Command {
@@ -25,8 +27,8 @@ pub enum Command {
         /// The output file, or a folder for timestamped snapshots [default: NAME.snapshots next to the cluster's
         /// folder]
         path: Option<PathBuf>,
-        /// Repeat at this interval until stopped: 30m, 1h, 1d. A failed snapshot is retried after a minute
-        #[arg(long, value_parser = duration)]
+        /// Repeat at this interval until stopped: 30m, 1h30m, 1d. A failed snapshot is retried after a minute
+        #[arg(long, value_parser = interval)]
         every: Option<Duration>,
         /// Keep the newest N snapshots in the folder, and delete older ones that this command created
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
@@ -206,13 +208,39 @@ fn shutdown_signal() -> Result<impl Future<Output = ()>> {
     })
 }
 
-/// Parses a duration such as `90s`, `30m`, `1h` or `1d`.
-fn duration(text: &str) -> Result<Duration, String> {
-    let units = [("s", 1), ("m", 60), ("h", 60 * 60), ("d", 24 * 60 * 60)];
-    let found =
-        units.into_iter().find_map(|(unit, seconds)| Some((text.strip_suffix(unit)?.parse::<u32>().ok()?, seconds)));
-    match found {
-        Some((number @ 1.., seconds)) => Ok(Duration::from_secs(u64::from(number) * seconds)),
-        _ => Err("expected a number and a unit, such as 90s, 30m, 1h or 1d".to_owned()),
+/// Parses an interval of whole seconds, such as `90s`, `1h30m` or `1d`.
+fn interval(text: &str) -> Result<Duration, &'static str> {
+    // humantime reads `30M` as months, so a typo for minutes would stop the snapshots for years.
+    if text.contains('M') {
+        return Err("M is ambiguous: use m for minutes, or d for days");
+    }
+    let interval = humantime::parse_duration(text.strip_prefix('+').unwrap_or(text))
+        .map_err(|_| "expected numbers with units, such as 90s, 30m, 1h30m or 1d")?;
+    if interval.is_zero() || interval.subsec_nanos() != 0 {
+        return Err("expected whole seconds, and at least 1s");
+    }
+    if interval > MAX_INTERVAL {
+        return Err("the interval is too long: use a shorter one, such as 1d");
+    }
+    Ok(interval)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn interval_accepts_single_and_combined_units() {
+        let cases = [("90s", 90), ("30m", 1800), ("+1h", 3600), ("01h", 3600), ("1h30m", 5400), ("7d", 604_800)];
+        for (text, seconds) in cases {
+            assert_eq!(interval(text), Ok(Duration::from_secs(seconds)), "{text}");
+        }
+    }
+
+    #[test]
+    fn interval_rejects_zero_months_and_fractions_of_a_second() {
+        for text in ["", "1", "h", "0", "0s", "-1h", "30M", "1h30M", "500ms", "1.5s", "18446744073709551615s"] {
+            assert!(interval(text).is_err(), "{text}");
+        }
     }
 }
