@@ -85,7 +85,7 @@ def files() -> Iterator[tuple[str, str]]:
         "service": _service(groups[SERVICE]["workloads"]),
         "cluster": cluster_table(figures["cluster"]),
         "faster": _faster_peers(groups),
-        "goals": _goals(figures),
+        "comparisons": _comparisons(figures),
         "instructions": _instructions(baseline),
         "module": _module(figures),
     }
@@ -236,14 +236,10 @@ def _faster_peers(groups: dict[str, Any]) -> str:
     return "\n".join(f"- **{peer}**: {'; '.join(titles)}." for peer, titles in slower.items()) or "No peer is faster."
 
 
-def _goals(figures: dict[str, Any]) -> str:
-    others = {title: figures[name] for name, title in (("failover", "leader kill"), ("login", "login")) if name in figures}
-    rows = [
-        (title, goal["title"], goal["goal"], f"{round(goal['value'], 2):g}", "met" if goal["is_met"] else "**missed**")
-        for title, part in (others | figures["groups"]).items()
-        for goal in part["goals"]
-    ]
-    return _table([("", "figure", "goal", "measured", "result"), *rows])
+def _comparisons(figures: dict[str, Any]) -> str:
+    parts = ({"login": figures["login"]} if "login" in figures else {}) | figures["groups"]
+    rows = [(title, it["title"], f"{round(it['ratio'], 2):g}") for title, part in parts.items() for it in part["comparisons"]]
+    return _table([("", "figure", "ratio"), *rows])
 
 
 def _module(figures: dict[str, Any]) -> str:

@@ -24,8 +24,9 @@ FORBIDDEN = re.compile(r"(reqwest|reqsign|hyper|tokio|rustls)(-.+)?|cc|cmake|bin
 LIBRARY = "libbaokit_uniffi.so"
 RELEASE_BUILD = ("cargo", "rustc", *MOBILE, "--lib", "--crate-type=cdylib", "--profile=mobile")
 PAGE_SIZE = ("--", "-Clink-arg=-Wl,-z,max-page-size=16384")
-# Catches growth beyond the size in docs/install/android.md.
-MAX_SIZE = 4_081_000
+# The last release's library on x86-64, in bytes. The limit only catches accidents.
+RELEASED_SIZE = 3_670_000
+MAX_SIZE = RELEASED_SIZE * 11 // 10
 
 
 def mobile(part: Part) -> None:

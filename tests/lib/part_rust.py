@@ -210,13 +210,8 @@ def fuzz(part: Part) -> None:
 
 
 def bench(part: Part) -> None:
-    """instructions and allocations, compared with their bounds and the baseline"""
+    """instructions and allocations, compared with the last release's"""
     part.check("tests/bench/run", ["tests/bench/run"], env=built.LINTED, expect=built.findings, timeout=2 * built.LIMIT)
-
-
-def times(part: Part) -> None:
-    """runs the timing benchmarks, which have no limits"""
-    part.check("tests/bench/run --times", ["tests/bench/run", "--times"], env=built.LINTED, expect=built.findings)
 
 
 def peers(part: Part) -> None:

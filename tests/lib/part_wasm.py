@@ -22,8 +22,9 @@ from servers import launcher, new_report
 FACE = ROOT / "wasm"
 INSTALL_LIMIT = 600
 TEST_LIMIT = 300
-# The client module after brotli, in bytes. This limit catches growth beyond the figure in docs/performance.md.
-SIZE_LIMIT = 572 * 1024
+# The last release's client module after brotli, in bytes. The limit only catches accidents.
+RELEASED_SIZE = 531_997
+SIZE_LIMIT = RELEASED_SIZE * 11 // 10
 TYPES = ["--strict", "--noEmit", "--target", "esnext", "--module", "nodenext", "--types", ""]
 # The newest names of the language, and what projects with an older target still have.
 LIBS = ["esnext,dom", "es2022,dom"]

@@ -233,7 +233,6 @@ NIGHTLY = {
     "musl": Suite(part_processors.musl, "processors", "Linux x86-64 Maven conda", FFI + "tests/platforms/processors"),
     "sizes-limit": Suite(part_sizes.sizes_limit, "apps", "Linux Maven Node", EVERY_LANGUAGE),
     "bench": Suite(part_rust.bench, "benchmarks", "", CORE + "tests/bench"),
-    "times": Suite(part_rust.times, "benchmarks", "", RUST + "tests/bench"),
     "peers": Suite(part_rust.peers, "benchmarks", "OpenBao HAProxy Maven Node conda", EVERY_LANGUAGE + "tests/bench"),
     "cli-times": Suite(part_cli.times, "benchmarks", "OpenBao", CLI + "tests/bench"),
 }

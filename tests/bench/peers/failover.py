@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from children import CannotRun
 
-from . import cluster, goals, programs
+from . import cluster, programs
 from .processes import Command, Process, started
 from .programs import APACHE_JARS, BAOKIT_JARS, SPRING_JARS, Server
 
@@ -191,7 +191,7 @@ class Load:
 
 
 def measure(*, is_smoke_test: bool) -> dict[str, Any]:
-    """Returns the number of kills, the goals, and the figures by configuration and client."""
+    """Returns the number of kills, and the figures by configuration and client."""
     kills = 2 if is_smoke_test else KILLS
     with cluster.running() as nodes, ExitStack() as stack:
         server, clients = nodes.with_token, {}
@@ -219,7 +219,7 @@ def measure(*, is_smoke_test: bool) -> dict[str, Any]:
                 print(f"{name}, {setup}: {times} times {error}")
             if not is_smoke_test and (typical := median(seconds for _, _, seconds in client.calls)) > STARVED:
                 raise CannotRun(f"{name}, {setup}: the median call took {typical:.1f} s; repeat this on an idle machine")
-    return {"kills": kills, "setups": setups, "goals": goals.of_failover(setups[BAOKIT])}
+    return {"kills": kills, "setups": setups}
 
 
 def _commands(server: Server) -> dict[tuple[str, str], Command]:

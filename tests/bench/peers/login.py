@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from children import CannotRun
 
-from . import cluster, goals, programs
+from . import cluster, comparisons, programs
 from .processes import Command, started
 from .programs import BAOKIT_JARS, SPRING_JARS, Server
 
@@ -33,7 +33,7 @@ class Sample(NamedTuple):
 
 
 def measure(*, is_smoke_test: bool) -> dict[str, Any]:
-    """Returns the goals, and the figures by language and client. Times are in µs, and memory is in bytes."""
+    """Returns the comparisons, and the figures by language and client. Times are in µs, and memory is in bytes."""
     with cluster.running() as nodes:
         write_secrets(nodes)
         languages = {}
@@ -47,7 +47,7 @@ def measure(*, is_smoke_test: bool) -> dict[str, Any]:
                 for client, command in clients.items():
                     samples[client] += [_start(nodes, command, idle) for _ in range(cluster.NODES)]
             languages[language] = {client: _cell(samples[client]) | {"memory": memory[client]} for client in clients}
-    return {"languages": languages, "goals": goals.of_login(languages)}
+    return {"languages": languages, "comparisons": comparisons.of_login(languages)}
 
 
 def write_secrets(nodes: cluster.Cluster) -> None:

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import figures
 from children import CannotRun
 
-from . import builds, distant, failover, goals, groups, login, reads, rotation, rounds, sizes, summary, workloads
+from . import builds, comparisons, distant, failover, groups, login, reads, rotation, rounds, sizes, summary, workloads
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -70,14 +70,14 @@ def _parts(names: list[str], *, is_smoke_test: bool) -> list[Part]:
     def on_stub(group: groups.Group) -> Figures:
         with tempfile.TemporaryDirectory() as folder, groups.stub_server(Path(folder)) as stub:
             measured[group.name] = rounds.measure(group, stub, is_smoke_test=is_smoke_test)
-        result = {"workloads": summary.cells(measured[group.name]), "goals": goals.evaluate(group, measured)}
+        result = {"workloads": summary.cells(measured[group.name]), "comparisons": comparisons.of_group(group, measured)}
         _print(group.title, result)
         return {"groups": {group.title: result}}
 
     def on_cluster(name: str, measure: Callable[..., Figures], table: Callable[[Figures], str]) -> Figures:
         result = measure(is_smoke_test=is_smoke_test)
         print(f"\n{table(result)}")
-        _print_goals(result.get("goals", []))
+        _print_comparisons(result.get("comparisons", []))
         return {name: result}
 
     def installed() -> Figures:
@@ -138,10 +138,9 @@ def _print(title: str, group: dict[str, Any]) -> None:
             line += f"{cell['ratio']:>8.2f} ±{cell['ratio_spread']:<5.0%}{cell['cpu_ratio']:>7.2f}" if "ratio" in cell else ""
             line += f"  {cell['requests']:g} requests each" if cell["requests"] > 1 else ""
             print(line + (f"  {cell['connections']:g} new connections each" if cell["connections"] else ""))
-    _print_goals(group["goals"])
+    _print_comparisons(group["comparisons"])
 
 
-def _print_goals(results: list[goals.Goal]) -> None:
-    for goal in results:
-        verdict = "met" if goal["is_met"] else "MISSED"
-        print(f"  {verdict:<7}{goal['value']:>6.2f}  {goal['goal']:<14} {goal['title']}", flush=True)
+def _print_comparisons(results: list[comparisons.Comparison]) -> None:
+    for result in results:
+        print(f"  {result['ratio']:>6.2f}  {result['title']}", flush=True)

@@ -157,14 +157,6 @@ impl Warm {
     }
 }
 
-/// The total size of the keys and values in `RESPONSE`, in bytes.
-pub const DATA: usize = "password".len()
-    + "correct horse battery staple".len()
-    + "token".len()
-    + "a1b2c3d4e5f6a7b8c9d0".len()
-    + "user".len()
-    + "app".len();
-
 /// A client with a populated cache. Each secret has its own path.
 #[derive(Debug)]
 pub struct Cached(Warm);
