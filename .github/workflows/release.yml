@@ -1,8 +1,8 @@
 # Builds, tests and attests the release packages. On a tag it also publishes them, if the repository variable PUBLISH is
 # "true" and a reviewer approves the environment `release`. See docs/releasing.md.
 #
-# The variables SKIP_AAR and SKIP_XCFRAMEWORK leave out a phone package. They skip steps, because a skipped job would also skip
-# all jobs that depend on it.
+# The variables SKIP_AAR and SKIP_XCFRAMEWORK leave out a phone package, and SKIP_MAVEN the upload to Maven Central. They skip
+# steps, because a skipped job would also skip all jobs that depend on it.
 name: release
 on:
   push:
@@ -246,7 +246,8 @@ jobs:
         with:
           name: packages
           path: target/packages
-      - run: release/publish.py maven target/packages https://central.sonatype.com
+      - if: vars.SKIP_MAVEN != 'true'
+        run: release/publish.py maven target/packages https://central.sonatype.com
         env:
           MAVEN_CENTRAL_USERNAME: ${{ secrets.MAVEN_CENTRAL_USERNAME }}
           MAVEN_CENTRAL_PASSWORD: ${{ secrets.MAVEN_CENTRAL_PASSWORD }}
@@ -320,7 +321,7 @@ jobs:
         env:
           CARGO_REGISTRY_TOKEN: ${{ steps.login.outputs.token }}
 
-  # Runs last, so that a GitHub release means that every registry has the version.
+  # Runs last, so that a GitHub release means that every registry has the version, unless it was skipped.
   github:
     needs: [pypi, npm, crates]
     runs-on: ubuntu-24.04

@@ -87,6 +87,10 @@ class Workflow(unittest.TestCase):
         # GitHub also skips every job that depends on a skipped one, so leaving out a phone package must skip only steps.
         self.assertEqual(re.findall(r"^  ([\w-]+):\n(?:    .*\n)*?    if:", WORKFLOW, re.MULTILINE), ["guard"])
 
+    def test_skip_maven_skips_the_only_step_that_needs_its_secrets(self) -> None:
+        [step] = [step for step in WORKFLOW.split("\n      - ") if "secrets.MAVEN_" in step]
+        self.assertRegex(step, r"^if: vars.SKIP_MAVEN != 'true'\n +run: release/publish.py maven ")
+
 
 if __name__ == "__main__":
     unittest.main()

@@ -74,6 +74,8 @@ def workflows(part: Part) -> None:
     part.check("the table of suites", [sys.executable, "-B", "tests/lib/test_suites.py"])
     platforms = [sys.executable, "-B", "release/builder/test_platforms.py"]
     part.check("the release's platforms", platforms, env={"PYTHONPATH": str(ROOT / "tests" / "lib")})
+    stamp = [sys.executable, "-B", "release/builder/test_stamp.py"]
+    part.check("the release's READMEs", stamp, env={"PYTHONPATH": str(ROOT / "tests" / "lib")})
     actionlint, shellcheck, zizmor = (downloads.conda(f"{name}={version}") / name for name, version in WORKFLOW_TOOLS.items())
     part.check("actionlint", [actionlint, f"-shellcheck={shellcheck}", "-pyflakes="])
     part.check("zizmor", [zizmor, "--offline", "--no-progress", "--strict-collection", ".github"])
