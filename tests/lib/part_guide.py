@@ -1,4 +1,4 @@
-"""The suite `guide`: runs the commands of the Markdown files, and the examples in docs/guide, as they are printed."""
+"""The suite `guide`: runs the commands of the Markdown files, and the manual's examples, as they are printed."""
 
 import base64
 import json
@@ -25,6 +25,8 @@ from report import Part
 
 GUIDE = ROOT / "docs" / "guide"
 CONNECT = GUIDE / "connect.md"
+# The pages outside the guide whose Python and JavaScript blocks run like the guide's.
+REFERENCE = [ROOT / "docs" / f"{name}.md" for name in ("failures", "proxies", "reads", "writes")]
 RUST = ROOT / "examples" / "quickstart" / "examples"
 JAVA = ROOT / "examples" / "java" / "src" / "main" / "java"
 # The quoted Rust examples that run on the dev server, and their Java classes.
@@ -43,7 +45,7 @@ def guide(part: Part) -> None:
     with commands.clone(npm) as folder:
         demo, printed, *_ = (code for mark, _, _, code in pages.BLOCK.findall((ROOT / "README.md").read_text()) if not mark)
         commands.check(part, "the output of the README's demo", demo, folder, env, printed.splitlines())
-        for page in sorted(set(GUIDE.glob("*.md")) - {CONNECT}):
+        for page in sorted(set(GUIDE.glob("*.md")) - {CONNECT}) + REFERENCE:
             _examples(part, page, [devserver], folder, env)
         for package in ("python", "wasm"):
             # The first uses an in-memory server, and the second the reader's own.
