@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes the repository's URL into the manifest of every published package, and points the crates' READMEs at crates.io.
+"""Writes the repository's URL into the manifest of every published package, and points its README at the registry.
 
 Run it in a fresh checkout, and don't commit the result.
 """
@@ -12,7 +12,13 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
 POMS = ("bindings/uniffi/kotlin/pom.xml", "bindings/uniffi/android/pom.xml", "bindings/spring-boot/pom.xml")
-CRATE_READMES = ("bindings/native/README.md", "bindings/postgres/README.md")
+READMES = ("bindings/native/README.md", "bindings/postgres/README.md", "python/README.md", "wasm/README.md")
+# What a README says in the repository, and what it says in the published package.
+INSTALLATION = {
+    "baokit isn't on crates.io yet, so depend on a clone:": "Add this to `Cargo.toml`:",
+    "baokit isn't on PyPI yet.": "Run `pip install baokit`.",
+    "baokit isn't on npm yet.": "Run `npm install baokit`.",
+}
 # These characters need no escaping in TOML, JSON or XML.
 URL = re.compile(r"https://[\w.:-]+/[\w.-]+/[\w.-]+", re.ASCII)
 
@@ -44,15 +50,16 @@ def main() -> None:
 """
     for pom in POMS:
         insert(pom, "  </licenses>\n", elements)
-    for readme in CRATE_READMES:
+    for readme in READMES:
         use_registry(readme)
 
 
 def use_registry(name: str) -> None:
-    """Replaces a README's dependencies on a clone with this version from crates.io."""
+    """Makes a README install this version from its registry, instead of from a clone."""
     [version] = re.findall(r'^version = "(.+)"$', (ROOT / "Cargo.toml").read_text(encoding="utf-8"), re.MULTILINE)
     text = (ROOT / name).read_text(encoding="utf-8")
-    text = text.replace("baokit isn't on crates.io yet, so depend on a clone:", "Add this to `Cargo.toml`:")
+    for unpublished, published in INSTALLATION.items():
+        text = text.replace(unpublished, published)
     text = re.sub(r'path = "\.\./baokit/[^"]+"', f'version = "{version}"', text)
     (ROOT / name).write_text(text, encoding="utf-8")
 
