@@ -102,7 +102,8 @@ fn builder(
     let given = options.iter().map(|(name, _)| *name).chain(function.as_ref().map(|_| "token"));
     let given: Vec<_> = given.chain(logins.iter().map(login::Function::keyword)).collect();
     let lookup = |key: &str| env.map_or(Ok(None), |env| value_of(env, key));
-    let mut builder = SettingsBuilder::from_environment(provider.as_deref(), lookup)?.options(options);
+    let builder = SettingsBuilder::from_environment(provider.as_deref(), lookup)?;
+    let mut builder = builder.has_environment(env.is_some()).options(options);
     if let Some(urls) = urls {
         builder = builder.urls(urls);
     }

@@ -193,6 +193,15 @@ def test_an_environment_without_settings():
     assert caught.value.code == "MISSING_SETTING"
 
 
+def test_constructor_points_to_from_env(monkeypatch, baokit_server):
+    for name, value in baokit_server.env.items():
+        monkeypatch.setenv(name, value)
+    with pytest.raises(CallerError, match=r"doesn't read variables; .* create the client with from_env"):
+        Client(allowed_mounts=["secret"])
+    with Client.from_env(allowed_mounts=["secret"]) as client:
+        client.write("openbao+kv2://secret/app#token", "value")
+
+
 def test_the_process_environment(monkeypatch, baokit_server):
     for key, value in baokit_server.env.items():
         monkeypatch.setenv(key, value)

@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import json
+import os
 import sys
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Annotated, Any, Generic, NamedTuple, NewType, TypeVar
 
+import dotenv
 import pytest
 from pydantic import BaseModel, BeforeValidator, Field, Json, JsonValue, ValidationError, create_model, field_validator
 from pydantic_settings import BaseSettings, PydanticBaseSettingsSource, SettingsError
 from typing_extensions import TypeAliasType, TypedDict
 
-from baokit import Client
+from baokit import CallerError, Client
 from baokit.pydantic import FromUri, SecretsSource
 from baokit.testing import DevServer
 
@@ -75,6 +78,24 @@ def server(baokit_server: DevServer, client: Client, monkeypatch: pytest.MonkeyP
 
 def load(annotation: object, **arguments: object) -> object:
     return create_model("Settings", __base__=Base, db=(annotation, ...))(**arguments).db
+
+
+@pytest.mark.usefixtures("server")
+@pytest.mark.parametrize(("variable", "kind"), [("OPENBAO_TOKEN", CallerError), ("TENANT_ALLOWED_MOUNTS", SettingsError)])
+def test_client_setting_in_env_file_gets_advice_that_works(
+    variable: str, kind: type[Exception], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    file = tmp_path / ".env"
+    file.write_text(f"{variable}={os.environ[variable]}\n")
+    monkeypatch.delenv(variable)
+
+    class Settings(Base, env_file=file, extra="ignore"):
+        password: Bound
+
+    with pytest.raises(kind, match=r"doesn't read pydantic's env_file: .* call dotenv\.load_dotenv\(\) first$"):
+        Settings()
+    dotenv.load_dotenv(file)
+    assert Settings().password == "canary"
 
 
 @pytest.mark.usefixtures("server")

@@ -3,9 +3,9 @@
 
 import { borrow, call, invoke, operate, release } from "./boundary.js";
 import { ClientOwner } from "./client-owner.js";
-import { lookup, ownEnvironment } from "./environment.js";
+import { lookup, ownEnvironment, variableNames } from "./environment.js";
 import { DpopKey } from "./dpop.js";
-import { BaokitError } from "./error.js";
+import { BaokitError, explainMisplacedOptions } from "./error.js";
 import { warn } from "./host.js";
 import { joinable } from "./joinable.js";
 import { Kept, keep } from "./kept.js";
@@ -67,7 +67,12 @@ export class Client {
   }
 
   static fromEnv(env = ownEnvironment(), options = {}) {
-    return new Client({ ...object(options, "options", SETTING), [OURS]: object(env, "env", SETTING) });
+    const settings = { ...object(options, "options", SETTING), [OURS]: object(env, "env", SETTING) };
+    try {
+      return new Client(settings);
+    } catch (error) {
+      throw explainMisplacedOptions(error, variableNames(env));
+    }
   }
 
   static describeSettings(env = ownEnvironment(), provider = undefined) {

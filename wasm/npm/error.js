@@ -1,7 +1,7 @@
 // The one class of baokit's errors. Which there are, and what each means, is core's table; the
 // module fills the fields from it.
 
-import { camelCase } from "./settings.js";
+import { camelCase, isOptionName } from "./settings.js";
 
 /** A failed operation: what failed, where, after how many tries, and what to do next. */
 export class BaokitError extends Error {
@@ -61,6 +61,19 @@ export class ErrorTemplate {
     const respelled = message.slice(0, start) + camelCase(message.slice(start));
     return new BaokitError(respelled, code, family, httpStatus, retryable, camelCase(advice), subject, ...others, this.#approval, this.#status);
   }
+}
+
+/**
+ * Returns the error of `fromEnv`, with the correction if a setting is missing because options were passed as the environment.
+ * @param {unknown} error @param {string[]} variables The names in that environment.
+ */
+export function explainMisplacedOptions(error, variables) {
+  const option = variables.find(isOptionName);
+  if (!option || !(error instanceof BaokitError) || error.code !== "MISSING_SETTING") return error;
+  const { code, family, httpStatus, retryable, subject, node, tries } = error;
+  const advice = `pass options as the second argument, as in fromEnv(process.env, { ${option} })`;
+  const message = `${code}: ${subject}: it isn't in the first argument, which is read instead of process.env; ${advice}`;
+  return new BaokitError(message, code, family, httpStatus, retryable, advice, subject, node, tries, []);
 }
 
 /** Where a message may begin to name options. The text before that can quote paths and keys, which must keep their spelling. */

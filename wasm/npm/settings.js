@@ -28,7 +28,7 @@ const snakeCase = (name) => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowe
 
 /** The JavaScript spelling of the settings, fields and methods that core's messages name. */
 const SPELLINGS = new Map(
-  [...NAMES, "customMetadata", "deleteVersionAfter", "maxVersions", "metadataCasRequired", "casRequired", "rotateWith"]
+  [...NAMES, "customMetadata", "deleteVersionAfter", "maxVersions", "metadataCasRequired", "casRequired", "rotateWith", "fromEnv"]
     .map((name) => [snakeCase(name), name]),
 );
 
@@ -37,6 +37,9 @@ export const camelCase = (text) => text.replace(/[\w/.#=-]+/g, (word) => SPELLIN
 
 /** Logs a warning from core about the settings. @param {string} text */
 export const warnOfSetting = (text) => warn(camelCase(text));
+
+/** Returns `true` if a client has an option of this name. @param {string} name */
+export const isOptionName = (name) => NAMES.includes(name);
 
 /** Returns the settings after checking their names and types. @param {object} options */
 export function checked(options) {

@@ -13,6 +13,14 @@ function start() {
   return { server, client: Client.fromEnv(server.env, { fetch: server.fetch }) };
 }
 
+test("a client that doesn't read the variables says how to create one that does", async () => {
+  const server = new DevServer();
+  const options = { allowedMounts: ["secret"], fetch: server.fetch };
+  assert.throws(() => new Client(options), { code: "MISSING_SETTING", message: /doesn't read variables.*with fromEnv/ });
+  assert.throws(() => Client.fromEnv(options), { code: "MISSING_SETTING", message: /fromEnv\(process\.env, \{ allowedMounts \}\)$/ });
+  await Client.fromEnv(server.env, options).write(URI, { token: "v" });
+});
+
 test("a misplaced or misspelled option throws with a suggestion and sends nothing", async () => {
   const { client, server } = start();
   const [kv2, sys] = [client.kv2("secret"), client.sys()];

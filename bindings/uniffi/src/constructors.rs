@@ -78,7 +78,7 @@ impl Client {
             allowed_mounts,
             accept_legacy,
         };
-        Self::from_settings(builder(options, more, token_from, |_| None)?.build()?, transport)
+        Self::from_settings(builder(options, more, token_from, |_| None)?.has_environment(false).build()?, transport)
     }
 
     /// Creates a client that calls a Secrets API instead of OpenBao, and so needs no cluster credential. `token_from`

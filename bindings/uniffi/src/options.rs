@@ -64,7 +64,7 @@ fn builder(mut options: HashMap<String, Value>, env: HashMap<String, String>) ->
     let env: HashMap<_, _> = env.into_iter().map(|(key, value)| (key, Zeroizing::new(value))).collect();
     let provider = options.remove("provider").map(|value| text("provider", Kind::Text, value)).transpose()?;
     let lookup = |key: &str| Ok::<_, Error>(env.get(key).map(|value| value.to_string()));
-    let mut builder = SettingsBuilder::from_environment(provider.as_deref(), lookup)?;
+    let mut builder = SettingsBuilder::from_environment(provider.as_deref(), lookup)?.has_environment(!env.is_empty());
     for Setting { name, kind, .. } in SETTINGS {
         let Some(value) = options.remove(*name) else { continue };
         builder = match *name {

@@ -20,6 +20,9 @@ const DEADLINE_RANGE: RangeInclusive<Duration> = Duration::from_nanos(1)..=DAY;
 const RENEWAL_THRESHOLD_RANGE: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_secs(30 * 86_400);
 /// The parameter that lists the tenant's mounts.
 const MOUNTS_OPTION: &str = "allowed_mounts";
+/// The advice for a `provider` setting that no client can have.
+pub(super) const PROVIDER_ADVICE: &str = "set provider to openbao+kv2 or hashicorp+kv2";
+const NO_ENVIRONMENT_ADVICE: &str = "set it in code, or create the client with from_env, which reads the variables";
 
 /// The settings collected so far. It also remembers which variable or option set a value, so that errors and warnings
 /// can name it.
@@ -40,6 +43,8 @@ pub(super) struct Draft {
     mounts: Vec<String>,
     /// Whether the mounts were set in code. If so, errors name `allowed_mounts` instead of `TENANT_ALLOWED_MOUNTS`.
     mounts_in_code: bool,
+    /// Whether variables were read. If not, an error must not claim that a variable is unset.
+    pub has_environment: bool,
     /// The error for the first invalid setting.
     pub first_error: Option<Error>,
 }
@@ -58,15 +63,29 @@ impl Draft {
             tenant_id: "dev".to_owned(),
             mounts: Vec::new(),
             mounts_in_code: false,
+            has_environment: false,
             first_error: None,
         }
     }
 
     /// Validates the settings as a whole and builds the [`Settings`]. Fails with the error of the first invalid
     /// setting.
-    pub fn finish(mut self) -> Result<Settings> {
+    pub fn finish(self) -> Result<Settings> {
+        let has_environment = self.has_environment;
+        self.into_settings().map_err(|error| match error.code() {
+            Code::MissingSetting if !has_environment => error.with_advice(NO_ENVIRONMENT_ADVICE),
+            _ => error,
+        })
+    }
+
+    fn into_settings(mut self) -> Result<Settings> {
+        let has_environment = self.has_environment;
         let missing = |key: String, parameter| {
-            let reason = format!("neither the variable nor the parameter {parameter} is set");
+            let reason = if has_environment {
+                format!("neither the variable nor the parameter {parameter} is set")
+            } else {
+                format!("the parameter {parameter} isn't set, and this client doesn't read variables")
+            };
             Error::new(Code::MissingSetting).about(key).because(reason)
         };
         let prefix = variable_prefix(self.values.provider)?;
@@ -150,8 +169,8 @@ impl Draft {
 
     fn tenant_guard(&self) -> Result<TenantGuard> {
         let guard = match TenantGuard::new(&self.tenant_id, &self.mounts) {
-            // The guard's errors name `TENANT_ALLOWED_MOUNTS`, which would mislead if the mounts were set in code.
-            Ok(guard) if self.mounts_in_code => guard.listed_in(MOUNTS_OPTION),
+            // The guard's errors name `TENANT_ALLOWED_MOUNTS`, which would mislead if that variable isn't used.
+            Ok(guard) if self.mounts_in_code || !self.has_environment => guard.listed_in(MOUNTS_OPTION),
             Err(error) if self.mounts_in_code && error.subject() != Some("TENANT_ID") => {
                 return Err(error.about(MOUNTS_OPTION));
             }
@@ -324,7 +343,7 @@ pub(super) fn variable_prefix(provider: Provider) -> Result<&'static str> {
         Provider::HashiCorp => Ok("HASHICORP"),
         Provider::Yaml => {
             let error = Error::new(Code::UnsupportedEngine).about(provider.as_str());
-            Err(error.because("this provider is a file, and a client needs a server"))
+            Err(error.because("this provider is a file, and a client needs a server").with_advice(PROVIDER_ADVICE))
         }
     }
 }

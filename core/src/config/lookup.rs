@@ -155,6 +155,7 @@ const IGNORED_VARIABLES: [(&str, &str); 6] = [
 
 /// Reads all settings from `lookup` into `draft`.
 pub(super) fn read(draft: &mut Draft, lookup: Lookup<'_>) -> Result<()> {
+    draft.has_environment = true;
     parse::with_plain_values(lookup, |lookup| read_settings(draft, lookup))
 }
 

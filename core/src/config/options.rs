@@ -3,6 +3,7 @@
 use zeroize::Zeroizing;
 
 use super::builder::Builder;
+use super::draft::PROVIDER_ADVICE;
 use super::lookup::RawSetting;
 use super::parse;
 use crate::error::Result;
@@ -145,8 +146,18 @@ impl<T> Builder<T> {
     ) -> Result<Self, E> {
         match provider.map_or(Ok(Provider::OpenBao), str::parse) {
             Ok(provider) => Self::try_from_lookup(provider, lookup),
-            Err(unknown) => Ok(Self::new(Provider::OpenBao).try_set(|_| Err(unknown))),
+            Err(unknown) => Ok(Self::new(Provider::OpenBao).try_set(|_| Err(unknown.with_advice(PROVIDER_ADVICE)))),
         }
+    }
+
+    /// Records whether the `lookup` read an environment. A binding's constructor passes `false`, so that an error
+    /// doesn't report a variable as unset when it was never read.
+    #[doc(hidden)]
+    pub fn has_environment(self, has_environment: bool) -> Self {
+        self.try_set(|draft| {
+            draft.has_environment = has_environment;
+            Ok(())
+        })
     }
 
     /// Sets an option by name; `docs/settings.md` in the repository lists them. `value` has the same syntax as an

@@ -600,7 +600,9 @@ fn missing_allowed_mounts_are_named_as_cause() {
     let message = |builder: SettingsBuilder| {
         builder.build().unwrap().admit_prefix("openbao+kv2://secret/").unwrap_err().to_string()
     };
-    let unset = message(builder());
+    let in_code = message(builder());
+    assert!(in_code.contains(" allowed_mounts is unset or empty"), "{in_code}");
+    let unset = message(SettingsBuilder::from_lookup(Provider::OpenBao, |_| None).url(URL).token("token"));
     assert!(unset.contains("TENANT_ALLOWED_MOUNTS (allowed_mounts in code) is unset or empty"), "{unset}");
     let other = message(builder().allowed_mounts(["kv"]));
     assert!(!other.contains("unset"), "{other}");

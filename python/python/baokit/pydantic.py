@@ -22,6 +22,8 @@ from ._temporary import temporary_client
 
 __all__ = ["FromUri", "SecretsSource"]
 
+_ENV_FILE_ADVICE = "the client doesn't read pydantic's env_file: export its variables, or call dotenv.load_dotenv() first"
+
 
 @dataclass(frozen=True)
 class FromUri:
@@ -85,11 +87,14 @@ class SecretsSource(PydanticBaseSettingsSource):
         bindings = {name: it for name, it in declared_bindings.items() if not self._is_set(name)}
         if not bindings:
             return {}
-        with temporary_client() if self._client is None else nullcontext(self._client) as client:
+        with temporary_client(_ENV_FILE_ADVICE) if self._client is None else nullcontext(self._client) as client:
             results = self._read(client, bindings)
         errors = {name: result for name, result in results.items() if isinstance(result, BaokitError)}
         if errors:
-            lines = (f"can't read {self.settings_cls.__name__}.{name}: {error}" for name, error in errors.items())
+            lines = [f"can't read {self.settings_cls.__name__}.{name}: {error}" for name, error in errors.items()]
+            may_be_in_env_file = self._client is None and self.config.get("env_file")
+            if may_be_in_env_file and any(error.code == "TENANT_MOUNT_MISMATCH" for error in errors.values()):
+                lines.append(_ENV_FILE_ADVICE)
             raise SettingsError("\n".join(lines)) from next(iter(errors.values()))
         return {self._key(name): self._value(name, it) for name, it in results.items() if not isinstance(it, BaokitError)}
 

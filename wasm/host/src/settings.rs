@@ -73,7 +73,7 @@ pub fn settings(
     env: Option<&Lookup>,
     supplier: Option<&Supplier>,
 ) -> Result<Settings, JsValue> {
-    let mut builder = read_environment(provider, env)?;
+    let mut builder = read_environment(provider, env)?.has_environment(env.is_some());
     for (name, value) in pairs(options) {
         builder = builder.option(name, value);
     }

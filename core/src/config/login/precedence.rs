@@ -194,7 +194,8 @@ fn build_identity(settings: &LoginSettings, mount: &str) -> Result<Credential> {
             let url = settings.get("identity_url").or(settings.github_url.as_ref());
             let Some((url, token)) = url.zip(settings.github_token.as_ref()) else {
                 let error = Error::new(Code::MissingSetting).about("ACTIONS_ID_TOKEN_REQUEST_TOKEN");
-                return Err(error.because("GitHub sets it in a job with the permission `id-token: write`"));
+                let error = error.because("GitHub sets it in a job with the permission `id-token: write`");
+                return Err(error.with_advice("add that permission to the job"));
             };
             url.parse(identity::check_url)?;
             IdentityToken::github(&url.value, &token.value, audience?)
