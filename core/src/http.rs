@@ -472,13 +472,22 @@ pub struct Failure {
     kind: FailureKind,
     reason: Cow<'static, str>,
     pub(crate) advice: Option<&'static str>,
+    /// Whether the server ended the TLS handshake because of the client's certificate.
+    pub(crate) is_about_client_certificate: bool,
 }
 
 impl Failure {
     /// Creates a failure. `reason` is shown to users: pass the OS or TLS error message, never a header or a body.
     #[must_use]
     pub fn new(kind: FailureKind, reason: impl Into<Cow<'static, str>>) -> Self {
-        Self { kind, reason: reason.into(), advice: None }
+        Self { kind, reason: reason.into(), advice: None, is_about_client_certificate: false }
+    }
+
+    /// Creates a [TLS failure](FailureKind::Tls) for an alert from the server that the client's certificate is missing
+    /// or unacceptable.
+    #[must_use]
+    pub fn client_certificate(reason: impl Into<Cow<'static, str>>) -> Self {
+        Self { is_about_client_certificate: true, ..Self::new(FailureKind::Tls, reason) }
     }
 
     /// Replaces the default [advice](crate::Error::advice) with advice that is specific to this failure or platform.

@@ -34,6 +34,9 @@ const HANDSHAKE = new Set([
   "ERR_SSL_TLSV1_ALERT_PROTOCOL_VERSION", "ERR_SSL_TLSV1_UNRECOGNIZED_NAME", "ERR_SSL_NO_SHARED_CIPHER",
   "ERR_SSL_UNSUPPORTED_PROTOCOL", "ERR_SSL_NO_PROTOCOLS_AVAILABLE", "ERR_SSL_TLSV1_ALERT_NO_APPLICATION_PROTOCOL",
 ]);
+// The alerts with which a server rejects a missing or unacceptable client certificate, as Node's codes and in Deno's spelling.
+const CLIENT_CERTIFICATE_CODE = /_ALERT_(\w*CERTIFICATE\w*|UNKNOWN_CA|ACCESS_DENIED)$/;
+const CLIENT_CERTIFICATE_TEXT = /received fatal alert: (\w*Certificate\w*|UnknownCA|AccessDenied)\b/;
 
 // The classes that can stand for a network failure. The Fetch standard uses `TypeError` and `DOMException`, workerd and
 // mocks use plain errors, and wrappers have their own, such as node-fetch's `FetchError`.
@@ -99,9 +102,11 @@ export function unrelatedException(error) {
 export function classify(error) {
   const chain = causes(error);
   const reason = name(chain[chain.length - 1]);
-  if (chain.some((cause) => HANDSHAKE.has(cause?.code))) return { failure: "tls", reason };
+  const isAboutClient = chain.some((cause) => CLIENT_CERTIFICATE_CODE.test(cause?.code) || CLIENT_CERTIFICATE_TEXT.test(cause?.message));
+  const tlsFailure = isAboutClient ? "client-certificate" : "tls";
+  if (chain.some((cause) => HANDSHAKE.has(cause?.code))) return { failure: tlsFailure, reason };
   const handshake = chain.map((cause) => HANDSHAKE_TEXT.exec(cause?.message)).find(Boolean);
-  if (handshake) return { failure: "tls", reason: `${handshake[1]}: ${handshake[2]}` };
+  if (handshake) return { failure: tlsFailure, reason: `${handshake[1]}: ${handshake[2]}` };
   const unconnected = (/** @type {any} */ cause) =>
     CONNECTING.has(cause?.syscall) || NOT_CONNECTED.has(cause?.code) || NOT_CONNECTED_TEXT.test(cause?.message);
   if (chain.some(unconnected)) return { failure: "connect", reason };

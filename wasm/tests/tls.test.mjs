@@ -161,6 +161,14 @@ test("PEM options accept a Buffer", async (t) => {
   assert.equal(sent.leader_ca_cert, old.cert);
 });
 
+test("a missing client certificate's advice names its options", async (t) => {
+  const { old, next } = certificates(t);
+  const { env } = await serve(t, { ...old, ca: next.cert, requestCert: true });
+  const refused = Client.fromEnv(env, { caPem: old.cert, timeout: 5 }).read(URI);
+  await assert.rejects(refused, { code: "TLS_FAILED", advice: /set clientCertificatePem and clientKeyPem/ });
+  await Client.fromEnv(env, { caPem: old.cert, clientCertificatePem: next.cert, clientKeyPem: next.key }).read(URI);
+});
+
 test("an unknown CA's advice names a setting that the transport accepts", async (t) => {
   const { old } = certificates(t);
   const { env } = await serve(t, old);

@@ -24,15 +24,17 @@ pub(crate) fn tls_advice(os: &str, url: &str) -> &'static str {
         (_, true) => "use https://, or permit cleartext in OkHttp's connectionSpecs or in App Transport Security",
         ("android", false) => {
             "check the address, the device's clock, and the certificate's names, dates and pins; trust a private CA in \
-             the network security configuration or the OkHttpClient"
+             the network security configuration or the OkHttpClient; add a client certificate if the server \
+             requires one"
         }
         ("ios", false) => {
             "check the address, the device's clock, and the certificate's names, dates and pins; trust a private CA in \
-             a configuration profile or the URLSession's delegate"
+             a configuration profile or the URLSession's delegate; add a client certificate if the server requires one"
         }
         (_, false) => {
             "check the address and port, and the certificate's names, dates and pins; trust a private CA in the \
-             system's trust store, the OkHttpClient or the URLSession's delegate"
+             system's trust store, the OkHttpClient or the URLSession's delegate; add a client certificate if the \
+             server requires one"
         }
     }
 }

@@ -134,9 +134,7 @@ pub(crate) async fn send(transport: &dyn Transport, request: &Request) -> Result
 
 fn with_platform_advice(failure: Failure, request: &Request) -> Failure {
     match failure.kind() {
-        http::FailureKind::Tls | http::FailureKind::NotTls => {
-            failure.with_advice(tls_advice(std::env::consts::OS, &request.url()))
-        }
+        http::FailureKind::Tls => failure.with_advice(tls_advice(std::env::consts::OS, &request.url())),
         _ if baokit_os::may_need_proxy(&failure) => failure.with_advice(PROXY_ADVICE),
         _ => failure,
     }

@@ -12,6 +12,12 @@ use crate::timeouts::ExpiredLimit;
 const TLD_WILDCARD_ADVICE: &str = "a wildcard is only valid before two or more labels: issue a certificate that \
                                      lists the host, or set OPENBAO_TLS_SERVER_NAME to another name in this one";
 
+const CLIENT_CERTIFICATE_ADVICE: &str = "the server requires a valid client certificate from a CA that it trusts: set \
+    client_certificate_pem and client_key_pem, or OPENBAO_CLIENT_CERT and OPENBAO_CLIENT_KEY";
+
+/// The advice if only one side uses TLS. The code's own advice is about certificates.
+const SCHEME_ADVICE: &str = "correct the scheme or the port of the address";
+
 /// The responses of OpenBao, nginx and Apache to a plain HTTP request on a TLS port.
 const HTTP_ON_TLS_PORT_MESSAGES: [&str; 3] = [
     "Client sent an HTTP request to an HTTPS server",
@@ -132,7 +138,7 @@ pub(super) fn classify_response(spec: &RequestSpec, response: &Response) -> Verd
     if status == 400 && HTTP_ON_TLS_PORT_MESSAGES.iter().any(|phrase| response.body_contains(phrase)) {
         let reason = "the port expects TLS: use https://";
         let error = Error::new(Code::TlsFailed).about(spec.path().to_owned()).because(reason);
-        return Verdict::AttemptError(AttemptError::at_node(Executed::No, error));
+        return Verdict::AttemptError(AttemptError::at_node(Executed::No, error.with_advice(SCHEME_ADVICE)));
     }
     if error_response == ErrorClass::InvalidToken && status == 403 && matches!(spec.bearer, Bearer::Client) {
         return Verdict::TokenRejected(error_response.into_error(spec, status));
@@ -222,6 +228,8 @@ pub(super) fn classify_failure(spec: &RequestSpec, failure: Failure) -> AttemptE
     let is_unfinished_transfer = spec.transfer.is_some() && failure.kind() == FailureKind::Timeout;
     let advice = match failure.kind() {
         _ if is_unfinished_transfer => Some(TIMEOUT_ADVICE),
+        _ if failure.is_about_client_certificate => Some(CLIENT_CERTIFICATE_ADVICE),
+        FailureKind::NotTls => Some(SCHEME_ADVICE),
         FailureKind::Tls if mentions_tld_wildcard(failure.reason()) => Some(TLD_WILDCARD_ADVICE),
         _ => failure.advice,
     };

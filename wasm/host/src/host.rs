@@ -292,6 +292,7 @@ fn response(outcome: &Outcome) -> Result<Response, Failure> {
         let kind = match failure.as_str() {
             "connect" => FailureKind::Connect,
             "tls" => FailureKind::Tls,
+            "client-certificate" => return Err(Failure::client_certificate(outcome.reason())),
             "before-send" => FailureKind::BeforeSend,
             "body" => FailureKind::Body,
             "too-large" => FailureKind::TooLarge,

@@ -17,6 +17,11 @@ pub(super) fn failure(error: &reqwest::Error) -> Failure {
         return Failure::new(FailureKind::Connect, "DNS, the connection or the TLS handshake timed out");
     }
     let reason = innermost(error);
+    // A TLS 1.3 server verifies the client certificate after the client has finished its handshake, so these alerts
+    // aren't connection errors for reqwest. They still mean that the request wasn't executed.
+    if causes(error).filter_map(rustls_error).any(is_certificate_alert) {
+        return Failure::client_certificate(reason);
+    }
     let kind = if error.is_builder() {
         FailureKind::BeforeSend
     } else if let Some(kind) = causes(error).filter_map(rustls_error).find_map(|cause| tls_failure(error, cause)) {
@@ -40,14 +45,12 @@ pub(super) fn is_thread_limit(error: &reqwest::Error) -> bool {
     causes(error).any(|cause| cause.is::<NoThread>())
 }
 
-/// Classifies a TLS handshake failure, or returns `None` for any other TLS error. Certificate alerts count as handshake
-/// failures, because a TLS 1.3 server verifies the client certificate after the client has finished its handshake.
-/// Other alerts don't, since they could arrive mid-response.
+/// Classifies a TLS handshake failure, or returns `None` for any other TLS error, which could arrive mid-response.
 fn tls_failure(error: &reqwest::Error, cause: &rustls::Error) -> Option<FailureKind> {
     use rustls::{Error, InvalidMessage};
     match cause {
         Error::InvalidMessage(InvalidMessage::InvalidContentType) if error.is_connect() => Some(FailureKind::NotTls),
-        _ if error.is_connect() || is_certificate_alert(cause) => Some(FailureKind::Tls),
+        _ if error.is_connect() => Some(FailureKind::Tls),
         _ => None,
     }
 }
