@@ -89,8 +89,11 @@ pub(crate) struct Session {
 
 impl Session {
     pub fn new(settings: &Settings, credential: Option<Credential>, platform: Platform) -> Self {
+        let mut nodes = Nodes::new(settings.nodes().iter().cloned());
+        // A Secrets API's errors have its own codes, so a wrong path can't look like a missing secret.
+        nodes.may_have_stray_path = !settings.is_via_secrets_api();
         Self {
-            nodes: Nodes::new(settings.nodes().iter().cloned()),
+            nodes,
             connections: Connections::default(),
             timeouts: Timeouts::default(),
             tokens: Tokens::new(credential, settings.renewal_threshold()),

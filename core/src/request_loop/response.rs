@@ -75,6 +75,9 @@ impl RetryingRequest {
         error_response: Option<ErrorClass>,
     ) -> Progress {
         let is_success = error_response.is_none();
+        if is_success {
+            session.nodes.may_have_stray_path = false;
+        }
         self.record_duration(session, now);
         let freshness = self.record_index(session, &response, is_success);
         self.attempt.routing.record_response(session, now, &self.spec, self.attempt.node, freshness, is_success);

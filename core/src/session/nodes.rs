@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::liveness::Liveness;
 use crate::config::{Origin, Scheme};
-use crate::error::Error;
+use crate::error::{Code, Error};
 
 /// A node's index in the list of URLs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,6 +15,9 @@ const WORST_RANK: u8 = 3;
 
 /// How long reads avoid the client's preferred node after it has failed. See [`Nodes::home_node`].
 const HOME_RETRY_DELAY: Duration = Duration::from_secs(30);
+
+const STRAY_PATH_ADVICE: &str = "the server's address has a path, and no request to it has succeeded: remove that \
+    path unless a reverse proxy needs it";
 
 /// The configured nodes. The client sticks to the node that responded last, because its connection is open. A failed
 /// node is tried last, until the others fail too.
@@ -32,6 +35,8 @@ pub(crate) struct Nodes {
     pub disconnect: Option<Origin>,
     /// `true` until a node responds, or until the host has been warned that no node responds.
     pub never_responded: bool,
+    /// `true` until a request succeeds. Until then, a path in a node's address may be what causes an error.
+    pub may_have_stray_path: bool,
     /// The randomly chosen node that serves this client's reads if the consistency setting is `session`.
     home: Option<NodeId>,
     /// When a read tries the home node again, if it has failed.
@@ -67,7 +72,15 @@ impl Nodes {
         };
         let list: Vec<_> = origins.map(node).collect();
         let order = (0..list.len()).map(NodeId).collect();
-        Self { list, order, disconnect: None, never_responded: true, home: None, home_retry_at: None }
+        Self {
+            list,
+            order,
+            disconnect: None,
+            never_responded: true,
+            may_have_stray_path: true,
+            home: None,
+            home_retry_at: None,
+        }
     }
 
     /// Returns the best node that isn't in `tried`.
@@ -135,10 +148,9 @@ impl Nodes {
 
     /// Adds the node's address and the number of attempts to an error.
     pub fn annotate_error(&self, error: Error, node: Option<NodeId>, attempts: u32) -> Error {
-        match node.and_then(|node| self.origin(node)) {
-            Some(origin) => error.at(origin.as_str(), attempts),
-            None => error,
-        }
+        let Some(origin) = node.and_then(|node| self.origin(node)) else { return error };
+        let error = error.at(origin.as_str(), attempts);
+        if self.may_have_stray_path && !origin.prefix().is_empty() { explain_stray_path(error) } else { error }
     }
 
     pub fn find(&self, origin: &Origin) -> Option<NodeId> {
@@ -260,6 +272,22 @@ impl Nodes {
     fn move_to_back(&mut self, id: NodeId) {
         self.order.retain(|other| *other != id);
         self.order.push(id);
+    }
+}
+
+/// Points to the path in a node's address if it could have caused `error`. OpenBao responds to `/secret/v1/…` as for a
+/// missing secret, and to `/v1/kv/v1/…` as for a missing mount.
+fn explain_stray_path(error: Error) -> Error {
+    match error.code() {
+        Code::SecretNotFound
+        | Code::VersionNotFound
+        | Code::NotFound
+        | Code::MountNotFound
+        | Code::NotSupported
+        | Code::UnsupportedEngine => error.with_advice(STRAY_PATH_ADVICE),
+        // These are just as likely behind a reverse proxy, so keep their own advice.
+        Code::PermissionDenied | Code::MalformedAnswer | Code::PathRewritten => error.with_hint(STRAY_PATH_ADVICE),
+        _ => error,
     }
 }
 

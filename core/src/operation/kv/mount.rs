@@ -67,7 +67,8 @@ impl<H: Host> Operation<'_, H> {
             },
             Err(error) if is_endpoint_unavailable(&error) || self.is_inline_auth_refused(&error) => {
                 match self.send(&mount::probe_kv2(at), Route::Any).await {
-                    Ok((is_kv2, _)) => Some(is_kv2),
+                    Ok((true, _)) => Some(true),
+                    Ok((false, run)) => return Err(self.annotate_error(&run, mount::wrong_engine_error(at))),
                     Err(error) if is_endpoint_unavailable(&error) || error.code() == Code::PermissionDenied => None,
                     Err(error) => return Err(error),
                 }
@@ -104,8 +105,12 @@ impl<H: Host> Operation<'_, H> {
         match found.ok_or_else(|| error(Code::MountNotFound, unknown.to_owned()))? {
             found if found.is_kv1 => {}
             found => {
-                let reason = if found.is_kv2 { "the mount is KVv2" } else { "the mount has another engine than KVv1" };
-                return Err(error(Code::UnsupportedEngine, reason.to_owned()).with_advice("use that engine's scheme"));
+                let (reason, advice) = if found.is_kv2 {
+                    ("the mount is KVv2", "write +kv2:// instead of +kv1://")
+                } else {
+                    ("the mount has another engine than KVv1", "use that engine's scheme")
+                };
+                return Err(error(Code::UnsupportedEngine, reason.to_owned()).with_advice(advice));
             }
         }
         self.with_session(|session| session.mounts.kv1.record_lookup(mount, now));
