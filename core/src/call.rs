@@ -26,7 +26,7 @@ use std::time::Duration;
 use secrecy::SecretString;
 use serde::{Serialize, Serializer};
 
-use crate::error::{Code, Error, Result};
+use crate::error::{ARGUMENT_ADVICE, Code, Error, Result};
 use crate::http::{Body, Header, Method, Transfer};
 use crate::secret::{SecretValue, to_body};
 use crate::text::before;
@@ -261,7 +261,7 @@ impl<T> Call<T> {
     pub fn check_duration(self, name: &str, seconds: u64) -> Result<Self> {
         if seconds > MAX_SECONDS {
             let error = Error::new(Code::RequestRejected).about(self.spec.path().to_owned());
-            return Err(error.because(format!("{name} is longer than 292 years")));
+            return Err(error.because(format!("{name} is longer than 292 years")).with_advice(ARGUMENT_ADVICE));
         }
         Ok(self)
     }

@@ -30,6 +30,10 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 /// The advice for a call that was making progress when its deadline passed.
 pub(crate) const TIMEOUT_ADVICE: &str = "raise the timeout (timeout, OPENBAO_TIMEOUT)";
 
+/// The advice for an argument that the client rejects itself with [`Code::RequestRejected`]. The code's own advice
+/// refers to a message from the server, and there is none.
+pub(crate) const ARGUMENT_ADVICE: &str = "correct this argument";
+
 /// The category of an error, by who can fix it.
 ///
 /// ```
@@ -148,7 +152,7 @@ codes! {
     /// A query parameter is unknown or duplicated.
     AmbiguousQuery = "AMBIGUOUS_QUERY", Caller, 400, final, "keep only version in the query, and only once";
     /// The URI ends in a slash, which denotes a folder, but the operation needs a secret.
-    TrailingSlash = "PROVIDER_TRAILING_SLASH_MISMATCH", Caller, 400, final, "remove the trailing slash: it means a folder, not a secret";
+    TrailingSlash = "PROVIDER_TRAILING_SLASH_MISMATCH", Caller, 400, final, "a trailing slash means a folder: list it and append a secret's name, or remove the slash if it is a secret";
     /// The version is missing or isn't a positive integer.
     InvalidVersion = "INVALID_VERSION", Caller, 400, final, "use a version number from 1";
     /// The fragment is empty or malformed.

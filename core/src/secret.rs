@@ -103,7 +103,12 @@ impl SecretValue {
     /// [`Code::WrongType`] if it isn't a string.
     pub fn expose_str(&self) -> Result<&str> {
         self.0.as_str().ok_or_else(|| {
-            Error::new(Code::WrongType).because(format!("the value is {}, not a string", json_type_name(&self.0)))
+            let reason = format!("the value is {}, not a string", json_type_name(&self.0));
+            let error = Error::new(Code::WrongType).because(reason);
+            if self.0.is_object() {
+                return error.with_advice("add #key to the URI to read one key, or expose the whole object");
+            }
+            error
         })
     }
 

@@ -50,7 +50,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 pub use self::engine::{Engine, EngineUri};
 pub use self::join::{append_key, append_name, join};
-pub(crate) use self::kv1::Kv1Uri;
+pub(crate) use self::kv1::{KV1_ADVICE, Kv1Uri};
 pub(crate) use self::names::excerpt;
 use self::names::{Context, to_path_notation};
 pub use self::names::{escape, unescape};

@@ -97,8 +97,8 @@ fn table(strings: &[&str], parse: impl Fn(&str) -> Result<String>) -> String {
 /// Formats an error as its code and reason, or its advice if it has no reason.
 fn error_cell(error: &baokit_core::Error) -> String {
     let (code, text) = (error.code(), error.to_string());
-    let text = text.strip_prefix(&format!("{code}: ")).unwrap().strip_suffix(code.advice()).unwrap();
+    let text = text.strip_prefix(&format!("{code}: ")).unwrap().strip_suffix(error.advice()).unwrap();
     let reason = error.subject().map_or(text, |subject| text.strip_prefix(subject).unwrap());
     let reason = reason.trim_start_matches(": ").trim_end_matches("; ");
-    format!("`{code}`: {}", if reason.is_empty() { code.advice() } else { reason })
+    format!("`{code}`: {}", if reason.is_empty() { error.advice() } else { reason })
 }

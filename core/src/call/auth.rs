@@ -323,7 +323,8 @@ fn parse_renewal(spec: &RequestSpec, response: ServerResponse) -> Result<Renewal
     // The userpass and cert methods refuse a renewal with an empty response.
     if response.response.status() == 204 {
         let error = Error::new(Code::RequestRejected).about(spec.path().to_owned());
-        return Err(error.because("the token can't be renewed, because its user or role was deleted or renamed"));
+        let error = error.because("the token can't be renewed, because its user or role was deleted or renamed");
+        return Err(error.with_advice("log in again, with a user or role that exists"));
     }
     response.auth_as(spec, |auth| auth.parse())
 }

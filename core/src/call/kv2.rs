@@ -26,6 +26,7 @@ use super::{Availability, Call, Fields, Observation, Parser, RequestSpec, RetryS
 use crate::error::{Code, Error, Reason, Result};
 use crate::http::Method;
 use crate::secret::{MAX_DEPTH, Secret, SecretValue, check_depth};
+use crate::uri::KV1_ADVICE;
 use crate::uri::SecretUri;
 use crate::uri::path::{Mount, SecretPath};
 pub(crate) use read::{read_call, subkeys_call};
@@ -71,6 +72,14 @@ impl<'a> SecretLocation<'a> {
     pub fn hint(self) -> Option<String> {
         let part = ["data/", "metadata/"].into_iter().find(|part| self.path.starts_with(part))?;
         Some(format!("the path begins with {part}, which baokit adds to the API path automatically; leave it out"))
+    }
+
+    /// Returns the error for a read of this secret, named `name`, that found nothing. The server responds the same way
+    /// for a folder, and for a secret in a KVv1 mount.
+    pub fn not_found_error(self, name: String) -> Error {
+        let error = Error::new(Code::SecretNotFound).about(name);
+        let error = error.with_hint("for a folder use list, and for a KVv1 mount openbao+kv1://");
+        self.hint().into_iter().fold(error, Error::because)
     }
 
     /// Returns `true` if the request could reach a secret in another mount.
@@ -210,7 +219,7 @@ pub(super) fn parse_kv2<T>(
 /// Returns the error for a mount that isn't KVv2. It is most likely KVv1.
 fn wrong_engine_error(spec: &RequestSpec) -> Error {
     let reason = "the mount is KVv1, where data/ and metadata/ are ordinary parts of a path";
-    Error::new(Code::UnsupportedEngine).about(spec.path().to_owned()).because(reason)
+    Error::new(Code::UnsupportedEngine).about(spec.path().to_owned()).because(reason).with_advice(KV1_ADVICE)
 }
 
 #[derive(Serialize)]

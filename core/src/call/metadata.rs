@@ -11,7 +11,7 @@ use super::kv2::{ReadResponse, SecretLocation, Versions, parse_kv2};
 use super::object::Object;
 use super::time::deserialize_timestamp;
 use super::{Call, MAX_SECONDS, RequestSpec, RetrySafety, ServerResponse, ceil_seconds};
-use crate::error::{Code, Error, Result};
+use crate::error::{ARGUMENT_ADVICE, Code, Error, Result};
 use crate::http::Method;
 use crate::secret::json_object;
 
@@ -334,7 +334,9 @@ impl MetadataChange {
 
     /// Validates the change against OpenBao's limits. `name` is the path to report in errors.
     pub(crate) fn check(&self, how: UpdateMode, name: String) -> Result<()> {
-        let refused = |reason: String| Err(Error::new(Code::RequestRejected).about(name.clone()).because(reason));
+        let refused = |reason: String| {
+            Err(Error::new(Code::RequestRejected).about(name.clone()).because(reason).with_advice(ARGUMENT_ADVICE))
+        };
         let custom = self.custom.iter().flatten();
         if self.custom.as_ref().is_some_and(|custom| custom.len() > MAX_KEYS) {
             return refused(format!("custom_metadata has more than {MAX_KEYS} keys"));

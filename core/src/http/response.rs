@@ -145,7 +145,7 @@ impl Response {
             return from_json(&self.body).map_err(malformed);
         }
         let text = std::str::from_utf8(&self.body).map(SecretValue::from);
-        text.map_err(|_| Error::new(Code::WrongType).because("the response isn't text; use its bytes"))
+        text.map_err(|_| Error::new(Code::WrongType).because("the response isn't text").with_advice("use its bytes"))
     }
 }
 

@@ -31,7 +31,8 @@ impl<H: Host> Client<H> {
     }
 
     pub(super) fn parse_engine_uri(&self, engine: Engine, uri: &str) -> Result<EngineUri> {
-        self.check_provider(Provider::OpenBao)?;
+        let advice = "use a client whose provider is openbao+kv2 for engines other than KV";
+        self.check_provider(Provider::OpenBao).map_err(|error| error.with_advice(advice))?;
         self.settings.tenant().admit_engine(engine, uri)
     }
 
@@ -46,6 +47,10 @@ impl<H: Host> Client<H> {
 
 impl<H: Host> Operation<'_, H> {
     async fn call_engine(self, uri: &EngineUri, action: EngineAction, body: &SecretValue) -> Result<SecretValue> {
+        self.run_action(uri, action, body).await.map_err(|error| uri.explain_api_path(error))
+    }
+
+    async fn run_action(self, uri: &EngineUri, action: EngineAction, body: &SecretValue) -> Result<SecretValue> {
         if self.client.settings.is_via_secrets_api() {
             let about = uri.to_string();
             let call = action.secrets_api_call(uri, body).ok_or_else(|| unsupported_by_api_error(&about))??;

@@ -13,6 +13,8 @@ use crate::error::{Code, Error, Result};
 /// The segment that marks a static database role: `openbao+database://database/static-creds/app`.
 const STATIC_CREDS: &str = "/static-creds";
 
+const SCHEME_ADVICE: &str = "write that scheme, the mount, and the name of the role or key";
+
 /// A secrets engine other than KV.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -46,6 +48,24 @@ impl Engine {
         let (scheme, rest) = text.split_once("://")?;
         Some((Self::ALL.into_iter().find(|engine| is_same_scheme(scheme, engine.scheme()))?, rest))
     }
+
+    /// Returns the correction if `mount` ends in one of the engine's endpoints. That happens if a URI has the path of
+    /// OpenBao's API, such as `database/creds/app`.
+    fn api_path_advice(self, mount: &str) -> Option<&'static str> {
+        let (_, last) = mount.rsplit_once('/')?;
+        match (self, last) {
+            (Self::Database | Self::Lease, "creds" | "roles") => {
+                Some("write MOUNT/ROLE, and leave out creds/ or roles/ unless it is part of the mount's name")
+            }
+            (Self::Pki, "issue" | "roles") => {
+                Some("write MOUNT/ROLE, and leave out issue/ or roles/ unless it is part of the mount's name")
+            }
+            (Self::Transit, "encrypt" | "decrypt" | "sign" | "verify" | "keys") => {
+                Some("write MOUNT/KEY, and leave out keys/ or the action unless it is part of the mount's name")
+            }
+            _ => None,
+        }
+    }
 }
 
 /// The URI of a role or key that the tenant guard has admitted. See [`TenantGuard::admit_engine`].
@@ -73,6 +93,17 @@ impl EngineUri {
     pub(crate) fn api_path(&self, action: &str) -> String {
         format!("{}/{action}/{}", self.mount, self.name)
     }
+
+    /// Adds the correction to a rejection by the server, if this URI looks like a path of OpenBao's API.
+    pub(crate) fn explain_api_path(&self, error: Error) -> Error {
+        let Some(advice) = self.engine.api_path_advice(&self.mount) else { return error };
+        match error.code() {
+            Code::MountNotFound | Code::NotFound | Code::NotSupported => error.with_advice(advice),
+            // The policy may be what is wrong, so keep the advice about it.
+            Code::PermissionDenied | Code::TenantMountMismatch => error.with_hint(advice),
+            _ => error,
+        }
+    }
 }
 
 impl fmt::Display for EngineUri {
@@ -93,7 +124,7 @@ impl TenantGuard {
     pub fn admit_engine(&self, engine: Engine, text: &str) -> Result<EngineUri> {
         let Some((_, rest)) = Engine::split_scheme(text).filter(|(given, _)| *given == engine) else {
             let reason = format!("this operation requires a URI that starts with {}://", engine.scheme());
-            return Err(Error::new(Code::UnsupportedEngine).because(reason));
+            return Err(Error::new(Code::UnsupportedEngine).because(reason).with_advice(SCHEME_ADVICE));
         };
         // The parser needs a provider, so prepend `yaml://` as a placeholder.
         let parsed = grammar::parse_secret(&[Provider::Yaml.prefix(), rest].concat(), false)?;
@@ -112,13 +143,19 @@ impl TenantGuard {
             if !self.is_left_to_server() {
                 // In `token@database/app`, the part before the mount may be a credential, so don't quote it.
                 let entry = excerpt(&entry(mount.rsplit('@').next().unwrap_or_default()));
+                let error = Error::new(Code::TenantMountMismatch).about(format!("mount \"{entry}\""));
+                if let Some(advice) = engine.api_path_advice(mount) {
+                    return Err(error.because("the URI looks like a path of OpenBao's API").with_advice(advice));
+                }
                 let reason = format!("a mount of this engine must be listed with its scheme, as \"{entry}\"");
-                return Err(Error::new(Code::TenantMountMismatch).about(format!("mount \"{entry}\"")).because(reason));
+                return Err(error.because(reason));
             }
         }
         let uri = EngineUri { engine, mount: mount.to_owned(), name: name.to_owned(), is_static_role };
         match (parsed.fragment(), parsed.version()) {
-            (Some(_), _) => Err(Error::new(Code::FragmentNotAllowed).about(uri.to_string())),
+            (Some(_), _) => Err(Error::new(Code::FragmentNotAllowed)
+                .about(uri.to_string())
+                .with_advice("remove the # and the key, and take that field from the result")),
             (_, Some(_)) => Err(Error::new(Code::VersionNotAllowed).about(uri.to_string())),
             (None, None) => Ok(uri),
         }

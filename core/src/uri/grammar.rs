@@ -71,7 +71,8 @@ fn prefix_from_parts(parts: &Parts<'_>, length: usize, allow_wildcard: bool) -> 
     let mount_end = parts.push_mount_and_path(names, &mut out)?;
     let path_end = end_offset(&out);
     if parts.fragment.is_some() {
-        return Err(Error::new(Code::FragmentNotAllowed).because("a prefix names secrets, not a key in one"));
+        let error = Error::new(Code::FragmentNotAllowed).because("a prefix names secrets, not a key in one");
+        return Err(error.with_advice("remove the # and the key"));
     }
     if let Some(query) = parts.query {
         parse_version(query)?;

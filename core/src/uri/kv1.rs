@@ -8,6 +8,10 @@ use super::tenant::TenantGuard;
 use super::{Provider, excerpt, grammar};
 use crate::error::{Code, Error, Result};
 
+/// The advice for an operation that needs KVv2, on a mount or URI that is KVv1.
+pub(crate) const KV1_ADVICE: &str =
+    "read or list KVv1 with openbao+kv1://; for anything else, copy the secret to a KVv2 mount";
+
 /// The URI of a KVv1 secret or folder whose mount the tenant guard has allowed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Kv1Uri {
@@ -47,10 +51,12 @@ impl TenantGuard {
         if uri.path.is_empty() {
             return Err(Error::new(Code::InvalidUri)
                 .about(uri.to_string())
-                .because("the path after the mount is missing"));
+                .because("the path after the mount is missing")
+                .with_advice("append a secret's name; list shows the names in a mount"));
         }
         if parsed.version().is_some() {
-            return Err(Error::new(Code::VersionNotAllowed).about(uri.to_string()).because("KVv1 has no versions"));
+            let error = Error::new(Code::VersionNotAllowed).about(uri.to_string()).because("KVv1 has no versions");
+            return Err(error.with_advice("remove ?version="));
         }
         Ok((uri, parsed.fragment().map(String::from)))
     }

@@ -102,7 +102,9 @@ impl Mount {
     pub fn one_name(text: &str) -> Result<Self> {
         if text.contains('/') {
             let error = Error::new(Code::IllegalSegment).about(format!("\"{}\"", names::excerpt(text)));
-            return Err(error.because("a slash in a name"));
+            return Err(error
+                .because("a slash in a name")
+                .with_advice("pass only the name, without a mount or folder"));
         }
         Self::parse(text)
     }
@@ -117,10 +119,13 @@ fn canonicalize(text: &str, context: Context) -> Result<Box<str>> {
     let mut out = String::with_capacity(text.len());
     names::append_canonical(path, context, &mut out)?;
     // Allow a trailing slash only on a mount, because OpenBao reports mounts with one.
-    if slash && context != Context::Mount {
-        return Err(Error::new(Code::TrailingSlash));
+    match context {
+        Context::Api if slash => {
+            Err(Error::new(Code::TrailingSlash).with_advice("remove the trailing slash; to list, use the method LIST"))
+        }
+        _ if slash && context != Context::Mount => Err(Error::new(Code::TrailingSlash)),
+        _ => grammar::finish_canonical_form(out),
     }
-    grammar::finish_canonical_form(out)
 }
 
 /// The KVv2 endpoints that address a secret.

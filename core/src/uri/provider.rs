@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use super::excerpt;
+use super::{Engine, KV1_ADVICE, Kv1Uri, excerpt};
 use crate::error::{Code, Error, Result};
 
 /// The kind of server that stores a secret, and its engine.
@@ -59,7 +59,20 @@ impl Provider {
                 return Ok((provider, rest));
             }
         }
-        Err(unknown_provider_error(text))
+        let error = unknown_provider_error(text);
+        Err(match other_engine_advice(text) {
+            Some(advice) => error.because("this operation needs a KVv2 secret").with_advice(advice),
+            None => error,
+        })
+    }
+
+    /// Returns the advice for a URI of this provider that was passed to a client for another one.
+    pub(crate) const fn mismatch_advice(self) -> &'static str {
+        match self {
+            Self::OpenBao => "begin the URI with hashicorp+ instead, or use a client whose provider is openbao+kv2",
+            Self::HashiCorp => "begin the URI with openbao+ instead, or use a client whose provider is hashicorp+kv2",
+            Self::Yaml => "begin the URI with the client's provider; only a Secrets API reads yaml://",
+        }
     }
 }
 
@@ -70,6 +83,18 @@ pub(super) fn is_same_scheme(given: &str, canonical: &str) -> bool {
         && pairs
             .into_iter()
             .all(|(given, canonical)| given.to_ascii_lowercase() == canonical || (given == b' ' && canonical == b'+'))
+}
+
+/// Returns what to do with a URI of one of baokit's other engines, or `None` if its scheme is unknown.
+fn other_engine_advice(text: &str) -> Option<&'static str> {
+    if Kv1Uri::split(text).is_some() {
+        return Some(KV1_ADVICE);
+    }
+    Some(match Engine::split_scheme(text)?.0 {
+        Engine::Database | Engine::Lease => "get a role's credentials with lease or keep",
+        Engine::Transit => "use the key with transit",
+        Engine::Pki => "get a certificate with issue",
+    })
 }
 
 /// Builds the error for an unknown provider. It quotes only the scheme, which isn't secret: the rest could be a token

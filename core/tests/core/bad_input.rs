@@ -28,7 +28,7 @@ fn assert_error<T: std::fmt::Debug>(result: Result<T, Error>, code: Code, names:
     let text = error.to_string();
     assert_eq!(error.code(), code, "{text}");
     assert!(names.iter().all(|name| text.contains(name)), "{names:?} in: {text}");
-    assert!(text.ends_with(code.advice()), "{text}");
+    assert!(text.ends_with(error.advice()), "{text}");
     assert!(!format!("{text} {error:?}").contains("canary"), "{text}");
 }
 

@@ -6,6 +6,7 @@ use super::SecretLocation;
 use crate::call::{Call, RetrySafety};
 use crate::error::{Code, Error};
 use crate::http::Method;
+use crate::uri::KV1_ADVICE;
 
 /// The mount that a path belongs to.
 #[derive(Debug)]
@@ -65,5 +66,5 @@ pub(crate) fn probe_kv2(at: SecretLocation<'_>) -> Call<bool> {
 pub(crate) fn wrong_engine_error(at: SecretLocation<'_>) -> Error {
     let (mount, _) = at.parts();
     let reason = format!("{mount} is a KVv1 mount or another engine; nothing was changed");
-    Error::new(Code::UnsupportedEngine).about(at.data_path()).because(reason)
+    Error::new(Code::UnsupportedEngine).about(at.data_path()).because(reason).with_advice(KV1_ADVICE)
 }

@@ -191,7 +191,10 @@ impl EngineUri {
         let creds = self.api_path("creds");
         match unescape(&creds).strip_suffix(path).filter(|start| start.is_empty() || is_namespace(start)) {
             Some(start) if !matches!(id, "" | "." | "..") && !self.is_static_role() => Ok(start.to_owned()),
-            _ => Err(Error::new(Code::NotFound).about(self.to_string()).because("the lease belongs to another URI")),
+            _ => Err(Error::new(Code::NotFound)
+                .about(self.to_string())
+                .because("the lease belongs to another URI")
+                .with_advice("pass the URI of the role that issued it")),
         }
     }
 }

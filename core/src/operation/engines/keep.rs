@@ -50,7 +50,8 @@ impl<H: Host + Clone> Client<H> {
             let source = match Engine::split_scheme(uri) {
                 None => Source::Secret(self.parse_uri(uri)?.uri().clone()),
                 Some((Engine::Pki, _)) => {
-                    return Err(Error::new(Code::InvalidValue).because("a certificate needs a common name"));
+                    let error = Error::new(Code::InvalidValue).because("a certificate needs a common name");
+                    return Err(error.with_advice("pass it with the URI; in Rust, call keep_certificate"));
                 }
                 Some(_) => Source::Database(self.parse_lease_uri(uri)?),
             };

@@ -56,7 +56,7 @@ impl<H: Host> Operation<'_, H> {
         let (response, run) = self.send_consistent_read(&call.spec).await?;
         let missing = || {
             let error = Error::new(Code::SecretNotFound).about(uri.to_string());
-            error.with_advice("check the path")
+            error.with_advice("check the path; for a folder use list")
         };
         let (value, _) = self.annotate_result(call.parse(response).and_then(|value| value.ok_or_else(missing)), run)?;
         Ok(Secret::new(0, value))

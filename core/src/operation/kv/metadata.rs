@@ -247,10 +247,11 @@ impl<H: Host> Operation<'_, H> {
 }
 
 fn not_found_error(at: SecretLocation<'_>) -> Error {
-    Error::new(Code::SecretNotFound).about(at.metadata_path())
+    at.not_found_error(at.metadata_path())
 }
 
 fn conflict_error(at: SecretLocation<'_>, version: u64, cas: u64) -> Error {
     let reason = format!("the metadata has version {version}, not {cas}");
-    Error::new(Code::CasConflict).about(at.metadata_path()).because(reason)
+    let error = Error::new(Code::CasConflict).about(at.metadata_path()).because(reason);
+    error.with_advice("read the metadata again, then repeat the change if it still applies")
 }

@@ -144,7 +144,9 @@ impl WriteOptions {
 /// Rejects a `cas` that no version can have.
 pub(super) fn check_cas(cas: Option<u64>) -> Result<()> {
     match cas {
-        Some(cas) if cas > MAX_VERSION => Err(Error::new(Code::InvalidVersion).about(format!("cas {cas}"))),
+        Some(cas) if cas > MAX_VERSION => Err(Error::new(Code::InvalidVersion)
+            .about(format!("cas {cas}"))
+            .with_advice("pass the secret's current version, or 0 for a new secret")),
         _ => Ok(()),
     }
 }

@@ -103,10 +103,7 @@ impl<H: Host> Operation<'_, H> {
     /// Reads the metadata of a secret, and fails if the secret doesn't exist.
     pub(super) async fn require_metadata(&self, at: SecretLocation<'_>, options: ReadOptions) -> Result<Box<Metadata>> {
         let (response, run) = self.read(&Read::with_options(at, None, metadata::read(at), options)).await?;
-        response.into_metadata().ok_or_else(|| {
-            let error = Error::new(Code::SecretNotFound).about(at.metadata_path());
-            self.annotate_error(&run, at.hint().into_iter().fold(error, Error::because))
-        })
+        response.into_metadata().ok_or_else(|| self.annotate_error(&run, at.not_found_error(at.metadata_path())))
     }
 
     /// Sends a read, and returns a response that meets its guarantee.
@@ -334,24 +331,20 @@ pub(super) fn require_data(
     let (code, reason) = match state {
         VersionState::Data(secret) if pin.is_none_or(|pin| pin == secret.version) => return Ok(secret),
         VersionState::Data(secret) => {
-            (Code::MalformedAnswer, Some(format!("the server returned version {} instead", secret.version)))
+            (Code::MalformedAnswer, format!("the server returned version {} instead", secret.version))
         }
         VersionState::Nothing => match pin {
-            Some(pin) => (Code::VersionNotFound, Some(format!("there is no version {pin}"))),
-            None => (Code::SecretNotFound, at.hint()),
+            Some(pin) => (Code::VersionNotFound, format!("there is no version {pin}")),
+            None => return Err(at.not_found_error(name.to_string())),
         },
         VersionState::Deleted { version, deletion_time, .. } => {
             let code = if pinned { Code::VersionDeleted } else { Code::SecretDeleted };
-            (code, Some(format!("version {version} was deleted at {deletion_time}")))
+            (code, format!("version {version} was deleted at {deletion_time}"))
         }
         VersionState::Destroyed { version, .. } => {
             let code = if pinned { Code::VersionDestroyed } else { Code::SecretDestroyed };
-            (code, Some(format!("version {version} was destroyed")))
+            (code, format!("version {version} was destroyed"))
         }
     };
-    let error = Error::new(code).about(name.to_string());
-    Err(match reason {
-        Some(reason) => error.because(reason),
-        None => error,
-    })
+    Err(Error::new(code).about(name.to_string()).because(reason))
 }

@@ -308,7 +308,8 @@ impl<H: Host> Client<H> {
             return Ok(());
         }
         let reason = format!("this client is for {}", self.settings.provider().as_str());
-        Err(Error::new(Code::UnsupportedEngine).about(provider.as_str()).because(reason))
+        let error = Error::new(Code::UnsupportedEngine).about(provider.as_str()).because(reason);
+        Err(error.with_advice(provider.mismatch_advice()))
     }
 
     /// Like `parse_uri`, but rejects a fragment.
@@ -339,7 +340,11 @@ impl<H: Host> Client<H> {
     pub fn check_value(&self, uri: &SecretUri, value: &SecretValue) -> Result<()> {
         match uri.fragment() {
             Some(_) => require_round_trip(value, MAX_DEPTH - 1, uri),
-            None => require_object(value, uri),
+            None if value.expose().is_object() => require_object(value, uri),
+            None => {
+                let advice = "add #key to the URI to write one key, or pass an object with all keys";
+                Err(not_an_object_error(value, uri).with_advice(advice))
+            }
         }
     }
 
@@ -375,7 +380,10 @@ pub(super) fn require_object(value: &SecretValue, name: &dyn Display) -> Result<
     if value.expose().is_object() {
         return require_round_trip(value, MAX_DEPTH, name);
     }
-    let value = value.expose();
-    let reason = format!("a whole secret must be an object, but the value is {}", json_type_name(value));
-    Err(Error::new(Code::InvalidValue).about(name.to_string()).because(reason))
+    Err(not_an_object_error(value, name).with_advice("pass an object that maps each key to its value"))
+}
+
+fn not_an_object_error(value: &SecretValue, name: &dyn Display) -> Error {
+    let reason = format!("a whole secret must be an object, but the value is {}", json_type_name(value.expose()));
+    Error::new(Code::InvalidValue).about(name.to_string()).because(reason)
 }

@@ -275,7 +275,7 @@ fn check_distinct(from: &SecretUri, to: &SecretUri) -> Result<()> {
         return Ok(());
     }
     let reason = "source and destination are the same secret";
-    Err(Error::new(Code::RequestRejected).about(to.to_string()).because(reason))
+    Err(Error::new(Code::RequestRejected).about(to.to_string()).because(reason).with_advice("name another destination"))
 }
 
 impl<H: Host> Operation<'_, H> {

@@ -164,7 +164,8 @@ impl<H: Host> Client<H> {
     async fn wait_for_poll(&self, watch: &mut Watch) -> Result<NewestVersion> {
         if !Weak::ptr_eq(&watch.client, &Arc::downgrade(&self.shared)) {
             let error = Error::new(Code::RequestRejected).about(watch.uri.uri().to_string());
-            return Err(error.because("the watch belongs to another client"));
+            let error = error.because("the watch belongs to another client");
+            return Err(error.with_advice("use the client that created it, or create a watch with this one"));
         }
         let limit = self.settings.deadline().saturating_add(POLL_GRACE_PERIOD);
         loop {

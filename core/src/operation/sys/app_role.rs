@@ -9,7 +9,7 @@ use serde_json::json;
 use super::Sys;
 use super::wrapping::Wrapped;
 use crate::call::{Call, Parser, RetrySafety, ServerResponse, ceil_seconds};
-use crate::error::{Code, Error, Result};
+use crate::error::{ARGUMENT_ADVICE, Code, Error, Result};
 use crate::host::Host;
 use crate::secret::SecretValue;
 use crate::uri::path::ApiPath;
@@ -227,7 +227,7 @@ impl<H: Host> AppRole<'_, H> {
     pub async fn wrapped_secret_id(&self, name: &str, ttl: Duration) -> Result<Wrapped> {
         if ttl.is_zero() {
             let reason = "a wrapped secret ID needs a TTL of at least one second";
-            return Err(Error::new(Code::RequestRejected).about("ttl").because(reason));
+            return Err(Error::new(Code::RequestRejected).about("ttl").because(reason).with_advice(ARGUMENT_ADVICE));
         }
         self.sys
             .run_traced(
@@ -287,7 +287,9 @@ impl<H: Host> AppRole<'_, H> {
         let call =
             Call::post(&path, RetrySafety::Harmless, body, |spec, response| match response.is_deleted_version() {
                 // OpenBao reports an unknown accessor as a 404 with a data document, like a deleted version.
-                true => Err(Error::new(Code::NotFound).about(spec.path().to_owned())),
+                true => Err(Error::new(Code::NotFound)
+                    .about(spec.path().to_owned())
+                    .with_advice("check the accessor: its secret ID may have expired")),
                 false => ServerResponse::data(spec, response),
             })?;
         self.sys.run_traced("sys.app_role.secret_id_info", call).await

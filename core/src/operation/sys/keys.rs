@@ -126,7 +126,8 @@ impl<'a, H: Host> Sys<'a, H> {
             if !state.started || state.nonce != nonce {
                 let reason =
                     if state.started { "the nonce belongs to another rekey" } else { "no rekey is in progress" };
-                return Err(Error::new(Code::RequestRejected).about(target.path).because(reason));
+                let error = Error::new(Code::RequestRejected).about(target.path).because(reason);
+                return Err(error.with_advice("check the rekey's status, and use its nonce or start a new one"));
             }
             let mut body = json!({ "nonce": nonce });
             if let Some(body) = body.as_object_mut() {

@@ -338,7 +338,8 @@ impl<H: Host> Sys<'_, H> {
             if !leader.leader_and_close(left > 0).await?.is_self {
                 // The address also reaches standbys, so requests can't be directed to the leader.
                 let reason = "several nodes respond at this address; this operation needs the leader's own address";
-                return Err(Error::new(Code::InvalidNode).because(reason));
+                let error = Error::new(Code::InvalidNode).because(reason);
+                return Err(error.with_advice("list each node's own address in urls, instead of a load balancer"));
             }
         }
         Ok(leader)

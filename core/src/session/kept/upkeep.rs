@@ -225,7 +225,10 @@ impl Upkeep {
     }
 
     pub fn client_closed_error(&self) -> Error {
-        Error::new(Code::ClientClosed).about(self.name.clone()).because("the handle or its client was closed")
+        Error::new(Code::ClientClosed)
+            .about(self.name.clone())
+            .because("the handle or its client was closed")
+            .with_advice("call keep again, on a client that is open")
     }
 
     /// Returns a valid value with a later generation than `seen`, an error if closed, or `None` to keep waiting.

@@ -1,7 +1,7 @@
 //! Tests every auth method against each real server version, and against the dev server if it supports the method.
 
 mod identity;
-mod keys;
+pub mod keys;
 mod renewal;
 
 use std::path::PathBuf;

@@ -9,6 +9,7 @@
     reason = "test helpers may panic"
 )]
 
+mod advice;
 mod approvals;
 mod auth;
 mod bad_input;

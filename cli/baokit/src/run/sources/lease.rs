@@ -39,7 +39,7 @@ pub struct Lease<'a> {
 impl<'a> Lease<'a> {
     /// `uri` has no `#key`.
     pub async fn open(client: &Client, uri: &str, fields: Vec<(&'a Reference, &'a str)>) -> Result<Self> {
-        let kept = keep(client, uri).await.map_err(|error| explain_api_path(error, uri).context(name(&fields)))?;
+        let kept = keep(client, uri).await.map_err(|error| error.context(name(&fields)))?;
         Ok(Self {
             kept,
             fields,
@@ -143,16 +143,6 @@ impl<'a> Lease<'a> {
 
 fn name<'a>(fields: &[(&Reference, &'a str)]) -> &'a str {
     fields.first().map_or("", |(_, name)| name)
-}
-
-/// Adds the correction if `uri` has the path of OpenBao's API, such as `database/creds/app`.
-fn explain_api_path(error: Error, uri: &str) -> Error {
-    match uri::names(uri).rsplitn(3, '/').collect::<Vec<_>>().as_slice() {
-        [role, action @ ("creds" | "issue"), mount] => {
-            error.and(Error::usage(format!("if the mount is {mount}, leave out {action}/ and write {mount}/{role}")))
-        }
-        _ => error,
-    }
 }
 
 async fn keep(client: &Client, uri: &str) -> Result<Kept> {

@@ -78,7 +78,7 @@ impl Generator {
     }
 
     fn invalid_value_error(reason: &'static str) -> Error {
-        Error::new(Code::InvalidValue).about("generator").because(reason)
+        Error::new(Code::InvalidValue).about("generator").because(reason).with_advice("change its length or alphabet")
     }
 
     /// Rejects a configuration whose values would be too long or too weak.

@@ -41,7 +41,7 @@ impl Phase {
                 .because("the rotation was abandoned, and may have written a version");
         }
         let reason = "the rotation was abandoned: it conflicted with another write, or couldn't be applied";
-        Error::new(Code::CasConflict).because(reason)
+        Error::new(Code::CasConflict).because(reason).with_advice("rotate again, with a new operation ID")
     }
 }
 
@@ -183,9 +183,9 @@ impl Record {
     /// A value that doesn't parse belongs to another application, so it is an error and is never overwritten.
     pub fn parse(text: &str, secret: &str) -> Result<Self> {
         from_metadata_value::<Self>(text).filter(|record| is_valid_id(&record.op)).ok_or_else(|| {
-            let reason =
-                format!("{RECORD_KEY} in its custom_metadata isn't a rotation record; remove it if it is unused");
-            Error::new(Code::RotationInProgress).about(secret.to_owned()).because(reason)
+            let reason = format!("{RECORD_KEY} in its custom_metadata isn't a rotation record");
+            let error = Error::new(Code::RotationInProgress).about(secret.to_owned()).because(reason);
+            error.with_advice("remove it if it is unused")
         })
     }
 

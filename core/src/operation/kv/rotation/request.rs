@@ -181,16 +181,21 @@ impl Rotation {
     fn check<H: Host>(&self, client: &Client<H>, uri: &SecretUri, can_create: bool) -> Result<()> {
         if self.op.is_empty() && !self.resumes {
             fill_random(&client.host, &mut [0; 16])?;
-            let reason = "it was created while the system had no randomness; create another";
-            return Err(Error::new(Code::LocalIo).about("the rotation").because(reason));
+            let reason = "it was created while the system had no randomness";
+            return Err(Error::new(Code::LocalIo).about("the rotation").because(reason).with_advice("create another"));
         }
-        let invalid = |reason: &'static str| Err(Error::new(Code::InvalidValue).about(uri.to_string()).because(reason));
+        let invalid = |reason: &'static str, advice| {
+            Err(Error::new(Code::InvalidValue).about(uri.to_string()).because(reason).with_advice(advice))
+        };
         match (&self.given, &self.make, uri.fragment()) {
             (Some(value), ..) => client.check_value(uri, value),
             (None, None, None) if !can_create => invalid(
-                "a generated value needs a key: add #key to the URI, or build the whole secret with make or the step create",
+                "a generated value needs a key",
+                "add #key to the URI, or build the whole secret with make or the step create",
             ),
-            (None, Some(_), Some(_)) => invalid("make builds a whole secret, but the URI names one key"),
+            (None, Some(_), Some(_)) => {
+                invalid("make builds a whole secret, but the URI names one key", "remove the # and the key")
+            }
             _ => self.generator.check(),
         }
     }

@@ -75,7 +75,12 @@ impl SnapshotVerifier {
     /// # Errors
     /// [`Code::InvalidValue`] if the input is truncated, damaged or not a snapshot.
     pub fn finish(self) -> Result<SnapshotInfo> {
-        self.verify().map_err(|reason| Error::new(Code::InvalidValue).about("snapshot").because(reason))
+        self.verify().map_err(|reason| {
+            Error::new(Code::InvalidValue)
+                .about("snapshot")
+                .because(reason)
+                .with_advice("use another snapshot, or save a new one")
+        })
     }
 
     /// Like [`Self::finish`], but the error blames the server that sent the snapshot, and not the caller.
