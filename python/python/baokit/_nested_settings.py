@@ -66,7 +66,8 @@ class UnreadBindings:
         if key not in state:
             return field.get_default(call_default_factory=True)
         value = state[key]
-        if self.settings_cls.model_config.get("nested_model_default_partial_update") and isinstance(field.default, BaseModel):
+        updates_default = self.settings_cls.model_config.get("nested_model_default_partial_update")
+        if updates_default and isinstance(field.default, BaseModel) and isinstance(value, dict):
             value = _merge(field.default.model_dump(exclude_unset=True), value)
         return TypeAdapter(field.annotation).validate_python(value)
 
@@ -97,20 +98,21 @@ def field_types(cls: type) -> list[object]:
     return declared(cls)
 
 
-def _sources(cls: type[BaseSettings]) -> tuple[PydanticBaseSettingsSource, ...]:
+def _sources(cls: type[BaseSettings]) -> list[PydanticBaseSettingsSource]:
     """Returns the sources of a load without arguments."""
-    return cls.settings_customise_sources(
+    sources = cls.settings_customise_sources(
         cls,
         init_settings=InitSettingsSource(cls, {}),
         env_settings=EnvSettingsSource(cls),
         dotenv_settings=DotEnvSettingsSource(cls),
         file_secret_settings=SecretsSettingsSource(cls),
     )
+    return list(sources)
 
 
 def _children(value: object) -> Iterable[object]:
     if isinstance(value, BaseModel):
-        return vars(value).values()
+        return list(vars(value).values())
     if isinstance(value, Mapping):
         return value.values()
     if is_dataclass(value):
@@ -118,8 +120,10 @@ def _children(value: object) -> Iterable[object]:
     return value if isinstance(value, list | tuple) else []
 
 
-def _merge(lower: Any, higher: Any) -> Any:
+def _merge(lower: dict[str, Any], higher: dict[str, Any]) -> dict[str, Any]:
     """Merges the values of two sources as pydantic does. `higher` takes precedence."""
-    if not (isinstance(lower, dict) and isinstance(higher, dict)):
-        return higher
-    return lower | {key: _merge(lower.get(key), value) for key, value in higher.items()}
+    merged = lower | higher
+    for key, value in higher.items():
+        if isinstance(value, dict) and isinstance(lower.get(key), dict):
+            merged[key] = _merge(lower[key], value)
+    return merged
