@@ -120,6 +120,17 @@ class CallsTest {
     }
 
     @Test
+    fun `formatted secret and length as a value log warnings`() = withClient { client, _ ->
+        client.write("$URI#password", "canary")
+        val secret = client.read("$URI#password")
+        val warnings = warningsOf {
+            client.write("$URI#url", "postgres://app:$secret@db")
+            client.rotateWith("$URI#password", client.rotation(40))
+        }
+        assertEquals(listOf("REDACTED_TEXT_WRITTEN", "ROTATED_TO_UNLIKELY_VALUE"), warnings.map { it.substringBefore(":") })
+    }
+
+    @Test
     fun `released JVM signatures still exist`() {
         fun signatures(type: Class<*>) = type.methods.map { method ->
             "${method.name}(${method.parameterTypes.joinToString { it.simpleName }})"

@@ -75,8 +75,8 @@ public class BlockingClient private constructor(@get:JvmSynthetic internal val c
         blocking { Results.Change(client.rotate(uri, value, mustExist, timeout)) }
 
     /**
-     * Prepares a rotation to [value], or to 32 random letters and digits. [operationId] resumes an earlier one. A number is stored as
-     * the value: for another length, use [generatedRotation].
+     * Prepares a rotation to [value], or to 32 random letters and digits. [operationId] resumes an earlier one. A number is
+     * stored as the value: for another length, use [generatedRotation].
      */
     @JvmOverloads
     @Throws(BaokitException::class)
@@ -88,8 +88,8 @@ public class BlockingClient private constructor(@get:JvmSynthetic internal val c
     public fun generatedRotation(length: Int): Rotation = generatedRotation(length, null, null)
 
     /**
-     * Prepares a rotation to [length] random characters of [alphabet], or to letters and digits if that is null. [operationId] resumes
-     * an earlier rotation, unless it is null.
+     * Prepares a rotation to [length] random characters of [alphabet], or to letters and digits if that is null.
+     * [operationId] resumes an earlier rotation, unless it is null.
      */
     @Throws(BaokitException::class)
     public fun generatedRotation(length: Int, alphabet: String?, operationId: String?): Rotation =
