@@ -1,6 +1,6 @@
 //! `destroy --all`: permanently removes a secret, or a folder's secrets, with all versions and metadata.
 
-use baokit::{Client, Code, ReadOptions, Rotation, SecretUri};
+use baokit::{Client, Code, ReadOptions, Rotation};
 
 use super::snapshot::{Snapshot, is_readable};
 use super::{Folder, Mode, count, reject_rotations, require_direct, require_none, split_live};
@@ -8,8 +8,6 @@ use crate::error::Result;
 use crate::operations::parse_whole;
 use crate::output::note;
 use crate::transfer::batch;
-
-const STAGE_SUFFIX: &str = ".baokit-stage";
 
 pub async fn secret(client: &Client, uri: &str, mode: Mode) -> Result<()> {
     require_direct(client, "--all")?;
@@ -56,8 +54,7 @@ pub async fn folder(client: &Client, uri: &str, mode: Mode) -> Result<()> {
 }
 
 async fn find_stage<'a>(client: &'a Client, secret: &Snapshot<'_>) -> Result<Option<Snapshot<'a>>> {
-    // A path that is too long for the suffix can't have a stage.
-    let Ok(uri) = SecretUri::parse(&format!("{}{STAGE_SUFFIX}", secret.uri)) else { return Ok(None) };
+    let Some(uri) = Rotation::stage_of(&secret.uri) else { return Ok(None) };
     match Snapshot::read(client, uri, ReadOptions::new().strong()).await {
         // A policy for the exact path doesn't cover the stage, and only a rotation with a target needs one.
         Err(error) if error.is_denial() && !Rotation::has_target(secret.metadata.custom_metadata(), None) => Ok(None),

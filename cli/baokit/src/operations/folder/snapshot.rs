@@ -4,7 +4,6 @@ use std::time::SystemTime;
 
 use baokit::{Client, Code, Family, Kv2, Metadata, ReadOptions, Rotation, SecretUri, Version};
 
-use super::metadata::has_running_rotation;
 use crate::error::{Error, FAILURE, Result, is_missing};
 
 pub struct Snapshot<'a> {
@@ -69,7 +68,8 @@ impl<'a> Snapshot<'a> {
 
     /// Fails if the secret is being rotated, or is a live stage, which may hold the only copy of a target's password.
     pub async fn reject_rotation(&self) -> Result<()> {
-        if has_running_rotation(&self.metadata) {
+        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        if Rotation::is_running(self.metadata.custom_metadata(), now) {
             return Err(self.rotation_error("a rotation holds its lease: try again when that has ended"));
         }
         if self.is_stage() && self.is_live().await? {

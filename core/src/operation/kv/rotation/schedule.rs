@@ -15,7 +15,7 @@ use crate::error::{Code, Error, Result};
 pub(super) const STAMP_KEY: &str = "baokit_rotated";
 
 /// The [test](super::outside_write) of a whole secret. That of a key continues like its stamp.
-const TEST_KEY: &str = "baokit_tested";
+pub(super) const TEST_KEY: &str = "baokit_tested";
 
 /// The most stamps that rotations without a period add, so that they leave room for the application's own metadata.
 const MAX_OPTIONAL_STAMPS: usize = 16;
