@@ -6,6 +6,7 @@ import java.awt.Container;
 import java.awt.Toolkit;
 import java.awt.Window;
 import java.awt.datatransfer.DataFlavor;
+import java.awt.event.WindowEvent;
 import java.awt.image.BufferedImage;
 import java.io.File;
 import java.util.ArrayList;
@@ -47,6 +48,7 @@ public class DesktopUser {
             case "click" -> click(words[1], words.length > 2 ? rowOf(words[2]) : widgets(Component.class));
             case "select" -> select(words[1]);
             case "type" -> type(words[1], words[2]);
+            case "close" -> close(SwingUtilities.getWindowAncestor(widgets(JRootPane.class).get(0)));
             case "clipboard" -> Toolkit.getDefaultToolkit().getSystemClipboard().getData(DataFlavor.stringFlavor);
             case "screenshot" -> screenshot(new File(words[1]));
             default -> throw new IllegalArgumentException("unknown command: " + words[0]);
@@ -77,6 +79,11 @@ public class DesktopUser {
         List<Component> row = rowOf(key);
         if (row.isEmpty() || !(row.get(1) instanceof JPasswordField field)) return false;
         field.setText(value);
+        return true;
+    }
+
+    static boolean close(Window window) {
+        window.dispatchEvent(new WindowEvent(window, WindowEvent.WINDOW_CLOSING));
         return true;
     }
 

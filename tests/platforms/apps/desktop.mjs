@@ -27,7 +27,7 @@ await backend.runSteps(
     secondPerson,
     expiredSession,
     signOutWhileOffline,
-    quit,
+    closingSignsOut,
   ],
   () => send("look"),
 );
@@ -66,7 +66,7 @@ async function quickClicksDuringRefresh() {
 }
 
 async function oddNames() {
-  const untouched = { port: 5432, certificate: "two\nlines", "https://a.example": "site" };
+  const untouched = { port: 5432, certificate: "two\nlines", "https://a.example": "site", tags: ["a"] };
   for (const name of backend.ODD_NAMES) await stored(name, { "API key": `key of ${name}`, ...untouched });
   await act("click", "Reload");
   for (const name of backend.ODD_NAMES) {
@@ -80,6 +80,8 @@ async function oddNames() {
   await act("click", "Show", "https://a.example");
   await see("|site|");
   await screenshot("odd-names");
+  await act("click", "Copy", "tags");
+  await see("tags holds nested data");
 }
 
 async function colleagueEdits() {
@@ -178,9 +180,12 @@ async function signOutWhileOffline() {
   assert.doesNotMatch(await see("didn't confirm it"), /payments/);
 }
 
-async function quit() {
-  app.stdin.end();
+async function closingSignsOut() {
+  faults.issuerIsDown = false;
+  await signIn("alice");
+  app.stdin.write("close\n");
   assert.deepEqual(await once(app, "exit"), [0, null]);
+  assert.equal(seen.revoked.at(-1), seen.refreshTokens.at(-1));
 }
 
 async function signIn(user) {

@@ -59,7 +59,11 @@ class Browser(private val window: Window, private val secrets: Secrets, private 
     }
 
     private fun keyRow(key: String, read: suspend () -> String): List<JComponent> {
-        val value = JTextField(MASK, 12).apply { isEditable = false }
+        val value = JTextField(MASK, 12).apply {
+            isEditable = false
+            // Signing out clears only what the Copy button put on the clipboard, so Ctrl+C must not copy it.
+            isFocusable = false
+        }
         val show = window.button("Show") {
             val isMasked = text == "Show"
             value.text = if (isMasked) read() else MASK

@@ -1,6 +1,7 @@
 // A desktop app that browses and edits secrets through the Secrets API. It holds no OpenBao credential.
 
 import com.formdev.flatlaf.themes.FlatMacLightLaf
+import kotlinx.coroutines.Job
 import org.baokit.Client
 import java.awt.Desktop
 import java.io.IOException
@@ -28,6 +29,7 @@ private class App(private val window: Window) {
         val session = Session.signIn(ISSUER, ::showCode)
         val client = Client.viaSecretsApi(SECRETS_API, dpopSigner = session.signer, timeout = 10.0) { session.newAccessToken() }
         window.onExpired = { signOut(session, client, EXPIRED) }
+        window.onClose = { signOut(session, client, "") }
         val account = row(label(session.user), window.button("Sign out") { signOut(session, client, "You are signed out.") })
         Browser(window, Secrets(client), account).showFolder(ROOT)
     }
@@ -46,13 +48,13 @@ private class App(private val window: Window) {
         window.tell(waiting)
     }
 
-    private fun signOut(session: Session, client: Client, message: String) {
+    private fun signOut(session: Session, client: Client, message: String): Job {
         window.cancelActions()
         // The client holds this user's access token, so the next user must not get it.
         client.close()
         window.clearClipboard()
         window.show(centered(label("Signing out…")))
-        window.launch {
+        val revocation = window.launch {
             try {
                 session.signOut()
                 window.tell(message)
@@ -62,5 +64,7 @@ private class App(private val window: Window) {
                 showWelcome()
             }
         }
+        window.onClose = { revocation }
+        return revocation
     }
 }

@@ -34,8 +34,11 @@ class Secrets(private val client: Client) {
     }
 
     /** Returns the current value of one key. It reads the whole secret, because a URI can't name a key such as `a//b`. */
-    suspend fun value(secret: Item, key: String): String =
-        read(secret).values[key]?.toString() ?: error("$key has no value.")
+    suspend fun value(secret: Item, key: String): String = when (val value = read(secret).values[key]) {
+        null -> error("$key has no value.")
+        is Map<*, *>, is List<*> -> error("$key holds nested data, which this app can't show or copy.")
+        else -> value.toString()
+    }
 
     /** Returns `null` once [changes] are stored, or the newer version if someone changed the secret after it was [opened]. */
     suspend fun save(secret: Item, opened: Snapshot, changes: Map<String, String>): Snapshot? {
@@ -66,6 +69,7 @@ private fun explainCall(error: BaokitException): String = when {
     error.code == "PERMISSION_DENIED" -> "You don't have permission for this. Ask your administrator for access."
     error.code == "INDETERMINATE" -> "Your change may not have been saved. It is safe to save again."
     error.code == "AUTHENTICATION_FAILED" -> "The server didn't accept your session. Try again, or sign out and in."
+    error.code == "MALFORMED_ANSWER" -> "A gateway or a Wi-Fi login page responded. Try again, or sign out and in."
     error.code == "SECRET_DELETED" -> "This secret was deleted."
     error.isNotFound -> "This no longer exists. Reload the folder."
     error.retryable -> OFFLINE

@@ -9,16 +9,22 @@ import java.awt.BorderLayout
 import java.awt.Color
 import java.awt.datatransfer.DataFlavor
 import java.awt.datatransfer.StringSelection
+import java.awt.event.WindowAdapter
+import java.awt.event.WindowEvent
 import javax.swing.BorderFactory.createEmptyBorder
 import javax.swing.JButton
 import javax.swing.JComponent
 import javax.swing.JFrame
 import javax.swing.JPanel
 import javax.swing.JTextArea
+import kotlin.system.exitProcess
 
 class Window {
     /** Called when an action fails because the user must sign in again. */
     var onExpired: () -> Unit = {}
+
+    /** Called when the user closes the window. The process exits once the returned job is complete. */
+    var onClose: () -> Job? = { null }
 
     private val scope = MainScope()
     private val content = JPanel(BorderLayout()).apply { border = createEmptyBorder(16, 16, 0, 16) }
@@ -34,7 +40,12 @@ class Window {
         add(status, BorderLayout.SOUTH)
         setSize(840, 420)
         setLocationRelativeTo(null)
-        defaultCloseOperation = JFrame.EXIT_ON_CLOSE
+        addWindowListener(object : WindowAdapter() {
+            override fun windowClosing(event: WindowEvent) {
+                val job = onClose() ?: exitProcess(0)
+                job.invokeOnCompletion { exitProcess(0) }
+            }
+        })
         isVisible = true
     }
     private val clipboard = frame.toolkit.systemClipboard
