@@ -147,7 +147,11 @@ impl Loader {
         } else {
             Code::AuthenticationFailed
         };
-        let error = Error::new(code).about(self.name().to_owned());
+        let mut error = Error::new(code).about(self.name().to_owned());
+        if code == Code::DeadlineExceeded {
+            // The default advice is about a node, but none was contacted.
+            error = error.with_advice("check that the credential's source responds, or raise the timeout");
+        }
         failure.advice.into_iter().fold(error, Error::with_advice).because(failure.into_reason())
     }
 }

@@ -220,7 +220,13 @@ impl<H: Host> Operation<'_, H> {
     /// Loads the token from its file or function, and revokes it unless the server receives another one in its place.
     async fn load_and_revoke_token(&self) -> Result<()> {
         // Like any request, the lookup loads the token, or waits for a call that is loading it.
-        let shown = self.run(self.client.in_login_namespace(call::auth::lookup_token_id())).await?;
+        let lookup = self.client.in_login_namespace(call::auth::lookup_token_id());
+        let shown = self.run(lookup).await.map_err(|error| match error.code() {
+            Code::PermissionDenied => {
+                error.with_advice("grant read on auth/token/lookup-self, then revoke the token with a new client")
+            }
+            _ => error,
+        })?;
         let Some(token) = self.with_session(|session| session.tokens.retire()) else {
             // During the lookup, the client was closed, or another call found the token invalid.
             let is_closed = self.with_session(|session| session.closed);

@@ -38,7 +38,10 @@ pub fn join(folder: &str, name: &str, key: Option<&str>) -> Result<String> {
         let error = Error::new(Code::FragmentNotAllowed).because("the name ends in a slash, and a folder has no keys");
         return Err(error.with_advice("omit the key, or pass the name of a secret"));
     }
-    append_key(&uri, key)
+    append_key(&uri, key).map_err(|error| match error.code() {
+        Code::IllegalSegment => error.with_advice("omit the key, read the whole secret, and take the key from it"),
+        _ => error,
+    })
 }
 
 fn canonical_folder(folder: &str) -> Result<String> {

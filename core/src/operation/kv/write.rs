@@ -176,7 +176,11 @@ impl<H: Host, V: Borrow<SecretValue>, F: Fn(Option<&Secret>) -> Result<V>> Write
         }
         let newest = found.0.observation().version;
         if newest != cas {
-            return Err(self.operation.annotate_error(&found.1, conflict_error(self.uri.to_string(), newest, cas)));
+            let mut error = conflict_error(self.uri.to_string(), newest, cas);
+            if matches!(found.0, ReadResponse::Version(VersionState::Deleted { .. } | VersionState::Destroyed { .. })) {
+                error = error.with_advice("that version is deleted: to write over it, pass its number as cas");
+            }
+            return Err(self.operation.annotate_error(&found.1, error));
         }
         Ok(found)
     }

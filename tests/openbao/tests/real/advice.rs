@@ -2,7 +2,7 @@
 
 use axum::Router;
 use axum::http::StatusCode;
-use baokit::{Builder, CertificateRequest, Client, Code, Provider};
+use baokit::{Builder, CertificateRequest, Client, Code, Credential, Provider, WriteOptions};
 use baokit_openbao::{Server, Settings, Version};
 use serde_json::{Value, json};
 
@@ -169,4 +169,45 @@ async fn api_path_of_a_role_is_corrected() {
     let request = CertificateRequest::new("app.test");
     let issued = allowing("openbao+pki:pki").issue("openbao+pki://pki/issue/web", &request).await;
     assert_error(issued, Code::TenantMountMismatch, &["leave out issue/"]);
+}
+
+#[tokio::test]
+async fn cas_on_a_deleted_secret_names_its_version() {
+    let server = AnyServer::real().next().unwrap();
+    let client = server.builder("root").allowed_mounts(["secret"]).build().unwrap();
+    client.write(APP, json!({"key": "old"})).await.unwrap();
+    client.delete(APP).await.unwrap();
+    let write = |cas| client.write_with(APP, json!({"key": "new"}), WriteOptions::new().cas(cas));
+    assert_error(write(0).await, Code::CasConflict, &["the newest version is 1", "pass its number as cas"]);
+    write(1).await.unwrap();
+}
+
+#[tokio::test]
+async fn key_that_no_uri_can_name_is_taken_from_the_whole_secret() {
+    let server = AnyServer::real().next().unwrap();
+    let client = server.builder("root").allowed_mounts(["secret"]).build().unwrap();
+    let key = "https://a.example";
+    client.write(APP, json!({key: "found"})).await.unwrap();
+    let join = |key| baokit::uri::join("openbao+kv2://secret/team/", "app", key);
+    assert_error(join(Some(key)), Code::IllegalSegment, &["read the whole secret"]);
+    assert_eq!(client.read(join(None).unwrap()).await.unwrap().expose()[key], "found");
+}
+
+#[tokio::test]
+async fn revoke_self_names_the_permission_of_its_lookup() {
+    let server = AnyServer::real().next().unwrap();
+    let root = server.builder("root").build().unwrap();
+    let revoke = r#"path "auth/token/revoke-self" { capabilities = ["update"] }"#;
+    root.sys().put_policy("revoke", revoke).await.unwrap();
+    let token = json!({"id": "narrow", "policies": ["revoke"], "no_default_policy": true});
+    post(&root, "auth/token/create", token).await;
+    let client = || {
+        let credential = Credential::token_from(|| async { Ok::<_, std::io::Error>("narrow".to_owned()) });
+        Client::builder().url(server.url()).credential(credential).build().unwrap()
+    };
+    assert_error(client().revoke_self().await, Code::PermissionDenied, &["grant read on auth/token/lookup-self"]);
+    let lookup = r#"path "auth/token/lookup-self" { capabilities = ["read"] }"#;
+    root.sys().put_policy("revoke", &format!("{revoke}\n{lookup}")).await.unwrap();
+    client().revoke_self().await.unwrap();
+    assert_error(client().lookup_self().await, Code::AuthenticationFailed, &[]);
 }
