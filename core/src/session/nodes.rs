@@ -279,14 +279,15 @@ impl Nodes {
 /// missing secret, and to `/v1/kv/v1/…` as for a missing mount.
 fn explain_stray_path(error: Error) -> Error {
     match error.code() {
+        Code::NotFound | Code::MountNotFound | Code::NotSupported | Code::UnsupportedEngine => {
+            error.with_advice(STRAY_PATH_ADVICE)
+        }
+        // These are just as likely behind a reverse proxy, so keep their own advice.
         Code::SecretNotFound
         | Code::VersionNotFound
-        | Code::NotFound
-        | Code::MountNotFound
-        | Code::NotSupported
-        | Code::UnsupportedEngine => error.with_advice(STRAY_PATH_ADVICE),
-        // These are just as likely behind a reverse proxy, so keep their own advice.
-        Code::PermissionDenied | Code::MalformedAnswer | Code::PathRewritten => error.with_hint(STRAY_PATH_ADVICE),
+        | Code::PermissionDenied
+        | Code::MalformedAnswer
+        | Code::PathRewritten => error.with_hint(STRAY_PATH_ADVICE),
         _ => error,
     }
 }

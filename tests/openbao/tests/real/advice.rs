@@ -93,7 +93,7 @@ async fn stray_path(server: AnyServer) {
             client.list("openbao+kv2://secret/").unwrap().all().await.unwrap_err(),
         ];
         for error in errors {
-            assert!(error.advice().contains("remove that path"), "{path}: {error}");
+            assert!(error.to_string().contains("remove that path"), "{path}: {error}");
         }
     }
     let client = client("").unwrap();
@@ -119,8 +119,10 @@ async fn path_of_a_working_reverse_proxy_is_not_blamed() {
     let not_found = async || (StatusCode::NOT_FOUND, [("content-type", "application/json")], r#"{"errors":[]}"#);
     let address = format!("{}/bao", serve(works.fallback(not_found)).await);
     let client = from_variables(&address).allowed_mounts(["secret"]).build().unwrap();
+    assert_error(client.read(APP).await, Code::SecretNotFound, &["remove that path", "write the secret first"]);
     client.request("GET", "sys/works", None).await.unwrap();
-    assert_error(client.read(APP).await, Code::SecretNotFound, &["write the secret first"]);
+    let error = client.read(APP).await.unwrap_err();
+    assert!(error.code() == Code::SecretNotFound && !error.to_string().contains("remove that path"), "{error}");
 }
 
 #[tokio::test]
