@@ -197,6 +197,29 @@ def test_nested_settings_without_a_source_may_be_set_by_a_variable(variable: str
     assert Settings().db.password == SecretsFirst().db.password == "given"
 
 
+def test_nested_default_only_warns_if_it_may_be_replaced(tmp_path, caplog: pytest.LogCaptureFixture) -> None:
+    class Validated(Base):
+        db: WithoutSource
+
+        @field_validator("db", mode="before")
+        @classmethod
+        def add_password(cls, value: dict[str, str]) -> dict[str, str]:
+            return value | {"password": "given"}
+
+    class FileLast(Base):
+        db: WithoutSource = Field(default_factory=WithoutSource)
+
+        @classmethod
+        def settings_customise_sources(
+            cls, settings_cls: type[BaseSettings], dotenv_settings: Source, **_: Source
+        ) -> tuple[Source, ...]:
+            return SecretsSource(settings_cls), dotenv_settings
+
+    (tmp_path / "prod.env").write_text("DB__PASSWORD=given\n")
+    assert Validated(db={}).db.password == FileLast(_env_file=tmp_path / "prod.env").db.password == "given"
+    assert caplog.text.count("WithoutSource.password has a FromUri, but may keep its default") == 2
+
+
 def test_nested_settings_without_a_source_load_if_the_default_is_unused() -> None:
     class Absent(Base):
         db: WithoutSource | None = None

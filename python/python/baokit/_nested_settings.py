@@ -11,7 +11,7 @@ from dataclasses import dataclass, fields, is_dataclass
 from itertools import dropwhile
 from typing import Any
 
-from pydantic import BaseModel, TypeAdapter
+from pydantic import AfterValidator, BaseModel, BeforeValidator, PlainValidator, TypeAdapter, WrapValidator
 from pydantic.fields import FieldInfo
 from pydantic_settings import (
     BaseSettings,
@@ -23,6 +23,8 @@ from pydantic_settings import (
 )
 
 from ._annotations import declared, reachable
+
+VALIDATORS = (AfterValidator, BeforeValidator, PlainValidator, WrapValidator)
 
 
 @dataclass(frozen=True)
@@ -48,6 +50,17 @@ class UnreadBindings:
             return next(self._unset_bindings(self._build(field, key_of(name), inputs)), None)
         except Exception:  # A validator can raise anything. The real load then reports it.
             return None
+
+    def is_conclusive(self, name: str) -> bool:
+        """Returns `False` if the field `name` can get values that `find` can't see.
+
+        Those come from a validator of the class, or from a later source's arguments, such as `_env_file`.
+        """
+        decorators = self.settings_cls.__pydantic_decorators__
+        has_field_validator = any({name, "*"} & set(it.info.fields) for it in decorators.field_validators.values())
+        metadata = self.settings_cls.model_fields[name].metadata
+        has_annotated_validator = any(isinstance(it, VALIDATORS) for it in metadata)
+        return not (decorators.model_validators or has_field_validator or has_annotated_validator or self._later_sources())
 
     def _reaches_binding(self, field: FieldInfo, fields_of: Callable[[type], list[object]]) -> bool:
         return any(isinstance(part, self.binding) for part in reachable(field.annotation, fields_of))

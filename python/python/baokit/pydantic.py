@@ -22,6 +22,11 @@ from ._temporary import temporary_client
 
 __all__ = ["FromUri", "SecretsSource"]
 
+_NO_NESTED_SOURCE = (
+    "because no SecretsSource reads that nested class: add one to the settings_customise_sources of the nested settings, or "
+    "annotate the whole field that holds them"
+)
+
 _ENV_FILE_ADVICE = "the client doesn't read pydantic's env_file: export its variables, or call dotenv.load_dotenv() first"
 
 
@@ -67,16 +72,19 @@ class SecretsSource(PydanticBaseSettingsSource):
         if unread is None:
             return values
         del values  # Tracebacks can show local variables.
-        raise SettingsError(
-            f"{unread} has a FromUri, but would keep its default, because no SecretsSource reads that nested class: add one to "
-            "the settings_customise_sources of the nested settings, or annotate the whole field that holds them"
-        )
+        raise SettingsError(f"{unread} has a FromUri, but would keep its default, {_NO_NESTED_SOURCE}")
 
     def _find_unread_binding(self, values: dict[str, Any]) -> str | None:
-        """Returns a bound field of nested settings that would keep its default."""
+        """Returns a bound field of nested settings that would keep its default. Warns about those that might."""
         search = UnreadBindings(self.settings_cls, FromUri, SecretsSource)
-        found = (search.find(name, self._key, [self.current_state, values]) for name in self.settings_cls.model_fields)
-        return next(filter(None, found), None)
+        for name in self.settings_cls.model_fields:
+            unread = search.find(name, self._key, [self.current_state, values])
+            if unread is None:
+                continue
+            if search.is_conclusive(name):
+                return unread
+            logging.getLogger("baokit").warning("%s has a FromUri, but may keep its default, %s", unread, _NO_NESTED_SOURCE)
+        return None
 
     def _bound_values(self) -> dict[str, Any]:
         declared_bindings = _bindings(self.settings_cls)
