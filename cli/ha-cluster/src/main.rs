@@ -165,13 +165,13 @@ async fn main() -> ExitCode {
 }
 
 async fn run(location: &Location, login: &Login, command: Command) -> Result<ExitCode> {
-    let folder = location.folder()?;
-    let open = || Cluster::open(&folder);
+    // Commands with --url need no folder, and a systemd unit may have no HOME to derive one from.
+    let open = || Cluster::open(location.folder()?);
     match command {
         Command::Up { nodes, version, port_base, no_balancer } => {
             let nodes = nodes.and_then(|nodes| nodes.parse().ok());
             let options = Options { name: location.name_of_cluster(), nodes, version, port_base, no_balancer };
-            let cluster = Cluster::up(&folder, &options, &print_step).await?;
+            let cluster = Cluster::up(&location.folder()?, &options, &print_step).await?;
             print(&cluster.environment(Reach::Balancer)?.to_shell())?;
         }
         Command::Status { format } => {
