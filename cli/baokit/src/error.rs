@@ -110,7 +110,6 @@ pub fn interrupted() -> u8 {
     INTERRUPTED
 }
 
-const NEEDS_DEFAULT_POLICY: &str = "use a token that has the default policy";
 const SEND_WITH_BAO: &str = "send this request with bao, which prints the token to unwrap after the approval";
 
 impl From<baokit::Error> for Error {
@@ -121,10 +120,6 @@ impl From<baokit::Error> for Error {
         }
         // The command never prints a token, so the usual advice for an approval can't be followed.
         let message = error.to_string().replace(Code::ApprovalRequired.advice(), SEND_WITH_BAO);
-        let message = match error.subject() {
-            Some("auth/token/lookup-self") => message.replace(Code::PermissionDenied.advice(), NEEDS_DEFAULT_POLICY),
-            _ => message,
-        };
         Self { message: reword(&message), exit_code: exit_code(error.code()), code }
     }
 }

@@ -13,7 +13,7 @@ use crate::{IN_MEMORY_MOUNT, enforcer, is_missing_url, print_line, settings};
 
 /// A token can look up a mount if its policy has any path below it, even one that matches no secret.
 const NOT_TESTED: &str = "not tested: whether OpenBao's policy lets this service read or write secrets; run `baokit \
-                          doctor` with a token that can read policies";
+                          doctor` with a token that can read policies, and without OPENBAO_ROLE_ID";
 
 /// Prints the mode, what it exposes, and all failures. Servers are queried only if the settings are valid.
 pub fn check() -> ExitCode {

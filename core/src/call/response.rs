@@ -161,6 +161,12 @@ impl ErrorClass {
                 };
                 (Code::AuthenticationFailed, reason.to_owned())
             }
+            (Self::MissingCapability, _)
+                if matches!(spec.path(), "auth/token/lookup-self" | "auth/token/renew-self") =>
+            {
+                let error = error(Code::PermissionDenied).because("the token's policies don't allow it");
+                return error.with_advice("use a token that has the default policy");
+            }
             (Self::MissingCapability, _) => (Code::PermissionDenied, "the token's policies don't allow it".to_owned()),
             _ if is_outage(status) => {
                 let message = format!("the server, or a proxy in front of it, returned {status}");

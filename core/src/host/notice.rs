@@ -201,8 +201,9 @@ notices! {
     /// OpenBao denied a request of the Secrets API or an enforcer: the service's own policy lacks the path. It is
     /// reported at most once a minute.
     ///
-    /// If callers should reach that path, run `baokit doctor` with a token that can read policies. A KVv2 policy needs
-    /// paths such as `secret/data/app/*` and `secret/metadata/app/*`, not `secret/app/*`.
+    /// If callers should reach that path, run `baokit doctor` with a token that can read policies, and without
+    /// `OPENBAO_ROLE_ID`, which would take precedence. A KVv2 policy needs paths such as `secret/data/app/*` and
+    /// `secret/metadata/app/*`, not `secret/app/*`.
     ServiceDenied = "SERVICE_DENIED" {
         /// What was denied, without its path, and how to fix it.
         message: &'a str,

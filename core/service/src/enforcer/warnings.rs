@@ -73,8 +73,8 @@ impl<H: Host, S: Store> Enforcer<H, S> {
             let message = format!(
                 "OpenBao or a proxy denied this service's request (purpose: {}); the audit event with the code \
                  PERMISSION_DENIED identifies the secret (resource_ref); if callers should reach it, check the \
-                 service's policy: run `baokit doctor` with a token that can read policies (logged at most once a \
-                 minute)",
+                 service's policy: run `baokit doctor` with a token that can read policies, and without \
+                 OPENBAO_ROLE_ID (logged at most once a minute)",
                 purpose.as_str()
             );
             self.host.notice(&Notice::ServiceDenied { message: &message });

@@ -284,14 +284,15 @@ impl<H: Host> AppRole<'_, H> {
     pub async fn secret_id_info(&self, name: &str, accessor: &str) -> Result<SecretIdInfo> {
         let path = self.role_path(name)? + "/secret-id-accessor/lookup";
         let body = json!({ "secret_id_accessor": accessor });
-        let call =
-            Call::post(&path, RetrySafety::Harmless, body, |spec, response| match response.is_deleted_version() {
-                // OpenBao reports an unknown accessor as a 404 with a data document, like a deleted version.
-                true => Err(Error::new(Code::NotFound)
-                    .about(spec.path().to_owned())
-                    .with_advice("check the accessor: its secret ID may have expired")),
-                false => ServerResponse::data(spec, response),
-            })?;
+        let call = Call::post(&path, RetrySafety::Harmless, body, |spec, response| {
+            // OpenBao reports an unknown accessor as a 404 with a data document, like a deleted version. For a secret ID
+            // that has expired but isn't removed yet, it responds with 204.
+            if response.is_deleted_version() || response.response.status() == 204 {
+                let error = Error::new(Code::NotFound).about(spec.path().to_owned());
+                return Err(error.with_advice("check the accessor: its secret ID may have expired"));
+            }
+            ServerResponse::data(spec, response)
+        })?;
         self.sys.run_traced("sys.app_role.secret_id_info", call).await
     }
 
