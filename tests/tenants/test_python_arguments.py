@@ -63,6 +63,13 @@ def test_own_strategy_yields_the_named_key(server: DevServer, found: Json, suffi
     assert read(service, uri=f"openbao+kv2://secret/app{suffix}") == expected
 
 
+@pytest.mark.parametrize("found", ["canary", None])
+def test_strategy_must_return_a_dict(server: DevServer, found) -> None:
+    service = VaultService(strategies={"openbao": returning(found)}, env=server.env)
+    with pytest.raises(TypeError, match=r"returned (str|NoneType): return a dict"):
+        asyncio.run(service.get_credentials(SECRET))
+
+
 def test_missing_key_is_an_error_without_secrets(server: DevServer) -> None:
     service = VaultService(strategies={"openbao": returning(LOGIN)}, env=server.env)
     with pytest.raises(VaultSecretNotFoundError, match="FRAGMENT_NOT_FOUND") as caught:

@@ -373,6 +373,8 @@ def _is_unmodified(strategy: Strategy, client: AsyncClient) -> bool:
 
 def _value_of_key(found: Mapping[str, object], uri: str) -> object:
     """Returns the value of the URI's key in a strategy's result, or else the only value."""
+    if not hasattr(found, "values"):
+        raise TypeError(f"the strategy's get_credentials returned {type(found).__name__}: return a dict, as in {{key: value}}")
     key = uri.strip().partition("#")[2].partition("?")[0]
     # A strategy may return the key as the URI spells it.
     for name in (unquote(key), key):
