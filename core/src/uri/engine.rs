@@ -55,13 +55,11 @@ impl Engine {
         let (_, last) = mount.rsplit_once('/')?;
         match (self, last) {
             (Self::Database | Self::Lease, "creds" | "roles") => {
-                Some("write MOUNT/ROLE, and leave out creds/ or roles/ unless it is part of the mount's name")
+                Some("leave out creds/ or roles/ unless it is part of the mount's name")
             }
-            (Self::Pki, "issue" | "roles") => {
-                Some("write MOUNT/ROLE, and leave out issue/ or roles/ unless it is part of the mount's name")
-            }
+            (Self::Pki, "issue" | "roles") => Some("leave out issue/ or roles/ unless it is part of the mount's name"),
             (Self::Transit, "encrypt" | "decrypt" | "sign" | "verify" | "keys") => {
-                Some("write MOUNT/KEY, and leave out keys/ or the action unless it is part of the mount's name")
+                Some("leave out keys/ or the action unless it is part of the mount's name")
             }
             _ => None,
         }
@@ -98,12 +96,24 @@ impl EngineUri {
     pub(crate) fn explain_api_path(&self, error: Error) -> Error {
         let Some(advice) = self.engine.api_path_advice(&self.mount) else { return error };
         match error.code() {
-            Code::MountNotFound | Code::NotFound | Code::NotSupported => error.with_advice(advice),
+            Code::MountNotFound | Code::NotFound | Code::NotSupported => {
+                let correction = api_path_correction(&self.mount, &self.name);
+                let reason = error.reason().map_or(correction.clone(), |reason| format!("{reason}; {correction}"));
+                error.because(reason).with_advice(advice)
+            }
             // The policy may be what is wrong, so keep the advice about it.
             Code::PermissionDenied | Code::TenantMountMismatch => error.with_hint(advice),
             _ => error,
         }
     }
+}
+
+/// Spells out a URI's path without the endpoint that ends `mount`: `database/app` for `database/creds` and `app`.
+fn api_path_correction(mount: &str, name: &str) -> String {
+    let (parent, _) = mount.rsplit_once('/').unwrap_or_default();
+    // In `token@database/creds`, the part before the mount may be a credential, so don't quote it.
+    let parent = excerpt(parent.rsplit('@').next().unwrap_or_default());
+    format!("if the mount is {parent}, write {parent}/{}", excerpt(name))
 }
 
 impl fmt::Display for EngineUri {
@@ -145,7 +155,7 @@ impl TenantGuard {
                 let entry = excerpt(&entry(mount.rsplit('@').next().unwrap_or_default()));
                 let error = Error::new(Code::TenantMountMismatch).about(format!("mount \"{entry}\""));
                 if let Some(advice) = engine.api_path_advice(mount) {
-                    return Err(error.because("the URI looks like a path of OpenBao's API").with_advice(advice));
+                    return Err(error.because(api_path_correction(mount, name)).with_advice(advice));
                 }
                 let reason = format!("a mount of this engine must be listed with its scheme, as \"{entry}\"");
                 return Err(error.because(reason));

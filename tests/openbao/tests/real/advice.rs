@@ -167,7 +167,7 @@ async fn api_path_of_a_role_is_corrected() {
     client.lease(mistake.replace("creds/", "")).await.unwrap();
 
     let lease = allowing("openbao+database:database").lease("openbao+database://database/creds/app").await;
-    assert_error(lease, Code::TenantMountMismatch, &["leave out creds/"]);
+    assert_error(lease, Code::TenantMountMismatch, &["write database/app", "leave out creds/"]);
     let request = CertificateRequest::new("app.test");
     let issued = allowing("openbao+pki:pki").issue("openbao+pki://pki/issue/web", &request).await;
     assert_error(issued, Code::TenantMountMismatch, &["leave out issue/"]);
