@@ -52,8 +52,8 @@ fn names_are_written_as_list_prints_them() {
 #[test]
 fn variable_needs_the_full_uri() {
     let fixture = Fixture::new();
-    let output = fixture.command(&["run", "printenv", "A"]).env("A", "secret/db#password").finish().quiet();
-    assert_eq!(output, "secret/db#password\n");
+    let outcome = fixture.command(&["run", "printenv", "A"]).env("A", "secret/db#password").finish();
+    assert_eq!(outcome.warning("passed on as it is"), "secret/db#password\n");
     assert!(fixture.server.requests().is_empty());
 }
 
