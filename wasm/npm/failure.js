@@ -35,8 +35,8 @@ const HANDSHAKE = new Set([
   "ERR_SSL_UNSUPPORTED_PROTOCOL", "ERR_SSL_NO_PROTOCOLS_AVAILABLE", "ERR_SSL_TLSV1_ALERT_NO_APPLICATION_PROTOCOL",
 ]);
 // The alerts with which a server rejects a missing or unacceptable client certificate, as Node's codes and in Deno's spelling.
-const CLIENT_CERTIFICATE_CODE = /_ALERT_(\w*CERTIFICATE\w*|UNKNOWN_CA|ACCESS_DENIED)$/;
-const CLIENT_CERTIFICATE_TEXT = /received fatal alert: (\w*Certificate\w*|UnknownCA|AccessDenied)\b/;
+const CLIENT_CERTIFICATE_CODE = /_ALERT_(\w*CERTIFICATE\w*|UNKNOWN_CA)$/;
+const CLIENT_CERTIFICATE_TEXT = /received fatal alert: (\w*Certificate\w*|UnknownCA)\b/;
 
 // The classes that can stand for a network failure. The Fetch standard uses `TypeError` and `DOMException`, workerd and
 // mocks use plain errors, and wrappers have their own, such as node-fetch's `FetchError`.

@@ -67,7 +67,6 @@ fn is_certificate_alert(error: &rustls::Error) -> bool {
             | Alert::CertificateExpired
             | Alert::CertificateUnknown
             | Alert::UnknownCA
-            | Alert::AccessDenied
     )
 }
 
