@@ -160,6 +160,7 @@ def test_binding_next_to_an_unresolvable_annotation_is_rejected() -> None:
     [
         (WithoutSource, WithoutSource(), {}),
         (WithoutSource, Field(default_factory=WithoutSource), {}),
+        (WithoutSource, {}, {}),
         (WithoutSource, ..., {"db": {"host": "local"}}),
         (WithoutSource | None, None, {"db": WithoutSource(host="local")}),
         (list[WithoutSource], ..., {"db": [{"password": "given"}, {}]}),
@@ -197,7 +198,7 @@ def test_nested_settings_without_a_source_may_be_set_by_a_variable(variable: str
     assert Settings().db.password == SecretsFirst().db.password == "given"
 
 
-def test_nested_default_only_warns_if_it_may_be_replaced(tmp_path, caplog: pytest.LogCaptureFixture) -> None:
+def test_nested_default_only_warns_if_it_may_be_replaced(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     class Validated(Base):
         db: WithoutSource
 

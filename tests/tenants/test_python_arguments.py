@@ -64,7 +64,7 @@ def test_own_strategy_yields_the_named_key(server: DevServer, found: Json, suffi
 
 
 @pytest.mark.parametrize("found", ["canary", None])
-def test_strategy_must_return_a_dict(server: DevServer, found) -> None:
+def test_strategy_must_return_a_dict(server: DevServer, found: Json) -> None:
     service = VaultService(strategies={"openbao": returning(found)}, env=server.env)
     with pytest.raises(TypeError, match=r"returned (str|NoneType): return a dict"):
         asyncio.run(service.get_credentials(SECRET))

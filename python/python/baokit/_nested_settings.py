@@ -77,7 +77,9 @@ class UnreadBindings:
         for values in [*inputs, *(later() for later in self._later_sources())]:
             state = _merge(values, state)
         if key not in state:
-            return field.get_default(call_default_factory=True)
+            default = field.get_default(call_default_factory=True)
+            # Settings validate their defaults, which turns a dict into the nested class.
+            return TypeAdapter(field.annotation).validate_python(default)
         value = state[key]
         updates_default = self.settings_cls.model_config.get("nested_model_default_partial_update")
         if updates_default and isinstance(field.default, BaseModel) and isinstance(value, dict):
