@@ -100,8 +100,12 @@ impl Command {
                 };
                 // The trailing slash keeps the path a folder even if the folder is moved away later.
                 let path = if path.is_dir() { path.join("") } else { path };
-                if keep.is_some() && !path.as_os_str().as_encoded_bytes().ends_with(b"/") {
+                let is_folder = path.as_os_str().as_encoded_bytes().ends_with(b"/");
+                if keep.is_some() && !is_folder {
                     return Ok(usage_error("--keep needs a folder; end the path with a slash to create one"));
+                }
+                if every.is_some() && !is_folder {
+                    eprint_line("warning: each snapshot replaces this file; to keep them, end the path with a slash");
                 }
                 let stopped = shutdown_signal()?;
                 let work = async {

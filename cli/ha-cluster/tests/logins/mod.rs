@@ -55,11 +55,14 @@ async fn commands_revoke_only_their_own_tokens() {
 
     let log = folder.path().join("out");
     let mut periodic = command(&["snapshot", &file, "--every", "1h"]);
-    let mut running = periodic.stdout(File::create(&log).unwrap()).spawn().unwrap();
+    let warnings = folder.path().join("err");
+    periodic.stdout(File::create(&log).unwrap()).stderr(File::create(&warnings).unwrap());
+    let mut running = periodic.spawn().unwrap();
     until("a snapshot is saved", async || !fs::read(&log).unwrap().is_empty()).await;
     until("its token is revoked before the next one", async || count_tokens(&root).await == 1).await;
     running.kill().unwrap();
     running.wait().unwrap();
+    assert!(fs::read_to_string(&warnings).unwrap().contains("each snapshot replaces this file"));
 
     root.sys().put_policy("operator", "# none").await.unwrap();
     run(&["snapshot", &file]).fails_with(&["no snapshot was saved", r#"path "sys/storage/raft/snapshot""#]);
