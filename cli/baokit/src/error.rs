@@ -128,7 +128,7 @@ impl From<baokit::Error> for Error {
 pub fn reword(message: &str) -> String {
     message
         .replace(" allowed_mounts", " TENANT_ALLOWED_MOUNTS")
-        .replace("for a folder use list", "for a folder add a final slash (and -r to change it)")
+        .replace("for a folder use list", "for a folder use `baokit list`, or -r and a final slash")
         .replace("with rotate_applied", "with `rotate --apply`")
         .replace("the function that returns the token", "the token of `bao login`")
 }

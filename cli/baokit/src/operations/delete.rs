@@ -34,10 +34,18 @@ pub struct Undelete {
     #[command(flatten)]
     folder: folder::Options,
     /// With -r, which needs it: restores the secrets that were deleted at most this long ago, such as 1h
-    #[arg(long, value_name = "DURATION", requires = "recursive", value_parser = super::rotate::period)]
+    #[arg(long, value_name = "DURATION", requires = "recursive", value_parser = within)]
     within: Option<Duration>,
     #[command(flatten)]
     confirmation: folder::Confirmation,
+}
+
+/// Parses `--within`. humantime reads `1M` as a month, so a typo for a minute could restore a leaked secret.
+fn within(text: &str) -> std::result::Result<Duration, &'static str> {
+    if text.contains('M') {
+        return Err("M is ambiguous: use m for minutes, or d for days");
+    }
+    super::rotate::period(text)
 }
 
 impl Undelete {
@@ -138,7 +146,8 @@ pub async fn destroy(client: &Client, arguments: &Destroy) -> Result<()> {
     if *all {
         return folder::purge::secret(client, &selection.uri, mode).await;
     }
-    let (uri, versions) = &selection.split()?;
+    let alternative = || Error::usage("to destroy the whole secret, name no version, and add --all");
+    let (uri, versions) = &selection.split().map_err(|error| error.and(alternative()))?;
     find(client, uri, versions).await?;
     if !yes && io::stdin().is_terminal() {
         let numbers: Vec<_> = versions.iter().map(u64::to_string).collect();

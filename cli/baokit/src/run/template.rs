@@ -134,7 +134,7 @@ pub fn has_placeholder(text: &str) -> bool {
 }
 
 pub fn warn_about_variable(subject: impl Display, Mistake { advice, .. }: &Mistake) {
-    log::warn!("{subject} is passed on as it is: if it means a secret, {advice}; otherwise add --literal");
+    log::warn!("{subject} is passed on as it is: if it means a secret, {advice}; otherwise add --literal NAME");
 }
 
 /// Adds the line of `offset` to `subject`, if the text has several.

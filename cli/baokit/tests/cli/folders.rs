@@ -97,6 +97,8 @@ fn mistaken_arguments_change_nothing() {
         ("copy -r secret/app/ secret/new/ --all-versions", 2, "remove --all-versions"),
         ("undelete -r secret/app/ 1 --within 1h", 2, "remove the version numbers"),
         ("undelete -r secret/app/ --yes", 2, "--within"),
+        ("undelete -r secret/app/ --within 1M --yes", 2, "use m for minutes"),
+        ("destroy secret/app/db", 2, "add --all"),
         ("delete -r /secret/app/ --yes", 2, "leading or double slash"),
         ("move -r secret/app/ secret// --yes", 2, "leading or double slash"),
         ("destroy --all /secret/app/db --yes", 2, "leading or double slash"),
@@ -242,8 +244,13 @@ fn documented_policy_allows_a_move_and_a_denial_deletes_nothing() {
     };
     move_with(&policy.replace(r#""create", "#, "")).failure(4, "stopped after copying 0 of 1");
     assert_eq!(real.get("old/db"), value());
+    let without_delete = policy.replace("secret/delete/", "secret/other/");
+    move_with(&without_delete).failure(4, "grant update on that path");
+    move_with(&without_delete).failure(4, "every secret was already copied");
     move_with(policy).warning("moved 1 secret");
     move_with(policy).warning("nothing to move");
+    real.put("unrelated/cache", value());
+    run(&real, "move -r secret/old/ secret/unrelated/ --yes").failure(3, "the destination has none of them");
 }
 
 #[test]

@@ -3,6 +3,8 @@
 //! A move copies everything before it deletes anything, and never purges. So each value is always live at the source,
 //! at the destination or at both.
 
+use std::collections::BTreeSet;
+
 use baokit::{Client, MetadataChange, ReadOptions, SecretUri};
 use serde_json::{Value, json};
 
@@ -41,7 +43,7 @@ pub async fn move_to(client: &Client, arguments: &Transfer, is_confirmed: bool) 
     let plan = Plan::new(&from, &to, &sources, arguments.overwrite).await?;
     plan.show("move", mode, arguments)?;
     if plan.copies.is_empty() {
-        return report_nothing_to_move(&from, &to).await;
+        return report_nothing_to_move(&from, &to, &sources).await;
     }
     if mode == Mode::Ask {
         note("first stop whatever writes or rotates these secrets, or it will recreate them at the old path");
@@ -52,7 +54,8 @@ pub async fn move_to(client: &Client, arguments: &Transfer, is_confirmed: bool) 
     }
     let copied: Vec<_> = plan.copies.iter().map(|copy| copy.source).collect();
     plan.apply(client, "move").await?;
-    batch::apply("Deleting", copied.into_iter().map(Snapshot::delete)).await?;
+    let deleted = batch::apply("Deleting", copied.into_iter().map(Snapshot::delete)).await;
+    deleted.inspect_err(|_| note(format_args!("every secret was already copied to {}", to.uri())))?;
     let advice = "stop whatever writes there, and repeat the command; --overwrite replaces an outdated copy";
     require_none(&from.live_secrets().await?, "the move is incomplete: the source still has", advice)?;
     note(format_args!("moved {summary}"));
@@ -71,13 +74,19 @@ fn parse<'a>(client: &'a Client, arguments: &Transfer) -> Result<(Folder<'a>, Fo
 }
 
 /// Succeeds if an earlier move may have finished, so that a script can repeat an interrupted one.
-async fn report_nothing_to_move(from: &Folder<'_>, to: &Folder<'_>) -> Result<()> {
-    if to.live_secrets().await?.is_empty() {
-        let reason = "there is nothing to move: every secret is deleted, and the destination has none either";
+async fn report_nothing_to_move(from: &Folder<'_>, to: &Folder<'_>, sources: &[Snapshot<'_>]) -> Result<()> {
+    let live = BTreeSet::from_iter(to.live_secrets().await?);
+    if !sources.iter().any(|source| live.contains(&destination(from, to, source))) {
+        let reason = "there is nothing to move: every secret is deleted, and the destination has none of them";
         return Err(from.nothing_found(reason));
     }
     note(format_args!("there is nothing to move: every secret in {} is deleted or was moved", from.uri()));
     Ok(())
+}
+
+/// Returns the URI in `to` that corresponds to `source` in `from`.
+fn destination(from: &Folder<'_>, to: &Folder<'_>, source: &Snapshot<'_>) -> String {
+    source.uri.as_str().replacen(from.uri(), to.uri(), 1)
 }
 
 struct Plan<'a> {
@@ -149,7 +158,7 @@ impl<'a> SecretCopy<'a> {
         if secret.version() != source.version() {
             return Err(source.changed_error());
         }
-        let uri = SecretUri::parse(&source.uri.as_str().replacen(from.uri(), to.uri(), 1))?;
+        let uri = SecretUri::parse(&destination(from, to, source))?;
         let existing = Snapshot::read(client, uri.clone(), FOR_CHANGE).await?;
         let base = match &existing {
             Some(existing) => {

@@ -88,7 +88,12 @@ impl<'a> Snapshot<'a> {
     /// Deletes the planned version by its number, so that a write after the recheck stays live.
     pub async fn delete(&self) -> Result<()> {
         self.recheck().await?;
-        Ok(self.mount().delete_versions(&self.uri.path(), &[self.version()]).await?)
+        match self.mount().delete_versions(&self.uri.path(), &[self.version()]).await {
+            Err(error) if error.code() == Code::PermissionDenied => {
+                Err(error.with_advice("grant update on that path: deleting a version by its number needs it").into())
+            }
+            result => Ok(result?),
+        }
     }
 
     pub async fn undelete(&self) -> Result<()> {
