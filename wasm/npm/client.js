@@ -149,6 +149,7 @@ export class Client {
 
   rotation(options) {
     checkOptions("client.rotation", options);
+    if (typeof options === "number") throw mistake("client.rotation() takes an object of options: pass { length }");
     const { value, length, alphabet, mustExist, operationId, ifOlderThan } = object(options ?? {}, "options");
     if (value !== undefined && (length ?? alphabet) !== undefined) throw mistake("a value that is given has no length and no alphabet");
     const saved = { value, length, alphabet, mustExist, operationId, ifOlderThan };

@@ -14,6 +14,11 @@ function warningCodes(context) {
   return () => mock.calls.map((call) => call.arguments.join(" ").match(/[A-Z_]{8,}/)?.[0]);
 }
 
+test("a rotation's length is an option", () => {
+  assert.throws(() => client.rotation(40), { code: "INVALID_VALUE", message: /pass \{ length \}/ });
+  assert.ok(client.rotation({ length: 40 }).operationId);
+});
+
 test("a rotation is refused as a value", async () => {
   const uri = "openbao+kv2://secret/rotation#token";
   await client.write(uri, "old");
