@@ -133,7 +133,7 @@ async fn note_unmoved_metadata(client: &Client, from: &str) {
         Err(_) => "any owner, settings and rotation stamps".to_owned(),
     };
     if !left.is_empty() {
-        let advice = "set it again with `bao kv metadata put`; only a folder's move, with -r, includes it";
+        let advice = "set it again at the destination; only a folder's move, with -r, includes it";
         output::note(format_args!("the metadata of {from} wasn't moved ({left}): {advice}"));
     }
 }
