@@ -20,6 +20,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.TimeUnit;
+import org.baokit.BadValueException;
 import org.baokit.BaokitException;
 import org.baokit.BlockingClient;
 import org.baokit.BlockingCreatingRotationSteps;
@@ -133,7 +134,7 @@ class JavaEnginesTest {
         assertTrue(client.read(uri).exposeString().matches("[0-9]{25}"));
         var resumed = client.generatedRotation(25, "0123456789", digits.getOperationId());
         assertEquals(2, client.rotateWith(uri, resumed).getNewVersion());
-        assertThrows(BaokitException.class, () -> client.generatedRotation(-1));
+        assertThrows(BadValueException.class, () -> client.generatedRotation(-1));
     }
 
     @Test
