@@ -47,9 +47,12 @@ pub(super) fn is_thread_limit(error: &reqwest::Error) -> bool {
 
 /// Classifies a TLS handshake failure, or returns `None` for any other TLS error, which could arrive mid-response.
 fn tls_failure(error: &reqwest::Error, cause: &rustls::Error) -> Option<FailureKind> {
-    use rustls::{Error, InvalidMessage};
+    use rustls::{AlertDescription, Error, InvalidMessage};
     match cause {
         Error::InvalidMessage(InvalidMessage::InvalidContentType) if error.is_connect() => Some(FailureKind::NotTls),
+        // Like a certificate alert, this one can follow a TLS 1.3 handshake. It has other causes too, such as an
+        // unknown host name, so it gets no advice about the client certificate.
+        Error::AlertReceived(AlertDescription::AccessDenied) => Some(FailureKind::Tls),
         _ if error.is_connect() => Some(FailureKind::Tls),
         _ => None,
     }
