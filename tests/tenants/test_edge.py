@@ -2,6 +2,7 @@
 
 import json
 import os
+from pathlib import Path
 from uuid import uuid4
 
 import httpx2
@@ -9,7 +10,7 @@ import pytest
 from entry_points import DENIED, LIMIT, PUBLIC_URL, SECRET, USERS, Call, EntryPoint, EntryPoints, Env, summary
 from identity import IdentityServer, Json, SigningKey
 from test_entry_points import decisions, observe
-from test_hosts import signed_call
+from test_hosts import BEHIND_PROXY, HASH, XFCC, binary_settings, bound_claims, check_warnings, signed_call
 
 RUNTIMES = json.loads(os.environ.get("EDGE_RUNTIMES", "{}"))
 WASI = [name for name in RUNTIMES if name != "workers"]
@@ -67,6 +68,23 @@ def test_postdated_proof_is_accepted_once(runtime: str, clients: dict[str, Env],
     run = entry_point(runtime, clients["acme"] | checks | {"SECRETS_PUBLIC_URL": PUBLIC_URL}, identity)
     call = signed_call(identity, SigningKey(clock_offset=30))
     assert [run(call)[0] for _ in range(3)] == ["acme", "DPOP_PROOF_REPLAYED", "DPOP_PROOF_REPLAYED"]
+
+
+@pytest.mark.parametrize("runtime", RUNTIMES)
+def test_forwarded_certificate_is_not_trusted(
+    runtime: str, clients: dict[str, Env], checks: Env, identity: IdentityServer
+) -> None:
+    run = entry_point(runtime, clients["acme"] | checks | BEHIND_PROXY, identity)
+    assert run(Call(bound_claims(identity), headers={XFCC: HASH}))[0] == "SENDER_KEY_MISMATCH"
+
+
+def test_settings_of_the_binary_cause_warnings(
+    entry_points: EntryPoints, clients: dict[str, Env], checks: Env, identity: IdentityServer, tmp_path: Path
+) -> None:
+    run = entry_points.rust_worker(clients["acme"] | checks | dict.fromkeys(binary_settings(), "canary"))
+    assert run(Call(identity.claims("ada")))[0] == "acme"
+    (log,) = tmp_path.iterdir()
+    check_warnings(log.read_text(), audit="EnforcerBuilder::sink", cache="CacheConfig::stale_if_error")
 
 
 @pytest.mark.parametrize("runtime", RUNTIMES)

@@ -159,6 +159,8 @@ def test_worker_that_resets_the_client_may_drop_a_check_of_the_same_tenant(
 def test_loop_over_the_environment_serves_no_other_tenant(clients: dict[str, Env]) -> None:
     services = [os.environ.update(env) or VaultService() for env in clients.values()]
     assert [read(service) for service in services] == [REFUSED, "globex"]
+    with pytest.raises(VaultOperationError, match="pass each tenant's client= with env="):
+        asyncio.run(services[0].get_credentials(SECRET))
 
 
 def test_one_tenant_may_change_the_environment_before_and_clear_it_after_the_first_call(

@@ -13,7 +13,7 @@ from identity import IdentityServer, Json
 from test_entry_points import ADMINS
 from test_python import last_event, read
 
-from baokit import AsyncClient, Client
+from baokit import AsyncClient, BaokitError, Client
 from baokit.asgi import SecretsApi
 from baokit.crudservice import (
     OpenBaoVaultStrategy,
@@ -101,6 +101,12 @@ def test_uri_must_pass_the_mounts_of_client_and_env(
     assert outcome(SecretPolicyService(**both).authorize_batch([SECRET], "read_metadata")) == MISMATCH
     assert (last_event(caplog)["event"], caplog.text.count("SECRET_DENY")) == ("SECRET_DENY", 5)
     assert not server.requests
+
+
+def test_mount_that_only_env_lacks_names_its_variable(server: DevServer) -> None:
+    service = VaultService(client=AsyncClient.from_env(server.env), env={"TENANT_ALLOWED_MOUNTS": "other"})
+    with pytest.raises(BaokitError, match="add it to TENANT_ALLOWED_MOUNTS if"):
+        asyncio.run(service.get_credentials(SECRET))
 
 
 def test_mounts_of_env_limit_other_providers(server: DevServer) -> None:
