@@ -14,12 +14,18 @@ use baokit::config::Pem;
 use baokit::uri::Provider;
 use baokit::{Client, Code, Result, Secret};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, date_time_ymd};
+use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
-use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use rustls::version::TLS13;
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, RootCertStore, ServerConfig,
+    SignatureScheme,
+};
 use support::{CAPTURE, MockServer, SECRET, TestCa, URI, builder, json, provider, tls_server};
 
 /// Reads a secret from a server with the given TLS configuration, trusting `ca`.
@@ -69,6 +75,63 @@ async fn pinned_leaf_certificate_is_trusted_without_ca() {
     let key = KeyPair::generate().unwrap();
     let certificate = ca.certificate("127.0.0.1", &key);
     read(tls_server(provider(), &certificate, &key, None), certificate.pem()).await.unwrap();
+}
+
+/// Rejects every client certificate with the alert `access_denied`.
+#[derive(Debug)]
+struct DenyClients;
+
+impl ClientCertVerifier for DenyClients {
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        &[]
+    }
+
+    fn verify_client_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: UnixTime,
+    ) -> Result<ClientCertVerified, rustls::Error> {
+        Err(CertificateError::ApplicationVerificationFailure.into())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        Err(CertificateError::ApplicationVerificationFailure.into())
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        _: &[u8],
+        _: &CertificateDer<'_>,
+        _: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        Err(CertificateError::ApplicationVerificationFailure.into())
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        provider().signature_verification_algorithms.supported_schemes()
+    }
+}
+
+/// In TLS 1.3, this alert arrives after the client has finished its handshake and sent the request.
+#[tokio::test]
+async fn write_that_gets_access_denied_is_not_indeterminate() {
+    let ca = TestCa::new();
+    let server = ServerConfig::builder_with_provider(Arc::new(provider())).with_protocol_versions(&[&TLS13]).unwrap();
+    let server = server.with_client_cert_verifier(Arc::new(DenyClients));
+    let server = server.with_cert_resolver(Arc::new(RenewableCert(Mutex::new(RenewableCert::by(&ca)))));
+    let server = MockServer::serve(json(200, SECRET), Some(Arc::new(server))).await;
+    let (certificate, key) = ca.sign("client");
+    let client = builder(&server.url).ca_pem(ca.pem()).client_certificate_pem(certificate, key).build().unwrap();
+
+    let error = client.request("POST", "secret/data/app/api", None).await.unwrap_err();
+    assert_eq!(error.code(), Code::TlsFailed, "{error}");
+    assert!(error.to_string().contains("AccessDenied"), "{error}");
 }
 
 /// A server certificate that can be replaced at runtime.

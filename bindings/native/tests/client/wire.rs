@@ -90,6 +90,7 @@ async fn client_certificate_is_sent_when_required() {
     tls(&server, &ca).client_certificate_pem(certificate, key).build().unwrap().read(URI).await.unwrap();
     let error = tls(&server, &ca).build().unwrap().read(URI).await.unwrap_err();
     assert_eq!(error.code(), Code::TlsFailed, "{error}");
+    assert!(error.to_string().contains("OPENBAO_CLIENT_CERT"), "{error}");
 }
 
 #[tokio::test]
