@@ -123,6 +123,29 @@ async fn sqlx_pool_with_an_idle_connection_notices_a_rotation() {
 
 #[cfg(feature = "sqlx")]
 #[tokio::test]
+async fn sqlx_pool_with_an_idle_connection_survives_a_freeze() {
+    use std::time::Duration;
+
+    use sqlx::postgres::PgPoolOptions;
+
+    let servers = Servers::start().await;
+    servers.change_role(json!({"default_ttl": "12s", "max_ttl": "12s"})).await;
+    let kept = servers.client(&[MAY_LEASE, MAY_REVOKE], json!({})).await.keep(URI).await.unwrap();
+    let pool = baokit_postgres::sqlx::connect(&kept, PgPoolOptions::new(), servers.url().parse().unwrap()).await;
+    let pool = pool.unwrap();
+    crate::support::until(async || pool.num_idle() > 0).await;
+    let expired = pool.connect_options().get_username().to_owned();
+
+    // The runtime has one thread, so this also stops the pool's maintenance and the renewal.
+    std::thread::sleep(Duration::from_secs(14));
+
+    for mut connection in [pool.acquire().await.unwrap(), pool.acquire().await.unwrap()] {
+        assert_ne!(sqlx::query_scalar::<_, String>(USER).fetch_one(&mut *connection).await.unwrap(), expired);
+    }
+}
+
+#[cfg(feature = "sqlx")]
+#[tokio::test]
 async fn sqlx_runs_the_applications_hook() {
     use sqlx::Executor;
     use sqlx::postgres::PgPoolOptions;
