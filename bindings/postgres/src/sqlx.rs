@@ -53,8 +53,8 @@ type HookFuture<'c> = Pin<Box<dyn Future<Output = Result<bool>> + Send + 'c>>;
 /// - The user and password of `options` are replaced, including those from `PGUSER`, `PGPASSWORD` and `.pgpass`.
 /// - When the last idle connection is taken, the pool opens a spare one, which shows whether the login still works. If
 ///   the pool is full, the login is tested every 5 s. Until then, an `acquire` can fail with PostgreSQL's rejection.
-/// - It can also fail that way if the process was frozen until its user expired, and no connection was idle. sqlx
-///   returns a dropped connection in the background, so one that was just used may not count. Retry after a pause.
+/// - If the process is frozen until its user expires, and no connection is idle, PostgreSQL rejects the next
+///   `acquire`. Retry after a pause. A connection that was just dropped isn't idle until sqlx has pinged it.
 ///
 /// # Errors
 /// Those of `connect_with`. [`Error::Configuration`] with baokit's error if `options` names a user, or if there is no

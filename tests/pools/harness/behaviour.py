@@ -37,8 +37,8 @@ DENIALS, MAX_LOGINS = 30, 12
 MAX_UNUSED_USERS = 2
 # A static role's password expires in the client 5 s after its TTL.
 ROTATION_DELAY = 5
-# PostgreSQL's error code, which a dropped user gets too.
-INVALID_PASSWORD = "28P01"
+# Long enough for a pool's maintenance, which runs twice a second, to open a spare connection on a busy machine.
+SPARE_DELAY = 3
 
 
 @dataclass(frozen=True)
@@ -137,16 +137,13 @@ def idle_pool(servers: Servers, driver: Driver) -> None:
 
 def frozen(servers: Servers, driver: Driver) -> None:
     """The first query succeeds after a freeze that outlasts the lease, as on Lambda or a laptop."""
-    for _ in range(2):
-        succeed(driver, "query")
+    succeed(driver, "query")
+    # sqlx needs an idle connection after the freeze, and the last batch's connections may not be idle yet.
+    time.sleep(SPARE_DELAY)
+    succeed(driver, "query")
     driver.freeze()
     wait_until(lambda: not servers.users(driver.role), 2 * TTL, "its user wasn't dropped")
-    error = driver.batch("query")
-    # The signal can arrive before a connection is idle again. sqlx then logs in without calling any hook.
-    if driver.name == "sqlx" and INVALID_PASSWORD in str(error):
-        wait_until(lambda: not driver.batch("query"), OUTAGE_LIMIT, "it didn't recover from the freeze")
-    else:
-        require(not error, f"the first query after the freeze failed: {error}")
+    succeed(driver, "query")
 
 
 def outage(servers: Servers, driver: Driver) -> None:
