@@ -97,7 +97,7 @@ def observe(run: EntryPoint, call: Call, identity: IdentityServer) -> Sequence[o
     """Returns a call's result, its questions to the PDP, and the fields of its audit event that are the same each time."""
     identity.questions.clear()
     result, (event,) = run(call)
-    stable = {name: value for name, value in event.items() if name not in ("ts", "kv_version")}
+    stable = {name: value for name, value in event.items() if name not in ("ts", "kv_version", "source_id", "sequence")}
     return result, list(identity.questions), stable
 
 

@@ -26,6 +26,14 @@ export interface AuditEvent {
   effect: "permit" | "deny" | "error";
   /** How many operations the event represents. */
   sampled: number;
+  /** A keyed hash of the URI without key and version, so it is the same for all events of a secret. */
+  secret_ref?: string;
+  /** How many versions the request named, if `kv_version` lists only the first 100. */
+  kv_version_count?: number;
+  /** A random ID of the enforcer that recorded the event. Every event has it. */
+  source_id?: string;
+  /** The number of the event within its source, from 1. Every event has it, and a gap means that one was lost. */
+  sequence?: number;
   [field: string]: unknown;
 }
 

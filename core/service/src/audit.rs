@@ -1,10 +1,10 @@
 //! Audit events, hashed resource references, and metrics. See `docs/secrets-api.md` in the repository for all events,
 //! fields and metrics.
 //!
-//! Every operation records one event per secret, whether it succeeds, is denied or fails. Events go to the host's
-//! [`Sink`]s and to subscribers, and the latest [`RECENT_EVENTS`] are kept in memory. A sink failure increments
-//! `audit_sink_failed_total` but doesn't fail the operation. With `AUDIT_REQUIRED`, later operations are rejected and
-//! the service isn't ready until the sink recovers.
+//! Every operation records one event per secret, whether it succeeds, is denied or fails. A move also records the read
+//! of its source. Events go to the host's [`Sink`]s and to subscribers, and the latest [`RECENT_EVENTS`] are kept in
+//! memory. A sink failure increments `audit_sink_failed_total` but doesn't fail the operation. With `AUDIT_REQUIRED`,
+//! later operations are rejected and the service isn't ready until the sink recovers.
 
 mod client_metrics;
 mod event;
@@ -29,6 +29,7 @@ pub(crate) use self::client_metrics::render as render_client_metrics;
 use self::monitored::MonitoredSink;
 use self::recent::Recent;
 use crate::caller::{Caller, SenderKey};
+use crate::policy::pdp::parts;
 use crate::purpose::Purpose;
 use crate::settings::Settings;
 use crate::shared::Shared;
@@ -112,15 +113,15 @@ impl Audit {
     /// Creates an audit log. `random` must be securely generated, since it keys the hashes if `TENANT_SALT` is unset.
     #[must_use]
     pub fn new(settings: &Settings, random: [u8; 32]) -> Self {
-        // Derive an ID for this process from `random`, without revealing the bytes themselves.
-        let origin = References::new(None, random).salt_id().to_owned();
+        // Derive the source ID from `random`, without revealing the bytes themselves.
+        let source_id = References::new(None, random).salt_id().to_owned();
         Self {
             tenant: settings.tenant_id.clone(),
             references: References::new(settings.salt.as_ref(), random),
             sample: settings.sample_cache_hits.max(1),
             hits: AtomicU32::new(0),
             sinks: Vec::new(),
-            recent: Arc::new(Recent::new(origin)),
+            recent: Arc::new(Recent::new(source_id)),
             metrics: Metrics::default(),
         }
     }
@@ -138,7 +139,7 @@ impl Audit {
         self
     }
 
-    /// Returns the hasher that computes `resource_ref` values.
+    /// Returns the hasher that computes `resource_ref` and `secret_ref` values.
     #[must_use]
     pub fn references(&self) -> &References {
         &self.references
@@ -150,7 +151,7 @@ impl Audit {
         &self.metrics
     }
 
-    /// Builds an event from the caller and the settings. `resource` is the canonical URI, of which only the hash is
+    /// Builds an event from the caller and the settings. `resource` is the canonical URI, of which only hashes are
     /// kept, and `now` is the time since the Unix epoch. Set the remaining fields before recording it.
     #[must_use]
     pub fn event(
@@ -193,10 +194,15 @@ impl Audit {
             mtls_thumbprint,
             token_jti: caller.token_jti.clone(),
             sampled: 1,
+            secret_ref: resource.map(|resource| self.references.of(parts(resource).0)),
+            kv_version_count: None,
+            source_id: String::new(),
+            sequence: 0,
         }
     }
 
-    /// Records an event. This is infallible and only blocks on the sinks, so it is safe to call from `Drop`.
+    /// Records an event, and sets its `source_id` and `sequence`. This is infallible and only blocks on the sinks, so
+    /// it is safe to call from `Drop`.
     pub fn record(&self, event: Event) {
         let recorded = self.recent.push(event.bounded());
         for sink in &self.sinks {

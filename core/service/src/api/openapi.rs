@@ -200,7 +200,7 @@ fn event() -> Value {
     let mut properties = json!({
         "sequence": version, "event": {"enum": Kind::ALL}, "ts": {"type": "string", "format": "date-time"},
         "purpose": {"enum": Purpose::ALL}, "effect": {"enum": Effect::ALL}, "sampled": version,
-        "subject_unproven": {"type": "boolean"},
+        "subject_unproven": {"type": "boolean"}, "kv_version_count": version,
         "kv_version": {"anyOf": [version, {"type": "array", "items": {"type": "integer"}}, replaced]},
     });
     if let Value::Object(map) = &mut properties {
@@ -222,11 +222,15 @@ fn event() -> Value {
             "cnf_jkt",
             "mtls_thumbprint",
             "token_jti",
+            "secret_ref",
+            "source_id",
         ];
         map.extend(names.map(|name| (name.to_owned(), text.clone())));
     }
     json!({
         "type": "object", "additionalProperties": false, "properties": properties,
-        "required": ["sequence", "event", "ts", "tenant_id", "subject", "purpose", "effect", "salt_id", "sampled"],
+        "required": [
+            "sequence", "event", "ts", "tenant_id", "subject", "purpose", "effect", "salt_id", "sampled", "source_id",
+        ],
     })
 }

@@ -157,6 +157,16 @@ pub struct Event {
     pub token_jti: Option<String>,
     /// How many operations the event represents: 1, or `AUDIT_SAMPLE_CACHE_HIT_N` if a stored permit was used.
     pub sampled: u32,
+    /// Like `resource_ref`, but of the URI without key and version, so it is the same for all events of a secret.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub secret_ref: Option<String>,
+    /// How many versions the request named, if `kv_version` lists only the first 100. Otherwise absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kv_version_count: Option<usize>,
+    /// A random ID of the enforcer that recorded the event. It differs between workers, and after a restart.
+    pub source_id: String,
+    /// The number of the event within its source. It starts at 1, and a gap means that an event was lost.
+    pub sequence: u64,
 }
 
 impl Event {
@@ -177,9 +187,13 @@ impl Event {
             &mut self.cnf_jkt,
             &mut self.mtls_thumbprint,
             &mut self.token_jti,
+            &mut self.secret_ref,
         ];
         always.into_iter().chain(known.into_iter().flatten()).for_each(bound);
         if let Some(KvVersion::Several(versions)) = &mut self.kv_version {
+            if versions.len() > MAX_VERSIONS {
+                self.kv_version_count = Some(versions.len());
+            }
             versions.truncate(MAX_VERSIONS);
             // `truncate` alone would keep the full allocation.
             versions.shrink_to_fit();
@@ -187,10 +201,10 @@ impl Event {
         self
     }
 
-    /// Returns `true` if any string field other than `ts` and `salt_id` contains `text`.
+    /// Returns `true` if any string field other than `ts`, `salt_id` and `source_id` contains `text`.
     pub(super) fn mentions(&self, text: &str) -> bool {
         let Ok(Value::Object(fields)) = serde_json::to_value(self) else { return false };
-        let mut strings = fields.iter().filter(|(name, _)| !matches!(name.as_str(), "ts" | "salt_id"));
+        let mut strings = fields.iter().filter(|(name, _)| !matches!(name.as_str(), "ts" | "salt_id" | "source_id"));
         strings.any(|(_, value)| value.as_str().is_some_and(|field| field.contains(text)))
     }
 }

@@ -20,7 +20,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Debug, Serialize)]
 #[non_exhaustive]
 pub struct Recorded {
-    /// The per-process sequence number, which starts at 1 and has no gaps.
+    /// The same as [`Event::sequence`], which is the one that is serialised.
+    #[serde(skip)]
     pub sequence: u64,
     /// The event.
     #[serde(flatten)]
@@ -47,8 +48,8 @@ fn items<S: Serializer>(items: &[Arc<Recorded>], serializer: S) -> Result<S::Ok,
 }
 
 pub(super) struct Recent {
-    /// Identifies this process in event IDs, since every process counts from 1.
-    origin: String,
+    /// Identifies this enforcer in events and their IDs, since every enforcer counts from 1.
+    source_id: String,
     state: Mutex<State>,
     changed: event_listener::Event,
 }
@@ -60,18 +61,18 @@ struct State {
 }
 
 impl Recent {
-    pub(super) fn new(origin: String) -> Self {
-        Self { origin, state: Mutex::default(), changed: event_listener::Event::new() }
+    pub(super) fn new(source_id: String) -> Self {
+        Self { source_id, state: Mutex::default(), changed: event_listener::Event::new() }
     }
 
     /// Formats an event ID, which a subscriber can use to resume.
     fn id(&self, sequence: u64) -> String {
-        format!("{}-{sequence}", self.origin)
+        format!("{}-{sequence}", self.source_id)
     }
 
     /// Parses the sequence number from an event ID. Returns `None` if this process didn't issue the ID.
     fn number(&self, id: &str) -> Option<u64> {
-        let number = id.strip_prefix(self.origin.as_str())?.strip_prefix('-')?.parse().ok()?;
+        let number = id.strip_prefix(self.source_id.as_str())?.strip_prefix('-')?.parse().ok()?;
         (number <= self.last()).then_some(number)
     }
 
@@ -82,10 +83,12 @@ impl Recent {
         state.last.saturating_sub(newer as u64)
     }
 
-    pub(super) fn push(&self, event: Event) -> Arc<Recorded> {
+    pub(super) fn push(&self, mut event: Event) -> Arc<Recorded> {
+        event.source_id.clone_from(&self.source_id);
         let recorded = {
             let mut state = self.lock();
             state.last += 1;
+            event.sequence = state.last;
             let recorded = Arc::new(Recorded { sequence: state.last, event });
             if state.events.len() == RECENT_EVENTS {
                 state.events.pop_front();

@@ -14,7 +14,8 @@ const SALT_ID: &str = "salt_id";
 const SALT_ID_LENGTH: usize = 8;
 
 /// Computes `resource_ref` values: the HMAC-SHA256 of the canonical URI, keyed with `TENANT_SALT`, in unpadded
-/// base64url. To find the events for a URI, compute its reference:
+/// base64url. `secret_ref` is the same for the URI without key and version. To find the events for a URI, compute its
+/// reference:
 ///
 /// ```
 /// # mod baokit { pub use {baokit_core::*, baokit_service as service}; }

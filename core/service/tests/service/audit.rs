@@ -75,6 +75,9 @@ fn event_has_documented_fields() {
         "cnf_jkt": "jkt-1",
         "token_jti": "jti-1",
         "sampled": 1,
+        "secret_ref": "P2XV2XmUdKSzZRRenC2ylnGs9kTrW39wfbKqmL97W_4",
+        "source_id": "RGDDQBpv",
+        "sequence": 1,
     });
     assert_eq!(json, expected);
 }
@@ -88,7 +91,8 @@ fn event_omits_unset_fields_and_includes_certificate_thumbprint() {
     let json = serde_json::to_value(&event).unwrap();
     let names: Vec<_> = json.as_object().unwrap().keys().map(String::as_str).collect();
     let mut expected =
-        ["event", "ts", "tenant_id", "subject", "purpose", "effect", "salt_id", "mtls_thumbprint", "sampled"];
+        vec!["event", "ts", "tenant_id", "subject", "purpose", "effect", "salt_id", "mtls_thumbprint", "sampled"];
+    expected.extend(["source_id", "sequence"]);
     expected.sort_unstable();
     assert_eq!(names, expected);
     assert_eq!((&json["subject"], &json["mtls_thumbprint"]), (&"anonymous".into(), &"x5t".into()));
