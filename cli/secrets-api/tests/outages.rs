@@ -43,11 +43,16 @@ fn required_audit_rejects_requests_and_keeps_events_while_disk_is_full() {
     assert_eq!(write(&strict), (503, "AUDIT_FAILED".to_owned()));
     assert_eq!((strict.get("/healthz", &[]).status, lax.value(&[]).status), (200, 200));
     for service in [&lax, &strict] {
+        // Only an event that arrives after a second of errors is counted.
+        wait("a counted failure", || {
+            service.value(&[]);
+            let metrics = String::from_utf8(service.get("/metrics", &[]).body).unwrap();
+            let failed = metrics.lines().find_map(|line| line.strip_prefix("audit_sink_failed_total ")).unwrap();
+            (failed != "0").then_some(())
+        });
         service.log_with("the audit log can't be written");
-        let metrics = String::from_utf8(service.get("/metrics", &[]).body).unwrap();
-        let failed = metrics.lines().find_map(|line| line.strip_prefix("audit_sink_failed_total ")).unwrap();
-        assert_ne!(failed, "0");
     }
+    assert_eq!(lax.value(&[]).status, 200);
     // Remove the symlink to /dev/full, so that reopening the log creates a regular file.
     std::fs::remove_file(&path).unwrap();
     strict.signal(Signal::HUP);
@@ -74,6 +79,18 @@ fn required_audit_failure_and_recovery_are_noticed_without_requests() {
     service.signal(Signal::HUP);
     wait_for_readiness(&service, 200);
     assert_eq!(write(&service).0, 200, "the very next request is served");
+}
+
+#[test]
+fn restart_continues_after_a_torn_line() {
+    const TORN: &str = "{\"event\":\"SECRET_PER";
+    let folder = TempDir::new();
+    let path = folder.path("audit.jsonl");
+    std::fs::write(&path, TORN).unwrap();
+    let service = Service::start(&[("AUDIT_FILE", path.to_str().unwrap())]);
+    assert_eq!(write(&service).0, 200);
+    let text = wait("the event", || std::fs::read_to_string(&path).ok().filter(|text| text.ends_with('\n')));
+    assert!(text.starts_with(&format!("{TORN}\n{{\"event\":\"SECRET_WRITTEN\"")), "{text}");
 }
 
 #[test]

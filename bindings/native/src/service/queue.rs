@@ -20,8 +20,10 @@ const BATCH_DELAY: Duration = Duration::from_millis(2);
 /// A queue in front of a slow sink, such as a file. Clones share the queue.
 ///
 /// Each event is retried until the sink records it, so a temporarily full disk loses nothing. If an event takes more
-/// than a second, or 8192 are queued, [`record`](Sink::record) fails and this is logged. Until the sink recovers,
-/// `AUDIT_REQUIRED` rejects requests. Events that don't fit in the queue are dropped and counted.
+/// than a second, or 8192 are queued, [`record`](Sink::record) fails and this is logged. Events that don't fit in the
+/// queue are dropped and counted.
+///
+/// `AUDIT_REQUIRED` rejects requests in both cases, and also from the sink's first error until its next success.
 ///
 /// ```
 /// use std::time::Duration;
@@ -60,6 +62,8 @@ struct State {
     lost: usize,
     /// When the sink started on the current event.
     since: Option<Instant>,
+    /// Whether the sink has returned an error for the current event.
+    has_failed: bool,
     /// Whether the current failure has been logged.
     is_reported: bool,
 }
@@ -117,11 +121,13 @@ fn drain(events: &Receiver<Event>, sink: &impl Sink, progress: &Arc<Progress>) {
 fn deliver(event: &Event, sink: &impl Sink, progress: &Arc<Progress>) {
     progress.lock().since = Some(Instant::now());
     while sink.record(event).is_err() && Arc::strong_count(progress) > 1 {
+        progress.lock().has_failed = true;
         thread::sleep(RETRY_DELAY);
     }
     let mut state = progress.lock();
     state.waiting -= 1;
     state.since = None;
+    state.has_failed = false;
     let has_recovered = state.waiting == 0 && std::mem::take(&mut state.is_reported);
     let lost = state.lost;
     drop(state);
@@ -153,6 +159,6 @@ impl Sink for AuditQueue {
 
     fn is_failing(&self) -> Option<bool> {
         let state = self.progress.lock();
-        Some(state.is_stalled() || state.waiting >= CAPACITY)
+        Some(state.has_failed || state.is_stalled() || state.waiting >= CAPACITY)
     }
 }

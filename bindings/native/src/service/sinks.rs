@@ -1,7 +1,7 @@
 //! Audit sinks for JSON lines and `tracing`.
 
-use std::fs::{File, OpenOptions};
-use std::io::{self, Write};
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{self, Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -36,6 +36,8 @@ struct Lines<W> {
     writer: W,
     /// Whether the last write failed and may have left a partial line.
     is_torn: bool,
+    /// Whether the file ended in a partial line when it was opened, and no write has been attempted since.
+    was_opened_torn: bool,
     /// The buffer for the current line, which is kept to avoid reallocating it.
     line: Vec<u8>,
     /// `None` unless the writer is a file that was opened by its path.
@@ -56,6 +58,7 @@ impl<W> Lines<W> {
             && let Some(writer) = recreate(&self.writer, path)?
         {
             (self.writer, self.is_torn) = (writer, false);
+            self.was_opened_torn = ends_in_partial_line(path);
             tracing::warn!("the audit file was deleted or replaced, and has been opened again");
         }
         Ok(())
@@ -71,7 +74,8 @@ impl<W> Clone for JsonLines<W> {
 impl<W: Write + Send> JsonLines<W> {
     /// Creates a sink that writes to `writer`.
     pub fn new(writer: W) -> Self {
-        Self(Arc::new(Mutex::new(Lines { writer, is_torn: false, line: Vec::new(), source: None })))
+        let lines = Lines { writer, is_torn: false, was_opened_torn: false, line: Vec::new(), source: None };
+        Self(Arc::new(Mutex::new(lines)))
     }
 
     fn lines(&self) -> MutexGuard<'_, Lines<W>> {
@@ -83,11 +87,14 @@ impl JsonLines<File> {
     /// Appends to a file. A newly created file is readable only by its owner. On Unix, a deleted file is created again
     /// for the next event. A renamed one stays in use until [`reopen`](Self::reopen).
     ///
+    /// If the file ends in a partial line, as it can after a full disk, the first event starts on a new line.
+    ///
     /// # Errors
     /// Fails if the file can't be opened.
     pub fn append(path: impl AsRef<Path>) -> io::Result<Self> {
         let sink = Self::new(open(path.as_ref())?);
         sink.lines().source = Some(source(path.as_ref())?);
+        sink.lines().was_opened_torn = ends_in_partial_line(path.as_ref());
         Ok(sink)
     }
 
@@ -100,6 +107,7 @@ impl JsonLines<File> {
         let mut lines = self.lines();
         // Keep `is_torn`, since this may be the same file.
         (lines.writer, lines.source) = (writer, Some(source));
+        lines.was_opened_torn = ends_in_partial_line(path.as_ref());
         drop(lines);
         Ok(())
     }
@@ -129,6 +137,21 @@ fn open(path: &Path) -> io::Result<File> {
     options.open(path)
 }
 
+/// Returns `true` if `path` is a regular file whose last byte isn't a line break. Errors are ignored, because the
+/// service may be allowed to append to its log without being allowed to read it.
+fn ends_in_partial_line(path: &Path) -> bool {
+    let last_byte = || -> io::Result<[u8; 1]> {
+        let mut file = File::open(path)?;
+        let mut byte = [0];
+        file.seek(SeekFrom::End(-1))?;
+        file.read_exact(&mut byte)?;
+        Ok(byte)
+    };
+    // Opening a pipe or a device for reading could block.
+    let is_regular = fs::metadata(path).is_ok_and(|metadata| metadata.is_file());
+    is_regular && last_byte().is_ok_and(|byte| byte != *b"\n")
+}
+
 // On Workers, the standard streams discard everything.
 #[cfg(not(all(target_family = "wasm", target_os = "unknown")))]
 impl JsonLines<io::Stdout> {
@@ -152,10 +175,10 @@ impl<W: Write + Send> Sink for JsonLines<W> {
     fn record(&self, event: &Event) -> Result<(), SinkFailed> {
         let mut lines = self.lines();
         let opened = lines.recreate_if_deleted();
-        let Lines { writer, is_torn, line, .. } = &mut *lines;
+        let Lines { writer, is_torn, was_opened_torn, line, .. } = &mut *lines;
         line.clear();
-        // Terminate any partial line left by a failed write.
-        line.extend(is_torn.then_some(b'\n'));
+        // Terminate any partial line left by a failed write, whether of this process or an earlier one.
+        line.extend((std::mem::take(was_opened_torn) || *is_torn).then_some(b'\n'));
         serde_json::to_writer(&mut *line, event).map_err(|_| SinkFailed)?;
         line.push(b'\n');
         // Set the flag before writing, in case the writer panics.
@@ -189,6 +212,8 @@ impl<W: Write + Send> Sink for JsonLines<W> {
 /// | `correlation.id`, `trace_id` | `correlation_id`, `trace_id` |
 /// | `token.jti`, `token.cnf.jkt`, `tls.client.thumbprint` | `token_jti`, `cnf_jkt`, `mtls_thumbprint` |
 /// | `secret.sampled`, `event.time` | `sampled`, `ts` |
+/// | `secret.secret_ref`, `secret.version_count` | `secret_ref`, `kv_version_count` |
+/// | `secret.source_id`, `secret.sequence` | `source_id`, `sequence` |
 ///
 /// Fields without a value are omitted.
 #[derive(Clone, Copy, Debug, Default)]
@@ -235,6 +260,10 @@ macro_rules! emit {
             token.cnf.jkt = $event.cnf_jkt.as_deref(),
             tls.client.thumbprint = $event.mtls_thumbprint.as_deref(),
             secret.sampled = $event.sampled,
+            secret.secret_ref = $event.secret_ref.as_deref(),
+            secret.version_count = $event.kv_version_count,
+            secret.source_id = $event.source_id.as_str(),
+            secret.sequence = $event.sequence,
         )
     };
 }

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
+use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use baokit::service::{AuditQueue, JsonLines, TracingSink};
 use baokit_service::audit::{Audit, Effect, Event, Kind, KvVersion, Sink, SinkFailed};
@@ -110,15 +111,36 @@ fn file_sink_appends_and_sets_mode_0600() {
 }
 
 #[test]
+fn file_sink_starts_on_a_new_line() {
+    const TORN: &str = "{\"event\":\"SECRET_WRI";
+    let path = std::env::temp_dir().join(format!("baokit-audit-torn-{}.jsonl", std::process::id()));
+    for (before, expected) in [("", vec![]), ("{}\n", vec!["{}"]), (TORN, vec![TORN])] {
+        for is_reopened in [false, true] {
+            std::fs::write(&path, if is_reopened { "" } else { before }).unwrap();
+            let sink = JsonLines::append(&path).unwrap();
+            if is_reopened {
+                std::fs::write(&path, before).unwrap();
+                sink.reopen(&path).unwrap();
+            }
+            let audit = audit().with_sink(sink);
+            audit.record(rotated(&audit));
+            let text = std::fs::read_to_string(&path).unwrap();
+            let mut lines: Vec<_> = text.lines().collect();
+            assert!(serde_json::from_str::<serde_json::Value>(lines.pop().unwrap()).is_ok(), "{text}");
+            assert_eq!(lines, expected);
+        }
+    }
+    std::fs::remove_file(&path).unwrap();
+}
+
+#[test]
 fn concurrent_writers_do_not_interleave_lines() {
     let path = std::env::temp_dir().join(format!("baokit-audit-threads-{}.jsonl", std::process::id()));
+    // A sink that opens the file in the middle of another's write may add an empty line.
+    let audits = [(); 4].map(|()| audit().with_sink(JsonLines::append(&path).unwrap()));
     std::thread::scope(|scope| {
-        for _ in 0..4 {
-            let path = &path;
-            scope.spawn(move || {
-                let audit = audit().with_sink(JsonLines::append(path).unwrap());
-                (0..200).for_each(|_| audit.record(rotated(&audit)));
-            });
+        for audit in &audits {
+            scope.spawn(move || (0..200).for_each(|_| audit.record(rotated(audit))));
         }
     });
     let text = std::fs::read_to_string(&path).unwrap();
@@ -179,7 +201,9 @@ fn tracing_sink_uses_documented_field_names() {
         let mut denied = audit.event(Kind::Deny, Effect::Deny, Purpose::Execute, &Caller::anonymous(), None, NOW);
         denied.code = Some("SECRET_AUTHZ_FAILED");
         audit.record(denied);
-        audit.record(audit.event(Kind::Error, Effect::Permit, Purpose::Read, &Caller::anonymous(), None, NOW));
+        let mut failed = audit.event(Kind::Error, Effect::Permit, Purpose::Undelete, &Caller::anonymous(), None, NOW);
+        failed.kv_version = Some(KvVersion::Several((1..200).collect()));
+        audit.record(failed);
     });
     let events = subscriber.0.lock().unwrap().clone();
     let levels: Vec<_> = events.iter().map(|(target, level, _)| (target.as_str(), *level)).collect();
@@ -200,6 +224,9 @@ fn tracing_sink_uses_documented_field_names() {
         ("secret.ref", &audit().references().of(URI)),
         ("secret.salt_id", "BMrW5RS1"),
         ("secret.sampled", "1"),
+        ("secret.secret_ref", &audit().references().of("openbao+kv2://secret/canary")),
+        ("secret.sequence", "1"),
+        ("secret.source_id", "RGDDQBpv"),
         ("secret.version", "3->4"),
         ("tenant.id", "dev"),
         ("token.client_id", "cli"),
@@ -210,7 +237,8 @@ fn tracing_sink_uses_documented_field_names() {
     ];
     assert_eq!(fields, expected);
     assert_eq!(events[1].2["error.type"], "SECRET_AUTHZ_FAILED");
-    assert!(!events[1].2.contains_key("secret.ref"));
+    assert!(!events[1].2.contains_key("secret.ref") && !events[1].2.contains_key("secret.secret_ref"));
+    assert_eq!((events[2].2["secret.version_count"].as_str(), events[2].2["secret.sequence"].as_str()), ("199", "3"));
     assert!(!format!("{events:?}").contains("canary"));
 }
 
@@ -236,7 +264,6 @@ fn queue_reports_sink_outage_and_loses_no_events() {
     let audit = audit().with_sink(queue.clone());
     disk.0.lock().unwrap().1 = true;
     audit.record(rotated(&audit));
-    assert!(!audit.is_failing(), "the sink has a grace period of one second");
     assert_eq!(queue.finish(Duration::from_millis(1100)), 1);
     audit.record(rotated(&audit));
     assert!(audit.is_failing() && audit.metrics().render().contains("\naudit_sink_failed_total 1\n"));
@@ -246,6 +273,47 @@ fn queue_reports_sink_outage_and_loses_no_events() {
     assert!(!audit.is_failing());
     assert_eq!(queue.finish(Duration::from_secs(30)), 0);
     assert_eq!(disk.0.lock().unwrap().0.len(), 3);
+}
+
+/// A sink that announces each attempt, and waits to be told its result.
+struct Scripted {
+    attempts: Sender<()>,
+    results: Mutex<Receiver<Result<(), SinkFailed>>>,
+}
+
+impl Sink for Scripted {
+    fn record(&self, _: &Event) -> Result<(), SinkFailed> {
+        self.attempts.send(()).unwrap();
+        self.results.lock().unwrap().recv_timeout(Duration::from_secs(30)).unwrap()
+    }
+}
+
+#[test]
+fn queue_is_failing_from_first_error_until_next_success() {
+    let ((attempts, attempted), (respond, results)) = (channel(), channel());
+    let queue = AuditQueue::new(Scripted { attempts, results: Mutex::new(results) }).unwrap();
+    let audit = audit().with_sink(queue.clone());
+    let await_attempt = || attempted.recv_timeout(Duration::from_secs(30)).unwrap();
+    // On a busy machine, the queue may rightly report a stall before an assertion is reached.
+    let started = Instant::now();
+    let may_be_stalled = || started.elapsed() >= Duration::from_secs(1);
+
+    audit.record(rotated(&audit));
+    await_attempt();
+    assert!(!audit.is_failing() || may_be_stalled(), "a slow sink has a grace period of one second");
+    respond.send(Err(SinkFailed)).unwrap();
+    await_attempt();
+    assert!(audit.is_failing());
+    audit.record(rotated(&audit));
+    let is_counted = !audit.metrics().render().contains("\naudit_sink_failed_total 0\n");
+    assert!(!is_counted || may_be_stalled(), "a brief error must not fire the alert");
+
+    respond.send(Ok(())).unwrap();
+    await_attempt();
+    assert!(!audit.is_failing() || may_be_stalled(), "one success is enough, even if events are waiting");
+    respond.send(Ok(())).unwrap();
+    assert_eq!(queue.finish(Duration::from_secs(30)), 0);
+    assert!(!audit.is_failing());
 }
 
 #[test]
