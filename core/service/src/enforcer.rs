@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Only the checks can create a [`Permit`], and no provider is called without one. Each operation records one audit
-//! event, whether it succeeds, is denied, fails or is cancelled.
+//! event, whether it succeeds, is denied, fails or is cancelled. A copy or move records several.
 
 mod admit;
 mod authorize;

@@ -61,7 +61,8 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         Ok(TransferPermits { read, delete, write })
     }
 
-    /// Copies a secret and, for a move, deletes the source. Source and destination are audited separately.
+    /// Copies a secret and, for a move, deletes the source. Source and destination are audited separately, and so are
+    /// a move's read and deletion of the source.
     ///
     /// # Errors
     /// The provider's error; [`Code::OperationNotSupported`] unless both are in the same provider and it supports
@@ -76,6 +77,12 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         let trace_parent = write.caller.context.trace_parent;
         let copied = traced(trace_parent, pin!(self.copy(&read, &write, overwrite, moves, began.wall))).await;
         let copied = self.count_unreachable(destination, copied);
+        let version = copied.as_ref().ok().map(|copied| KvVersion::One(copied.source_version));
+        if moves && copied.is_ok() {
+            // Otherwise a search for the source's readers would miss a caller who moved it and read the copy.
+            let completion = Completion { version: version.clone(), ..Completion::default() };
+            self.record_completion(&read, Kind::Permit, completion);
+        }
         let done = copied.as_ref().map(|copied| kv2::changed(copied.old_version, copied.new_version));
         let done = done.map_err(Error::clone);
         write_event.end(Completion::of(&done, None));
@@ -88,7 +95,6 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         let spent = self.host.now().monotonic.saturating_sub(began.monotonic);
         let name = if moves { "move" } else { "copy" };
         self.audit.metrics().provider_latency(destination.provider(), name, spent);
-        let version = copied.ok().map(|copied| KvVersion::One(copied.source_version));
         read_event.end(Completion { version, code: ended.as_ref().err().map(Error::code), ..Completion::default() });
         ended.and(done)
     }

@@ -20,6 +20,7 @@ mod api_values;
 mod audit;
 mod audit_identity;
 mod audit_metrics;
+mod audit_trail;
 mod bearer;
 mod bearer_bound;
 mod bearer_keys;
