@@ -14,7 +14,7 @@ use baokit_core::uri::tenant::TenantGuard;
 use pyo3::exceptions::PyBaseException;
 use pyo3::inspect::PyStaticExpr;
 use pyo3::prelude::*;
-use pyo3::types::PyDict;
+use pyo3::types::{PyDict, PyString};
 use serde_json::json;
 use tokio::runtime::Handle;
 
@@ -24,7 +24,7 @@ use crate::checks::UsedTokens;
 use crate::client::AsyncClient;
 use crate::errors;
 use crate::results::{Coroutine, IntoPython, JsonObject};
-use crate::run::{ObjectResult, runtime};
+use crate::run::{ObjectResult, attached, runtime};
 use crate::settings;
 
 /// Authorizes callers as configured by the environment, and runs permitted operations. Writes audit events to the
@@ -235,7 +235,8 @@ pub fn raise(py: Python<'_>, error: &Error) -> PyErr {
     exception.map_or_else(|failed| failed, PyErr::from_value)
 }
 
-/// Writes each audit event as a line of JSON to the logger `baokit.audit`.
+/// Writes each audit event as a line of JSON to the logger `baokit.audit`. An exception from a handler or filter counts
+/// as a failure, and goes to `sys.unraisablehook`.
 struct AuditLog;
 
 impl Sink for AuditLog {
@@ -243,8 +244,21 @@ impl Sink for AuditLog {
         let line = serde_json::to_string(event).map_err(|_| SinkFailed)?;
         let is_success = event.effect == Effect::Permit && event.event != Kind::Error;
         let level = if is_success { log::Level::Info } else { log::Level::Warn };
-        log::log!(target: "baokit::audit", level, "{line}");
-        Ok(())
+        // pyo3-log leaves a handler's exception pending, and it is lost once this thread detaches from Python.
+        let is_logged = attached(|py| {
+            let earlier = PyErr::take(py);
+            log::log!(target: "baokit::audit", level, "{line}");
+            let raised = PyErr::take(py);
+            let is_logged = raised.is_none();
+            if let Some(raised) = raised {
+                raised.write_unraisable(py, Some(&PyString::new(py, "the logger baokit.audit")));
+            }
+            if let Some(earlier) = earlier {
+                earlier.restore(py);
+            }
+            is_logged
+        });
+        if is_logged == Some(true) { Ok(()) } else { Err(SinkFailed) }
     }
 }
 
