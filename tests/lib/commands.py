@@ -21,6 +21,7 @@ from report import Part
 # The pages that need more setup, and the tests that run all of their blocks. `follow` runs every other page.
 OWN_TESTS = {
     "cli/secrets-api/README.md": "cli/secrets-api/tests/readme.rs",
+    "docs/guide/audit.md": "tests/tenants/test_audit.py",
     "docs/guide/command.md": "cli/baokit/tests/cli/guide.rs",
     "docs/guide/connect.md": "tests/lib/part_guide.py",
     "docs/guide/django.md": "tests/frameworks/django/test_guide.py",

@@ -147,7 +147,9 @@ MORE = {
     # No job of the matrix runs it, because it compares their reports.
     "vectors": Suite(part_vectors.vectors, "", "", CORE + "tests/vectors", LAST),
     "parity": Suite(part_parity.parity, "javascript", "OpenBao Node", PYTHON + JS + "tests/parity", LAST),
-    "tenants": Suite(part_tenants.tenants, "javascript", "OpenBao Node", PYTHON + JS + "tests/tenants", LAST),
+    "tenants": Suite(
+        part_tenants.tenants, "javascript", "OpenBao Node jq", PYTHON + JS + "tests/tenants docs/guide/audit.md", LAST
+    ),
     "slow-links": Suite(part_slow.slow_links, "javascript", "OpenBao Node", PYTHON + JS + "tests/parity", LAST),
     "edge": Suite(part_edge.edge, "javascript", "OpenBao Node", EDGE, LAST),
     "released": Suite(part_released.released, "all-languages", "OpenBao Maven Node", EVERY_LANGUAGE + "tests/released", FILLER),

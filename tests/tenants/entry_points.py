@@ -86,6 +86,8 @@ def outcome(coroutine: Pending) -> object:
 
 
 def summary(body: Json) -> object:
+    if "changed" in body:
+        return body["changed"]
     return "rotated" if "new_version" in body else body.get("value") or body["code"]
 
 

@@ -9,6 +9,7 @@ import httpx2
 import pytest
 from entry_points import DENIED, LIMIT, PUBLIC_URL, SECRET, USERS, Call, EntryPoint, EntryPoints, Env, summary
 from identity import IdentityServer, Json, SigningKey
+from test_audit import check_fields
 from test_entry_points import decisions, observe
 from test_hosts import BEHIND_PROXY, HASH, XFCC, binary_settings, bound_claims, check_warnings, signed_call
 
@@ -52,6 +53,13 @@ def test_result_question_and_event_are_those_of_the_binary(
         assert [observe(run, call, identity) for call, _ in table] == expected, runtime
     example = entry_points.rust_worker(env)
     assert [observe(example, call, identity) for call, _ in table] == expected
+
+
+def test_events_on_workers_have_secret_source_sequence_and_count(
+    entry_points: EntryPoints, clients: dict[str, Env], checks: Env, identity: IdentityServer
+) -> None:
+    check_fields(lambda env: entry_point("workers", env, identity), clients["acme"] | checks, identity)
+    check_fields(entry_points.rust_worker, clients["acme"] | checks, identity)
 
 
 @pytest.mark.parametrize("runtime", RUNTIMES)

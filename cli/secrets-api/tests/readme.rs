@@ -35,12 +35,6 @@ fn run(page: &str, replaced: &[(&str, &str)], token: &str) -> Vec<Vec<Value>> {
         if before.lines().last().is_some_and(|line| line.starts_with("<!-- not run:")) {
             continue;
         }
-        // The command that finds a secret's audit events.
-        if block.starts_with("printf ") {
-            let found = shell(&format!("set -e; TENANT_SALT=0123456789abcdef; {block}"));
-            assert_eq!(found.trim_end(), "0Mdte39B7Bra3dUbTpiQYanz1Y6OJ2VkqtVsCAOhLv0");
-            continue;
-        }
         let Some(running) = service.as_ref().filter(|_| !block.contains("cargo run")) else {
             // `Service::start` runs this package's binary in place of Cargo, so the block must have no other command.
             let commands: Vec<_> = block.lines().filter(|line| !line.starts_with("export ")).collect();
