@@ -19,7 +19,7 @@ from servers import flow_server, listening
 SOURCE = ROOT / "bindings" / "uniffi" / "swift"
 RELEASED = ROOT / "tests" / "released" / "swift" / "quickstart.swift"
 # The commits that have a program `released_COMMIT.swift`, each with its own target below.
-RELEASES = ("9a56cf04", "e79e3c5a", "71c713b8", "74c0880d", "31710796")
+RELEASES = ("9a56cf04", "e79e3c5a", "71c713b8", "74c0880d", "31710796", "7891dbf9")
 ROTATED = says("rotated: version 1 -> 2")
 TEST_CASE = re.compile(r"^Test Case '(.+)' (passed|failed|skipped) \(", re.MULTILINE)
 QUICKSTARTS = """// swift-tools-version: 6.0
@@ -38,6 +38,7 @@ let package = Package(
         .executableTarget(name: "Released71c713b8", dependencies: [baokit]),
         .executableTarget(name: "Released74c0880d", dependencies: [baokit]),
         .executableTarget(name: "Released31710796", dependencies: [baokit]),
+        .executableTarget(name: "Released7891dbf9", dependencies: [baokit]),
     ]
 )
 """
