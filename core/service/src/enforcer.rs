@@ -417,7 +417,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
             Verdict::Granted(basis) => Ok((caller, basis, decided_on)),
             Verdict::Denied(basis) => {
                 progress.denied_by(basis);
-                Err(Error::new(Code::PolicyDenied))
+                Err(Error::denial_of(access.resource.as_str()))
             }
         }
     }

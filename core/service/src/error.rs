@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use baokit_core::Family;
 
+use crate::providers::is_file;
+
 /// A `Result` whose error type defaults to [`Error`].
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -151,13 +153,20 @@ pub struct Error {
 
 #[derive(Clone)]
 enum Inner {
-    Own { code: Code, reason: Option<Cow<'static, str>>, retry_after: Option<Duration> },
+    Own { code: Code, reason: Option<Cow<'static, str>>, advice: Option<&'static str>, retry_after: Option<Duration> },
     Core(baokit_core::Error),
 }
 
 impl Error {
     fn of(inner: Inner) -> Self {
         Self { inner: Box::new(inner), hides_details: false, is_unknown_issuer: false }
+    }
+
+    pub(crate) fn has_reason(&self) -> bool {
+        match &*self.inner {
+            Inner::Own { reason, .. } => reason.is_some(),
+            Inner::Core(error) => error.reason().is_some(),
+        }
     }
 
     /// Hides the details from a caller that is not authorised yet.
@@ -216,8 +225,44 @@ impl Error {
             Code::Core(code) => baokit_core::Error::new(code).into(),
             code => {
                 let retry_after = (code == Code::Overloaded).then_some(Duration::from_secs(1));
-                Self::of(Inner::Own { code, reason: None, retry_after })
+                Self::of(Inner::Own { code, reason: None, advice: None, retry_after })
             }
+        }
+    }
+
+    /// Creates the error for a policy's denial of `reference`, a URI or pointer.
+    ///
+    /// All denials of a file are the same, so that the message doesn't reveal which files are listed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn denial_of(reference: &str) -> Self {
+        let error = Self::new(Code::PolicyDenied);
+        if !is_file(reference) {
+            return error;
+        }
+        error
+            .because("the file isn't in FILE_ALLOWED_NAMES, or a policy denies it")
+            .with_advice("ask the operator to list it, or the policy administrator for access")
+    }
+
+    /// Replaces the code's advice.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_advice(mut self, text: &'static str) -> Self {
+        match &mut *self.inner {
+            Inner::Own { advice, .. } => *advice = Some(text),
+            Inner::Core(error) => *error = error.clone().with_advice(text),
+        }
+        self
+    }
+
+    /// Returns the advice for this error, which may be more specific than its code's.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn advice(&self) -> &'static str {
+        match &*self.inner {
+            Inner::Own { code, advice, .. } => advice.unwrap_or(code.advice()),
+            Inner::Core(error) => error.advice(),
         }
     }
 
@@ -293,7 +338,7 @@ impl fmt::Display for Error {
                 if let Some(reason) = reason {
                     write!(f, "{reason}; ")?;
                 }
-                f.write_str(code.advice())
+                f.write_str(self.advice())
             }
             Inner::Core(error) => error.fmt(f),
         }

@@ -14,6 +14,7 @@ use baokit_core::SecretValue;
 use serde::Serialize;
 
 pub use self::allowed_files::AllowedFiles;
+pub(crate) use self::allowed_files::is_file;
 pub use crate::shared::BoxFuture;
 
 use crate::caller::Caller;
@@ -244,6 +245,12 @@ pub trait Strategy: Shared {
     fn attributes<'a>(&'a self, _reference: &'a str) -> BoxFuture<'a, Result<Option<BTreeMap<String, String>>>> {
         Box::pin(ready(Ok(None)))
     }
+
+    /// Returns `true` if the provider supports no change at all, so that a refusal can say so.
+    #[doc(hidden)]
+    fn is_read_only(&self) -> bool {
+        false
+    }
 }
 
 fn unsupported<'a, T: Shared + 'a>() -> BoxFuture<'a, Result<T>> {
@@ -264,7 +271,8 @@ impl Providers {
         let legal = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
         let invalid = |reason| baokit_core::Error::new(baokit_core::Code::InvalidSetting).because(reason);
         if !(1..=MAX_NAME).contains(&provider.len()) || !provider.bytes().all(legal) {
-            return Err(invalid("a provider name must be 1 to 32 lower-case letters and digits"));
+            let error = invalid("a provider name must be 1 to 32 lower-case letters and digits");
+            return Err(error.with_advice("use the start of its URIs, such as azure or db, without an engine"));
         }
         if matches!(provider, "openbao" | "hashicorp") {
             return Err(invalid("openbao and hashicorp are built in: add a client for them"));

@@ -6,10 +6,26 @@ use crate::error::{Code, Error, Result};
 use crate::operation::{Operation, Outcome};
 use crate::policy::pdp::Attributes;
 use crate::providers::{Listed, Strategy};
+use crate::purpose::Purpose;
 use crate::resource::Resource;
 
 /// Executes a permitted operation.
 pub(crate) async fn execute(strategy: &dyn Strategy, resource: &Resource, operation: Operation) -> Result<Outcome> {
+    let is_change = !matches!(operation.purpose(), Purpose::Execute | Purpose::ReadMetadata);
+    let name = operation.name();
+    let provider = resource.provider();
+    dispatch(strategy, resource, operation).await.map_err(|error| match error.code() {
+        Code::OperationNotSupported if is_change && strategy.is_read_only() => error
+            .because(format!("the provider {provider} is read-only"))
+            .with_advice("edit the file itself, or keep the secret in OpenBao"),
+        Code::OperationNotSupported if !error.has_reason() => {
+            error.because(format!("the provider {provider} doesn't support {name}"))
+        }
+        _ => error,
+    })
+}
+
+async fn dispatch(strategy: &dyn Strategy, resource: &Resource, operation: Operation) -> Result<Outcome> {
     let (reference, version) = resource.reference();
     let is_read = matches!(operation, Operation::Read | Operation::ReadAtLeast { .. });
     if version.is_some() && !is_read {
@@ -31,7 +47,9 @@ pub(crate) async fn execute(strategy: &dyn Strategy, resource: &Resource, operat
                 Some(newest) if version.is_none() && newest < least => {
                     return Err(CoreError::new(CoreCode::StaleRead).about(resource.as_str().to_owned()).into());
                 }
-                None if least > 0 => return Err(Error::new(Code::OperationNotSupported)),
+                None if least > 0 => {
+                    return Err(Error::new(Code::OperationNotSupported).because("the provider has no versions"));
+                }
                 _ => Outcome::Value(found),
             }
         }
@@ -54,7 +72,10 @@ pub(crate) async fn execute(strategy: &dyn Strategy, resource: &Resource, operat
         }
         Operation::SetOwner(owner) => Outcome::done(strategy.set_owner(reference, &owner).await)?,
         Operation::List(window) => Outcome::Items(strategy.list(reference, window.offset, window.limit).await?),
-        Operation::ListAfter(..) | Operation::Engine(..) => return Err(Error::new(Code::OperationNotSupported)),
+        Operation::ListAfter(..) => {
+            return Err(Error::new(Code::OperationNotSupported).because("only KVv2 folders can be listed after a name"));
+        }
+        Operation::Engine(..) => return Err(Error::new(Code::OperationNotSupported)),
         Operation::Search(text, window) => {
             Outcome::Items(strategy.search(reference, &text, window.offset, window.limit).await?)
         }

@@ -206,7 +206,7 @@ fn to_js_error(error: &Error) -> JsValue {
     }
     let (code, text) = (error.code(), error.to_string());
     let (family, status) = (if code.is_refusal() { "policy" } else { "server" }, code.status());
-    let (name, advice) = (code.as_str(), code.advice());
+    let (name, advice) = (code.as_str(), error.advice());
     ErrorTemplate::new(&text, name, family, status, status == 503, advice, None, None, 0, JsValue::UNDEFINED).create()
 }
 

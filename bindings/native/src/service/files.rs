@@ -86,6 +86,10 @@ impl Strategy for FileStrategy {
             blocking(move || read(&folder, &name)).await
         })
     }
+
+    fn is_read_only(&self) -> bool {
+        true
+    }
 }
 
 fn read(folder: &Path, name: &str) -> Result<Found> {
@@ -142,7 +146,9 @@ fn open_without_symlinks(folder: &Path, relative: &Path) -> io::Result<File> {
 }
 
 fn denied(reason: &'static str) -> Error {
-    Error::new(Code::PolicyDenied).because(reason)
+    Error::new(Code::PolicyDenied)
+        .because(format!("the file is in FILE_ALLOWED_NAMES, but {reason}"))
+        .with_advice("ask the operator to put a regular file in its place")
 }
 
 fn failed(error: &io::Error) -> Error {

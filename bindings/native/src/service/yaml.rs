@@ -84,6 +84,10 @@ impl Strategy for YamlStrategy {
             blocking(move || find(&document(&file)?, &uri)).await
         })
     }
+
+    fn is_read_only(&self) -> bool {
+        true
+    }
 }
 
 fn document(path: &Path) -> Result<SecretValue> {

@@ -103,7 +103,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         if let (Resource::Foreign(uri), Operation::Engine(operation, body)) = (resource, &operation)
             && let Some(engine) = uri.scheme().strip_prefix("openbao+")
         {
-            let client = self.clients.get(&Provider::OpenBao).ok_or_else(|| Error::new(Code::OperationNotSupported))?;
+            let client = self.clients.get(&Provider::OpenBao).ok_or_else(|| missing_provider("openbao"))?;
             self.mounts.verify(client, uri.mount_and_name().0, engine).await?;
             return Box::pin(engines::execute(client, self.guard.engines(), uri, operation, body)).await;
         }
@@ -119,8 +119,18 @@ impl<H: Host, S: Store> Enforcer<H, S> {
                 };
                 Box::pin(self.with_deadline(late, strategy::execute(&*provider, resource, operation))).await
             }
-            None => Err(Error::new(Code::OperationNotSupported)),
+            None => Err(missing_provider(resource.provider())),
         }
+    }
+
+    /// Returns the error for copying or moving `resource`, which isn't in a KVv2 mount of a client.
+    pub(super) fn cannot_transfer(&self, resource: &Resource) -> Error {
+        // Only the URIs of known providers and engines are parsed as `Foreign`.
+        if !matches!(resource, Resource::Foreign(_)) && self.providers.find(resource.as_str()).is_none() {
+            return missing_provider(resource.provider());
+        }
+        let error = Error::new(Code::OperationNotSupported).because("only KVv2 secrets can be copied or moved");
+        error.with_advice("read the source, and write the destination")
     }
 
     pub(super) async fn verify_mount(&self, client: &Client<H>, resource: &Resource) -> Result<()> {
@@ -199,6 +209,12 @@ impl<H: Host, S: Store> Enforcer<H, S> {
             })
             .collect()
     }
+}
+
+fn missing_provider(name: &str) -> Error {
+    Error::new(Code::OperationNotSupported)
+        .because(format!("the provider {name} isn't configured"))
+        .with_advice("check the URI's scheme, or add that provider to the service")
 }
 
 /// Returns `true` if the error means that the provider was unreachable.

@@ -9,6 +9,7 @@ use serde_json::{Map, Value};
 use crate::caller::Caller;
 use crate::error::{Code, Error, Result};
 use crate::policy::pdp::parts;
+use crate::providers::is_file;
 use crate::purpose::Purpose;
 use crate::resource::Resource;
 
@@ -57,6 +58,9 @@ impl Rules {
                 Some(rest) if rest.starts_with('/') => without_slash = without_slash.or(Some(rule.number)),
                 _ => {}
             }
+        }
+        if is_file(resource) {
+            return Err(Error::denial_of(resource));
         }
         let hint = without_slash
             .map(|number| format!(" (rule {number}: prefix has no final slash, so it names a single secret)"))

@@ -111,9 +111,8 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         if (read.access.purpose, write.access.purpose) != (Purpose::Read, Purpose::Write) {
             return Err(Error::new(Code::PolicyDenied).because("the permits are for other purposes"));
         }
-        let (Some(from), Some(to)) = (self.client_of(source), self.client_of(destination)) else {
-            return Err(Error::new(Code::OperationNotSupported));
-        };
+        let from = self.client_of(source).ok_or_else(|| self.cannot_transfer(source))?;
+        let to = self.client_of(destination).ok_or_else(|| self.cannot_transfer(destination))?;
         if !std::ptr::eq(from, to) {
             return Err(
                 Error::new(Code::OperationNotSupported).because("source and destination have different providers")

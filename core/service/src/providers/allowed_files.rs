@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use baokit_core::uri::SecretPointer;
 
-use crate::error::{Code, Error, Result};
+use crate::error::{Error, Result};
 
 const FILE: &str = "file:";
 
@@ -43,15 +43,19 @@ impl AllowedFiles {
     /// Checks that `pointer` is on the list.
     ///
     /// # Errors
-    /// [`Code::PolicyDenied`] if it isn't, whether or not the file exists. Database pointers are never on the list.
+    /// [`PolicyDenied`](crate::Code::PolicyDenied) if it isn't, whether or not the file exists. Database pointers are never on the list.
     pub fn admit(&self, pointer: &SecretPointer) -> Result<()> {
-        if self.0.contains(pointer.as_str()) { Ok(()) } else { Err(Error::new(Code::PolicyDenied)) }
+        if self.0.contains(pointer.as_str()) { Ok(()) } else { Err(Error::denial_of(pointer.as_str())) }
     }
 }
 
+/// Returns `true` if `reference` starts with `file:`, in any case.
+pub(crate) fn is_file(reference: &str) -> bool {
+    reference.get(..FILE.len()).is_some_and(|word| word.eq_ignore_ascii_case(FILE))
+}
+
 fn canonical(name: &str) -> baokit_core::Result<String> {
-    let is_pointer = name.get(..FILE.len()).is_some_and(|word| word.eq_ignore_ascii_case(FILE));
-    let text = if is_pointer { name.to_owned() } else { format!("{FILE}{name}") };
+    let text = if is_file(name) { name.to_owned() } else { format!("{FILE}{name}") };
     let pointer = SecretPointer::parse(&text).map_err(|_| {
         let error = baokit_core::Error::new(baokit_core::Code::InvalidSetting).about("FILE_ALLOWED_NAMES");
         error.because("each entry must be name or store:name, using only letters, digits, dots, _ and -")

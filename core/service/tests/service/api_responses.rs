@@ -432,6 +432,27 @@ fn copy_and_move_write_latest_version_and_overwrite_only_on_request() {
 }
 
 #[test]
+fn status_501_names_the_provider() {
+    let stored = FakeProvider::default();
+    let service = Service::with(support::OPEN, |enforcer, _| enforcer.providers(providers(&["azure"], &stored)));
+    let (azure, vault) = ("azure://secret/app", "hashicorp+kv2://secret/app");
+    let cases = [
+        (TestRequest::value(vault), "the provider hashicorp+kv2 isn't configured"),
+        (TestRequest::write(vault, json!({"a": 1})), "the provider hashicorp+kv2 isn't configured"),
+        (transfer("/api/secrets/copy", APP, vault, false), "the provider hashicorp+kv2 isn't configured"),
+        (TestRequest::value("db:credentials:3f2504e0-4f89-11d3-9a0c-0305e82c3301"), "the provider db isn't configured"),
+        (TestRequest::value("yaml://secret/app"), "the provider yaml isn't configured"),
+        (TestRequest::write(azure, json!({"a": 1})), "the provider azure doesn't support write"),
+        (transfer("/api/secrets/copy", azure, APP, false), "only KVv2 secrets can be copied or moved"),
+    ];
+    for (request, cause) in cases {
+        let response = service.send(&request);
+        assert_eq!(response.error(), (501, "OPERATION_NOT_SUPPORTED"));
+        assert!(response.body["message"].as_str().unwrap().contains(cause), "{}", response.body);
+    }
+}
+
+#[test]
 fn unsupported_provider_operations_return_501() {
     let stored = FakeProvider::default();
     let service =

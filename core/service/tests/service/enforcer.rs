@@ -115,6 +115,19 @@ fn mount_check_is_retried_after_transient_failure() {
 }
 
 #[test]
+fn unlisted_file_looks_like_a_denial_by_the_rules() {
+    let more = [("FILE_ALLOWED_NAMES", "db-password")];
+    let service = Service::with(&more, |enforcer, _| {
+        enforcer.providers(providers(&["file"], &FakeProvider::default())).rules(&json!([])).unwrap()
+    });
+    let [listed, unlisted, secret] =
+        ["file:db-password", "file:other", APP].map(|uri| service.alice(&TestRequest::value(uri)).body);
+    assert_eq!(listed, unlisted);
+    assert!(listed["message"].as_str().unwrap().contains("FILE_ALLOWED_NAMES"), "{listed}");
+    assert!(!secret["message"].as_str().unwrap().contains("FILE_ALLOWED_NAMES"), "{secret}");
+}
+
+#[test]
 fn file_allowlist_is_checked_before_authentication() {
     let provider = FakeProvider::default();
     let more = [("FILE_ALLOWED_NAMES", "db-password, certs:key")];
@@ -135,6 +148,7 @@ fn file_allowlist_is_checked_before_authentication() {
             (&denied.body, &denied.headers),
             "must look like a policy denial"
         );
+        assert!(response.body["message"].as_str().unwrap().contains("FILE_ALLOWED_NAMES"), "{}", response.body);
     }
     for pointer in
         ["file:..", "file:primary:..", "file:primary:../etc", "file:primary:.hidden", "file:a:b:c", "file:/etc/passwd"]
