@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use baokit_core::http::{FailureKind, Method};
 use baokit_core::sys::Role;
-use baokit_core::{Code, Error, Kv2Config, MetadataChange, ReadOptions, SecretValue};
+use baokit_core::{Code, CopyOptions, Error, Kv2Config, MetadataChange, ReadOptions, SecretValue};
 use scenario::{CANARY_VALUE, EPOCH, Reply, errors, json, nothing, permission_denied, secret, written};
 use serde_json::json as value;
 
@@ -30,6 +30,48 @@ fn assert_error<T: std::fmt::Debug>(result: Result<T, Error>, code: Code, names:
     assert!(names.iter().all(|name| text.contains(name)), "{names:?} in: {text}");
     assert!(text.ends_with(error.advice()), "{text}");
     assert!(!format!("{text} {error:?}").contains("canary"), "{text}");
+}
+
+#[test]
+fn no_change_ignores_a_key_a_version_or_a_provider() {
+    const OTHER: &str = "openbao+kv2://secret/other";
+    let (world, client) = served(1, |_| written(1));
+    let of_whole_secret = async |uri| {
+        vec![
+            client.undelete(uri, &[1]).await,
+            client.destroy(uri, &[1]).await,
+            client.set_owner(uri, "ada").await,
+            client.move_to(uri, OTHER, true).await.map(drop),
+            client.move_to(OTHER, uri, true).await.map(drop),
+            client.copy(OTHER, uri, true).await.map(drop),
+            client.copy_with(uri, OTHER, CopyOptions::new().all_versions(true)).await.map(drop),
+        ]
+    };
+    let of_any_version = async |uri| vec![client.delete(uri).await, client.copy(uri, OTHER, true).await.map(drop)];
+    let of_any_key = async |uri| {
+        vec![
+            client.write(uri, data()).await.map(drop),
+            client.patch(uri, data()).await.map(drop),
+            client.rotate(uri, data()).await.map(drop),
+            client.rotate_existing(uri, data()).await.map(drop),
+            client.rotate_with(uri, &client.rotation().value(data())).await.map(drop),
+        ]
+    };
+    let version = "openbao+kv2://secret/app?version=1";
+    let provider = "hashicorp+kv2://secret/app";
+    let cases = [
+        (Code::FragmentNotAllowed, world.run(of_whole_secret(KEY))),
+        (Code::FragmentNotAllowed, world.run(of_any_version(KEY))),
+        (Code::VersionNotAllowed, world.run(of_whole_secret(version))),
+        (Code::VersionNotAllowed, world.run(of_any_key(version))),
+        (Code::UnsupportedEngine, world.run(of_whole_secret(provider))),
+        (Code::UnsupportedEngine, world.run(of_any_version(provider))),
+        (Code::UnsupportedEngine, world.run(of_any_key(provider))),
+    ];
+    for (code, results) in cases {
+        results.into_iter().for_each(|result| assert_error(result, code, &[]));
+    }
+    assert!(world.seen().is_empty());
 }
 
 #[test]
