@@ -1,10 +1,11 @@
 //! Policy enforcement behind the classes of `baokit.crudservice` and `baokit.asgi`.
 
 use std::cell::Cell;
+use std::sync::Arc;
 
 use baokit::service::audit::{Effect, Event, Kind, Sink, SinkFailed};
 use baokit::service::policy::Decision;
-use baokit::service::providers::{BoxFuture, Found, Strategy};
+use baokit::service::providers::{BoxFuture, Found, Providers, Strategy};
 use baokit::service::purpose::Purpose;
 use baokit::service::settings::Language;
 use baokit::service::{Caller, Code, Error, Operation, Outcome, Result, Who};
@@ -150,10 +151,18 @@ impl Enforcer {
         })
     }
 
-    /// Returns the exception for a policy denial.
+    /// Returns the exception for a policy's denial of `uri`.
     #[staticmethod]
-    fn denial(py: Python<'_>) -> Py<PyBaseException> {
-        raise(py, &Error::new(Code::PolicyDenied)).into_value(py)
+    fn denial(py: Python<'_>, uri: Uri) -> Py<PyBaseException> {
+        raise(py, &Error::denial_of(&uri.0)).into_value(py)
+    }
+
+    /// Checks that each of `names` can be the name of a provider.
+    #[staticmethod]
+    fn check_providers(py: Python<'_>, names: Vec<String>) -> PyResult<()> {
+        let add = |providers: Providers, name: &String| providers.with(name, Arc::new(ExternalProvider));
+        let added = names.iter().try_fold(Providers::default(), add);
+        added.map(drop).map_err(|error| errors::raise(py, error.about("strategies")))
     }
 }
 
@@ -228,7 +237,7 @@ pub fn raise(py: Python<'_>, error: &Error) -> PyErr {
         fields.set_item("code", code.as_str())?;
         fields.set_item("http_status", code.status())?;
         fields.set_item("retryable", code.status() == 503)?;
-        fields.set_item("advice", code.advice())?;
+        fields.set_item("advice", error.advice())?;
         exception.getattr("__dict__")?.call_method1("update", (fields,))?;
         Ok(exception)
     });

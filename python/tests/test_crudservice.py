@@ -102,6 +102,65 @@ def test_strategy_creates_updates_wraps_and_deletes_secret(name: str) -> None:
     asyncio.run(main())
 
 
+@pytest.mark.parametrize(
+    ("template", "code"),
+    [
+        ("{}?version=1", "VERSION_NOT_ALLOWED"),
+        ("{}#token", "FRAGMENT_NOT_ALLOWED"),
+        ("openbao+kv2://{}#token?version=1", "FRAGMENT_NOT_ALLOWED"),
+        ("hashicorp+kv2://{}", "UNSUPPORTED_ENGINE"),
+        ("yaml://{}", "UNSUPPORTED_ENGINE"),
+    ],
+)
+@pytest.mark.parametrize("change", ["destroy", "replace metadata"])
+def test_change_of_a_whole_secret_ignores_no_part_of_the_uri(name: str, template: str, code: str, change: str) -> None:
+    async def main() -> None:
+        vault, ref = OpenBaoVaultStrategy(), template.format(name)
+        await vault.create_credentials(name, {"token": "one", "user": "app"})
+        await vault.update_custom_metadata(name, {"owner": "ada"})
+        before = await vault.read_secret_metadata(name)
+        call = vault.delete_secret(ref, destroy=True) if change == "destroy" else vault.update_custom_metadata(ref, {}, False)
+        with pytest.raises(VaultOperationError) as caught:
+            await call
+        assert (caught.value.code, caught.value.tries) == (code, 0)
+        assert await vault.read_secret_metadata(name) == before
+
+    asyncio.run(main())
+
+
+def test_metadata_is_merged_with_a_key_or_version(name: str) -> None:
+    async def main() -> None:
+        vault = OpenBaoVaultStrategy()
+        await vault.create_credentials(name, {"token": "one"})
+        await vault.update_custom_metadata(f"{name}#token", {"owner": "ada"})
+        await vault.update_custom_metadata(f"{name}?version=1", {"team": "ops"})
+        assert (await vault.read_secret_metadata(f"{name}?version=1"))["custom_metadata"] == {"owner": "ada", "team": "ops"}
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("method", ["create_credentials", "create_or_update_secret", "update_credentials"])
+@pytest.mark.parametrize(
+    ("key", "data", "stored"),
+    [
+        ("#token", {"token": "x"}, {"token": "x", "a b": "old"}),
+        ("#token", {"token": {"token": "x"}}, {"token": {"token": "x"}, "a b": "old"}),
+        ("#token", {"token": "x", "ttl": 1}, {"token": {"token": "x", "ttl": 1}, "a b": "old"}),
+        ("#token", {"value": "x"}, {"token": {"value": "x"}, "a b": "old"}),
+        ("#a%20b", {"a b": "x"}, {"token": "old", "a b": "x"}),
+        ("", {"token": "x"}, {"token": "x"}),
+    ],
+)
+def test_strategy_writes_a_key_in_the_shape_that_it_reads(name: str, method: str, key: str, data: dict, stored: dict) -> None:
+    async def main() -> None:
+        vault = OpenBaoVaultStrategy()
+        await vault.create_credentials(name, {"token": "old", "a b": "old"})
+        await getattr(vault, method)(name + key, data)
+        assert await vault.get_credentials(name) == stored
+
+    asyncio.run(main())
+
+
 def test_calls_outside_tenant_mounts_are_rejected() -> None:
     async def main() -> None:
         vault, name = OpenBaoVaultStrategy(), "other/app"

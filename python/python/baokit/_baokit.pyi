@@ -1615,9 +1615,14 @@ class _Enforcer:
         Returns `False` for a client of a Secrets API, whose enforcer can only authorize.
         """
     @staticmethod
-    def denial() -> BaseException:
+    def check_providers(names: SupportsGetItem[int, str]) -> None:
         """
-        Returns the exception for a policy denial.
+        Checks that each of `names` can be the name of a provider.
+        """
+    @staticmethod
+    def denial(uri: str) -> BaseException:
+        """
+        Returns the exception for a policy's denial of `uri`.
         """
     def read(self, /, uri: str, state: Any, shares_cache: bool) -> Coroutine[Any, Any, SecretValue]:
         """

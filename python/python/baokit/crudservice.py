@@ -29,7 +29,7 @@ import math
 import re
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from datetime import timedelta
-from typing import Any, ParamSpec, Protocol, TypeVar
+from typing import Any, ParamSpec, TypeVar
 from urllib.parse import unquote
 
 from . import AsyncClient, BaokitError, Change, SecretUri
@@ -38,6 +38,8 @@ from ._checks import CheckSource, authorized, require_authorized_tenant
 from ._environment import ClientVariables, setting_error
 from ._errors import make  # type: ignore[attr-defined]
 from ._shared import set_shared_client, shared_client
+from ._strategies import HasStrategies, StrategiesAttribute, other_providers
+from ._strategies import Strategy as Strategy
 
 __all__ = [
     "OpenBaoVaultStrategy",
@@ -159,22 +161,29 @@ class OpenBaoVaultStrategy(_OnClient):
 
     @_operation
     async def create_credentials(self, name: str, data: Mapping[str, Any]) -> dict[str, Any]:
-        """Creates a secret or writes a new version. Returns old_version (None for a new secret) and new_version."""
-        return _versions(await self._client.write(_uri(name), dict(data)))
+        """Creates a secret or writes a new version. Returns old_version (None for a new secret) and new_version.
+
+        If `name` has a #key, `data` may be {key: value}, as `get_credentials` returns it.
+        """
+        return _versions(await self._client.write(_uri(name), self._value_for(name, data)))
 
     create_or_update_secret = create_credentials
     """An alias of `create_credentials`."""
 
     @_operation
     async def update_credentials(self, name: str, data: Mapping[str, Any]) -> dict[str, Any]:
-        """Writes a new version of an existing secret."""
-        return _versions(await self._client.rotate(_uri(name), dict(data), must_exist=True))
+        """Writes a new version of an existing secret. `data` is as in `create_credentials`."""
+        return _versions(await self._client.rotate(_uri(name), self._value_for(name, data), must_exist=True))
 
     @_operation
     async def delete_secret(self, path: str, destroy: bool = False) -> None:
-        """Soft-deletes the latest version. With `destroy`, permanently deletes all versions and the metadata."""
+        """Soft-deletes the latest version. With `destroy`, permanently deletes all versions and the metadata.
+
+        `destroy` refuses a #key or a version.
+        """
         if destroy:
             uri = self._admit(path)
+            _require_whole_secret(uri, "destroy=True removes every key and version", "call destroy_secret_versions")
             await self._client.kv2(uri.mount).destroy_secret(uri.path)
         else:
             await self._client.delete(_uri(path))
@@ -207,8 +216,10 @@ class OpenBaoVaultStrategy(_OnClient):
 
     @_operation
     async def update_custom_metadata(self, name: str, custom: Mapping[str, str], merge: bool = True) -> None:
-        """Merges `custom` into the custom_metadata, or replaces it if `merge` is False."""
+        """Merges `custom` into the custom_metadata, or replaces it if `merge` is False, which refuses a #key or a version."""
         uri = self._admit(name)
+        if not merge:
+            _require_whole_secret(uri, "merge=False replaces the metadata of all keys and versions", "use merge=True")
         engine = self._client.kv2(uri.mount)
         await (engine.patch_metadata if merge else engine.write_metadata)(uri.path, custom_metadata=custom)
 
@@ -254,18 +265,34 @@ class OpenBaoVaultStrategy(_OnClient):
         data = (await self._client.send("POST", "sys/wrapping/unwrap", token=token)).expose()["data"]
         return dict(data["data"] if data.keys() == {"data", "metadata"} else data)
 
+    def _value_for(self, ref: str, data: Mapping[str, Any]) -> Any:  # noqa: ANN401
+        """Returns the value to write. If `ref` names a key, a dict with only that key is unwrapped, as in `rotate_kvv2`."""
+        key = self._parse(ref).fragment if "#" in ref else None
+        entries = dict(data)
+        return entries[key] if key and entries.keys() == {key} else entries
+
     def _admit(self, ref: str) -> SecretUri:
-        """Parses `ref` and checks that its mount is allowed. Path-based calls need this, because they have no tenant guard."""
+        """Parses `ref` and checks its provider and mount. Path-based calls need this, because they check neither."""
         uri = self._parse(ref)
+        provider = self._client.settings["provider"]
+        if "://" in ref and uri.provider != provider:
+            reason = f"{uri.provider}: this client is for {provider}"
+            raise _error("UNSUPPORTED_ENGINE", reason, "correct the scheme, or use a strategy with a client for that provider")
         self._client.admit_prefix(f"{uri.provider}://{uri.mount}/{uri.path}")
         return uri
 
 
-class Strategy(Protocol):
-    """The interface that VaultService requires of a provider."""
+def _require_whole_secret(uri: SecretUri, reason: str, alternative: str) -> None:
+    """Fails if `uri` names a key or a version, which a change of the whole secret would ignore."""
+    if uri.fragment:
+        raise _error("FRAGMENT_NOT_ALLOWED", reason, "remove the #key if you mean the whole secret")
+    if uri.version:
+        raise _error("VERSION_NOT_ALLOWED", reason, f"{alternative}, or remove the version if you mean the whole secret")
 
-    def get_credentials(self, ref: str) -> Awaitable[dict[str, Any]]:
-        """Reads a secret. If `ref` names a key, VaultService takes that key from the result, or else its only value."""
+
+def _error(code: str, reason: str, advice: str) -> BaokitError:
+    error: BaokitError = make(f"{code}: {reason}; {advice}", code, None, None, 0, None, advice)
+    return error
 
 
 def _caller(execution_context: object) -> object:
@@ -292,15 +319,23 @@ class _Checked:
         return self._checks.enforcer(self._own_client or self._checks.default_client(), providers)
 
 
-class VaultService(_Checked):
+class VaultService(_Checked, HasStrategies):
     """Reads credentials from any provider.
 
-    `strategies` maps provider names (the start of a URI) to strategies; the default is `openbao` only. `ttl` has no effect:
-    each call queries the server, so a rotated value is visible immediately.
+    The built-in providers are `openbao`, `file` and `yaml`. The argument `strategies`, which maps provider names (the start of a
+    URI) to strategies, replaces them all. `ttl` has no effect: each call queries the server, so a rotated value is visible
+    immediately.
 
     `env` has the variables of the checks; the default is os.environ. The checks take the tenant, its mounts and a secret's
     owner from the strategy's own client, or else from `client`. Pass it if you wrap a strategy, which hides its client. Without
     either, they use another strategy's client that has a mount of the provider, such as `azure:vault`, or the client of `env`.
+    """
+
+    # `Any`, because subclasses have their own attributes of this name, with other types.
+    strategies: Any = StrategiesAttribute()
+    """This object's strategies, as a mutable mapping: `service.strategies["db"] = strategy` adds a provider and keeps the others.
+
+    The built-in providers aren't listed, and `openbao` among them can't be replaced: pass `client` and `env` instead.
     """
 
     def __init__(
@@ -318,20 +353,22 @@ class VaultService(_Checked):
     async def get_credentials(self, uri: str, execution_context: object = None) -> Any:  # noqa: ANN401
         """Returns the plain value of the URI's key, or the whole secret as a dict if the URI has no key."""
         caller = _caller(execution_context)
-        if self._strategies is None:
-            return (await self._checked_enforcer().read(uri, caller, shares_cache=False)).expose()
-        provider = re.split(r"\W", uri.strip(), maxsplit=1)[0].lower()
-        if provider not in self._strategies:
-            raise VaultOperationError(f"there is no strategy for {provider!r}")
-        strategy = self._strategies[provider]
-        client = self._client_for(self._strategies, provider)
-        enforcer = self._checks.enforcer(client, _other_providers(self._strategies))
+        strategies = self._current_strategies()
+        provider = re.split(r"\W", str(uri).strip(), maxsplit=1)[0].lower()
+        if provider not in strategies:
+            if self._strategies is not None:
+                raise VaultOperationError(f"there is no strategy for {provider!r}; add one: strategies= replaces the built-ins")
+            enforcer = self._checked_enforcer(other_providers(strategies))
+            return (await enforcer.read(uri, caller, shares_cache=False)).expose()
+        strategy = strategies[provider]
+        client = self._client_for(strategies, provider)
+        enforcer = self._checks.enforcer(client, other_providers(strategies))
         if _is_unmodified(strategy, client):
             # The strategy itself knows no caller, so its reads would share one cache entry.
             return (await enforcer.read(uri, caller, shares_cache=True)).expose()
         (decision,) = await enforcer.authorize([uri], "execute", caller)
         if not decision["permit"]:
-            raise _Enforcer.denial()
+            raise _Enforcer.denial(uri)
         with authorized(uri, client, is_default=self._own_client is None and not self._checks.is_explicit):
             found = await strategy.get_credentials(uri)
         return _value_of_key(found, uri) if "#" in uri else found
@@ -382,13 +419,8 @@ def _value_of_key(found: Mapping[str, object], uri: str) -> object:
             return found[name]
     if len(found) == 1:
         return next(iter(found.values()))
-    advice = "check the #key, or have the strategy return {key: value}"
-    message = f"FRAGMENT_NOT_FOUND: the strategy returned {len(found)} values, and none has the URI's key; {advice}"
-    raise make(message, "FRAGMENT_NOT_FOUND", None, None, 0, None, advice)
-
-
-def _other_providers(providers: Iterable[str]) -> tuple[str, ...]:
-    return tuple(sorted({*providers} - {"openbao", "hashicorp"}))
+    reason = f"the strategy returned {len(found)} values, and none has the URI's key"
+    raise _error("FRAGMENT_NOT_FOUND", reason, "check the #key, or have the strategy return {key: value}")
 
 
 def _guarding_client(strategies: Mapping[str, Strategy], provider: str) -> AsyncClient | None:
@@ -431,14 +463,14 @@ class SecretPolicyService(_Checked):
     ) -> None:
         """`providers` names the providers other than OpenBao, such as azure. `client` and `env` are as in RotationController."""
         super().__init__(client, env=env)
-        self._providers = _other_providers(providers)
+        self._providers = other_providers(providers)
 
     @_operation
     async def authorize_use(self, uri: str, purpose: str = "execute", execution_context: object = None) -> dict[str, Any]:
         """Returns the decision, or raises VaultAuthenticationError if access is denied."""
         (decision,) = await self._decide([uri], purpose, execution_context)
         if not decision["permit"]:
-            raise _Enforcer.denial()
+            raise _Enforcer.denial(uri)
         return decision
 
     @_operation
