@@ -12,6 +12,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from threading import Thread
 from types import SimpleNamespace
 from typing import Any
+from unittest import mock
 from uuid import uuid4
 
 import pytest
@@ -159,6 +160,34 @@ def test_strategy_writes_a_key_in_the_shape_that_it_reads(name: str, method: str
         assert await vault.get_credentials(name) == stored
 
     asyncio.run(main())
+
+
+@pytest.mark.parametrize(
+    ("method", "arguments"),
+    [
+        ("delete_secret", ([1],)),
+        ("delete_secret", ("false",)),
+        ("update_custom_metadata", ({"team": "ops"}, None)),
+        ("update_credentials", ("",)),
+        ("create_credentials", (["ab"],)),
+    ],
+)
+def test_argument_of_another_type_changes_nothing(name: str, method: str, arguments: tuple) -> None:
+    async def main() -> None:
+        vault = OpenBaoVaultStrategy()
+        await vault.create_credentials(name, {"token": "one"})
+        before = await vault.read_secret_metadata(name)
+        with pytest.raises(TypeError, match="must be a"):
+            await getattr(vault, method)(name, *arguments)
+        assert await vault.read_secret_metadata(name) == before
+
+    asyncio.run(main())
+
+
+def test_strategy_writes_a_key_through_a_mock() -> None:
+    client = mock.AsyncMock()
+    asyncio.run(OpenBaoVaultStrategy(client).create_credentials("secret/app#token", {"token": "x"}))
+    client.write.assert_awaited_once_with("openbao+kv2://secret/app#token", "x")
 
 
 def test_calls_outside_tenant_mounts_are_rejected() -> None:

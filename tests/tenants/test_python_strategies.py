@@ -5,6 +5,7 @@ import copy
 import os
 import pickle
 from collections.abc import Callable
+from dataclasses import dataclass
 from pathlib import Path
 from unittest import mock
 
@@ -150,6 +151,25 @@ def test_attribute_of_a_subclass_selects_no_provider() -> None:
     assert [read(Own()), read(Own(), uri=ROW)] == ["acme", MISSING]
 
 
+def test_mixin_and_dataclass_keep_their_attribute() -> None:
+    class Mixin:
+        strategies = ("of the mixin",)
+
+        def __getattr__(self, name: str) -> str:
+            return name
+
+    class Mixed(VaultService, Mixin):
+        pass
+
+    @dataclass
+    class Fields(VaultService):
+        strategies: str
+        name: str
+
+    assert (Mixed().strategies, Mixed().other, Fields("field", "name").strategies) == (("of the mixin",), "other", "field")
+    assert not hasattr(VaultService(), "other")
+
+
 def test_subclass_without_the_constructor_gets_no_built_in_provider() -> None:
     class Private(VaultService):
         def __init__(self) -> None:
@@ -165,13 +185,15 @@ def test_subclass_without_the_constructor_gets_no_built_in_provider() -> None:
             asyncio.run(service.get_credentials(FILE))
 
 
-def test_hashicorp_needs_a_strategy_with_its_own_client(openbao: str) -> None:
+def test_hashicorp_needs_a_strategy_with_its_own_client(openbao: str, caplog: pytest.LogCaptureFixture) -> None:
     uri, service = "hashicorp+kv2://secret/app#token", VaultService()
     with pytest.raises(VaultOperationError, match=r"the provider hashicorp\+kv2 isn't configured"):
         asyncio.run(service.get_credentials(uri))
-    vault = AsyncClient(url=openbao, token="root", namespace="globex", provider="hashicorp+kv2", allowed_mounts=["secret"])
+    os.environ.update(VAULT_ADDR=openbao, VAULT_TOKEN="root", VAULT_NAMESPACE="globex")
+    vault = AsyncClient.from_env(provider="hashicorp+kv2")
     service.strategies["hashicorp"] = OpenBaoVaultStrategy(vault)
-    assert [read(service, uri=uri), read(service)] == ["globex", "acme"]
+    assert [read(service), read(service, uri=uri)] == ["acme", "globex"]
+    assert last_event(caplog)["tenant_id"] == "acme"
 
 
 @pytest.mark.parametrize("policy", ["rules", "pdp"])

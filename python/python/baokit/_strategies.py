@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Iterable, Iterator, Mapping, MutableMapping
 from types import MappingProxyType
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from ._baokit import _Enforcer
 from ._environment import setting_error
@@ -25,6 +25,19 @@ class HasStrategies:
     _strategies: Mapping[str, Strategy] | None
     # Additions, and `None` for removals. It is replaced instead of changed, because `copy.copy` shares it.
     _strategy_changes: Mapping[str, Strategy | None] = MappingProxyType({})
+
+    # Type checkers would accept every attribute.
+    if not TYPE_CHECKING:
+
+        def __getattr__(self, name: str) -> object:
+            """Returns a new view on each access, so that a copy of the object gets its own.
+
+            Unlike a property, this leaves the name `strategies` to any subclass, mixin or dataclass field that has it.
+            """
+            if name == "strategies":
+                return Strategies(self)
+            inherited = getattr(super(), "__getattr__", self.__getattribute__)
+            return inherited(name)
 
     def _current_strategies(self) -> Mapping[str, Strategy]:
         given = {} if self._strategies is None else self._strategies
@@ -69,16 +82,6 @@ class Strategies(MutableMapping[str, Strategy]):
 
     def _change(self, provider: str, strategy: Strategy | None) -> None:
         self._owner._strategy_changes = {**self._owner._strategy_changes, provider: strategy}
-
-
-class StrategiesAttribute:
-    """Returns a new view on each access, so that a copy of the object gets its own.
-
-    Unlike a property, it leaves subclasses free to set an attribute of the same name.
-    """
-
-    def __get__(self, owner: HasStrategies | None, _: type | None = None) -> Strategies | StrategiesAttribute:
-        return self if owner is None else Strategies(owner)
 
 
 def other_providers(providers: Iterable[str]) -> tuple[str, ...]:

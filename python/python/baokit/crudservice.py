@@ -38,7 +38,7 @@ from ._checks import CheckSource, authorized, require_authorized_tenant
 from ._environment import ClientVariables, setting_error
 from ._errors import make  # type: ignore[attr-defined]
 from ._shared import set_shared_client, shared_client
-from ._strategies import HasStrategies, StrategiesAttribute, other_providers
+from ._strategies import HasStrategies, other_providers
 from ._strategies import Strategy as Strategy
 
 __all__ = [
@@ -163,9 +163,9 @@ class OpenBaoVaultStrategy(_OnClient):
     async def create_credentials(self, name: str, data: Mapping[str, Any]) -> dict[str, Any]:
         """Creates a secret or writes a new version. Returns old_version (None for a new secret) and new_version.
 
-        If `name` has a #key, `data` may be {key: value}, as `get_credentials` returns it.
+        If `name` has a #key, {key: value} stores that value, and any other mapping is stored as an object.
         """
-        return _versions(await self._client.write(_uri(name), self._value_for(name, data)))
+        return _versions(await self._client.write(_uri(name), _value_for(name, data)))
 
     create_or_update_secret = create_credentials
     """An alias of `create_credentials`."""
@@ -173,7 +173,7 @@ class OpenBaoVaultStrategy(_OnClient):
     @_operation
     async def update_credentials(self, name: str, data: Mapping[str, Any]) -> dict[str, Any]:
         """Writes a new version of an existing secret. `data` is as in `create_credentials`."""
-        return _versions(await self._client.rotate(_uri(name), self._value_for(name, data), must_exist=True))
+        return _versions(await self._client.rotate(_uri(name), _value_for(name, data), must_exist=True))
 
     @_operation
     async def delete_secret(self, path: str, destroy: bool = False) -> None:
@@ -182,6 +182,7 @@ class OpenBaoVaultStrategy(_OnClient):
         `destroy` refuses a #key or a version.
         """
         if destroy:
+            _require_bool("destroy", destroy)
             uri = self._admit(path)
             _require_whole_secret(uri, "destroy=True removes every key and version", "call destroy_secret_versions")
             await self._client.kv2(uri.mount).destroy_secret(uri.path)
@@ -190,7 +191,7 @@ class OpenBaoVaultStrategy(_OnClient):
 
     @_operation
     async def delete_credentials(self, name: str) -> bool:
-        """Soft-deletes the latest version. Returns whether the secret existed."""
+        """Soft-deletes the latest version. Returns whether the secret existed, which needs `read` on its metadata."""
         if await self.get_latest_version(name) is None:
             return False
         await self._client.delete(_uri(name))
@@ -205,7 +206,7 @@ class OpenBaoVaultStrategy(_OnClient):
 
     @_operation
     async def list_keys(self, path: str) -> list[str]:
-        """Lists the names in a folder."""
+        """Lists the names in a folder. Use `baokit.join_uri` to address one, since it may contain `#` or a space."""
         return list(await self._client.list(f"{_uri(path).rstrip('/')}/"))
 
     @_operation
@@ -216,9 +217,13 @@ class OpenBaoVaultStrategy(_OnClient):
 
     @_operation
     async def update_custom_metadata(self, name: str, custom: Mapping[str, str], merge: bool = True) -> None:
-        """Merges `custom` into the custom_metadata, or replaces it if `merge` is False, which refuses a #key or a version."""
+        """Merges `custom` into the custom_metadata, or replaces it if `merge` is False.
+
+        Replacing refuses a #key or a version, and creates the metadata of a secret that doesn't exist.
+        """
         uri = self._admit(name)
         if not merge:
+            _require_bool("merge", merge)
             _require_whole_secret(uri, "merge=False replaces the metadata of all keys and versions", "use merge=True")
         engine = self._client.kv2(uri.mount)
         await (engine.patch_metadata if merge else engine.write_metadata)(uri.path, custom_metadata=custom)
@@ -265,21 +270,37 @@ class OpenBaoVaultStrategy(_OnClient):
         data = (await self._client.send("POST", "sys/wrapping/unwrap", token=token)).expose()["data"]
         return dict(data["data"] if data.keys() == {"data", "metadata"} else data)
 
-    def _value_for(self, ref: str, data: Mapping[str, Any]) -> Any:  # noqa: ANN401
-        """Returns the value to write. If `ref` names a key, a dict with only that key is unwrapped, as in `rotate_kvv2`."""
-        key = self._parse(ref).fragment if "#" in ref else None
-        entries = dict(data)
-        return entries[key] if key and entries.keys() == {key} else entries
-
     def _admit(self, ref: str) -> SecretUri:
         """Parses `ref` and checks its provider and mount. Path-based calls need this, because they check neither."""
         uri = self._parse(ref)
         provider = self._client.settings["provider"]
+        # A plain `mount/path` names no provider, and so means the client's.
         if "://" in ref and uri.provider != provider:
             reason = f"{uri.provider}: this client is for {provider}"
             raise _error("UNSUPPORTED_ENGINE", reason, "correct the scheme, or use a strategy with a client for that provider")
         self._client.admit_prefix(f"{uri.provider}://{uri.mount}/{uri.path}")
         return uri
+
+
+def _value_for(ref: str, data: Mapping[str, Any]) -> object:
+    """Returns the value to write. If `ref` names a key, a dict with only that key is unwrapped, as in `rotate_kvv2`."""
+    # `dict` would turn "" into an empty secret, and ["ab"] into {"a": "b"}.
+    if isinstance(data, str | bytes | list):
+        raise TypeError(f"data must be a mapping, not {type(data).__name__}: pass {{key: value}}")
+    key = unquote(_key_of(ref))
+    entries = dict(data)
+    return entries[key] if key and entries.keys() == {key} else entries
+
+
+def _key_of(uri: str) -> str:
+    """Returns the key as `uri` spells it, or an empty string."""
+    return uri.strip().partition("#")[2].partition("?")[0]
+
+
+def _require_bool(name: str, value: object) -> None:
+    """Keeps a value such as `"false"` or a list of versions from selecting a change that can't be undone."""
+    if value not in (True, False):
+        raise TypeError(f"{name} must be a bool, not {type(value).__name__}")
 
 
 def _require_whole_secret(uri: SecretUri, reason: str, alternative: str) -> None:
@@ -332,7 +353,7 @@ class VaultService(_Checked, HasStrategies):
     """
 
     # `Any`, because subclasses have their own attributes of this name, with other types.
-    strategies: Any = StrategiesAttribute()
+    strategies: Any
     """This object's strategies, as a mutable mapping: `service.strategies["db"] = strategy` adds a provider and keeps the others.
 
     The built-in providers aren't listed, and `openbao` among them can't be replaced: pass `client` and `env` instead.
@@ -357,7 +378,8 @@ class VaultService(_Checked, HasStrategies):
         provider = re.split(r"\W", str(uri).strip(), maxsplit=1)[0].lower()
         if provider not in strategies:
             if self._strategies is not None:
-                raise VaultOperationError(f"there is no strategy for {provider!r}; add one: strategies= replaces the built-ins")
+                advice = "add one: an object with strategies= has no built-in providers"
+                raise _error("UNSUPPORTED_ENGINE", f"there is no strategy for {provider!r}", advice)
             enforcer = self._checked_enforcer(other_providers(strategies))
             return (await enforcer.read(uri, caller, shares_cache=False)).expose()
         strategy = strategies[provider]
@@ -412,7 +434,7 @@ def _value_of_key(found: Mapping[str, object], uri: str) -> object:
     """Returns the value of the URI's key in a strategy's result, or else the only value."""
     if not hasattr(found, "values"):
         raise TypeError(f"the strategy's get_credentials returned {type(found).__name__}: return a dict, as in {{key: value}}")
-    key = uri.strip().partition("#")[2].partition("?")[0]
+    key = _key_of(uri)
     # A strategy may return the key as the URI spells it.
     for name in (unquote(key), key):
         if name in found:
