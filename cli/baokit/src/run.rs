@@ -12,6 +12,8 @@ mod files;
 pub mod inject;
 mod layers;
 mod masks;
+#[cfg(target_os = "linux")]
+mod notify;
 mod outputs;
 mod passed_token;
 mod process;

@@ -9,6 +9,8 @@ mod unix;
 #[cfg(windows)]
 mod windows;
 
+#[cfg(target_os = "linux")]
+pub use descendants::is_descendant;
 #[cfg(unix)]
 pub use unix::{Process, exec};
 #[cfg(windows)]

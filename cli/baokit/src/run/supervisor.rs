@@ -7,6 +7,8 @@ use tokio::task::JoinSet;
 use super::current::Current;
 use super::delivery::Layout;
 use super::files::Files;
+#[cfg(target_os = "linux")]
+use super::notify::Relay;
 use super::process::{Event, Exit, Process};
 use super::program::Program;
 use super::sources::{Sources, Update, Values};
@@ -50,7 +52,13 @@ pub struct Policy {
 impl Supervisor<'_> {
     /// Returns how the command ended, after stopping its descendants, removing its files and revoking its leases.
     pub async fn run(mut self, mut files: Files) -> Result<Exit> {
-        let result = self.supervise(&mut files).await;
+        #[cfg(target_os = "linux")]
+        let relay = Relay::start(&mut self.program.environment);
+        let announce_restart = || {
+            #[cfg(target_os = "linux")]
+            relay.iter().for_each(Relay::announce_restart);
+        };
+        let result = self.supervise(&mut files, announce_restart).await;
         self.process.stop(self.policy.stop_timeout, true).await;
         drop(files);
         if let Some(sources) = &self.sources {
@@ -59,7 +67,7 @@ impl Supervisor<'_> {
         result
     }
 
-    async fn supervise(&mut self, files: &mut Files) -> Result<Exit> {
+    async fn supervise(&mut self, files: &mut Files, announce_restart: impl Fn()) -> Result<Exit> {
         // Dropping the set stops its task.
         let (mut current, mut values, mut upkeep) = (Current::default(), Values::new(), JoinSet::new());
         if let Some(sources) = &mut self.sources {
@@ -82,6 +90,7 @@ impl Supervisor<'_> {
             let needs_restart = self.wait(&mut current, files).await?;
             if needs_restart {
                 log::warn!("a secret changed: restarting {}", self.program.name.display());
+                announce_restart();
             }
             let limits_command = needs_restart || self.policy.limits_termination;
             let stopped = self.process.stop(self.policy.stop_timeout, limits_command).await;

@@ -23,6 +23,8 @@ mod login;
 mod logout;
 mod losses;
 mod masks;
+#[cfg(target_os = "linux")]
+mod notify;
 mod oidc;
 mod operations;
 mod passed_token;

@@ -21,22 +21,37 @@ fn search(mut others: Vec<(Pid, Pid)>, excluded: &[Pid], known: &[Pid]) -> Vec<P
     found
 }
 
+/// Returns `true` if `process` is below this one. Unlike [`find`], it reads only that process and its ancestors.
+#[cfg(target_os = "linux")]
+pub fn is_descendant(process: Pid) -> bool {
+    // IDs that are reused during the walk could form a cycle.
+    const MAX_DEPTH: usize = 1024;
+    let ancestors = std::iter::successors(parent(process), |id| parent(*id));
+    has_own_proc() && ancestors.take(MAX_DEPTH).any(|id| id == getpid())
+}
+
 /// Lists every process with its parent.
 #[cfg(target_os = "linux")]
 fn processes() -> Option<Vec<(Pid, Pid)>> {
-    use std::fs;
-
-    // The IDs in the /proc of another PID namespace mean other processes here.
-    if parse(fs::read_link("/proc/self").ok()?.to_str()?)? != getpid() {
-        return None;
-    }
-    let process = |entry: fs::DirEntry| {
+    let process = |entry: std::fs::DirEntry| {
         let id = parse(entry.file_name().to_str()?)?;
-        let stat = fs::read(entry.path().join("stat")).ok()?;
-        // The format is `ID (NAME) STATE PARENT …`, and the name may contain any byte.
-        Some((id, parse(String::from_utf8_lossy(&stat).rsplit_once(") ")?.1.split(' ').nth(1)?)?))
+        Some((id, parent(id)?))
     };
-    Some(fs::read_dir("/proc").ok()?.flatten().filter_map(process).collect())
+    let entries = std::fs::read_dir("/proc").ok().filter(|_| has_own_proc())?;
+    Some(entries.flatten().filter_map(process).collect())
+}
+
+/// Returns `false` for the /proc of another PID namespace, whose IDs mean other processes here.
+#[cfg(target_os = "linux")]
+fn has_own_proc() -> bool {
+    std::fs::read_link("/proc/self").ok().and_then(|link| parse(link.to_str()?)) == Some(getpid())
+}
+
+#[cfg(target_os = "linux")]
+fn parent(process: Pid) -> Option<Pid> {
+    let stat = std::fs::read(format!("/proc/{}/stat", process.as_raw_nonzero())).ok()?;
+    // The format is `ID (NAME) STATE PARENT …`, and the name may contain any byte.
+    parse(String::from_utf8_lossy(&stat).rsplit_once(") ")?.1.split(' ').nth(1)?)
 }
 
 /// Lists every process with its parent.
