@@ -222,11 +222,10 @@ impl Members {
             "{}\n# Copy /etc/openbao/openbao.hcl from another node, and change the certificate and these lines:\n\
              #   api_addr     = \"{api}\"\n\
              #   cluster_addr = \"https://{in_url}:{cluster_port}\"\n\
-             #   node_id      = \"{id}\"\n\
-             ssh {host} sudo apt-get install -y openbao={}\n",
+             #   node_id      = \"{id}\"\n",
             self.address(),
-            self.newest()
         );
+        Self::install(&mut text, host, self.newest());
         let leader = self.members.iter().find(|member| member.leads);
         self.start(&mut text, host, api.as_str(), leader);
         Ok(text)
@@ -253,7 +252,7 @@ impl Members {
     }
 
     /// Returns the commands that upgrade all nodes to `version`, standbys first. The script exits on the first failure,
-    /// and waits until all nodes are healthy before it stops the next one.
+    /// stops a node only after its package is installed, and waits until all nodes are healthy before the next one.
     ///
     /// # Errors
     /// Fails if a node runs a newer version or is unhealthy, or if restarting a node would lose the quorum.
@@ -281,12 +280,20 @@ impl Members {
         );
         for member in members {
             let _ = writeln!(text, "\n# {}", member.id);
+            Self::install(&mut text, member.host(), version);
             Self::stop(&mut text, member);
-            let _ = writeln!(text, "ssh {} sudo apt-get install -y openbao={version}", member.host());
             self.start(&mut text, member.host(), &member.api(), None);
             text.push_str("until ha-cluster autopilot --url $BAO_ADDR; do sleep 5; done\n");
         }
         Ok(text + ")\n")
+    }
+
+    /// Appends the commands that install `version`. They keep the node's configuration and leave it running:
+    /// needrestart would otherwise restart it, and it would come back sealed.
+    fn install(text: &mut String, host: &str, version: &str) {
+        let install = "NEEDRESTART_SUSPEND=1 apt-get install -y -o Dpkg::Options::=--force-confold";
+        let _ = writeln!(text, "ssh {host} sudo apt-get update");
+        let _ = writeln!(text, "ssh {host} sudo {install} openbao={version}");
     }
 
     /// Appends the commands that drain a node and stop it. Stopping alone would abort its requests.
