@@ -1,4 +1,4 @@
-"""Tests the alert rules of docs/guide/telemetry.md and examples/deploy/alerts.yaml with `promtool test rules`."""
+"""Tests the alert rules of docs/guide/telemetry.md and examples/deploy with `promtool test rules`."""
 
 import json
 import re
@@ -9,19 +9,24 @@ from pathlib import Path
 
 import alert_scrapes
 import downloads
-from alert_cases import DEPLOY_CASES, GUIDE_CASES, Case
+from alert_cases import DEPLOY_CASES, GUIDE_CASES, SNAPSHOT_CASES, Case
 from children import ROOT, CannotRun, run
 from report import Part
 
 GUIDE = ROOT / "docs" / "guide" / "telemetry.md"
 DEPLOY = ROOT / "examples" / "deploy" / "alerts.yaml"
+SNAPSHOTS = DEPLOY.with_name("snapshot-alerts.yaml")
 
 
 def check(part: Part) -> None:
-    """Runs the cases of both rule files, and checks that each rule fires in one of them."""
+    """Runs the cases of each rule file, and checks that each rule fires in one of them."""
     promtool = _promtool()
-    deploy_cases = DEPLOY_CASES + alert_scrapes.cases()
-    for page, rules, cases in ((GUIDE, guide_rules(), GUIDE_CASES), (DEPLOY, DEPLOY.read_text(), deploy_cases)):
+    files = (
+        (GUIDE, guide_rules(), GUIDE_CASES),
+        (DEPLOY, DEPLOY.read_text(), DEPLOY_CASES + alert_scrapes.cases()),
+        (SNAPSHOTS, SNAPSHOTS.read_text(), SNAPSHOT_CASES),
+    )
+    for page, rules, cases in files:
         untested = set(re.findall(r"- alert: (\w+)", rules)) - {name for case in cases for name in case.fires}
         part.verdict(f"each alert of {page.name} has a case in alert_cases.py", ", ".join(sorted(untested)))
         with tempfile.TemporaryDirectory() as folder:

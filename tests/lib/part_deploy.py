@@ -12,6 +12,7 @@ import alerts
 import balancer_cases
 import built
 import pages
+import repository
 import tools
 from balancers import DEPLOY, Programs
 from children import ROOT, CannotRun, run, server
@@ -35,6 +36,7 @@ def deploy(part: Part) -> None:
     with tempfile.TemporaryDirectory() as name:
         work = Path(name)
         _check_units(part, work)
+        _check_specifiers(part)
         part.check("a certificate for all names", ["sh", "-ec", "".join(pages.shell_blocks(DEPLOY / "README.md"))], cwd=work)
         values = (DEPLOY / "openbao-values.yaml").read_text().partition("      config: |\n")[2]
         # The service registration needs Kubernetes.
@@ -62,6 +64,14 @@ def _check_units(part: Part, work: Path) -> None:
         units[-1].write_text(re.sub(r"^ExecStart=\S+", "ExecStart=/bin/true", unit.read_text(), flags=re.MULTILINE))
     # Without the option, it also reports on the host's units that these depend on.
     part.check("systemd-analyze verify", ["systemd-analyze", "verify", "--recursive-errors=no", *units], expect=str.strip)
+
+
+def _check_specifiers(part: Part) -> None:
+    """Rejects `%d`, the folder of credentials. Before 251, systemd drops the setting that has it."""
+    names = [*repository.files("*.service"), *repository.files("docs/*.md"), *repository.files("examples/*.md")]
+    # In `date +%Y%m%d`, it follows another specifier.
+    found = [name for name in names if re.search(r"(?<![%\w])%d\b", (ROOT / name).read_text())]
+    part.verdict("no unit needs systemd 251", found and f"use %t/credentials/%n instead of %d in {', '.join(found)}")
 
 
 def _check_node(part: Part, name: str, config: str, work: Path) -> str:
