@@ -72,8 +72,14 @@ impl Relay {
         };
 
         let watched = incoming.try_clone()?;
-        let forwarder =
-            Arc::new(Mutex::new(Forwarder { incoming, outgoing, manager, is_ready: false, has_warned: false }));
+        let forwarder = Arc::new(Mutex::new(Forwarder {
+            incoming,
+            outgoing,
+            manager,
+            is_ready: false,
+            is_failing: false,
+            has_warned: false,
+        }));
         let shared = Arc::clone(&forwarder);
         std::thread::Builder::new().spawn(move || {
             // Only peek without the lock, so that messages stay in order.
@@ -108,6 +114,8 @@ struct Forwarder {
     manager: SocketAddrUnix,
     /// Whether the command has ever sent `READY=1`.
     is_ready: bool,
+    /// Whether the last message couldn't be sent.
+    is_failing: bool,
     has_warned: bool,
 }
 
@@ -141,9 +149,13 @@ impl Forwarder {
             control.push(SendAncillaryMessage::ScmRights(descriptors));
         }
         let text = [IoSlice::new(text)];
+        // If systemd has stopped reading, waiting for every message would hold up restarts and baokit's exit.
+        let flags = if self.is_failing { SendFlags::DONTWAIT } else { SendFlags::empty() };
         // The socket isn't connected, because systemd may recreate its own.
-        let send = || net::sendmsg_addr(&self.outgoing, &self.manager, &text, &mut control, SendFlags::NOSIGNAL);
-        if let Err(error) = retry_on_intr(send)
+        let send = || net::sendmsg_addr(&self.outgoing, &self.manager, &text, &mut control, flags);
+        let sent = retry_on_intr(send);
+        self.is_failing = sent.is_err();
+        if let Err(error) = sent
             && !std::mem::replace(&mut self.has_warned, true)
         {
             log::warn!("can't send a notification to systemd: {error}; check {VARIABLE}");

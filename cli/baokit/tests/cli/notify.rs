@@ -170,3 +170,10 @@ fn missing_manager_causes_one_warning() {
     assert_eq!(outcome.stderr.matches("can't send a notification").count(), 1, "{outcome:?}");
     outcome.success();
 }
+
+#[test]
+fn manager_that_stops_reading_blocks_neither_the_command_nor_the_exit() {
+    let manager = Manager::new();
+    // More messages than both sockets can queue.
+    manager.supervise(r#"for _ in range(3000): notify("WATCHDOG=1")"#).finish().warning("can't send a notification");
+}
