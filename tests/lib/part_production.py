@@ -29,8 +29,6 @@ BEFORE = {
     # Promote new nodes to voters sooner.
     "Engine, policy and AppRole": "bao operator raft autopilot set-config -server-stabilization-time=2s\n",
     "Add, replace and remove nodes": "check_policy\n",
-    # Simulate the disaster.
-    "After a disaster": "for n in 1 3 4; do ssh openbao-$n.internal 'systemctl stop openbao; rm -r /opt/openbao/data'; done\n",
     # Check that the first root token was revoked.
     "Generate a new root token": "BAO_TOKEN=$(jq -r .root_token init.json) bao token lookup 2>&1 | grep 'permission denied'\n",
     # Simulate the lockout: only the unseal keys are left.
@@ -41,6 +39,8 @@ BEFORE_LINE = {
     "ha-cluster snapshot --url": "issue_credentials\n",
     "ha-cluster restore --url": "replace_credentials\n",
     "ha-cluster rotate-certs --url": "check_restored_credentials\n",
+    # Simulate the disaster.
+    "node 1\nbao operator init": "for n in 1 3 4; do ssh openbao-$n.internal 'systemctl stop openbao; rm -r /opt/openbao/data'; done\n",
 }
 # At the end: every node has been upgraded, the recovered root token reads the first secret, and the recovery listener is gone.
 AFTER = f"""
